@@ -174,7 +174,7 @@ async fn survives_the_loss_of_members_of_etcd() -> anyhow::Result<()> {
 #[tokio::test]
 async fn survives_clocks_that_are_off_by_minutes() -> anyhow::Result<()> {
     let who = "survives_clocks_that_are_off";
-    let Some(library) = tools::find_libfaketime(who) else { return Ok(()) };
+    let Some(library) = tools::find_libfaketime_or_skip_test(who) else { return Ok(()) };
     let Some(mut cluster) = Cluster::prepare(who, options())? else { return Ok(()) };
     let offsets = ["+240s", "-240s", "+0s", "+120s", "-90s", "+300s", "-300s", "+60s", "-60s"];
     for ((name, target), offset) in PROCESSES.into_iter().zip(offsets) {

@@ -70,7 +70,7 @@ async fn push_round(server: &Server, round: i64) -> anyhow::Result<BTreeMap<Stri
             let cpu = format!("main;serve;work{at} {n}0000000\nmain;serve {at}0000000\nmain;gc;work{at} 10000000");
             let heap =
                 ProfileBuilder::heap().time_ns(time_ns).add_sample_with_labels("main;alloc", &[1, 64, 1, n], |s| {
-                    s.label("arena", if at % 2 == 0 { "a" } else { "b" }).span(at as u64);
+                    s.label("arena", if at % 2 == 0 { "a" } else { "b" }).span_id_label(at as u64);
                 });
             (cpu_profile(&cpu, time_ns), heap.add_sample("main;gone", &[5, 320, 0, 0]).gzip())
         });

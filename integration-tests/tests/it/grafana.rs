@@ -56,7 +56,7 @@ async fn start_with_data() -> anyhow::Result<Server> {
     push(&client, &push_request(&of_pod("a"), vec![(cpu_profile("main;work 3\nmain;other 1", now_ns()), "")]))
         .await??;
     let spans = ProfileBuilder::cpu().time_ns(now_ns()).add_sample_with_labels("main;work", &[5], |sample| {
-        sample.span(7);
+        sample.span_id_label(7);
     });
     push(&client, &push_request(&of_pod("b"), vec![(spans.gzip(), "")])).await??;
     Ok(server)

@@ -31,7 +31,7 @@ async fn a_generated_client_pushes_and_asks_everything() -> anyhow::Result<()> {
     let labels = [("__name__", "process_cpu"), ("service_name", "generated"), ("pod", "p")];
     let pushed_ns = now_ns();
     let spans = ProfileBuilder::cpu().time_ns(pushed_ns - 1).add_sample_with_labels("main;b", &[5], |s| {
-        s.span(7);
+        s.span_id_label(7);
     });
     let profiles = vec![(cpu_profile("main;a 1\nmain 2", pushed_ns), ""), (spans.gzip(), "")];
     let pushed = pusher.push(of_tenant(push_request(&labels, profiles.clone()))).await;

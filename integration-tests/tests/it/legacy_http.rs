@@ -81,7 +81,7 @@ async fn heatmaps_and_stats_over_head_and_blocks() -> anyhow::Result<()> {
     push(&client, &old).await??;
     server.flush().await?;
     let spans = ProfileBuilder::cpu().time_ns(start + 70 * second).add_sample_with_labels("main;a", &[21], |s| {
-        s.span(7);
+        s.span_id_label(7);
     });
     push(&client, &push_request(&labels, vec![(spans.gzip(), "")])).await??;
 

@@ -38,7 +38,7 @@ pub(crate) struct ShiftedClock {
 impl ShiftedClock {
     /// Creates a clock that is not shifted yet. If libfaketime is not installed, reports a skip and returns `None`.
     pub(crate) fn new(who: &str) -> anyhow::Result<Option<Self>> {
-        let Some(library) = tools::find_libfaketime(who) else { return Ok(None) };
+        let Some(library) = tools::find_libfaketime_or_skip_test(who) else { return Ok(None) };
         let clock = Self { folder: tempfile::tempdir()?, library };
         clock.shift(0)?;
         Ok(Some(clock))

@@ -71,7 +71,7 @@ async fn push_rhythms(minutes: &Minutes) -> anyhow::Result<()> {
     for at in 0..16 {
         let shop = ProfileBuilder::cpu().add_sample("main.run;json.Encode", &[9 * SECOND]);
         let shop = shop.add_sample_with_labels("main.run;main.cart", &[6 * SECOND], |sample| {
-            _ = sample.span(1 + u64::from(at > 1))
+            _ = sample.span_id_label(1 + u64::from(at > 1))
         });
         minutes.push(["process_cpu", "shop", "a"], at * 15, 15, shop).await?;
     }

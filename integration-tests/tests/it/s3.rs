@@ -10,7 +10,7 @@ use flamelake_integration_tests::pushes::random_stacks;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 use flamelake_testkit::EtcdProcess;
 use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
-use flamelake_testkit::s3_without_create::S3ProxyWithoutConditionalCreate;
+use flamelake_testkit::s3_without_create::AlwaysOverwritingS3Proxy;
 
 /// Returns options for a server that stores all its data in the S3 server at `endpoint`.
 pub(crate) fn options(endpoint: &str) -> ServerOptions {
@@ -67,7 +67,7 @@ async fn a_store_that_overwrites_is_refused_or_decided_by_etcd() -> anyhow::Resu
     let folder = tempfile::tempdir()?;
     let Some(s3) = S3Server::start(who, folder.path())? else { return Ok(()) };
     let Some(etcd) = EtcdProcess::start(who) else { return Ok(()) };
-    let proxy = S3ProxyWithoutConditionalCreate::start_in_front_of(&s3.endpoint())?;
+    let proxy = AlwaysOverwritingS3Proxy::start_in_front_of(&s3.endpoint())?;
     let refused = Server::start(options(proxy.endpoint())).await.err().map(|error| error.to_string());
     ensure!(refused.as_ref().is_some_and(|text| text.contains("set log.arbiter: etcd")), "{refused:?}");
 

@@ -3,7 +3,7 @@
 
 use std::process::ExitCode;
 
-use flamelake_client::UsageError;
+use flamelake_client::InvalidQueryError;
 
 /// An error that has its own exit code instead of 1.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +35,7 @@ impl ErrorWithExitCode {
             Some(Self::Kept(_)) => ExitCode::from(5),
             // Shells report an exit by signal as 128 plus the signal number.
             Some(Self::Signal(number)) => ExitCode::from(128 + number),
-            None if error.is::<UsageError>() => ExitCode::from(2),
+            None if error.is::<InvalidQueryError>() => ExitCode::from(2),
             None => ExitCode::FAILURE,
         }
     }

@@ -4,7 +4,7 @@ use anyhow::{Context as _, bail, ensure};
 use clap::Args;
 use flamelake_analysis::function_name::find_best_matching_names;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX, escape_regex};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX, escape_regex};
 use flamelake_model::function_series::SelfOrTotal;
 
 use crate::arguments::SeriesArgs;
@@ -43,7 +43,7 @@ impl FunctionArgs {
 
 /// Returns the functions that `text` may refer to, costliest first. It fails if no function matches.
 async fn find_functions(view: &View, queries: &QueryClient, text: &str) -> anyhow::Result<Vec<String>> {
-    let request = CostReportRequest {
+    let request = ProfileReportRequest {
         include: vec![ProfileReportSection::Functions],
         regex: Some(format!("(?is).*{}.*", escape_regex(text))),
         by: SelfOrTotal::Total,

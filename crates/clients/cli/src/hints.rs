@@ -5,7 +5,7 @@ use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::Client;
 use flamelake_client::overview::format_reason_for_empty_result;
 use flamelake_client::query::{QueryClient, fetch_time_range_limits};
-use flamelake_client::readings::CostReportRequest;
+use flamelake_client::readings::ProfileReportRequest;
 use flamelake_client::selector::{guess_intended_service_names, selected_service_names};
 use flamelake_config::find_most_similar;
 use flamelake_model::{HOUR_MS, MINUTE_MS, label_name};
@@ -77,7 +77,7 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     let limits = fetch_time_range_limits(queries.client()).await;
     let day = limits.max_query_length_ms().min(24 * HOUR_MS);
     let services_of = async |range| {
-        let all = queries.for_all_series(range);
+        let all = queries.with_all_series_selected(range);
         all.label_values(label_name::SERVICE_NAME).await.unwrap_or_default()
     };
     let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
@@ -127,12 +127,12 @@ pub(crate) async fn ask_why_empty(queries: &QueryClient) -> Option<String> {
 pub(crate) async fn describe_last_run(queries: &QueryClient) -> Option<String> {
     let [from, _] = queries.range;
     let length = fetch_time_range_limits(queries.client()).await.max_query_length_ms().min(30 * 24 * HOUR_MS);
-    let request = CostReportRequest::new(
+    let request = ProfileReportRequest::new(
         queries.wanted_type.as_deref().unwrap_or_default(),
         &queries.selector,
         [from - length, from],
     );
-    let total = queries.client().fetch_aggregated_report(&request).await.ok()?.total;
+    let total = queries.client().fetch_profile_report(&request).await.ok()?.total;
     (total.profiles > 0).then(|| format!("{} last ran at {}", queries.selector, format_utc(total.last_ms)))
 }
 

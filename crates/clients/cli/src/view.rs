@@ -5,7 +5,7 @@ use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, TABLE_ROWS_MAX};
+use flamelake_client::readings::{ProfileReportRequest, TABLE_ROWS_MAX};
 
 use crate::exit::ErrorWithExitCode;
 use crate::hints::{ask_why_empty, explain_empty, note_lines, show_notes, show_warnings};
@@ -62,9 +62,9 @@ impl View {
     pub(crate) async fn fetch_report(
         &self,
         queries: &QueryClient,
-        request: &CostReportRequest,
+        request: &ProfileReportRequest,
     ) -> anyhow::Result<AggregatedProfileReport> {
-        let report = queries.fetch_cost_report(request).await?;
+        let report = queries.fetch_profile_report(request).await?;
         if report.profile_types.is_empty() && queries.all_profile_types().await?.is_empty() {
             show_notes(&report, false);
             bail!(ErrorWithExitCode::Empty(explain_empty(queries).await));
@@ -77,7 +77,7 @@ impl View {
     pub(crate) async fn show_report(
         &self,
         queries: &QueryClient,
-        request: &CostReportRequest,
+        request: &ProfileReportRequest,
         report: &AggregatedProfileReport,
         rows: &Rows,
         table: impl FnOnce() -> String,

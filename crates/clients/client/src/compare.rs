@@ -50,7 +50,7 @@ pub async fn compare_if_any_profiles(
     // Send the name of the measurement, such as `cpu`, instead of a profile type ID. The baseline and the candidate may store the same
     // measurement under different IDs.
     let profile_type = candidate.wanted_type.clone().unwrap_or(kind.name);
-    let stacks = format_stack_filter_for_comparison(&candidate.stacks);
+    let stacks = format_filter_keeping_gc(&candidate.stacks);
     let before =
         ComparisonSide { selector: baseline.selector.clone(), ranges_ms: baseline.split_range_by_max_query_length()? };
     let after = ComparisonSide {
@@ -65,7 +65,7 @@ pub async fn compare_if_any_profiles(
 /// Formats a stack filter for a comparison request. If the filter hides libraries and keeps only the service's own code, this adds a term
 /// that keeps the garbage collector visible. Otherwise the collector's cost would be hidden, or charged to the functions that it
 /// interrupts.
-pub fn format_stack_filter_for_comparison(filter: &StackFilter) -> String {
+pub fn format_filter_keeping_gc(filter: &StackFilter) -> String {
     let collectors =
         filter.is_own_only.then(|| format_filter_term("as_own", &LanguageRuntimeActivity::gc_function_name_regex()));
     format!("{} {filter}", collectors.unwrap_or_default()).trim_start().to_owned()

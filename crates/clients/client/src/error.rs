@@ -1,7 +1,7 @@
 //! The errors of requests, with hints that name the command-line flag to use.
 
 use flamelake_model::ErrorCode;
-use flamelake_wire::ServerError;
+use flamelake_wire::ApiErrorBody;
 use prost::Message as _;
 use serde::Deserialize;
 use tonic_types::pb::Status;
@@ -15,7 +15,7 @@ struct JsonStatus {
 
 /// Parses the body of an error response, which is usually a Connect error in JSON. The OTLP route sends a `google.rpc.Status` instead, as
 /// protobuf or JSON to match the request.
-pub(crate) fn parse_error(content_type: &[u8], body: &[u8]) -> Option<ServerError> {
+pub(crate) fn parse_error(content_type: &[u8], body: &[u8]) -> Option<ApiErrorBody> {
     if content_type == b"application/x-protobuf" {
         return Status::decode(body).ok().map(|status| from_status(status.code, status.message));
     }
@@ -23,7 +23,7 @@ pub(crate) fn parse_error(content_type: &[u8], body: &[u8]) -> Option<ServerErro
     serde_json::from_slice(body).or_else(|_| status()).ok()
 }
 
-fn from_status(number: i32, message: String) -> ServerError {
+fn from_status(number: i32, message: String) -> ApiErrorBody {
     let codes_of_pushes = [
         ErrorCode::InvalidArgument,
         ErrorCode::DeadlineExceeded,
@@ -35,7 +35,7 @@ fn from_status(number: i32, message: String) -> ServerError {
         ErrorCode::Unauthenticated,
     ];
     let code = codes_of_pushes.into_iter().find(|code| i32::from(*code as u8) == number);
-    ServerError { code: code.unwrap_or(ErrorCode::Unknown).name().to_owned(), message }
+    ApiErrorBody { code: code.unwrap_or(ErrorCode::Unknown).name().to_owned(), message }
 }
 
 /// Why a request failed.
@@ -57,10 +57,10 @@ pub enum CallError {
 /// An error in the user's query, such as an ambiguous profile type. Retrying does not help.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct UsageError(pub String);
+pub struct InvalidQueryError(pub String);
 
-impl From<ServerError> for CallError {
-    fn from(ServerError { code, message }: ServerError) -> Self {
+impl From<ApiErrorBody> for CallError {
+    fn from(ApiErrorBody { code, message }: ApiErrorBody) -> Self {
         Self::Refused { code, message }
     }
 }

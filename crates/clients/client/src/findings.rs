@@ -4,7 +4,7 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingList, ReleasesResponse};
 use flamelake_config::mask_url_credentials;
 use flamelake_runtime::boxed;
-use flamelake_wire::parameters::{FindingParameters, to_urlencoded_form};
+use flamelake_wire::parameters::{FindingsApiParameters, to_urlencoded_form};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 
@@ -32,7 +32,7 @@ pub struct FindingsRequest {
 pub type UrlParameter<'a> = (&'static str, &'a str);
 
 /// Returns the URL parameters that open a finding's evidence in the web UI.
-pub fn evidence_link_parameters(finding: &Finding) -> [UrlParameter<'_>; 3] {
+pub fn web_ui_url_parameters(finding: &Finding) -> [UrlParameter<'_>; 3] {
     [("view", "finding"), ("service", &finding.service), ("finding", &finding.id)]
 }
 
@@ -43,7 +43,7 @@ impl Client {
         let FindingsRequest { service, kind, all, limit } = request.clone();
         let state = if all { "all" } else { "open" }.to_owned();
         let limit = limit.clamp(1, FINDINGS_MAX).to_string();
-        let parameters = FindingParameters { state, service, kind, limit, ..Default::default() };
+        let parameters = FindingsApiParameters { state, service, kind, limit, ..Default::default() };
         self.fetch_findings(Method::GET, "findings", parameters).await
     }
 
@@ -54,15 +54,23 @@ impl Client {
         // value.
         let service = service.to_owned();
         let from = from_ms.max(1_000_000_000_000).to_string();
-        self.fetch_findings(Method::POST, "findings/refresh", FindingParameters { service, from, ..Default::default() })
-            .await
+        self.fetch_findings(
+            Method::POST,
+            "findings/refresh",
+            FindingsApiParameters { service, from, ..Default::default() },
+        )
+        .await
     }
 
     /// Dismisses a finding, or restores a dismissed one.
     pub async fn set_finding_dismissed(&self, finding_id: &str, is_dismissed: bool) -> Result<Finding, CallError> {
         let route = if is_dismissed { "findings/dismiss" } else { "findings/restore" };
-        self.fetch_findings(Method::POST, route, FindingParameters { id: finding_id.to_owned(), ..Default::default() })
-            .await
+        self.fetch_findings(
+            Method::POST,
+            route,
+            FindingsApiParameters { id: finding_id.to_owned(), ..Default::default() },
+        )
+        .await
     }
 
     /// Lists the releases of a service. If `only_version` is given, the list contains only the release with that version.
@@ -74,14 +82,15 @@ impl Client {
     ) -> Result<ReleasesResponse, CallError> {
         let service = service.to_owned();
         let version = only_version.unwrap_or_default().to_owned();
-        self.fetch_findings(Method::GET, "releases", FindingParameters { service, version, ..Default::default() }).await
+        self.fetch_findings(Method::GET, "releases", FindingsApiParameters { service, version, ..Default::default() })
+            .await
     }
 
     async fn fetch_findings<T: DeserializeOwned>(
         &self,
         method: Method,
         route: &str,
-        parameters: FindingParameters,
+        parameters: FindingsApiParameters,
     ) -> Result<T, CallError> {
         let response = self
             .send(method, &format!("api/v1/{route}?{}", to_urlencoded_form(&parameters)), &[], Bytes::new())

@@ -75,7 +75,7 @@ impl Client {
 
     /// Returns a client with its own empty list of server warnings, which the existing clones do not share. Unlike other clients, it also
     /// records the warnings of `/api/v1/readings`.
-    pub fn with_separate_warnings(self) -> Self {
+    pub fn with_fresh_warning_list(self) -> Self {
         Self { warnings: Arc::new(Warnings { includes_reports: true, ..Warnings::default() }), ..self }
     }
 

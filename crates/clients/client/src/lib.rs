@@ -17,7 +17,7 @@ pub mod overview;
 pub mod refusals;
 pub mod selector;
 
-pub use error::{CallError, UsageError};
+pub use error::{CallError, InvalidQueryError};
 pub use http::{Client, has_json_content_type};
 pub use options::ClientOptions;
 pub use retry::retry_transient;

@@ -1,7 +1,7 @@
 //! The requests for the overview of a service, the samples of a trace, and the reason for an empty result.
 
 use bytes::Bytes;
-use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryLink, ServiceOverviewResponse, TraceReport};
+use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryDescription, ServiceOverviewResponse, TraceReport};
 use flamelake_analysis::shell::quote_for_shell;
 use flamelake_config::mask_url_credentials;
 use flamelake_model::selector::{Matcher, Selector};
@@ -72,7 +72,7 @@ impl Client {
 }
 
 /// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `query`.
-pub fn top_or_diff_command(query: &ProfileQueryLink) -> String {
+pub fn shell_command_for_query(query: &ProfileQueryDescription) -> String {
     let mut words = vec!["flamelake", if query.baseline.is_empty() { "top" } else { "diff" }];
     words.extend([&query.service, &query.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
     let [from, until] = [query.from_ms / 1000, (query.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
@@ -95,7 +95,7 @@ pub fn format_reason_for_empty_result(reason: &EmptyResultReason, escape: impl F
     let steps = reason
         .steps
         .iter()
-        .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&top_or_diff_command(&step.to))));
+        .map(|step| format!("\n  {}: {}", escape(&step.text), escape(&shell_command_for_query(&step.to))));
     escape(&reason.text) + &String::from_iter(steps)
 }
 
@@ -112,14 +112,14 @@ mod tests {
 
     #[test]
     fn a_destination_is_a_command() {
-        let to = ProfileQueryLink {
+        let to = ProfileQueryDescription {
             service: "shop".to_owned(),
             kind: "mutex".to_owned(),
             labels: r#"pod="a b""#.to_owned(),
             from_ms: 1_500,
             until_ms: 2_500,
-            ..ProfileQueryLink::default()
+            ..ProfileQueryDescription::default()
         };
-        assert_eq!(top_or_diff_command(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
+        assert_eq!(shell_command_for_query(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
     }
 }

@@ -32,8 +32,8 @@ use self::merge::merge_pieces;
 use crate::functions::{FunctionSearch, FunctionSearchResponse};
 use crate::http::FORM_TYPE;
 use crate::overview::format_reason_for_empty_result;
-use crate::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX, escape_regex};
-use crate::{CallError, Client, UsageError};
+use crate::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX, escape_regex};
+use crate::{CallError, Client, InvalidQueryError};
 
 /// The Connect service that answers queries.
 pub const QUERIER_SERVICE: &str = "querier.v1.QuerierService";
@@ -93,7 +93,7 @@ impl QueryClient {
 
     /// Returns a client that selects all series and profile types in the time range `range_ms`. It reuses the server limits that this
     /// client has fetched, but does not shorten `range_ms` to fit them.
-    pub fn for_all_series(&self, range_ms: [i64; 2]) -> Self {
+    pub fn with_all_series_selected(&self, range_ms: [i64; 2]) -> Self {
         Self { selector: "{}".to_owned(), wanted_type: None, range: range_ms, ..self.clone() }
     }
 
@@ -110,7 +110,7 @@ impl QueryClient {
 
     /// Splits the range into pieces that each fit the server's maximum query length.
     pub(crate) fn split_range_by_max_query_length(&self) -> anyhow::Result<Vec<[i64; 2]>> {
-        Ok(self.limits.pieces(self.range, 1).map_err(UsageError)?)
+        Ok(self.limits.pieces(self.range, 1).map_err(InvalidQueryError)?)
     }
 
     /// Lists the profile types of all series, ignoring the selector.
@@ -176,11 +176,13 @@ impl QueryClient {
         // Ask the server why no profiles of this type were found. For example, only series with other labels may have the type, or the
         // service's SDK may not be configured to send it.
         let escape = |text: &str| text.replace(char::is_control, " ");
-        Err(UsageError(match self.client.fetch_reason_for_empty_result(name, &self.selector, self.range).await {
-            Some(found) if found.reason == "no_type" => format!("{message}\n{}", escape(&found.text)),
-            Some(found) => format_reason_for_empty_result(&found, escape),
-            None => message,
-        })
+        Err(InvalidQueryError(
+            match self.client.fetch_reason_for_empty_result(name, &self.selector, self.range).await {
+                Some(found) if found.reason == "no_type" => format!("{message}\n{}", escape(&found.text)),
+                Some(found) => format_reason_for_empty_result(&found, escape),
+                None => message,
+            },
+        )
         .into())
     }
 
@@ -189,24 +191,27 @@ impl QueryClient {
     pub async fn resolve_single_profile_type(&self) -> anyhow::Result<Option<String>> {
         let mut types = self.resolve_profile_type_ids().await?;
         if types.len() > 1 {
-            return Err(UsageError(several_types(self.wanted_type.as_deref().unwrap_or("cpu"), &types)).into());
+            return Err(InvalidQueryError(several_types(self.wanted_type.as_deref().unwrap_or("cpu"), &types)).into());
         }
         Ok(types.pop())
     }
 
     /// Returns a request to `/api/v1/readings` with this client's selector, profile type, time range and stack filter. The profile type is
     /// sent as the user wrote it, for the server to resolve.
-    pub fn new_cost_report_request(&self) -> CostReportRequest {
+    pub fn new_cost_report_request(&self) -> ProfileReportRequest {
         let request =
-            CostReportRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range);
-        CostReportRequest { stacks: self.stacks.to_string(), ..request }
+            ProfileReportRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range);
+        ProfileReportRequest { stacks: self.stacks.to_string(), ..request }
     }
 
-    /// Fetches rates, averages and tables from `/api/v1/readings`. Fails with a [`UsageError`] if the server rejects the request as
+    /// Fetches rates, averages and tables from `/api/v1/readings`. Fails with a [`InvalidQueryError`] if the server rejects the request as
     /// invalid, or if the selected series lack the profile type.
     #[boxed]
-    pub async fn fetch_cost_report(&self, request: &CostReportRequest) -> anyhow::Result<AggregatedProfileReport> {
-        let pieces = self.limits.pieces(request.range, request.step_ms.unwrap_or(1)).map_err(UsageError)?;
+    pub async fn fetch_profile_report(
+        &self,
+        request: &ProfileReportRequest,
+    ) -> anyhow::Result<AggregatedProfileReport> {
+        let pieces = self.limits.pieces(request.range, request.step_ms.unwrap_or(1)).map_err(InvalidQueryError)?;
         let report = if pieces.len() == 1 {
             self.single_report(request).await?
         } else {
@@ -218,13 +223,14 @@ impl QueryClient {
         Ok(report)
     }
 
-    async fn single_report(&self, request: &CostReportRequest) -> anyhow::Result<AggregatedProfileReport> {
-        match self.client.fetch_aggregated_report(request).await {
+    async fn single_report(&self, request: &ProfileReportRequest) -> anyhow::Result<AggregatedProfileReport> {
+        match self.client.fetch_profile_report(request).await {
             Err(CallError::Refused { code, message }) if code == "invalid_argument" => {
                 // The server rejected the request, perhaps because of the profile type. Resolve the type on the client too. If that fails,
                 // return the client's error, because it names the command-line flag to use.
-                let about_type = self.resolve_profile_type_ids().await.err().filter(anyhow::Error::is::<UsageError>);
-                Err(about_type.unwrap_or_else(|| UsageError(message).into()))
+                let about_type =
+                    self.resolve_profile_type_ids().await.err().filter(anyhow::Error::is::<InvalidQueryError>);
+                Err(about_type.unwrap_or_else(|| InvalidQueryError(message).into()))
             }
             other => Ok(other?),
         }
@@ -232,10 +238,10 @@ impl QueryClient {
 
     async fn joined_report(
         &self,
-        request: &CostReportRequest,
+        request: &ProfileReportRequest,
         pieces: Vec<[i64; 2]>,
     ) -> anyhow::Result<AggregatedProfileReport> {
-        let mut complete = CostReportRequest { limit: Some(TABLE_ROWS_MAX), ..request.clone() };
+        let mut complete = ProfileReportRequest { limit: Some(TABLE_ROWS_MAX), ..request.clone() };
         if complete.profile_type.is_empty() {
             // Choose the default profile type here, once. The time range is split into several requests, and the server could choose a
             // different type for each.
@@ -249,7 +255,7 @@ impl QueryClient {
         }
         let mut reports = Vec::new();
         for range in pieces {
-            reports.push(self.single_report(&CostReportRequest { range, ..complete.clone() }).await?);
+            reports.push(self.single_report(&ProfileReportRequest { range, ..complete.clone() }).await?);
         }
         join_consecutive_reports(&reports, request.by, request.limit.unwrap_or(TABLE_ROWS_MAX))
             .context("internal error: splitting the time range produced no requests")
@@ -383,14 +389,14 @@ impl QueryClient {
         let pieces = self.split_range_by_max_query_length()?;
         let mut profiles = Vec::new();
         let too_long = || {
-            UsageError(
+            InvalidQueryError(
                 "--label requires a time range within the server's max_query_length: use a shorter range".to_owned(),
             )
         };
         anyhow::ensure!(pieces.len() == 1 || self.stacks.labels.is_empty(), too_long());
         for range in pieces {
             let form =
-                CostReportRequest { profile_type: profile_type.to_owned(), range, ..self.new_cost_report_request() }
+                ProfileReportRequest { profile_type: profile_type.to_owned(), range, ..self.new_cost_report_request() }
                     .form();
             let form = Serializer::for_suffix(form, 0)
                 .extend_pairs(self.stacks.labels.iter().map(|name| ("label", name)))

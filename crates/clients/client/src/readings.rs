@@ -21,7 +21,7 @@ const NO_READINGS: &str = "the server has no route /api/v1/readings, which compu
 
 /// The parameters of a request to `/api/v1/readings`. Unset parameters get the server's defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct CostReportRequest {
+pub struct ProfileReportRequest {
     /// A type ID, or a name such as `memory` that the server resolves.
     pub profile_type: String,
     /// The label selector, in braces.
@@ -50,7 +50,7 @@ pub struct CostReportRequest {
     pub stacks: String,
 }
 
-impl CostReportRequest {
+impl ProfileReportRequest {
     /// Creates a request for only the total cost of the selected profiles, without tables or time series.
     pub fn new(profile_type: &str, selector: &str, range_ms: [i64; 2]) -> Self {
         Self {
@@ -91,9 +91,9 @@ pub(crate) fn format_time(ms: i64) -> String {
 impl Client {
     /// Sends one request to `/api/v1/readings`. A server that lacks the route gives the code `unimplemented`.
     #[boxed]
-    pub async fn fetch_aggregated_report(
+    pub async fn fetch_profile_report(
         &self,
-        request: &CostReportRequest,
+        request: &ProfileReportRequest,
     ) -> Result<AggregatedProfileReport, CallError> {
         let response =
             self.send(Method::POST, READINGS_PATH, &[("content-type", FORM_TYPE)], request.form().into()).await?;
@@ -122,7 +122,7 @@ pub fn escape_regex(text: &str) -> String {
 }
 
 /// Returns a row's total cost as a fraction of the root's, from 0 to 1.
-pub fn total_share_of_root(row: &CallerOrCalleeRow, rows_in_preorder: &[CallerOrCalleeRow]) -> f64 {
+pub fn fraction_of_tree_total(row: &CallerOrCalleeRow, rows_in_preorder: &[CallerOrCalleeRow]) -> f64 {
     rows_in_preorder
         .first()
         .filter(|root| root.total.value != 0.0)
@@ -145,7 +145,9 @@ pub fn prune_call_tree(
         }
         let is_within = match row.depth {
             0 => row.total.value != 0.0,
-            depth => depth <= depth_max && total_share_of_root(row, rows_in_preorder) + SLACK >= fraction_of_root_min,
+            depth => {
+                depth <= depth_max && fraction_of_tree_total(row, rows_in_preorder) + SLACK >= fraction_of_root_min
+            }
         };
         omitted_at = (!is_within).then_some(row.depth);
         is_within
@@ -159,13 +161,13 @@ mod tests {
 
     #[test]
     fn requests_are_forms() {
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             group_by: vec!["pod".to_owned()],
             step_ms: Some(1_500),
             limit: Some(usize::MAX),
             include: vec![ProfileReportSection::Series, ProfileReportSection::Callers],
             regex: Some(escape_regex("a.(*b)<c>")),
-            ..CostReportRequest::new("cpu", "{}", [1, 1_795_359_600_000])
+            ..ProfileReportRequest::new("cpu", "{}", [1, 1_795_359_600_000])
         };
         let expected = "by=self&from=1000000000000&groupBy=pod&include=series&include=callers&limit=100000&query=cpu%7B%7D\
             &regex=a%5C.%5C%28%5C*b%5C%29%3Cc%3E&step=1500ms&until=1795359600000";

@@ -9,8 +9,11 @@ const OPERATORS: [&str; 5] = ["=~", "!~", "!=", "==", "="];
 
 /// Combines service names such as `shop` and label matchers such as `pod=a` into one selector. A single selector in braces is passed on
 /// unchanged, for the server to parse.
-pub fn build_label_selector<'a>(service_names_or_label_matchers: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
-    let words: Vec<&str> = service_names_or_label_matchers.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
+pub fn build_label_selector<'a>(
+    service_names_or_label_matchers: impl IntoIterator<Item = &'a str>,
+) -> Result<String, String> {
+    let words: Vec<&str> =
+        service_names_or_label_matchers.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
     match words[..] {
         [] => Ok("{}".to_owned()),
         [one] if is_whole(one) && loose_matchers(one).is_none() => Ok(one.to_owned()),

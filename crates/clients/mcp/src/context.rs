@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::Client;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 use futures::future::try_join_all;
 
 use crate::error::ToolError;
@@ -61,14 +61,14 @@ impl Context {
     }
 
     /// Fetches a cost report from the server: the total cost of the selected profiles, and the tables that `request` asks for.
-    pub(crate) async fn report(&self, request: &CostReportRequest) -> Result<AggregatedProfileReport, ToolError> {
-        Ok(self.client.fetch_aggregated_report(request).await?)
+    pub(crate) async fn report(&self, request: &ProfileReportRequest) -> Result<AggregatedProfileReport, ToolError> {
+        Ok(self.client.fetch_profile_report(request).await?)
     }
 
     /// Returns the report for each request, in the same order.
     pub(crate) async fn reports(
         &self,
-        requests: Vec<CostReportRequest>,
+        requests: Vec<ProfileReportRequest>,
     ) -> Result<Vec<AggregatedProfileReport>, ToolError> {
         let mut reports = Vec::new();
         for some in requests.chunks(REPORTS_AT_ONCE) {
@@ -80,7 +80,7 @@ impl Context {
     /// Returns the files and lines of the functions in the most expensive stacks. An answer is still useful without them, so a failed
     /// request is ignored.
     pub(crate) async fn locations(&self, profiles: &Profiles) -> SourceLocations {
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             include: vec![ProfileReportSection::Places],
             limit: Some(PLACES_MAX),
             ..profiles.request()

@@ -1,7 +1,7 @@
-//! Formats the server's suggestions of what to look at next as MCP tool calls for the assistant. Each suggestion is a `ProfileQueryLink`,
+//! Formats the server's suggestions of what to look at next as MCP tool calls for the assistant. Each suggestion is a `ProfileQueryDescription`,
 //! which selects a set of profiles.
 
-use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryLink};
+use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryDescription};
 use serde_json::{Map, Value, json};
 
 use crate::quote::escape;
@@ -9,7 +9,7 @@ use crate::times::show;
 
 /// Lists the arguments of a tool call that selects the suggested profiles `to`, leaving out empty arguments. The values are not shortened,
 /// because the assistant copies them into its next call.
-fn list_arguments(to: &ProfileQueryLink) -> impl Iterator<Item = (&'static str, String)> {
+fn list_arguments(to: &ProfileQueryDescription) -> impl Iterator<Item = (&'static str, String)> {
     let texts = [
         ("service", &to.service),
         ("labels", &to.labels),
@@ -21,20 +21,20 @@ fn list_arguments(to: &ProfileQueryLink) -> impl Iterator<Item = (&'static str, 
     texts.chain([("from", show(to.from_ms)), ("until", show(to.until_ms + 999))])
 }
 
-fn tool_of(to: &ProfileQueryLink) -> &'static str {
+fn tool_of(to: &ProfileQueryDescription) -> &'static str {
     if to.baseline.is_empty() { "find_hotspots" } else { "compare" }
 }
 
 /// Formats a suggestion from the server as the text of an MCP tool call, `tool(name: value; …)`. The call shows the profiles that `to`
 /// selects.
-pub(crate) fn write_call(to: &ProfileQueryLink) -> String {
+pub(crate) fn write_call(to: &ProfileQueryDescription) -> String {
     let arguments = Vec::from_iter(list_arguments(to).map(|(name, value)| format!("{name}: {value}")));
     format!("{}({})", tool_of(to), arguments.join("; "))
 }
 
 /// Formats a suggestion from the server as an MCP tool call in JSON, for the answer's structured content. The call shows the profiles that
 /// `to` selects.
-pub(crate) fn call_json(to: &ProfileQueryLink) -> Value {
+pub(crate) fn call_json(to: &ProfileQueryDescription) -> Value {
     let arguments = Map::from_iter(list_arguments(to).map(|(name, value)| (name.to_owned(), Value::String(value))));
     json!({ "tool": tool_of(to), "arguments": arguments })
 }

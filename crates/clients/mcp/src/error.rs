@@ -28,7 +28,7 @@ impl From<CallError> for ToolError {
 mod tests {
     use axum::Router;
     use flamelake_client::Client;
-    use flamelake_client::readings::CostReportRequest;
+    use flamelake_client::readings::ProfileReportRequest;
     use http::StatusCode;
 
     use super::*;
@@ -50,7 +50,7 @@ mod tests {
     async fn a_server_without_readings_is_told_apart() {
         let client = Client::in_process(Router::new(), None);
         assert!(
-            ToolError::from(client.fetch_aggregated_report(&CostReportRequest::default()).await.unwrap_err())
+            ToolError::from(client.fetch_profile_report(&ProfileReportRequest::default()).await.unwrap_err())
                 .0
                 .contains("upgrade it")
         );

@@ -71,7 +71,7 @@ impl Handler {
                 (routes.client(parts), routes.site(parts))
             }
         };
-        Ok(Context { client: client.with_separate_warnings(), site, now_ms: self.clock.unix_nanos() / 1_000_000 })
+        Ok(Context { client: client.with_fresh_warning_list(), site, now_ms: self.clock.unix_nanos() / 1_000_000 })
     }
 }
 

@@ -2,7 +2,7 @@
 
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::short_profile_type_name;
-use flamelake_client::readings::CostReportRequest;
+use flamelake_client::readings::ProfileReportRequest;
 use flamelake_model::selector::Selector;
 
 use crate::error::ToolError;
@@ -52,17 +52,17 @@ impl Profiles {
     }
 
     /// Starts a request for a report about the selection.
-    pub(crate) fn request(&self) -> CostReportRequest {
-        CostReportRequest {
+    pub(crate) fn request(&self) -> ProfileReportRequest {
+        ProfileReportRequest {
             stacks: self.stacks.clone(),
-            ..CostReportRequest::new(&self.type_id, &self.selector, self.range)
+            ..ProfileReportRequest::new(&self.type_id, &self.selector, self.range)
         }
     }
 
     /// Like [`Self::request`], for the profiles with one value of a label. An empty value selects those without the label.
-    pub(crate) fn request_for(&self, label: &str, value: &str) -> Result<CostReportRequest, ToolError> {
+    pub(crate) fn request_for(&self, label: &str, value: &str) -> Result<ProfileReportRequest, ToolError> {
         let selector = Selector::parse(&self.selector).map_err(|error| ToolError(error.message))?;
-        Ok(CostReportRequest { selector: selector.with_equal(label, value).to_string(), ..self.request() })
+        Ok(ProfileReportRequest { selector: selector.with_equal(label, value).to_string(), ..self.request() })
     }
 }
 

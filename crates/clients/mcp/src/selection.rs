@@ -1,7 +1,8 @@
 //! Resolves the arguments of a tool call to a selector, a time range and a profile type that exists.
 
-use flamelake_analysis::kind::AmbiguousProfileType;
-use flamelake_analysis::kind::{allocation_fallback_warning, group_equivalent_profile_types, resolve_profile_types};
+use flamelake_analysis::kind::{
+    AmbiguousProfileType, allocation_fallback_warning, group_equivalent_profile_types, resolve_profile_types,
+};
 use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_config::find_most_similar;

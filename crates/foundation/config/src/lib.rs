@@ -40,12 +40,9 @@ pub use reference::{ConfigOutputMode, render_config_as_yaml, render_config_help,
 pub use relabel::BuiltInRelabelRulesPosition;
 pub use secret::{Secret, mask_url_credentials};
 pub use section::ConfigSection;
-pub use tenant_limits::EffectiveLimit;
-pub use tenant_limits::LimitShortName;
-pub use tenant_limits::TenantLimits;
+pub use tenant_limits::{EffectiveLimit, LimitShortName, TenantLimits};
 pub use text_file::{read_text, trim_blank_lines};
-pub use values::ConfiguredValues;
-pub use values::NumberSpellings;
+pub use values::{ConfiguredValues, NumberSpellings};
 pub use word::CaseInsensitiveKeyword;
 
 /// Helpers for the expansion of [`section!`].

@@ -167,7 +167,7 @@ fn list_labels(meanings: &[WellKnownLabelKind]) -> Vec<String> {
 impl Limits {
     /// The age at which individual profiles are replaced by one summed profile per service and hour. `None` if the tenant does not use such
     /// hourly sums.
-    pub fn age_when_summed_per_hour(&self) -> Option<Duration> {
+    pub fn profile_age_for_hourly_sums(&self) -> Option<Duration> {
         Some(self.retention_period).filter(|age| !age.is_zero() && *age < self.hourly_retention_period)
     }
 
@@ -190,7 +190,7 @@ impl Limits {
 
     /// How long any data is kept, whether as single profiles or as hourly sums. 0 = forever.
     pub fn longest_retention_period(&self) -> Duration {
-        self.age_when_summed_per_hour().map_or(self.retention_period, |_| self.hourly_retention_period)
+        self.profile_age_for_hourly_sums().map_or(self.retention_period, |_| self.hourly_retention_period)
     }
 }
 

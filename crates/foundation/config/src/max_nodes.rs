@@ -22,11 +22,11 @@ impl FlameGraphNodeLimit {
                 "max flamegraph nodes limit must be set (max allowed {max_nodes})"
             )));
         }
-        Ok(Self::from_uncapped_request(requested_nodes))
+        Ok(Self::unlimited_unless_positive(requested_nodes))
     }
 
     /// Uses the requested node limit without applying a default or a maximum. 0 and negative values mean unlimited.
-    pub fn from_uncapped_request(requested_nodes: i64) -> Self {
+    pub fn unlimited_unless_positive(requested_nodes: i64) -> Self {
         Self(usize::try_from(requested_nodes).ok().filter(|nodes| *nodes > 0))
     }
 }

@@ -78,7 +78,7 @@ impl MemoryPressure {
     ///
     /// `bytes_to_allocate`, the size of the caller's next allocation, only decides when to measure again. Measuring takes a few
     /// microseconds, so while the process is below the limit, it is done once per 1 MiB of such allocations.
-    pub fn limit_bytes_if_exceeded(&self, bytes_to_allocate: u64) -> Result<(), MemoryLimitExceeded> {
+    pub fn check_process_limit(&self, bytes_to_allocate: u64) -> Result<(), MemoryLimitExceeded> {
         let Some(Monitor { max, resident, requested, is_high }) = self.0.as_deref() else { return Ok(()) };
         let due = requested.fetch_add(bytes_to_allocate, Ordering::Relaxed).saturating_add(bytes_to_allocate)
             >= MEASURE_EVERY_BYTES;
@@ -106,12 +106,12 @@ mod tests {
         let seen = Arc::clone(&resident);
         let pressure = MemoryPressure::with_limit_and_usage_probe(100, move || Some(seen.load(Ordering::Relaxed)));
         resident.store(101, Ordering::Relaxed);
-        assert_eq!(pressure.limit_bytes_if_exceeded(1), Ok(()), "not looked at yet");
-        assert_eq!(pressure.limit_bytes_if_exceeded(MEASURE_EVERY_BYTES), Err(MemoryLimitExceeded { limit_bytes: 100 }));
-        assert_eq!(pressure.limit_bytes_if_exceeded(1), Err(MemoryLimitExceeded { limit_bytes: 100 }));
+        assert_eq!(pressure.check_process_limit(1), Ok(()), "not looked at yet");
+        assert_eq!(pressure.check_process_limit(MEASURE_EVERY_BYTES), Err(MemoryLimitExceeded { limit_bytes: 100 }));
+        assert_eq!(pressure.check_process_limit(1), Err(MemoryLimitExceeded { limit_bytes: 100 }));
         resident.store(99, Ordering::Relaxed);
-        assert_eq!(pressure.limit_bytes_if_exceeded(1), Ok(()), "looked at each time while it is high");
-        assert_eq!(MemoryPressure::disabled().limit_bytes_if_exceeded(u64::MAX), Ok(()));
+        assert_eq!(pressure.check_process_limit(1), Ok(()), "looked at each time while it is high");
+        assert_eq!(MemoryPressure::disabled().check_process_limit(u64::MAX), Ok(()));
     }
 
     #[test]

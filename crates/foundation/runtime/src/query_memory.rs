@@ -51,7 +51,7 @@ pub struct QueryTooLarge {
 
 /// How often queries have run short of memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemoryShortageCounts {
+pub struct QueryRestartAndRefusalCounts {
     /// The number of times that a query was cancelled to free memory, and started again.
     pub restarts: u64,
     /// The number of queries that failed for lack of memory.
@@ -107,7 +107,7 @@ pub struct MemoryReservation {
 /// memory.
 pub async fn run_within_memory_budget<F: Future>(start_attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
     match PROCESS_BUDGET.get() {
-        Some(budget) => budget.run_query(start_attempt).await,
+        Some(budget) => budget.run_query_with_restarts(start_attempt).await,
         None => Ok(start_attempt().await),
     }
 }
@@ -139,8 +139,8 @@ impl QueryMemoryBudget {
     }
 
     /// The number of query restarts, and the number of queries that failed for lack of memory.
-    pub fn restarted_and_refused_query_counts(&self) -> MemoryShortageCounts {
-        MemoryShortageCounts {
+    pub fn restarted_and_refused_query_counts(&self) -> QueryRestartAndRefusalCounts {
+        QueryRestartAndRefusalCounts {
             restarts: self.restarts.load(Ordering::Relaxed),
             refusals: self.refusals.load(Ordering::Relaxed),
         }
@@ -148,7 +148,7 @@ impl QueryMemoryBudget {
 
     /// Runs a query within this memory budget. The memory of a nested query counts towards the outer query, for example when the querier
     /// calls an ingester in the same process.
-    pub async fn run_query<F: Future>(
+    pub async fn run_query_with_restarts<F: Future>(
         self: &Arc<Self>,
         start_attempt: impl Fn() -> F,
     ) -> Result<F::Output, QueryTooLarge> {
@@ -180,7 +180,7 @@ impl QueryMemoryBudget {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let attempt = Arc::new(Attempt { id, is_frugal, dropped: CancellationToken::new(), is_done: false.into() });
         let memory = QueryMemoryAccount(Some((Arc::clone(self), Arc::clone(&attempt))));
-        let output = attempt.dropped.run_until_cancelled(memory.scope(async { work().await })).await;
+        let output = attempt.dropped.run_until_cancelled(memory.set_as_current_during(async { work().await })).await;
         attempt.is_done.store(output.is_some(), Ordering::Relaxed);
         output
     }
@@ -261,13 +261,13 @@ impl QueryMemoryBudget {
 
 impl QueryMemoryAccount {
     /// Returns the memory account of the query that the current task is running. Outside a query, the account is unlimited. Spawned tasks
-    /// do not inherit it; pass it on with [`scope`](Self::scope).
+    /// do not inherit it; pass it on with [`set_as_current_during`](Self::set_as_current_during).
     pub fn current() -> Self {
         CURRENT.try_with(Self::clone).unwrap_or_default()
     }
 
     /// Runs `future` with this account as the [`current`](Self::current) one.
-    pub fn scope<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
+    pub fn set_as_current_during<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self, future)
     }
 

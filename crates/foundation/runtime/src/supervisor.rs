@@ -10,8 +10,7 @@ use std::pin::Pin;
 use std::time::Duration;
 
 use futures::TryFutureExt as _;
-use futures::future::BoxFuture;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, JoinHandle};
 use tokio_util::sync::CancellationToken;

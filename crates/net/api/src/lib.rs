@@ -26,7 +26,7 @@ pub use generated::{
 pub use go_pgo::go_pgo_rejection_reason;
 pub use method::{METHODS, RpcMethod};
 pub use profile_json::profile_to_json;
-pub use stacktraces_answer::StacktracesResponseWithFastEncoder;
+pub use stacktraces_answer::FastEncodingStacktracesResponse;
 
 /// The public part of `proto/` as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

@@ -11,17 +11,17 @@ mod source_maps;
 pub mod inquiry;
 pub mod meter;
 
-pub use self::derived::{BlockPendingProfileRemoval, ProfileRemovalListener};
+pub use self::derived::{BlockThatMayLoseProfiles, ProfileRemovalListener};
 pub use self::ingester::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
     IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, ProfileToAppend, PushRouter, QueryIngesterLocator,
     StandaloneIngester, WalFlushWatermark,
 };
-pub use self::member::NamedMemberClient;
+pub use self::member::ClusterMemberClient;
 pub use self::own_code::OwnCodeRuleStore;
 pub use self::queries::{
-    LabelGroupTotal, ProfileAbsenceQuery, ProfileQueryRunner, ProfileTotalsQuery, ProfileTotalsReader, QueryPriority,
-    StacktraceMerger,
+    ProfileAbsenceQuery, ProfileQueryRunner, ProfileTotalsQuery, ProfileTotalsReader, QueryPriority,
+    SeriesGroupAggregate, StacktraceMerger,
 };
-pub use self::source_maps::{SourceMapLookup, SourceMaps};
+pub use self::source_maps::{SourceMapLookupResult, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};

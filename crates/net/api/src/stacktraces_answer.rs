@@ -17,9 +17,9 @@ const HEADER_BYTES_USUAL: usize = 4;
 /// A wrapper that encodes a `SelectMergeStacktracesResponse` faster. Its protobuf and JSON output equal those of the wrapped message.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(transparent)]
-pub struct StacktracesResponseWithFastEncoder(pub SelectMergeStacktracesResponse);
+pub struct FastEncodingStacktracesResponse(pub SelectMergeStacktracesResponse);
 
-impl Message for StacktracesResponseWithFastEncoder {
+impl Message for FastEncodingStacktracesResponse {
     fn encode_to_vec(&self) -> Vec<u8> {
         let SelectMergeStacktracesResponse { flamegraph: Some(graph), tree, dot, r#async, pprof } = &self.0 else {
             return self.0.encode_to_vec();
@@ -108,7 +108,7 @@ mod tests {
             for r#async in [None, Some(AsyncQueryResponse::default())] {
                 let message =
                     SelectMergeStacktracesResponse { flamegraph: flamegraph.clone(), r#async, ..Default::default() };
-                let answer = StacktracesResponseWithFastEncoder(message.clone());
+                let answer = FastEncodingStacktracesResponse(message.clone());
                 assert_eq!(answer.encode_to_vec(), message.encode_to_vec());
                 assert_eq!(serde_json::to_value(&answer).unwrap(), serde_json::to_value(&message).unwrap());
             }

@@ -6,8 +6,7 @@ use base64::engine::general_purpose::STANDARD;
 use flamelake_model::StatusError;
 use http::{HeaderMap, HeaderValue, header};
 
-use crate::tenant::TenancyMode;
-use crate::tenant::{TENANT_HEADER, unauthenticated};
+use crate::tenant::{TENANT_HEADER, TenancyMode, unauthenticated};
 
 /// The maximum length of a token. A user's session, which can be sent as a token, is the longest kind.
 pub(crate) const TOKEN_BYTES_MAX: usize = 4096;

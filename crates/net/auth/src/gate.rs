@@ -12,7 +12,7 @@ use crate::{AccessRight, TokenGrant};
 const SECRET_BYTES_MIN: usize = 16;
 
 /// Returns the words of a tenant header that are long enough to be a token that the client put there by mistake.
-pub fn token_like_words_in_header(header: &[u8]) -> impl Iterator<Item = &[u8]> {
+pub fn possible_tokens_in_tenant_header(header: &[u8]) -> impl Iterator<Item = &[u8]> {
     let words = header.split(|byte| b"|: ".contains(byte));
     words.filter(|word| word.len() >= SECRET_BYTES_MIN)
 }

@@ -14,9 +14,9 @@ use crate::session::SESSION_PREFIX;
 use crate::tenant::unauthenticated;
 use crate::tokens::{Identity, looks_like_token};
 use crate::{
-    AccessAttempt, AccessRight, SignInSessionCipher, StoredToken, TENANT_HEADER, TenancyMode, TenantAndTokenDirectory,
+    AccessAttempt, AccessRight, ExpiringCookieCipher, StoredToken, TENANT_HEADER, TenancyMode, TenantAndTokenDirectory,
     TenantRemovalDetector, TenantScope, TokenCreatorKind, TokenGrant, TokensFile, VisibleTenants, credentials,
-    hash_token, token_like_words_in_header,
+    hash_token, possible_tokens_in_tenant_header,
 };
 
 /// The credentials that a path requires.
@@ -34,14 +34,14 @@ pub enum RequiredAccess {
     /// The token must have the right `admin` for all tenants, because these paths can create tokens for any tenant.
     Operator,
     /// The token must have the right `admin`, for all tenants or only for some. In the second case, the request handler must act only on
-    /// the tenants in [`AdmittedRequest::own_tenants`].
+    /// the tenants in [`AuthorisedAccess::own_tenants`].
     TenantAdmin,
 }
 
 /// Which clients may make administrative requests on a port that requires no tokens. Examples are deleting data, flushing and reading the
 /// configuration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OperatorAccessPolicy {
+pub enum TokenlessAdminAccess {
     /// Only programs on this machine that connect through the loopback interface.
     Local,
     /// Everybody who reaches the port.
@@ -54,12 +54,12 @@ pub struct AccessGuard {
     /// `None` if the port requires no tokens.
     tokens: Option<Arc<TokensFile>>,
     access: fn(&str) -> RequiredAccess,
-    operators: OperatorAccessPolicy,
+    operators: TokenlessAdminAccess,
     /// Whether this is the admin port, which only operators can reach.
     is_admin_port: bool,
     refused: IntCounterVec,
     /// Decrypts and checks the sessions of signed-in users. `None` if single sign-on is disabled.
-    sign_on: Option<Arc<SignInSessionCipher>>,
+    sign_on: Option<Arc<ExpiringCookieCipher>>,
     gate: Option<Arc<dyn TenantAndTokenDirectory>>,
 }
 
@@ -77,7 +77,7 @@ pub trait RequestTransportInfo {
 
 /// The result of a successful access check: who the caller is, and which tenants the request may use.
 #[derive(Debug)]
-pub struct AdmittedRequest {
+pub struct AuthorisedAccess {
     /// The access that the path requires.
     pub access: RequiredAccess,
     /// The value that replaces the request's tenant header. `None`: remove the header.
@@ -115,13 +115,13 @@ impl AccessGuard {
     /// Creates a guard that requires tokens. `access_for_path` returns what a path requires. For unknown paths it should return the
     /// strictest access.
     pub fn new(tokens: Arc<TokensFile>, access_for_path: fn(&str) -> RequiredAccess, registry: &Registry) -> Self {
-        Self::build(Some(tokens), access_for_path, OperatorAccessPolicy::Local, registry)
+        Self::build(Some(tokens), access_for_path, TokenlessAdminAccess::Local, registry)
     }
 
     /// Creates a guard that requires no tokens. Every client may push, query and write settings. `operators` decides which clients may also
     /// delete data and administer the server.
     pub fn without_authentication(
-        operators: OperatorAccessPolicy,
+        operators: TokenlessAdminAccess,
         access_for_path: fn(&str) -> RequiredAccess,
         metrics_registry: &Registry,
     ) -> Self {
@@ -131,7 +131,7 @@ impl AccessGuard {
     fn build(
         tokens: Option<Arc<TokensFile>>,
         access: fn(&str) -> RequiredAccess,
-        operators: OperatorAccessPolicy,
+        operators: TokenlessAdminAccess,
         registry: &Registry,
     ) -> Self {
         let refused = IntCounterVec::named(
@@ -144,7 +144,7 @@ impl AccessGuard {
     }
 
     /// Also accepts the sessions of signed-in users, which `session_cipher` decrypts. `None` means that single sign-on is disabled.
-    pub fn with_session_cipher(self, session_cipher: Option<Arc<SignInSessionCipher>>) -> Self {
+    pub fn with_session_cipher(self, session_cipher: Option<Arc<ExpiringCookieCipher>>) -> Self {
         Self { sign_on: session_cipher, ..self }
     }
 
@@ -156,7 +156,7 @@ impl AccessGuard {
 
     /// Adapts the guard to the admin port. Without tokens, every caller there counts as an operator. The metrics there show all tenants.
     pub fn for_admin_port(self) -> Self {
-        Self { operators: OperatorAccessPolicy::Everybody, is_admin_port: true, ..self }
+        Self { operators: TokenlessAdminAccess::Everybody, is_admin_port: true, ..self }
     }
 
     /// Whether users can sign in through single sign-on.
@@ -170,7 +170,7 @@ impl AccessGuard {
         tenancy: TenancyMode,
         request: &Request<B>,
         transport: &impl RequestTransportInfo,
-    ) -> Result<AdmittedRequest, StatusError> {
+    ) -> Result<AuthorisedAccess, StatusError> {
         let required = (self.access)(request.uri().path());
         // Tenant names appear in server logs, metrics and the bucket, so a secret that was sent in place of one must not get through.
         let hides_tenant =
@@ -216,7 +216,7 @@ impl AccessGuard {
         };
         let lives = self.gate.as_ref().map(|gate| TenantRemovalDetector::new(gate, served)).unwrap_or_default();
         let caller_name = token.map(|token| token.name);
-        Ok(AdmittedRequest { access: required, tenants, caller_name, visible_tenants, own_tenants, lives })
+        Ok(AuthorisedAccess { access: required, tenants, caller_name, visible_tenants, own_tenants, lives })
     }
 
     /// Returns the access that a request's path requires, and the name of the request's token. The audit log records both for a refused
@@ -240,7 +240,7 @@ impl AccessGuard {
             let is_the_password = credentials::token(headers).is_ok_and(|password| password == word);
             is_in_file || is_of_operator || is_the_password
         };
-        token_like_words_in_header(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
+        possible_tokens_in_tenant_header(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
     }
 
     /// Refuses the request if the state of one of its tenants forbids it, for example because the tenant is suspended. Also records the use
@@ -449,8 +449,8 @@ impl AccessGuard {
     /// Checks whether the caller is an operator on a port without tokens. The error is the reason why not.
     fn check_operator(&self, transport: &impl RequestTransportInfo) -> Result<(), &'static str> {
         match self.operators {
-            OperatorAccessPolicy::Everybody => Ok(()),
-            OperatorAccessPolicy::Local => transport.check_local(),
+            TokenlessAdminAccess::Everybody => Ok(()),
+            TokenlessAdminAccess::Local => transport.check_local(),
         }
     }
 

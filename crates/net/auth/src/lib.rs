@@ -21,12 +21,12 @@ pub use config::SignOnConfig;
 pub use credentials::{find_cookie, normalise_datadog_auth_headers};
 pub use gate::{
     AccessAttempt, StoredToken, TenantAndTokenDirectory, TenantRemovalDetector, TokenCreatorKind,
-    token_like_words_in_header,
+    possible_tokens_in_tenant_header,
 };
-pub use guard::{AccessGuard, AdmittedRequest, OperatorAccessPolicy, RequestTransportInfo, RequiredAccess};
+pub use guard::{AccessGuard, AuthorisedAccess, RequestTransportInfo, RequiredAccess, TokenlessAdminAccess};
 pub use pkce::{pkce_challenge, random_url_safe_text};
 pub use rights::{AccessRight, AccessRights, TenantScope, TokenGrant};
-pub use session::{SignInSessionCipher, SignedInUser};
+pub use session::{ExpiringCookieCipher, SignedInUser};
 pub use sign_on::{CallbackParams, LoginParams, SingleSignOnService};
 pub use tenant::{RequestTenants, TENANT_HEADER, TenancyMode};
 pub use tokens::{

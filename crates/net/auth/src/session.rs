@@ -29,7 +29,7 @@ pub struct SignedInUser {
 
 /// Encrypts a value, such as a user's session, together with its expiry time. It refuses to decrypt the value after that time.
 #[derive(Debug)]
-pub struct SignInSessionCipher {
+pub struct ExpiringCookieCipher {
     cipher: CookieCipher,
     clock: SharedClock,
 }
@@ -43,7 +43,7 @@ struct Expiring<T> {
     value: T,
 }
 
-impl SignInSessionCipher {
+impl ExpiringCookieCipher {
     /// Derives the key from `secret`. The error describes what is wrong with the secret.
     pub fn new(secret: &Secret, clock: SharedClock) -> Result<Self, String> {
         let min = CookieCipher::SECRET_CHARS_MIN;
@@ -98,7 +98,7 @@ mod tests {
     #[test]
     fn a_text_opens_for_its_purpose_until_it_expires() {
         let clock = FakeClock::at_unix_nanos(1_700_000_000_000_000_000);
-        let seal = |secret: &str| SignInSessionCipher::new(&Secret::new(secret), clock.to_shared_clock());
+        let seal = |secret: &str| ExpiringCookieCipher::new(&Secret::new(secret), clock.to_shared_clock());
         let ours = seal(&"a".repeat(32)).unwrap();
         let other = seal(&"b".repeat(32)).unwrap();
         assert!(seal("short").unwrap_err().contains("at least 32 characters"));
@@ -121,7 +121,7 @@ mod tests {
         const COOKIE: &str = "fls_AVH6kTd_jA83ncgIs4rMyf8jqYAkHCrtm-UESFmPn6ElEzqz3Vg_U1_qE1QdIOM_blybuXxGvfFwpT2H5j6y-QGL5JNDLUi_02qWvg6RsY\
         ZviwQQDZFl";
         let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
-        let seal = SignInSessionCipher::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
+        let seal = ExpiringCookieCipher::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
         assert_eq!(
             seal.open_session(COOKIE),
             Some(SignedInUser { name: "ann".to_owned(), groups: vec!["team a".to_owned()] })

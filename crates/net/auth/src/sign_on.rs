@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
 use crate::credentials::{SESSION_COOKIE, cookies};
-use crate::{SignInSessionCipher, SignOnConfig, SignedInUser, TokensFile, pkce_challenge, random_url_safe_text};
+use crate::{ExpiringCookieCipher, SignOnConfig, SignedInUser, TokensFile, pkce_challenge, random_url_safe_text};
 use provider::{AuthorizationRequest, Provider};
 
 /// How long a user may take to sign in at the provider.
@@ -48,7 +48,7 @@ const RETURN_PATH_BYTES_MAX: usize = 2000;
 #[derive(Clone, Debug)]
 pub struct SingleSignOnService {
     provider: Arc<Provider>,
-    sealer: Arc<SignInSessionCipher>,
+    sealer: Arc<ExpiringCookieCipher>,
     tokens: Arc<TokensFile>,
     session_lifetime: Duration,
     /// Whether browsers reach the server over HTTPS, so that cookies are marked `Secure`.
@@ -140,7 +140,7 @@ impl SingleSignOnService {
     ) -> anyhow::Result<Option<Self>> {
         config.validate(tokens_file.is_some())?;
         let Some(tokens_file) = tokens_file.filter(|_| !config.issuer_url.is_empty()) else { return Ok(None) };
-        let seal = SignInSessionCipher::new(&config.session_secret, Arc::clone(clock));
+        let seal = ExpiringCookieCipher::new(&config.session_secret, Arc::clone(clock));
         Ok(Some(Self {
             provider: Arc::new(Provider::new(config.clone(), Arc::clone(clock))?),
             sealer: Arc::new(seal.map_err(anyhow::Error::msg)?),
@@ -153,7 +153,7 @@ impl SingleSignOnService {
     }
 
     /// Returns the cipher for the sessions of signed-in users. The access check needs it to decrypt the session that comes with a request.
-    pub fn session_cipher(&self) -> Arc<SignInSessionCipher> {
+    pub fn session_cipher(&self) -> Arc<ExpiringCookieCipher> {
         Arc::clone(&self.sealer)
     }
 
@@ -342,7 +342,7 @@ mod tests {
         5gaKMEItxmtDKHxmJXBLjSQaWUpXMRbyFMY_4u4G53rye1pFgQmSYEA2bssf6KS2kRNrIqZzlMlTIa5tDjXwfxMwtxYa3qrFZVzTW5RiwI6JzJ\
         0mn4rOIQdCMj8XHY_2epLAuPey3JC58HXRXVClopXtxaPQnWF95jQhGEeMAP1BvmF_VK8inw_aAaWk3CZh2Gr-J9FvActLC2yXEWk51Z0YQ";
         let clock = FakeClock::at_unix_nanos(1_798_252_616_000_000_000);
-        let seal = SignInSessionCipher::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
+        let seal = ExpiringCookieCipher::new(&Secret::new("a".repeat(32)), clock.to_shared_clock()).unwrap();
         let sign_in: PendingSignIn = seal.decrypt_unless_expired(SIGN_IN_PURPOSE, COOKIE).unwrap();
         assert_eq!(sign_in.to, "/explore");
         assert_eq!(pkce_challenge(&sign_in.verifier), "KzOqHJXkz_A8MwDrs6OAw8XVBmvUHwGbnAu0GqVsFno");

@@ -24,8 +24,7 @@ use crate::store::{
 };
 use endpoints::Endpoints;
 use keys::Keys;
-pub use names::EtcdNameClaims;
-pub use names::WinningClaimant;
+pub use names::{EtcdUniqueNameRegistry, WinningClaimant};
 
 /// Maximum size of a response from etcd. It must fit a listing of thousands of members with a thousand hash-ring positions each.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;

@@ -45,7 +45,7 @@ impl HashRingPosition {
     }
 
     /// The ring position that decides which ingester recovers the write-ahead log of the dead process `member_id`.
-    pub fn for_log_recovery_of_member(member_id: &str) -> Self {
+    pub fn for_choosing_log_recoverer(member_id: &str) -> Self {
         Self::of(&[b"member", member_id.as_bytes()])
     }
 

@@ -40,26 +40,21 @@ mod fixtures;
 
 pub use config::{EtcdConfig, RingConfig};
 pub use error::{MemberStoreError, RingError};
-pub use etcd::WinningClaimant;
-pub use etcd::{EtcdMemberStore, EtcdNameClaims, open_member_store};
+pub use etcd::{EtcdMemberStore, EtcdUniqueNameRegistry, WinningClaimant, open_member_store};
 pub use key::HashRingPosition;
 pub use member::{
     ClusterMemberRecord, ClusterRole, MEMBER_FORMAT_VERSION, MemberId, MemberLeaseRecord, MemberLifecycleState,
     PublishedMemberState, RING_TOKENS_PER_MEMBER_MAX,
 };
-pub use membership::IngesterReadOnlyStatus;
-pub use membership::{MemberIdentity, Membership};
+pub use membership::{IngesterReadOnlyStatus, LocalMemberRegistration, MemberIdentity};
 pub use memory::InMemoryMemberStore;
 pub use page::{build_ring_report, ring_admin_routes};
-pub use ring::MemberRemovalOutcome;
-pub use ring::{ForgetMemberOutcome, Ring, RingDeps, RingHandle};
-pub use snapshot::PositionAmongCompactors;
-pub use snapshot::{MemberStatus, RingSnapshot};
+pub use ring::{ForgetMemberOutcome, MemberRemovalOutcome, Ring, RingDeps, RingHandle};
+pub use snapshot::{MemberStatus, PositionAmongCompactors, RingSnapshot};
 pub use spread::IngesterShardingRule;
 pub use store::{
     LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreRevision,
     MemberStoreSnapshot, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
 };
-pub use token_ring::MemberIndex;
-pub use token_ring::TokenRing;
+pub use token_ring::{MemberIndex, TokenRing};
 pub use tokens::choose_ring_tokens;

@@ -189,7 +189,7 @@ impl ClusterMemberRecord {
     }
 
     /// Whether another ingester can recover this member's write-ahead log. It cannot if the log is on the member's own disk.
-    pub fn has_shared_wal(&self) -> bool {
+    pub fn has_wal_in_object_store(&self) -> bool {
         self.log_url.as_deref().is_some_and(|url| !url.starts_with("file:"))
     }
 

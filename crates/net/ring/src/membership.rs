@@ -61,14 +61,14 @@ pub struct MemberIdentity {
 /// This process's registration in the cluster. A background task renews its lease until [`leave`](Self::leave),
 /// [`pause_for_restart`](Self::pause_for_restart) or drop. After a drop, the lease expires by itself.
 #[derive(Debug)]
-pub struct Membership {
+pub struct LocalMemberRegistration {
     registrar: Arc<Registrar>,
     /// Cancelled when the task that renews the lease has stopped writing to the member store.
     done: CancellationToken,
     _stop: DropGuard,
 }
 
-impl Membership {
+impl LocalMemberRegistration {
     /// Registers with `state` and returns once the transaction has committed. Retries for as long as etcd is unavailable.
     pub(crate) async fn join(
         shared: Arc<Shared>,

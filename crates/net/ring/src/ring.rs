@@ -14,7 +14,7 @@ use crate::config::RingConfig;
 use crate::error::RingError;
 use crate::etcd::open_member_store;
 use crate::member::{ClusterMemberRecord, MemberId, MemberLifecycleState, RING_TOKENS_PER_MEMBER_MAX};
-use crate::membership::{MemberIdentity, Membership, removal_transaction};
+use crate::membership::{LocalMemberRegistration, MemberIdentity, removal_transaction};
 use crate::metrics::Metrics;
 use crate::reader::Reader;
 use crate::shared::Shared;
@@ -74,10 +74,14 @@ impl Ring {
 
     /// Registers this process. It takes over an older registration with the same id, including its tokens (positions on the hash ring).
     #[boxed]
-    pub async fn join(&self, identity: MemberIdentity, state: MemberLifecycleState) -> Result<Membership, RingError> {
+    pub async fn join(
+        &self,
+        identity: MemberIdentity,
+        state: MemberLifecycleState,
+    ) -> Result<LocalMemberRegistration, RingError> {
         let shared = Arc::clone(&self.handle.shared);
         let store = Arc::clone(&self.handle.store);
-        Membership::join(shared, store, identity, state).await
+        LocalMemberRegistration::join(shared, store, identity, state).await
     }
 
     /// Stops watching the store for changes. Existing handles keep returning the last known member list.
@@ -194,7 +198,7 @@ impl RingHandle {
                 "cannot remove the cluster member {id} because it is still alive: stop it, or wait until its lease has expired"
             )));
         }
-        if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.has_shared_wal()) {
+        if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.has_wal_in_object_store()) {
             return if accept_profile_loss {
                 self.abandon_log(&view, id, log_url).await
             } else {

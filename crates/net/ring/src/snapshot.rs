@@ -105,7 +105,7 @@ impl RingSnapshot {
     }
 
     /// The number of live, active members of a role. Cluster-wide quantities, such as a tenant's rate limit, are divided by this number.
-    pub fn count_usable_members(&self, role: ClusterRole) -> usize {
+    pub fn count_members_accepting_work(&self, role: ClusterRole) -> usize {
         self.members_with_role(role).filter(|seen| seen.accepts_work()).count()
     }
 
@@ -160,7 +160,7 @@ impl RingSnapshot {
     pub fn compactor_index_and_count(&self, id: &MemberId) -> Option<PositionAmongCompactors> {
         let mut usable = self.members_with_role(ClusterRole::Compactor).filter(|seen| seen.accepts_work());
         let index = usable.position(|seen| seen.member.id == *id)?;
-        Some(PositionAmongCompactors { index, count: self.count_usable_members(ClusterRole::Compactor) })
+        Some(PositionAmongCompactors { index, count: self.count_members_accepting_work(ClusterRole::Compactor) })
     }
 
     /// The highest format version of catalogs and blocks that all members read. Members that are down count too, because they may come
@@ -312,7 +312,7 @@ mod tests {
         assert_eq!(names(&snapshot.ingesters_for_ring_position(key, 9)), names(&all[3..]));
         assert_eq!(
             (
-                snapshot.count_usable_members(ClusterRole::Ingester),
+                snapshot.count_members_accepting_work(ClusterRole::Ingester),
                 snapshot.members_with_role(ClusterRole::Ingester).count()
             ),
             (3, 5)

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use flamelake_config::Secret;
 use flamelake_ring::{
-    ClusterRole, EtcdConfig, EtcdMemberStore, MemberId, MemberIdentity, MemberLifecycleState, MemberStore as _,
-    MemberStoreError, MemberStoreTransaction, MemberStoreWrite, Membership, Ring, RingConfig, RingDeps, RingError,
-    RingSnapshot,
+    ClusterRole, EtcdConfig, EtcdMemberStore, LocalMemberRegistration, MemberId, MemberIdentity, MemberLifecycleState,
+    MemberStore as _, MemberStoreError, MemberStoreTransaction, MemberStoreWrite, Ring, RingConfig, RingDeps,
+    RingError, RingSnapshot,
 };
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::EtcdProcess;
@@ -36,7 +36,7 @@ async fn try_open(config: RingConfig) -> Result<Ring, RingError> {
     Ring::open(config, RingDeps { clock: SystemClock::shared(), registry: Registry::new() }).await
 }
 
-async fn join(ring: &Ring, id: &str) -> Membership {
+async fn join(ring: &Ring, id: &str) -> LocalMemberRegistration {
     let instance = MemberIdentity {
         id: MemberId::parse(id).unwrap(),
         incarnation: Ulid::new(),

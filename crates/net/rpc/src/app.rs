@@ -4,12 +4,11 @@
 use std::convert::Infallible;
 use std::sync::Arc;
 
-use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
-use axum::middleware;
 use axum::response::{IntoResponse, Response};
 use axum::routing::any;
+use axum::{Router, middleware};
 use flamelake_auth::AccessGuard;
 use flamelake_model::StatusError;
 use http::StatusCode;

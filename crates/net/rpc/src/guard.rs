@@ -15,7 +15,7 @@ use axum::extract::MatchedPath;
 use axum::middleware::Next;
 use axum::response::IntoResponse as _;
 use flamelake_auth::{
-    AccessGuard, AdmittedRequest, RequestTransportInfo, RequiredAccess, TENANT_HEADER, TenancyMode,
+    AccessGuard, AuthorisedAccess, RequestTransportInfo, RequiredAccess, TENANT_HEADER, TenancyMode,
     TenantRemovalDetector, normalise_datadog_auth_headers,
 };
 use flamelake_model::{ErrorCode, StatusError, TenantId};
@@ -81,7 +81,7 @@ pub(crate) async fn check(
         normalise_datadog_auth_headers(request.headers_mut(), tenancy);
     }
     let admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
-    let AdmittedRequest { access, tenants, caller_name, visible_tenants, own_tenants, lives } = match admission {
+    let AuthorisedAccess { access, tenants, caller_name, visible_tenants, own_tenants, lives } = match admission {
         Ok(admission) => admission,
         Err(error) => {
             let mut response = error_response(error, request.method(), request.headers());

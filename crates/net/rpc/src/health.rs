@@ -59,14 +59,11 @@ impl ServiceHealth {
     /// Returns a router with the method `Check`.
     pub(crate) fn rpc(&self) -> RpcRouter {
         let health = self.clone();
-        let router = RpcRouter::new().with_unary_method_without_tenant(
-            CHECK,
-            MethodIdempotence::Yes,
-            move |_, request: CheckRequest| {
+        let router =
+            RpcRouter::new().with_tenantless_method(CHECK, MethodIdempotence::Yes, move |_, request: CheckRequest| {
                 let status = health.check_status(&request.service);
                 std::future::ready(status.map(|status| CheckResponse { status: status as i32 }))
-            },
-        );
+            });
         router.with_body_size_limit(CHECK, MESSAGE_BYTES_MAX)
     }
 

@@ -2,7 +2,7 @@
 
 use axum::response::{IntoResponse, Response};
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_wire::ServerError;
+use flamelake_wire::ApiErrorBody;
 use http::{StatusCode, header};
 
 use crate::code;
@@ -31,7 +31,7 @@ impl From<StatusError> for HttpError {
 
 impl IntoResponse for HttpError {
     fn into_response(self) -> Response {
-        let body = ServerError { code: self.error.code.name().to_owned(), message: self.error.message };
+        let body = ApiErrorBody { code: self.error.code.name().to_owned(), message: self.error.message };
         let text = serde_json::to_string(&body).unwrap_or_else(|_| format!(r#"{{"code":"{}"}}"#, ErrorCode::Internal));
         let mut response = (self.status, [(header::CONTENT_TYPE, "application/json")], text).into_response();
         response.extensions_mut().insert(self.error.code);

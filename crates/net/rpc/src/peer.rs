@@ -210,7 +210,7 @@ pub async fn with_deadline<T>(
 }
 
 /// Whether the call certainly never left this process, because no connection could be established.
-pub fn was_never_sent(call_error: &Status) -> bool {
+pub fn is_connect_error(call_error: &Status) -> bool {
     use std::io::ErrorKind as Kind;
     let mut cause = std::error::Error::source(call_error);
     while let Some(error) = cause {

@@ -185,7 +185,7 @@ impl Share {
         if own > *max {
             return Err(Refusal::TooLarge { max: *max });
         }
-        if let Err(exceeded) = pressure.limit_bytes_if_exceeded(bytes as u64) {
+        if let Err(exceeded) = pressure.check_process_limit(bytes as u64) {
             return Err(Refusal::Pressure { max: exceeded.limit_bytes });
         }
         let fits = |used: usize| used.checked_add(bytes).filter(|used| used <= max);

@@ -135,7 +135,7 @@ impl RpcRouter {
     }
 
     /// Adds a method that needs no tenant, such as health checks and versions. The tenant header is ignored.
-    pub fn with_unary_method_without_tenant<Req, Resp, F, Fut>(
+    pub fn with_tenantless_method<Req, Resp, F, Fut>(
         self,
         path: &'static str,
         idempotence: MethodIdempotence,

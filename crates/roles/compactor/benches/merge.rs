@@ -8,15 +8,16 @@ use std::path::Path;
 use std::process::Command;
 use std::sync::Arc;
 
-use flamelake_api::roles::{IngesterAdminApi, NamedMemberClient, StandaloneIngester};
+use flamelake_api::roles::{ClusterMemberClient, IngesterAdminApi, StandaloneIngester};
 use flamelake_block::meta::WriteAheadLogRange;
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
-use flamelake_compactor::MergeOutcome;
-use flamelake_compactor::{BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, SingleCompactorOwnership};
+use flamelake_compactor::{
+    Compactor, CompactorConfig, CompactorDeps, MergeInputs, MergeOutcome, SingleCompactorOwnership,
+};
 use flamelake_config::Limits;
-use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::{Labels, ProfileId, StatusError, TenantId};
 use flamelake_object_storage::{Bucket, BucketDependencies};
 use flamelake_runtime::clock::SystemClock;
@@ -54,7 +55,7 @@ impl IngesterAdminApi for NoIngester {
 }
 
 /// Builds a partition whose stacks follow a power law. One stack in twenty is unique to this block.
-fn partition(service: usize, number: u64, profiles: usize) -> PartitionRows {
+fn partition(service: usize, number: u64, profiles: usize) -> InMemoryPartition {
     let mut names = StdRng::seed_from_u64(0);
     let mut frame = ProfileFrameBuilder::cpu("bench").start_series(&[]);
     for stack in 0..STACKS {
@@ -69,12 +70,12 @@ fn partition(service: usize, number: u64, profiles: usize) -> PartitionRows {
     table.intern_profile_symbols(&frame.build(), &mut stacks);
     let mut random = StdRng::seed_from_u64(number);
     let series = (0..SERIES).map(|pod| series(pod, profiles, number, &stacks, &mut random)).collect();
-    PartitionRows { service_name: format!("bench{service}"), symbols: Arc::new(table.snapshot()), series }
+    InMemoryPartition { service_name: format!("bench{service}"), symbols: Arc::new(table.snapshot()), series }
 }
 
-fn series(pod: usize, profiles: usize, block: u64, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
+fn series(pod: usize, profiles: usize, block: u64, stacks: &[u32], random: &mut StdRng) -> ProfilesOfOneSeries {
     let labels = [("service_name", "bench"), ("pod", &format!("pod-{pod}"))];
-    let mut rows = RowsOfOneSeries { labels: Labels::from_pairs(labels), ..RowsOfOneSeries::default() };
+    let mut rows = ProfilesOfOneSeries { labels: Labels::from_pairs(labels), ..ProfilesOfOneSeries::default() };
     for profile in 0..profiles {
         let start = rows.stacks.len() as u32;
         let pick = |random: &mut StdRng| stacks[(random.random::<f64>().powi(3) * stacks.len() as f64) as usize];
@@ -113,7 +114,7 @@ async fn prepare(folder: &Path, services: usize, profiles: usize) {
         let state = catalog.load(&tenant).await.expect("the catalog can be loaded");
         let range = WriteAheadLogRange::new(LOG, number * 10, number * 10 + 10);
         let identity = BlockProvenance {
-            ulid: catalog.next_block_id(&state),
+            ulid: catalog.generate_block_id(&state),
             tenant: tenant.clone(),
             level: 0,
             log_ranges: vec![range.clone()],
@@ -139,7 +140,7 @@ async fn merge(folder: &Path) -> (f64, u64) {
         bucket,
         catalog: Arc::clone(&catalog),
         ownership: Arc::new(SingleCompactorOwnership),
-        ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(NamedMemberClient {
+        ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(ClusterMemberClient {
             name: "one".to_owned(),
             api: Arc::new(NoIngester) as _,
         })),
@@ -150,7 +151,7 @@ async fn merge(folder: &Path) -> (f64, u64) {
     let compactor = Compactor::new(CompactorConfig::default(), deps);
     let tenant = TenantId::anonymous();
     let state = catalog.load(&tenant).await.expect("the catalog can be loaded");
-    let job = BlocksToMerge { level: 1, blocks: state.blocks.keys().copied().collect() };
+    let job = MergeInputs { level: 1, blocks: state.blocks.keys().copied().collect() };
     assert_eq!(job.blocks.len(), BLOCKS as usize, "the blocks were prepared");
     let cpu = cpu_seconds();
     let memory = peak_bytes();

@@ -7,7 +7,7 @@ use flamelake_model::TenantId;
 use flamelake_wire::cluster::RunningCompaction;
 use parking_lot::Mutex;
 
-use crate::BlocksToMerge;
+use crate::MergeInputs;
 
 /// The merges in progress, at most one per tenant.
 #[derive(Debug, Default)]
@@ -21,7 +21,7 @@ pub(crate) struct ActiveMergeGuard<'a> {
 }
 
 impl ActiveMerges {
-    pub(crate) fn begin(&self, tenant: &TenantId, job: &BlocksToMerge, since_ms: i64) -> ActiveMergeGuard<'_> {
+    pub(crate) fn begin(&self, tenant: &TenantId, job: &MergeInputs, since_ms: i64) -> ActiveMergeGuard<'_> {
         let blocks = job.blocks.iter().map(Ulid::to_string).collect();
         let merge = RunningCompaction { tenant: tenant.to_string(), level: job.level, blocks, since_ms };
         self.0.lock().insert(tenant.clone(), merge);

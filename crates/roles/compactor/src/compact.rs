@@ -24,7 +24,7 @@ use crate::config::{SMALL_MERGES, TENANTS_AT_ONCE};
 use crate::error::MergeError;
 use crate::merge::{KeptRows, MergeJob, MergeOutput, MergedBlock, merge};
 use crate::plan::{
-    BlocksToMerge, MergePlanLimits, MergeTask, next_change_ns, next_completion_ns, plan_merges, plan_sharded_merges,
+    MergeInputs, MergePlanLimits, MergeTask, next_change_ns, next_completion_ns, plan_merges, plan_sharded_merges,
 };
 
 /// Maximum number of commit conflicts in a row. At this limit, the tenant's merges wait for the next round.
@@ -206,7 +206,7 @@ impl Compactor {
     }
 
     /// Returns how many permits of the merge semaphore a job needs: 1 for a small job, and `SMALL_MERGES` for any other.
-    fn permits_for(&self, state: &CatalogState, job: &BlocksToMerge) -> u32 {
+    fn permits_for(&self, state: &CatalogState, job: &MergeInputs) -> u32 {
         let bytes: u64 = job.blocks.iter().filter_map(|block| state.blocks.get(block)).map(|meta| meta.bytes).sum();
         if bytes <= self.config.memory_bytes_max.0 / SMALL_SHARE { 1 } else { SMALL_MERGES }
     }
@@ -216,7 +216,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        job: &BlocksToMerge,
+        job: &MergeInputs,
     ) -> Result<MergeOutcome, MergeError> {
         self.try_run_merge_task(tenant, state, &MergeTask::from(job.clone())).await
     }
@@ -246,7 +246,7 @@ impl Compactor {
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
         // The task writes one block for each combination of a time period and a shard.
         let result_count = (task.cuts.len() + 1) << task.split_bits;
-        let ids = (0..result_count).map(|_| self.deps.catalog.next_replacement_block_id(state, &job.blocks));
+        let ids = (0..result_count).map(|_| self.deps.catalog.generate_replacement_block_id(state, &job.blocks));
         let ids: Vec<Ulid> = ids.collect();
         let merge_job = MergeJob {
             ulids: &ids,
@@ -293,7 +293,7 @@ impl Compactor {
     pub(crate) async fn handle_failure(
         &self,
         tenant: &TenantId,
-        job: &BlocksToMerge,
+        job: &MergeInputs,
         failed: MergeError,
     ) -> Result<(), MergeError> {
         let live = self.deps.catalog.load(tenant).await?;

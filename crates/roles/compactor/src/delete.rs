@@ -25,8 +25,7 @@ use flamelake_wire::deletes::DeleteRequestStatus;
 use futures::stream::{self, StreamExt};
 use tracing::{info, warn};
 
-pub use self::block_rewrite::BlockAfterDelete;
-pub use self::block_rewrite::BlockRewrite;
+pub use self::block_rewrite::{BlockAfterDelete, BlockRewrite};
 pub use self::http::delete_api_routes;
 use self::objects::{DeleteFolder, Rewritten};
 pub use self::request::DeleteRequest;
@@ -39,7 +38,7 @@ pub type PendingDeleteCount = usize;
 
 /// Which delete requests a compactor works on in one round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeleteRoundScope {
+pub enum DeleteRequestFilter {
     /// Only the requests of tenants for which this process has just accepted a request.
     NewlyAccepted,
     /// Also the pending requests of all tenants that this compactor is responsible for.
@@ -196,10 +195,10 @@ impl Compactor {
 
     /// Advances the delete requests in `scope` as far as possible.
     #[boxed]
-    pub async fn process_delete_requests(&self, scope: DeleteRoundScope) {
+    pub async fn process_delete_requests(&self, scope: DeleteRequestFilter) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
         let mut notices = BTreeMap::new();
-        if scope == DeleteRoundScope::AllOwnedTenants {
+        if scope == DeleteRequestFilter::AllOwnedTenants {
             notices = notices::list(&self.deps.bucket).await.unwrap_or_else(|error| {
                 self.metrics.delete_failures_total.inc();
                 warn!(
@@ -232,7 +231,7 @@ impl Compactor {
                 }
             }
         }
-        if scope == DeleteRoundScope::AllOwnedTenants {
+        if scope == DeleteRequestFilter::AllOwnedTenants {
             self.metrics.deletes_pending.set(i64::try_from(pending).unwrap_or(i64::MAX));
         }
     }

@@ -59,8 +59,8 @@ fn encode(state: &CatalogState) -> Vec<u8> {
             min_time_ns: meta.min_time_ns,
             max_time_ns: meta.max_time_ns,
             level: meta.level,
-            shard: meta.shard.prefix_of_service_hash(),
-            shard_bits: meta.shard.prefix_bits(),
+            shard: meta.shard.hash_prefix_value(),
+            shard_bits: meta.shard.hash_prefix_length(),
             bytes: meta.bytes,
             catalog_version: state.version,
         };

@@ -26,15 +26,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{FinishedBlock, block_folder};
 use flamelake_catalog::DeletePredicate;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, ProfileId, TenantId, TimeRange, TimestampNs};
 use flamelake_object_storage::Bucket;
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::{SymbolSource, SymbolTable};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable};
 use futures::future::BoxFuture;
 
 use self::hourly::HourlySums;
@@ -272,8 +271,11 @@ async fn encode(
                             }
                         }
                         if !series.is_empty() {
-                            let rows =
-                                PartitionRows { service_name: service.clone(), symbols: Arc::clone(&symbols), series };
+                            let rows = InMemoryPartition {
+                                service_name: service.clone(),
+                                symbols: Arc::clone(&symbols),
+                                series,
+                            };
                             uploads.add(results.write(at, rows, used.take()).await?).await?;
                         }
                     }

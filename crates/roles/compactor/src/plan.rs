@@ -32,7 +32,7 @@ const RESTING_SHARE: u64 = 16;
 
 /// A set of blocks to merge into one.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BlocksToMerge {
+pub struct MergeInputs {
     /// The merge level of the resulting block: 1 for a short window, 2 for a day, 3 for a week.
     pub level: u32,
     /// The source blocks.
@@ -44,7 +44,7 @@ pub struct BlocksToMerge {
 pub struct MergeTask {
     /// The source blocks and the merge level of the result. All sources belong to one shard (a subset of the tenant's services). A task
     /// that only divides a block, by service or by time, may have a single source.
-    pub job: BlocksToMerge,
+    pub job: MergeInputs,
     /// The services of the source blocks are divided into `2^split_bits` subsets (shards), and the task writes one block for each. 0 = they
     /// are not divided.
     pub split_bits: u8,
@@ -61,8 +61,8 @@ pub struct MergeTask {
     pub hourly_labels: Option<Vec<String>>,
 }
 
-impl From<BlocksToMerge> for MergeTask {
-    fn from(job: BlocksToMerge) -> Self {
+impl From<MergeInputs> for MergeTask {
+    fn from(job: MergeInputs) -> Self {
         Self { job, split_bits: 0, cuts: Vec::new(), ends_in_open_day: false, lane: 0, hourly_labels: None }
     }
 }
@@ -122,7 +122,7 @@ pub fn plan_merges<'a>(
     excluded: &BTreeSet<Ulid>,
     limits: &MergePlanLimits,
     now_ns: i64,
-) -> Vec<BlocksToMerge> {
+) -> Vec<MergeInputs> {
     let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(|block| !excluded.contains(&block.ulid)).collect();
     blocks.sort_by_key(|block| (block.min_time_ns, block.ulid));
     let mut jobs = Vec::new();
@@ -143,7 +143,7 @@ pub fn plan_merges<'a>(
             };
             for group in groups(&candidates, limits).into_iter().filter(|group| group.len() >= blocks_min) {
                 taken.extend(group.iter().copied());
-                jobs.push(BlocksToMerge { level, blocks: group });
+                jobs.push(MergeInputs { level, blocks: group });
             }
         }
     }

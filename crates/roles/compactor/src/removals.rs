@@ -1,7 +1,7 @@
 //! Notifies the usage accounting before and after profiles are removed, so that it can count them while they still exist
 //! (docs/design/admin.md#usage).
 
-use flamelake_api::roles::BlockPendingProfileRemoval;
+use flamelake_api::roles::BlockThatMayLoseProfiles;
 use flamelake_block::meta::BlockMeta;
 use flamelake_model::TenantId;
 use futures::future::join_all;
@@ -12,8 +12,8 @@ use crate::Compactor;
 /// usage. Blocks that hold only one sum per hour are left out, because their profiles were counted before the sums replaced them.
 pub(crate) fn describe_blocks_to_remove<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
-) -> Vec<BlockPendingProfileRemoval> {
-    let describe = |meta: &BlockMeta| BlockPendingProfileRemoval {
+) -> Vec<BlockThatMayLoseProfiles> {
+    let describe = |meta: &BlockMeta| BlockThatMayLoseProfiles {
         id: meta.ulid.0,
         min_time_ns: meta.min_time_ns,
         max_time_ns: meta.max_time_ns,
@@ -22,13 +22,13 @@ pub(crate) fn describe_blocks_to_remove<'a>(
 }
 
 impl Compactor {
-    pub(crate) async fn begin_removal(&self, tenant: &TenantId, blocks: &[BlockPendingProfileRemoval]) {
+    pub(crate) async fn begin_removal(&self, tenant: &TenantId, blocks: &[BlockThatMayLoseProfiles]) {
         if !blocks.is_empty() {
             join_all(self.derived.iter().map(|data| data.before_removal(tenant, blocks))).await;
         }
     }
 
-    pub(crate) async fn end_removal(&self, tenant: &TenantId, blocks: &[BlockPendingProfileRemoval]) {
+    pub(crate) async fn end_removal(&self, tenant: &TenantId, blocks: &[BlockThatMayLoseProfiles]) {
         if !blocks.is_empty() {
             join_all(self.derived.iter().map(|data| data.after_removal(tenant, blocks))).await;
         }

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_catalog::CleanupOnset;
 use flamelake_catalog::{
-    CatalogCommitOutcome, CatalogError, CatalogState, CleanupReason, Commit, GracePeriodProgress, RemovalReason,
+    BlockRemovalCondition, CatalogCommitOutcome, CatalogError, CatalogState, CleanupOnset, Commit, GracePeriodProgress,
+    RemovalReason,
 };
 use flamelake_config::{SHORTEST_PLAUSIBLE_RETENTION_PERIOD, format_duration};
 use flamelake_model::{HOUR_MS, TenantId};
@@ -57,8 +57,9 @@ impl Compactor {
     ) -> Result<RetentionReport, CatalogError> {
         let retention = self.deps.limits.for_tenant(tenant).longest_retention_period();
         let is_disk_full = self.deps.bucket.free_disk_space_level() < FreeSpaceLevel::Enough;
-        let (due, expiry) =
-            self.find_overdue_blocks(tenant, state, CleanupReason::Expired, retention, self.grace_period()).await?;
+        let (due, expiry) = self
+            .find_overdue_blocks(tenant, state, BlockRemovalCondition::Expired, retention, self.grace_period())
+            .await?;
         let leaving = describe_blocks_to_remove(due.iter().map(|block| &*state.blocks[block]));
         let removed = if is_disk_full { self.evict(tenant, &due).await } else { self.remove(tenant, due).await };
         self.end_removal(tenant, &leaving).await;
@@ -81,7 +82,7 @@ impl Compactor {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        condition: CleanupReason,
+        condition: BlockRemovalCondition,
         retention: Duration,
         grace: Duration,
     ) -> Result<(Vec<Ulid>, RetentionReport), CatalogError> {
@@ -94,14 +95,12 @@ impl Compactor {
         let onset = |overdue| if is_sudden(overdue) { CleanupOnset::Sudden } else { CleanupOnset::Normal };
         let expired =
             |meta: &BlockMeta| Some((meta.ulid, onset(time_past_retention(meta.max_time_ns, retention, now_ns)?)));
-        let blocks = state.blocks.values().filter(|meta| !meta.is_hourly || condition == CleanupReason::Expired);
+        let blocks =
+            state.blocks.values().filter(|meta| !meta.is_hourly || condition == BlockRemovalCondition::Expired);
         let blocks = Vec::from_iter(blocks.map(Arc::as_ref));
         let expired = blocks.iter().filter_map(|meta| expired(meta)).collect();
-        let waits = self
-            .deps
-            .catalog
-            .advance_grace_periods_before_cleanup(tenant, condition, expired, self.config.retention_grace)
-            .await?;
+        let waits =
+            self.deps.catalog.track_grace_periods(tenant, condition, expired, self.config.retention_grace).await?;
         let is_sudden = warn_if_sudden(tenant, &blocks, &waits, retention, grace);
         let (mut due, waiting): (Vec<Ulid>, Vec<Ulid>) =
             waits.keys().partition(|block| waits[block].elapsed() >= grace);

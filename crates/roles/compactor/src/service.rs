@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{IngesterDiscoveryForDeletes, ProfileRemovalListener};
-use flamelake_catalog::{CatalogError, CatalogStore, CleanupReason, Ulid};
+use flamelake_catalog::{BlockRemovalCondition, CatalogError, CatalogStore, Ulid};
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, FreeSpaceLevel};
@@ -23,7 +23,7 @@ use tracing::warn;
 use crate::active_merges::ActiveMerges;
 use crate::agenda::{Agenda, CatalogSummary};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
-use crate::delete::DeleteRoundScope;
+use crate::delete::DeleteRequestFilter;
 use crate::metrics::Metrics;
 use crate::ownership::TenantOwnership;
 use crate::shared_tenants::SharedTenants;
@@ -144,14 +144,14 @@ impl Compactor {
         };
         let deleting = async {
             loop {
-                self.process_delete_requests(DeleteRoundScope::AllOwnedTenants).await;
+                self.process_delete_requests(DeleteRequestFilter::AllOwnedTenants).await;
                 let next = self.deps.clock.sleep(self.config.cleanup_interval);
                 let mut next = std::pin::pin!(next);
                 loop {
                     tokio::select! {
                         biased;
                         () = &mut next => break,
-                        () = self.delete_accepted.notified() => self.process_delete_requests(DeleteRoundScope::NewlyAccepted).await,
+                        () = self.delete_accepted.notified() => self.process_delete_requests(DeleteRequestFilter::NewlyAccepted).await,
                     }
                 }
             }
@@ -210,7 +210,7 @@ impl Compactor {
     async fn clean(&self, tenant: &TenantId, findings: &Mutex<CleanupTotals>) -> Result<(), CatalogError> {
         // Only the compactor that is responsible for the tenant cleans up, so that each destroyed block is logged once.
         if !self.deps.ownership.owns(tenant) {
-            self.deps.catalog.stop_grace_periods(tenant);
+            self.deps.catalog.pause_grace_periods(tenant);
             self.summable.lock().remove(tenant);
             return Ok(());
         }
@@ -227,8 +227,8 @@ impl Compactor {
                 self.metrics.cleanup_failures_total.inc();
                 warn!(%tenant, error = &error as &dyn std::error::Error, "the disk is nearly full, and replacing old profiles with one sum per hour to make room has failed: free some space, or enlarge the disk");
             }
-            let waits = [CleanupReason::Expired, CleanupReason::Summable]
-                .map(|condition| self.deps.catalog.has_pending_cleanup_timers(tenant, condition));
+            let waits = [BlockRemovalCondition::Expired, BlockRemovalCondition::Summable]
+                .map(|condition| self.deps.catalog.grace_periods_need_update(tenant, condition));
             self.agenda.set_retention_idle(tenant, !waits.contains(&true));
             let mut findings = findings.lock();
             findings.expired_bytes += expiry.waiting_bytes + of_singles.waiting_bytes;
@@ -246,7 +246,7 @@ impl Compactor {
     async fn needs_sweep(&self, tenant: &TenantId, facts: &CatalogSummary) -> Result<bool, CatalogError> {
         let now = self.deps.clock.monotonic();
         if self.agenda.is_sweep_due(tenant, now, self.now_ms())
-            || self.deps.catalog.has_pending_cleanup_timers(tenant, CleanupReason::Unlisted)
+            || self.deps.catalog.grace_periods_need_update(tenant, BlockRemovalCondition::Unlisted)
             || self.deps.bucket.free_disk_space_level() != FreeSpaceLevel::Enough
         {
             return Ok(true);
@@ -297,7 +297,7 @@ impl Compactor {
             let age_ms =
                 i64::try_from(retention.saturating_add(self.config.retention_grace).as_millis()).unwrap_or(i64::MAX);
             let expired_ms = if retention.is_zero() { i64::MIN } else { self.now_ms().saturating_sub(age_ms) };
-            self.deps.catalog.prune_departed_ingester_watermarks(tenant, &state, &names, expired_ms).await?;
+            self.deps.catalog.prune_obsolete_watermarks(tenant, &state, &names, expired_ms).await?;
         }
         if self.close_stray_marks(tenant, &state).await.inspect_err(|_| self.agenda.require_sweep(tenant))? {
             self.agenda.require_sweep(tenant);

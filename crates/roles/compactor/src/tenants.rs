@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{BroadcastHandler, decode_broadcast_json, encode_cluster_message_as_json};
+use flamelake_api::roles::inquiry::{
+    ClusterBroadcastHandler, decode_cluster_message_from_json, encode_cluster_message_as_json,
+};
 use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::{StatusError, TenantId};
 
@@ -18,7 +20,7 @@ impl Compactor {
         let (owned, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|tenant| self.deps.ownership.owns(tenant));
         let is_owned = |tenant: &TenantId| owned.binary_search(tenant).is_ok();
         for tenant in others.iter().chain(&self.agenda.retain(is_owned)) {
-            self.deps.catalog.stop_grace_periods(tenant);
+            self.deps.catalog.pause_grace_periods(tenant);
         }
         self.excluded.lock().retain(|tenant, _| is_owned(tenant) || self.shared.contains(tenant));
         Ok(owned)
@@ -72,9 +74,9 @@ impl Compactor {
 /// Answers requests for the stored size of each tenant that this compactor is responsible for. The request can restrict the answer to
 /// tenants that have a size limit.
 #[async_trait::async_trait]
-impl BroadcastHandler for Compactor {
+impl ClusterBroadcastHandler for Compactor {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
-        let only_limited = decode_broadcast_json::<bool>(request)?;
+        let only_limited = decode_cluster_message_from_json::<bool>(request)?;
         let mut sizes = self.agenda.sizes();
         sizes.retain(|(tenant, _)| {
             (!only_limited || self.deps.limits.for_tenant(tenant).max_stored_bytes.0 > 0)

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_catalog::CleanupOnset;
-use flamelake_catalog::{CatalogError, CleanupReason, Ulid};
+use flamelake_catalog::{BlockRemovalCondition, CatalogError, CleanupOnset, Ulid};
 use flamelake_model::TenantId;
 use tracing::info;
 
@@ -16,10 +15,10 @@ impl Compactor {
     /// Either the cleanup of unused files is running (`is_sweeping`), or an expired upload is still in its grace period.
     pub(crate) async fn expire_uploads(&self, tenant: &TenantId, is_sweeping: bool) -> Result<(), CatalogError> {
         let limits = self.deps.limits.for_tenant(tenant);
-        let condition = CleanupReason::ExpiredUpload;
+        let condition = BlockRemovalCondition::ExpiredUpload;
         let grace = self.config.retention_grace;
         if !((is_sweeping && limits.retention_includes_uploads)
-            || self.deps.catalog.has_pending_cleanup_timers(tenant, condition))
+            || self.deps.catalog.grace_periods_need_update(tenant, condition))
         {
             return Ok(());
         }
@@ -37,7 +36,7 @@ impl Compactor {
         let waits = self
             .deps
             .catalog
-            .advance_grace_periods_before_cleanup(
+            .track_grace_periods(
                 tenant,
                 condition,
                 expired.keys().map(|id| (*id, CleanupOnset::Normal)).collect(),

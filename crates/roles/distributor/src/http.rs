@@ -104,8 +104,8 @@ impl Distributor {
             // The label `__delta__="true"` declares cumulative values, and was needed only to warn the client about them. Remove it, so
             // that it does not count against the limit on labels.
             one.labels.retain(|(name, value)| name != label_name::CONVERT_TO_DELTAS_LABEL || value != "true");
-            if is_average && one.label(label_name::LABEL_LISTING_GAUGE_TYPES).is_empty() {
-                one.labels.push((label_name::LABEL_LISTING_GAUGE_TYPES.to_owned(), ALL_TYPES.to_owned()));
+            if is_average && one.label(label_name::GAUGE_SAMPLE_TYPES_LABEL).is_empty() {
+                one.labels.push((label_name::GAUGE_SAMPLE_TYPES_LABEL.to_owned(), ALL_TYPES.to_owned()));
             }
         }
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();

@@ -134,7 +134,7 @@ mod tests {
     #[test]
     fn names_are_bounded_and_markers_stay_hidden() {
         let mut labels = LabelValues::default();
-        labels.insert(flamelake_model::label_name::LABEL_LISTING_GAUGE_TYPES, "space");
+        labels.insert(flamelake_model::label_name::GAUGE_SAMPLE_TYPES_LABEL, "space");
         assert_eq!(labels.samples().count(), 0);
         (0..2 * NAMES_MAX).for_each(|name| labels.insert(&name.to_string(), "value"));
         assert_eq!(labels.samples().count(), NAMES_MAX);

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_api::roles::{ProfileToAppend, SourceMapLookup};
+use flamelake_api::roles::{ProfileToAppend, SourceMapLookupResult};
 use flamelake_config::format_duration;
 use flamelake_formats::ProfileContent;
 use flamelake_model::source_map::JavaScriptStackFrame;
@@ -130,7 +130,7 @@ pub(crate) struct DecodedProfile {
 
 impl DecodedProfile {
     /// Replaces the stack frames of bundled JavaScript with the original ones that were found in source maps.
-    pub(crate) fn apply_source_maps(&mut self, originals: SourceMapLookup) {
+    pub(crate) fn apply_source_maps(&mut self, originals: SourceMapLookupResult) {
         self.decoder.replace_javascript_frames(&originals.frames);
         let note = |problem| DroppedData::new(DiscardReason::SourceMapUnused, 0, problem);
         self.tally.dropped_parts.extend(originals.problem.map(note));
@@ -204,7 +204,7 @@ impl Pipeline<'_> {
         self.tally.bytes = content.size_bytes();
         let stats = match content {
             ProfileContent::Pprof(pprof) => self.decoder.decode(&pprof, bytes_max),
-            ProfileContent::Tables(tables) => self.decoder.load_converted_profile(*tables, bytes_max),
+            ProfileContent::Tables(tables) => self.decoder.load_tables(*tables, bytes_max),
         };
         let stats = stats.inspect_err(|error| {
             if matches!(error, DecodeError::TooLarge { .. }) {
@@ -310,8 +310,8 @@ impl Pipeline<'_> {
         if *decision == SamplingDecision::Stripped {
             self.decoder.collapse_into_one_sample();
         }
-        self.decoder.normalise();
-        let samples = self.decoder.normalised_sample_count();
+        self.decoder.normalise_samples();
+        let samples = self.decoder.sample_count_after_normalising();
         let negatives = self.decoder.count_negative_values();
         let message = || {
             format!(
@@ -360,9 +360,9 @@ impl Pipeline<'_> {
         for group in &mut split.groups {
             // Remove the hidden label `__states__` while the labels are checked, so that it does not count against the label limits. It
             // lists the sample types that queries average over time.
-            set(&mut group.labels, label_name::LABEL_LISTING_GAUGE_TYPES, None);
+            set(&mut group.labels, label_name::GAUGE_SAMPLE_TYPES_LABEL, None);
             if *decision == SamplingDecision::Stripped {
-                set(&mut group.labels, label_name::SAMPLED_OUT_MARKER, Some("true"));
+                set(&mut group.labels, label_name::TOTALS_ONLY_LABEL, Some("true"));
             }
             if limits.sanitizes {
                 self.tally.sanitized += labels::sanitize(&mut group.labels)?;
@@ -371,8 +371,8 @@ impl Pipeline<'_> {
             labels::check(&group.labels, limits)?;
             let annotation =
                 if let SamplingDecision::Sampled(annotation) = decision { Some(&**annotation) } else { None };
-            set(&mut group.labels, label_name::SAMPLING_RULE, annotation);
-            set(&mut group.labels, label_name::LABEL_LISTING_GAUGE_TYPES, states.as_deref());
+            set(&mut group.labels, label_name::SAMPLING_RULE_LABEL, annotation);
+            set(&mut group.labels, label_name::GAUGE_SAMPLE_TYPES_LABEL, states.as_deref());
         }
         if shed > 0 {
             let message = format!(
@@ -388,8 +388,8 @@ impl Pipeline<'_> {
     /// up.
     fn states(&self) -> Option<String> {
         let label = |name| labels::get(&self.job.labels, name);
-        let declared = Some(label(label_name::LABEL_LISTING_GAUGE_TYPES)).filter(|declared| !declared.is_empty());
-        let declared = declared.or_else(|| self.decoder.looks_like_custom_go_profile().then_some(ALL_TYPES))?;
+        let declared = Some(label(label_name::GAUGE_SAMPLE_TYPES_LABEL)).filter(|declared| !declared.is_empty());
+        let declared = declared.or_else(|| self.decoder.looks_like_go_count_profile().then_some(ALL_TYPES))?;
         let types = self.decoder.sample_types().map(|(kind, _)| sanitise_profile_type_part(&kind).into_owned());
         declared_states(declared, label(label_name::NAME), &types.collect::<Vec<_>>())
     }
@@ -432,7 +432,7 @@ impl Pipeline<'_> {
         let ProfileJob { id, labels, sent_labels, repeat, .. } = self.job;
         let labels = sent_labels.as_ref().unwrap_or(labels);
         let tenant = &self.request.tenant;
-        let content = self.decoder.content_identity_bytes();
+        let content = self.decoder.bytes_to_hash_for_id();
         ProfileIdentity { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
     }
 

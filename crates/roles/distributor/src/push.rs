@@ -18,7 +18,6 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::{DiscardReason, PushError};
 use crate::inflight::InflightReservation;
-use crate::labels;
 use crate::prepare::PreparedProfile;
 use crate::rate_limit::format_binary_size;
 use crate::refusals::{self, DiscardReport};
@@ -26,7 +25,7 @@ use crate::relabel::PushRules;
 use crate::report::{BUSY_RETRY_AFTER, Outcome, ProfileRef, PushReport};
 use crate::request::{ProfileJob, Request, recording_span};
 use crate::route::to_client_error;
-use crate::{Distributor, IncomingSeries, PushBatch, UnvalidatedProfile};
+use crate::{Distributor, IncomingSeries, PushBatch, UnvalidatedProfile, labels};
 
 /// A push gets one `distributor.push.timeout` for each started portion of this many bytes. For example, 9 MiB of encoded profiles get three
 /// times the timeout.

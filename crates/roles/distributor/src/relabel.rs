@@ -2,8 +2,7 @@
 
 use flamelake_config::{BuiltInRelabelRulesPosition, Limits};
 use flamelake_model::label_name;
-use flamelake_model::relabel::RelabelOutcome;
-use flamelake_model::relabel::{RelabelConfig, RelabelError, RelabelRules};
+use flamelake_model::relabel::{RelabelConfig, RelabelError, RelabelOutcome, RelabelRules};
 
 const NAME_REPLACED: &str = "__name_replaced__";
 

@@ -9,7 +9,8 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
 use flamelake_api::roles::inquiry::{
-    BroadcastHandler, Broadcaster, ClusterBroadcastTopic, decode_broadcast_json, encode_cluster_message_as_json,
+    ClusterBroadcastHandler, ClusterBroadcastTopic, ClusterBroadcaster, decode_cluster_message_from_json,
+    encode_cluster_message_as_json,
 };
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
@@ -33,10 +34,10 @@ enum Report {
 }
 
 #[async_trait]
-impl BroadcastHandler for Distributor {
+impl ClusterBroadcastHandler for Distributor {
     /// Returns this distributor's part of a report, with one entry for each requested tenant.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
-        let (report, names): (Report, Vec<String>) = decode_broadcast_json(request)?;
+        let (report, names): (Report, Vec<String>) = decode_cluster_message_from_json(request)?;
         let tenants = names.iter().flat_map(|name| TenantId::parse(name));
         let sample =
             |tenant: TenantId| self.series.sample(&tenant, PushLimits::from(&*self.limits.for_tenant(&tenant)).series);
@@ -54,14 +55,18 @@ impl BroadcastHandler for Distributor {
 
 #[derive(Clone)]
 struct Reports {
-    members: Arc<dyn Broadcaster>,
+    members: Arc<dyn ClusterBroadcaster>,
     tenancy: TenancyMode,
     clock: SharedClock,
 }
 
 /// Returns the routes for the reports on discarded profiles, costs and cardinality. The tools of `/mcp` call them too, to explain why they
 /// find no profiles.
-pub fn push_statistics_routes(broadcaster: Arc<dyn Broadcaster>, tenancy: TenancyMode, clock: SharedClock) -> Router {
+pub fn routes_for_push_statistics(
+    broadcaster: Arc<dyn ClusterBroadcaster>,
+    tenancy: TenancyMode,
+    clock: SharedClock,
+) -> Router {
     Router::new()
         .route("/api/v1/discarded", get(discarded))
         .route("/api/v1/costs", get(costs))
@@ -85,7 +90,7 @@ impl Reports {
             .await;
         let encode = move || {
             let parts = Vec::from_iter(
-                answers.iter().filter_map(|(_, answer)| decode_broadcast_json(answer.as_ref().ok()?).ok()),
+                answers.iter().filter_map(|(_, answer)| decode_cluster_message_from_json(answer.as_ref().ok()?).ok()),
             );
             let missing = answers.len() - parts.len();
             Json(join(parts, missing)).into_response()

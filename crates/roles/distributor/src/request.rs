@@ -40,7 +40,7 @@ pub(crate) struct ProfileJob {
 /// are.
 pub(crate) fn recording_span(jobs: &[ProfileJob]) -> Duration {
     let time = |job: &ProfileJob| match &job.content {
-        ProfileContent::Tables(tables) if job.id == jobs[0].id && !job.id.is_empty() => Some(tables.time_ns()),
+        ProfileContent::Tables(tables) if job.id == jobs[0].id && !job.id.is_empty() => Some(tables.start_time_ns()),
         _ => None,
     };
     let times: Vec<i64> = jobs.iter().map(time).collect::<Option<_>>().unwrap_or_default();

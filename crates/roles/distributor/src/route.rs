@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::{AppendRequest, IngesterAppendApi, NamedMemberClient, ProfileToAppend, PushRouter};
+use flamelake_api::roles::{AppendRequest, ClusterMemberClient, IngesterAppendApi, ProfileToAppend, PushRouter};
 use flamelake_config::ByteSize;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
@@ -64,7 +64,7 @@ struct PendingFrame {
     /// The position of this encoded profile in the append request.
     at: usize,
     frame: Bytes,
-    candidates: Arc<[NamedMemberClient<dyn IngesterAppendApi>]>,
+    candidates: Arc<[ClusterMemberClient<dyn IngesterAppendApi>]>,
     /// The index of the ingester to try first, in the list of candidate ingesters.
     first: usize,
     /// The number of ingesters that have refused this profile so far.
@@ -73,7 +73,7 @@ struct PendingFrame {
 
 impl PendingFrame {
     /// The next ingester to try, counting from `first` and wrapping around. `None` if no attempts remain.
-    fn candidate(&self) -> Option<&NamedMemberClient<dyn IngesterAppendApi>> {
+    fn candidate(&self) -> Option<&ClusterMemberClient<dyn IngesterAppendApi>> {
         let in_reach = self.refusals < self.candidates.len().min(INGESTERS_MAX);
         in_reach.then(|| &self.candidates[(self.first + self.refusals) % self.candidates.len()])
     }
@@ -82,7 +82,7 @@ impl PendingFrame {
 /// The ingesters for a service. The service's series are divided among the first `shards` of them. The others are their neighbours on the
 /// hash ring, which serve as fallbacks.
 struct Candidates {
-    members: Arc<[NamedMemberClient<dyn IngesterAppendApi>]>,
+    members: Arc<[ClusterMemberClient<dyn IngesterAppendApi>]>,
     shards: usize,
 }
 

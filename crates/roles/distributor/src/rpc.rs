@@ -11,9 +11,8 @@ use prost::Message as _;
 
 use crate::declarations::report_cumulative;
 use crate::error::DiscardReason;
-use crate::otlp;
 use crate::refusals::DiscardReport;
-use crate::{Distributor, IncomingSeries, ProfileContent, PushBatch, UnvalidatedProfile};
+use crate::{Distributor, IncomingSeries, ProfileContent, PushBatch, UnvalidatedProfile, otlp};
 
 const PUSH: &str = "/push.v1.PusherService/Push";
 /// The OTLP paths: one for gRPC and two for HTTP. Some collectors are configured with the prefix `/otlp`.

@@ -37,7 +37,7 @@ impl<'a> SampleLabelFilter<'a> {
     /// be needed to tell processes apart.
     pub(crate) fn contains(&self, name: &str) -> bool {
         let is_of_push = || self.push_labels.iter().any(|(own, _)| own == name || own.replace('.', "_") == name);
-        self.meanings.iter().any(|meaning| meaning.applies_to_label_name(name)) && !is_of_push()
+        self.meanings.iter().any(|meaning| meaning.includes_label_name(name)) && !is_of_push()
     }
 
     pub(crate) fn remove_from(&self, labels: &mut LabelPairs) {
@@ -49,7 +49,7 @@ impl<'a> SampleLabelFilter<'a> {
 /// the whole profile to be refused, and the sender cannot shorten it.
 pub(crate) fn truncate_long_values(labels: &mut LabelPairs, push_labels: &[(String, String)], bytes_max: usize) {
     for (name, value) in labels.iter_mut().filter(|(_, value)| value.len() > bytes_max) {
-        let is_of_profiler = WellKnownLabelKind::Detail.applies_to_label_name(name)
+        let is_of_profiler = WellKnownLabelKind::Detail.includes_label_name(name)
             || labels::get(push_labels, label_name::PYROSCOPE_SPY) == "datadog";
         if is_of_profiler && labels::get(push_labels, name).is_empty() {
             value.truncate(value.floor_char_boundary(bytes_max));

@@ -9,7 +9,6 @@ use flamelake_model::relabel::RelabelRules;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 
-use crate::DistributorConfig;
 use crate::active_series::ActiveSeries;
 use crate::distributors::DistributorCountFn;
 use crate::inflight::InflightBytes;
@@ -17,8 +16,8 @@ use crate::metrics::Metrics;
 use crate::prepare::Preparer;
 use crate::rate_limit::RateLimiter;
 use crate::refusals::Refusals;
-use crate::relabel;
 use crate::workers::Workers;
+use crate::{DistributorConfig, relabel};
 
 /// The dependencies of a distributor.
 #[derive(Clone)]

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::{SourceMapLookup, SourceMaps};
+use flamelake_api::roles::{SourceMapLookupResult, SourceMaps};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{StatusError, TenantId, label_name};
 use flamelake_runtime::fair::{FairPermit, FairSemaphore};
@@ -58,7 +58,7 @@ impl Workers {
         let service = labels::get(&labels, label_name::SERVICE_NAME);
         let originals = match maps {
             Some((maps, version)) => maps.find_originals(&request.tenant, service, version, &frames).await,
-            None => SourceMapLookup::default(),
+            None => SourceMapLookupResult::default(),
         };
         let turn = self.threads.acquire(&request.tenant).await;
         let preparer = Arc::clone(&self.preparer);

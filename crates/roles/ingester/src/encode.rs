@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_block::meta::WriteAheadLogRange;
-use flamelake_block::partition::{PartitionStream, cleared_stack_usage_mask};
+use flamelake_block::partition::{StreamingPartition, cleared_stack_usage_mask};
 use flamelake_block::writer::{BlockProvenance, FinishedBlock, PARTITIONS_MAX, WriteError, write_block};
 use flamelake_catalog::{CatalogState, CatalogStore};
-use flamelake_model::rows::RowsOfOneSeries;
+use flamelake_model::rows::ProfilesOfOneSeries;
 use flamelake_model::{Labels, TenantId};
 use flamelake_symbols::SymbolSource;
 
@@ -23,7 +23,7 @@ pub(crate) fn encode_blocks(
     generations: &[Arc<Generation>],
 ) -> Result<Vec<FinishedBlock>, WriteError> {
     let write_one = |parts: &[Vec<UncoveredRows<'_>>]| {
-        let ulid = catalog.next_block_id(state);
+        let ulid = catalog.generate_block_id(state);
         let log_ranges = log_ranges(generations, state);
         let identity = BlockProvenance { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources: Vec::new() };
         write_block(identity, parts.iter().map(|heads| partition_rows(heads)))
@@ -83,7 +83,7 @@ fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a
 
 /// Streams the rows of one service to the block writer. Series are copied one at a time, because copying all of them at once could double
 /// the memory use.
-fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
+fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> StreamingPartition<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
     let mut used_stacks = cleared_stack_usage_mask(&*symbols);
     let mut samples = 0;
@@ -107,7 +107,7 @@ fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
             by_labels.entry(&series.labels).or_default().push((chunk, first));
         }
     }
-    PartitionStream {
+    StreamingPartition {
         service_name: heads[0].head.service_name.to_string(),
         symbols,
         used_stacks,
@@ -117,7 +117,7 @@ fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
 }
 
 /// Copies the profiles of a series, sorted by time and id. Each chunk comes with the index of its first profile that is not yet in a block.
-fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> RowsOfOneSeries {
+fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> ProfilesOfOneSeries {
     let mut order: Vec<(&Chunk, usize)> =
         chunks.iter().flat_map(|(chunk, first)| (*first..chunk.profiles.len()).map(|at| (*chunk, at))).collect();
     order.sort_by_key(|(chunk, at)| (chunk.profiles[*at].time_ns, chunk.profiles[*at].id));
@@ -126,7 +126,7 @@ fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> RowsOfOneSeries {
     order.dedup_by(|(chunk, at), (first, first_at)| {
         chunk.profiles[*at].id == first.profiles[*first_at].id && chunk.seqs[*at] != first.seqs[*first_at]
     });
-    let mut rows = RowsOfOneSeries { labels: labels.clone(), ..RowsOfOneSeries::default() };
+    let mut rows = ProfilesOfOneSeries { labels: labels.clone(), ..ProfilesOfOneSeries::default() };
     let has_spans = chunks.iter().any(|(chunk, _)| !chunk.spans.is_empty());
     let has_traces = chunks.iter().any(|(chunk, _)| !chunk.traces.is_empty());
     for (chunk, at) in order {
@@ -135,7 +135,7 @@ fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> RowsOfOneSeries {
     rows
 }
 
-fn copy_profile(rows: &mut RowsOfOneSeries, chunk: &Chunk, at: usize, has_spans: bool, has_traces: bool) {
+fn copy_profile(rows: &mut ProfilesOfOneSeries, chunk: &Chunk, at: usize, has_spans: bool, has_traces: bool) {
     let mut row = chunk.profiles[at];
     let samples = row.samples_start as usize..row.samples_end as usize;
     row.samples_start = rows.stacks.len() as u32;

@@ -10,9 +10,8 @@ use std::sync::Arc;
 use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogState, Commit, UnflushedRowsMarker};
-use flamelake_journal::LogDeletionOutcome;
 use flamelake_journal::{
-    JournalError, LogId, LogStore, ReplayableLogHandle, WriteAheadLogSegment, open_replayable_logs,
+    JournalError, LogDeletionOutcome, LogId, LogStore, ReplayableLogHandle, WriteAheadLogSegment, open_replayable_logs,
 };
 use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId, TimestampNs};
 use flamelake_pprof::frame::ProfileFrame;
@@ -84,7 +83,7 @@ pub(crate) async fn recover(
     let started = shared.clock.monotonic();
     let epochs = open_replayable_logs(logs, ingester, None).await?;
     if !epochs.is_empty() {
-        shared.catalog.mark_installation_as_existing();
+        shared.catalog.disable_immediate_format_upgrade();
     }
     let mut existing_logs: BTreeSet<String> = epochs.iter().map(ReplayableLogHandle::log_name).collect();
     existing_logs.extend(logs_in_bucket(shared, ingester).await?);

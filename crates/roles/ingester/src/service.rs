@@ -6,14 +6,12 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
-use flamelake_journal::LogPosition;
-use flamelake_journal::{JournalConfig, LogId, ReplayableLogHandle};
+use flamelake_journal::{JournalConfig, LogId, LogPosition, ReplayableLogHandle};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::{SupervisorError, boxed};
 use tracing::{info, warn};
 
-use crate::append;
 use crate::config::IngesterConfig;
 use crate::deps::IngesterDeps;
 use crate::error::IngesterError;
@@ -22,12 +20,11 @@ use crate::flush_due::flush_due;
 use crate::head::TenantHead;
 use crate::head::memory::default_bytes_max;
 use crate::keep_log::open_and_maintain;
-use crate::keep_marks;
 use crate::metrics::Metrics;
-use crate::query;
 use crate::recovery::{self, LogOwner};
 use crate::shared::IngesterState;
 use crate::side_heads::SideHeads;
+use crate::{append, keep_marks, query};
 
 /// How often the age and size of each tenant's in-memory rows are checked.
 const TICK: Duration = Duration::from_secs(1);
@@ -120,7 +117,7 @@ impl Ingester {
     /// Recovers the write-ahead logs of all ingester ids other than `own_ingester_id`. Use it only on a server without a cluster. There,
     /// such logs were written by the same server under an earlier `ring.instance-id`.
     #[boxed]
-    pub async fn recover_other_ingesters(&self, own_ingester_id: &str) -> Result<(), IngesterError> {
+    pub async fn recover_orphaned_wals(&self, own_ingester_id: &str) -> Result<(), IngesterError> {
         for name in self.ingester_ids_with_wal().await?.iter().filter(|name| *name != own_ingester_id) {
             if recovery::has_segments(&self.deps.logs, name).await? {
                 self.recover_dead_ingester(name).await?;

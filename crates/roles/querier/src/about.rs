@@ -28,7 +28,7 @@ pub(crate) fn rpc(has_rules: bool) -> RpcRouter {
             MethodIdempotence::Yes,
             move |_, _: capabilities::GetFeatureFlagsRequest| async move { Ok(feature_flags(has_rules)) },
         )
-        .with_unary_method_without_tenant(
+        .with_tenantless_method(
             "/version.v1.Version/Version",
             MethodIdempotence::Yes,
             |_, _: version::VersionRequest| async { Ok(version::VersionResponse { querier_api: QUERIER_API }) },

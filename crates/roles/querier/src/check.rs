@@ -141,7 +141,7 @@ impl Checker<'_> {
         let max_nodes = if self.limits.nodes_on_merge_profile {
             self.limits.max_nodes(input.max_nodes)?
         } else {
-            FlameGraphNodeLimit::from_uncapped_request(input.max_nodes)
+            FlameGraphNodeLimit::unlimited_unless_positive(input.max_nodes)
         };
         let selection = select(profile_type.clone(), &input.label_selector, range)?;
         let go_pgo = input.filter.go_pgo;

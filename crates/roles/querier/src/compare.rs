@@ -13,9 +13,8 @@
 mod side;
 mod slices;
 
-use flamelake_analysis::compare::BlamedFunction;
 use flamelake_analysis::compare::{
-    Comparison, ComparisonParameters, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions,
+    Comparison, ComparisonParameters, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions, RegressionCulprit,
     compare_profile_sets,
 };
 use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
@@ -147,8 +146,8 @@ impl Querier {
         }
         let mut found = run_blocking(move || compare_profile_sets(sides.each_ref(), &table, &setup, &options)).await?;
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
-        if let Some(BlamedFunction { name: function, explanation }) = found.blamed_function_mut()
-            && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.blamed_callee_filter())).await
+        if let Some(RegressionCulprit { name: function, explanation }) = found.regression_culprit_mut()
+            && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.stack_filter_for_costly_callee())).await
         {
             explanation.set_blamed_line(&lines);
             found.summary = found.summarise(str::to_owned);

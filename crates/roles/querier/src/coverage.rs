@@ -1,9 +1,9 @@
 //! Reads when each selected process pushed profiles, and their durations and totals. This is called the *coverage*. `flamelake_analysis`
 //! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
 
-use flamelake_analysis::reading::{AggregatedProfileValues, ProfileAggregationParams, TimeSteps};
-use flamelake_model::coverage::{PushSummaries, PushSummariesQuery};
-use flamelake_model::process::SampleLabelNames;
+use flamelake_analysis::reading::{ProfileAggregationParams, ProfileAggregator, TimeSteps};
+use flamelake_model::coverage::{ProfilingActivity, ProfilingActivityQuery};
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
 
@@ -45,7 +45,7 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &CoverageInput,
-    ) -> Result<AggregatedProfileValues, StatusError> {
+    ) -> Result<ProfileAggregator, StatusError> {
         let first = input.selections.first().and_then(|first| Some((first.range, first.profile_type.clone()?)));
         let (range, profile_type) =
             first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type: specify one"))?;
@@ -55,7 +55,7 @@ impl Querier {
             steps = TimeSteps::new(range, Some(step_ms));
         }
         let mut cell_ms = steps.push_summary_resolution_ms();
-        let mut sample_labels = SampleLabelNames::default();
+        let mut sample_labels = SampleLabelNamesByService::default();
         let parts = loop {
             match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
                 Ok(parts) => break parts,
@@ -72,7 +72,7 @@ impl Querier {
             }
         };
         let scope = ProfileAggregationParams { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
-        run_blocking(move || AggregatedProfileValues::new(parts, scope)).await
+        run_blocking(move || ProfileAggregator::new(parts, scope)).await
     }
 
     /// Queries when profiles of each selected type were pushed, and their totals.
@@ -84,23 +84,23 @@ impl Querier {
         caller: &Caller,
         input: &CoverageInput,
         cell_ms: i64,
-        sample_labels: &mut SampleLabelNames,
-    ) -> Result<Vec<PushSummaries>, StatusError> {
+        sample_labels: &mut SampleLabelNamesByService,
+    ) -> Result<Vec<ProfilingActivity>, StatusError> {
         for _ in 0..ROUNDS_MAX {
             let mut all = Vec::new();
-            let mut new_labels = SampleLabelNames::default();
+            let mut new_labels = SampleLabelNamesByService::default();
             for selection in &input.selections {
-                let query = PushSummariesQuery {
+                let query = ProfilingActivityQuery {
                     selection: selection.clone(),
                     profile_ids: input.profile_ids.clone(),
-                    // Also group by the label `SAMPLING_RULE`, which says what fraction of the pushed profiles was stored.
-                    // `AggregatedProfileValues::new` expects it to be the last label.
-                    group_by: [&input.group_by[..], &[label_name::SAMPLING_RULE.to_owned()]].concat(),
+                    // Also group by the label `SAMPLING_RULE_LABEL`, which says what fraction of the pushed profiles was stored.
+                    // `ProfileAggregator::new` expects it to be the last label.
+                    group_by: [&input.group_by[..], &[label_name::SAMPLING_RULE_LABEL.to_owned()]].concat(),
                     cell_ms,
                     sample_labels: sample_labels.clone(),
                     may_pool: input.may_pool,
                 };
-                let mut answer: PushSummaries = self.execute(caller, PartialQuery::Coverage(query)).await?;
+                let mut answer: ProfilingActivity = self.execute(caller, PartialQuery::Coverage(query)).await?;
                 new_labels.merge(std::mem::take(&mut answer.new_sample_labels));
                 all.push(answer);
             }

@@ -10,7 +10,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, NamedMemberClient, QueryIngesterLocator};
+use flamelake_api::roles::{ClusterMemberClient, IngesterQuery, IngesterQueryApi, QueryIngesterLocator};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_runtime::Backoff;
@@ -56,7 +56,7 @@ impl FailoverDeadline {
     /// leaves the cluster. An ingester whose log others cannot read is retried only once.
     pub(crate) async fn query(
         &self,
-        member: &NamedMemberClient<dyn IngesterQueryApi>,
+        member: &ClusterMemberClient<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialResultWithStats, StatusError> {
         tokio::select! {
@@ -74,7 +74,7 @@ impl FailoverDeadline {
 
     async fn retry_until_deadline(
         &self,
-        member: &NamedMemberClient<dyn IngesterQueryApi>,
+        member: &ClusterMemberClient<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialResultWithStats, StatusError> {
         let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
@@ -101,7 +101,7 @@ impl FailoverDeadline {
     /// only one of the answers.
     async fn query_or_fail_over(
         &self,
-        member: &NamedMemberClient<dyn IngesterQueryApi>,
+        member: &ClusterMemberClient<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Result<PartialResultWithStats, StatusError> {
         let is_unavailable = |answer: &Result<_, StatusError>| {
@@ -147,7 +147,7 @@ impl FailoverDeadline {
     /// Asks other ingesters in turn to answer from the log of `member`. Returns the result of the first that can, or `None` if none can.
     async fn query_stand_ins(
         &self,
-        member: &NamedMemberClient<dyn IngesterQueryApi>,
+        member: &ClusterMemberClient<dyn IngesterQueryApi>,
         request: &IngesterQuery,
     ) -> Option<Result<PartialResultWithStats, StatusError>> {
         for stand_in in self.ring.stand_ins(&member.name) {
@@ -182,7 +182,7 @@ fn cannot_stand_in(code: ErrorCode) -> bool {
 
 /// Queries the ingester, and retries once if it is unreachable, because the connection may have been stale.
 pub(crate) async fn query_with_retry(
-    member: &NamedMemberClient<dyn IngesterQueryApi>,
+    member: &ClusterMemberClient<dyn IngesterQueryApi>,
     request: &IngesterQuery,
 ) -> Result<PartialResultWithStats, StatusError> {
     match member.api.query(request.clone()).await {

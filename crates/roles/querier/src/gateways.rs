@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{NamedMemberClient, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
+use flamelake_api::roles::{ClusterMemberClient, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
 use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
@@ -47,7 +47,7 @@ struct Request {
 
 /// The blocks that are requested from one store-gateway.
 struct Group {
-    member: NamedMemberClient<dyn StoreGatewayApi>,
+    member: ClusterMemberClient<dyn StoreGatewayApi>,
     blocks: Vec<String>,
     /// The estimated number of rows to read from these blocks. This number is already included in the load that [`Traffic`] records for the
     /// store-gateway.
@@ -101,7 +101,7 @@ impl ShardedStoreGatewayClient {
     }
 
     /// Returns the store-gateways that are left to try for a block, in the order of the ring.
-    fn candidates(&self, block: &str, attempts: &Attempts) -> Vec<NamedMemberClient<dyn StoreGatewayApi>> {
+    fn candidates(&self, block: &str, attempts: &Attempts) -> Vec<ClusterMemberClient<dyn StoreGatewayApi>> {
         let untried = self.members.for_block(block).into_iter().filter(|member| !attempts.names.contains(&member.name));
         untried.take(GATEWAYS_MAX.saturating_sub(attempts.names.len())).collect()
     }
@@ -204,7 +204,7 @@ impl ShardedStoreGatewayClient {
             query: request.query.clone(),
             exclude_missing: request.exclude_missing,
         };
-        query.query.divide_tree_size_limit(calls);
+        query.query.divide_tree_size_limit(*calls);
         let part = await_and_charge(member.api.query(query)).await.inspect_err(|error| {
             if is_unavailable(error) {
                 warn!(gateway = member.name, %error, "a store-gateway is unavailable, so its blocks are requested from another store-gateway");

@@ -132,8 +132,10 @@ impl HourlySums {
                 " Sums that were made without the label {names} (hourly_labels) are left out, because the selector needs it."
             );
         }
-        let groups = group_by.iter().map(String::as_str).filter(|name| *name != label_name::SAMPLING_RULE);
-        if let Some(names) = list(groups.filter(|name| blocks.iter().any(|block| block.may_have_dropped_label(name)))) {
+        let groups = group_by.iter().map(String::as_str).filter(|name| *name != label_name::SAMPLING_RULE_LABEL);
+        if let Some(names) =
+            list(groups.filter(|name| blocks.iter().any(|block| block.hourly_sums_may_omit_label(name))))
+        {
             text +=
                 &format!(" Sums that were made without the label {names} are in the group that has no value for it.");
         }
@@ -143,12 +145,12 @@ impl HourlySums {
 
 /// Returns a selector that matches only single profiles.
 pub(crate) fn without_hourly_sums(selector: &Selector) -> Selector {
-    selector.clone().with_equal(label_name::LABEL_MARKING_HOURLY_SUMS, "")
+    selector.clone().with_equal(label_name::HOURLY_SUM_WEIGHT_LABEL, "")
 }
 
 /// Whether a selector can match hourly sums. It is false for the result of [`without_hourly_sums`].
 pub(crate) fn reads_hourly_sums(selector: &Selector) -> bool {
-    selector.may_match_series_with_label(label_name::LABEL_MARKING_HOURLY_SUMS, "100")
+    selector.may_match_series_with_label(label_name::HOURLY_SUM_WEIGHT_LABEL, "100")
 }
 
 /// Quotes the first few label names, escapes them to ASCII, and joins them with "or". Returns `None` for an empty list.

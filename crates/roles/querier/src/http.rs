@@ -39,7 +39,7 @@ use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QuerierError;
 use crate::merge::run_blocking;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::{AnswerWithMissingData, Caller};
+use crate::service::{Caller, PossiblyIncompleteAnswer};
 use crate::{Querier, about};
 
 /// The maximum number of `groupBy` parameters that are read. Validation then rejects a query that groups by too many labels.
@@ -114,7 +114,7 @@ impl Params {
         let terms = self
             .0
             .iter()
-            .filter(|(name, _)| StackFilter::is_keyword(name))
+            .filter(|(name, _)| StackFilter::is_filter_syntax_keyword(name))
             .map(|(name, value)| format_filter_term(name, value));
         SampleFilterInput {
             profile_ids: profile_id,
@@ -234,7 +234,7 @@ async fn render(
             Box::pin(ungrouped)
         )
     };
-    let AnswerWithMissingData { value: (graph, points, ungrouped), excluded } =
+    let PossiblyIncompleteAnswer { value: (graph, points, ungrouped), excluded } =
         Box::pin(querier.run(&caller, "render", all)).await?;
     let document = move || {
         let groups = series.group_by.first().map(|label| axis.groups(label, &points)).transpose()?;
@@ -245,7 +245,7 @@ async fn render(
             groups,
         ))
     };
-    json(AnswerWithMissingData { value: document, excluded }).await
+    json(PossiblyIncompleteAnswer { value: document, excluded }).await
 }
 
 async fn render_diff(
@@ -313,24 +313,24 @@ fn label_query_params(params: &Params, querier: &Querier) -> Result<(i64, i64, V
 }
 
 /// Builds and serialises a document on a blocking thread, so that it does not delay other connections.
-async fn json<T, F>(document: AnswerWithMissingData<F>) -> Result<Response, HttpError>
+async fn json<T, F>(document: PossiblyIncompleteAnswer<F>) -> Result<Response, HttpError>
 where
     T: Serialize,
     F: FnOnce() -> Result<T, StatusError> + Send + 'static,
 {
-    let AnswerWithMissingData { value: build, excluded } = document;
+    let PossiblyIncompleteAnswer { value: build, excluded } = document;
     let written = run_blocking(move || {
         let document = build()?;
         serde_json::to_vec(&document).map_err(|_| StatusError::from_error_with_code(&QuerierError::Mismatch))
     });
     let value = written.await??;
-    Ok(answer(AnswerWithMissingData { value, excluded }, |bytes| {
+    Ok(answer(PossiblyIncompleteAnswer { value, excluded }, |bytes| {
         ([(header::CONTENT_TYPE, "application/json")], bytes).into_response()
     }))
 }
 
 /// Builds a response, and adds a header that lists the excluded data if the answer is partial.
-fn answer<T>(answer: AnswerWithMissingData<T>, respond: impl FnOnce(T) -> Response) -> Response {
+fn answer<T>(answer: PossiblyIncompleteAnswer<T>, respond: impl FnOnce(T) -> Response) -> Response {
     let mut response = respond(answer.value);
     if let Some(value) = partial_header(&answer.excluded) {
         response.headers_mut().insert(PARTIAL_HEADER, value);

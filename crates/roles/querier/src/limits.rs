@@ -56,7 +56,7 @@ impl QueryLimits {
         Self {
             lookback,
             retention: limits.longest_retention_period(),
-            hourly_after: limits.age_when_summed_per_hour().unwrap_or_default(),
+            hourly_after: limits.profile_age_for_hourly_sums().unwrap_or_default(),
             length: if covers_all { Duration::ZERO } else { limits.max_query_length },
             samples: limits.max_query_samples,
             nodes_default: limits.max_flamegraph_nodes_default,

@@ -7,8 +7,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_catalog::CatalogState;
-use flamelake_catalog::IngestersToQuery;
+use flamelake_catalog::{CatalogState, IngestersToQuery};
 
 /// The ingesters that may hold rows of a tenant that are not in blocks yet, according to the tenant's catalog. Before an ingester accepts
 /// such rows, it registers in that catalog with an entry called a mark. Queries can skip the ingesters that are not registered.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, NamedMemberClient};
+use flamelake_api::roles::{ClusterMemberClient, IngesterQuery, IngesterQueryApi};
 use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
 use flamelake_model::{ErrorCode, StatusError};
 
@@ -13,7 +13,7 @@ use crate::merge::{gather, merge};
 /// The ingesters in the ring at the time a query was planned, and how to handle their failures.
 #[derive(Debug)]
 pub(crate) struct AllIngesters {
-    pub(crate) members: Vec<NamedMemberClient<dyn IngesterQueryApi>>,
+    pub(crate) members: Vec<ClusterMemberClient<dyn IngesterQueryApi>>,
     /// The ingesters that register in a tenant's catalog before they accept its rows. A query can skip such an ingester if the catalog does
     /// not name it.
     pub(crate) marking: BTreeSet<String>,

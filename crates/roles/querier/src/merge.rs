@@ -17,7 +17,7 @@ pub(crate) async fn merge(
         return Ok(parts.remove(0));
     }
     let mut merger = QueryResultMerger::<PprofMerger>::new(query, flamelake_runtime::memory::memory_limit_bytes());
-    let is_quick = parts.is_empty() || merger.can_merge_without_blocking(&parts);
+    let is_quick = parts.is_empty() || merger.is_quick_to_merge(&parts);
     let held: usize = parts.iter().map(|part| part.result.memory_bytes()).sum();
     let charge = MemoryReservation::reserve(held + merger.estimate_merge_memory_bytes(&parts)).await;
     let merge = move || {

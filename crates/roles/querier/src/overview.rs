@@ -12,10 +12,10 @@ use flamelake_analysis::finding::{Finding, FindingKind, FindingsOverview};
 use flamelake_analysis::overview::level::SeriesBaseline;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_analysis::overview::{
-    EndpointOrPodCostShare, EndpointOrPodCosts, InvestigationHint, ProfileTypeOverview, ServiceOverviewResponse,
+    EndpointOrPodCostShare, EndpointOrPodCosts, PerformanceHint, ProfileTypeOverview, ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_analysis::report::LabelGroupRow;
+use flamelake_analysis::report::GroupByResultRow;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use futures::future::{BoxFuture, try_join_all};
@@ -41,7 +41,7 @@ pub type ServiceFindingsCallback =
 /// The part of a service's overview for one kind of measurement, such as CPU time or memory in use.
 struct Section {
     overview: ProfileTypeOverview,
-    change: Option<InvestigationHint>,
+    change: Option<PerformanceHint>,
     endpoints: Vec<(String, EndpointOrPodCostShare)>,
     pods: Vec<(String, EndpointOrPodCostShare)>,
     notes: Vec<QueryResultCaveat>,
@@ -91,11 +91,11 @@ impl Querier {
         let has_finding = |kind: FindingKind, source: &KindProfiles<'_>| {
             overview.findings.iter().any(|it| it.kind == kind && source.kind.types.contains(&it.profile_type))
         };
-        let mut leads = Vec::<InvestigationHint>::new();
+        let mut leads = Vec::<PerformanceHint>::new();
         for (source, section) in sources.iter().zip(&mut sections) {
             // Avoid duplicate reports about one function. A function that is called more often usually causes a rise in both CPU and
             // memory, so report only one of these rises. Report no rise if the function is already listed as a regression.
-            let is_reported = |lead: &InvestigationHint| {
+            let is_reported = |lead: &PerformanceHint| {
                 let function = &lead.to.function;
                 let is_regressed = |it: &Finding| it.kind == FindingKind::Regression && it.function == *function;
                 !function.is_empty()
@@ -153,7 +153,7 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
     let listed = measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
     let overview = ProfileTypeOverview {
         functions: listed.cloned().collect(),
-        topic: ProfileCategory::from_type_group(&source.kind),
+        topic: ProfileCategory::from_profile_types(&source.kind),
         title: source.title(),
         total,
         step_ms,
@@ -207,9 +207,9 @@ async fn read_usual<'a>(
 fn list_costs(
     source: &KindProfiles<'_>,
     label: &str,
-    groups: Vec<LabelGroupRow>,
+    groups: Vec<GroupByResultRow>,
 ) -> Vec<(String, EndpointOrPodCostShare)> {
-    let cost = |group: LabelGroupRow| {
+    let cost = |group: GroupByResultRow| {
         let value = group.labels.get(label).filter(|_| group.reading.sum != 0)?.clone();
         let to = source.with_label(label, &value).destination();
         Some((value, EndpointOrPodCostShare { text: group.reading.text, share: group.share, to }))

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
-use flamelake_model::coverage::PushSummaries;
-use flamelake_model::process::SampleLabelNames;
+use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::Querier;
 use crate::coverage::CoverageInput;
-use crate::service::{AnswerWithMissingData, Caller, ResultPayload};
+use crate::service::{Caller, PossiblyIncompleteAnswer, ResultPayload};
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
@@ -45,14 +45,14 @@ impl ProfileQueryRunner for Querier {
         mut selection: ProfileSelectionCriteria,
         cell_ms: i64,
         urgency: QueryPriority,
-    ) -> Result<(PushSummaries, SampleLabelNames), StatusError> {
+    ) -> Result<(ProfilingActivity, SampleLabelNamesByService), StatusError> {
         let caller = Caller::new(std::slice::from_ref(tenant), true);
         self.exclude_sums(&caller, &mut selection).await?;
         let input = CoverageInput::per_process(selection, None);
-        let mut sample_labels = SampleLabelNames::default();
+        let mut sample_labels = SampleLabelNamesByService::default();
         let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
         let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;
-        Ok((parts.pop().unwrap_or_else(|| PushSummaries::new(cell_ms)), sample_labels))
+        Ok((parts.pop().unwrap_or_else(|| ProfilingActivity::new(cell_ms)), sample_labels))
     }
 }
 
@@ -77,7 +77,7 @@ impl Querier {
             }
             self.sleep(YIELD_PAUSE).await;
         }
-        let AnswerWithMissingData { value, excluded } = self.run(caller, "Findings", call).await?;
+        let PossiblyIncompleteAnswer { value, excluded } = self.run(caller, "Findings", call).await?;
         match excluded.first() {
             None => Ok(value),
             Some(what) => Err(StatusError::new(ErrorCode::DataLoss, format!("some data could not be read: {what}"))),

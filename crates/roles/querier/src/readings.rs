@@ -3,13 +3,12 @@
 mod tables;
 
 use flamelake_analysis::money::Prices;
-use flamelake_analysis::reading::{AggregatedProfileValues, ProfileAggregationParams, QueryResultCaveat, TimeSteps};
+use flamelake_analysis::reading::{ProfileAggregationParams, ProfileAggregator, QueryResultCaveat, TimeSteps};
 use flamelake_analysis::report::AggregatedProfileReport;
-use flamelake_analysis::totals::KeyedGroupRow;
-use flamelake_analysis::totals::FilteredProfileAggregates;
+use flamelake_analysis::totals::{FilteredProfileAggregates, KeyedGroupRow};
 use flamelake_analysis::weighted_tree::CallTreeLimits;
 use flamelake_model::function_series::{FunctionSeriesQuery, SelfOrTotal};
-use flamelake_model::process::SampleLabelNames;
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::{ProfileType, StatusError, TimeRange, TimestampMs};
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_wire::parameters::ProfileReportSection;
@@ -209,13 +208,13 @@ fn too_old(input: &ReadingsInput) -> Result<AggregatedProfileReport, StatusError
     let profile_type = presumed_type(profile_type)?;
     let unit = profile_type.sample_unit.clone();
     let steps = TimeSteps::new(TimeRange::since(TimestampMs(i64::MAX)), None);
-    let nothing = AggregatedProfileValues::new(
+    let nothing = ProfileAggregator::new(
         Vec::new(),
         ProfileAggregationParams {
             profile_type,
             steps,
             group_by: Vec::new(),
-            sample_labels: SampleLabelNames::default(),
+            sample_labels: SampleLabelNamesByService::default(),
         },
     );
     Ok(AggregatedProfileReport::new(Vec::new(), unit, (*end, *end), nothing.total()))

@@ -6,8 +6,9 @@ use flamelake_api::querier::v1;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TimestampMs};
-use flamelake_pprof::UnsymbolisedLocations;
-use flamelake_pprof::{MergedProfileTiming, PprofBuilder, PprofMetadata, try_append_pprof_metadata};
+use flamelake_pprof::{
+    PprofBuilder, PprofMetadata, ProfileTimeMetadata, UnsymbolisedLocationPolicy, try_append_pprof_metadata,
+};
 use prost::Message as _;
 
 use crate::error::QuerierError;
@@ -28,9 +29,9 @@ pub(crate) enum ProfileConsumer {
 }
 
 impl ProfileConsumer {
-    fn meta(self, profile_type: &ProfileType, end: TimestampMs, coverage: MergedProfileTiming) -> PprofMetadata {
+    fn meta(self, profile_type: &ProfileType, end: TimestampMs, coverage: ProfileTimeMetadata) -> PprofMetadata {
         match self {
-            Self::Program => PprofMetadata::for_api_query(profile_type, end),
+            Self::Program => PprofMetadata::with_default_period(profile_type, end),
             Self::File => PprofMetadata::for_pprof_file(profile_type, end, coverage),
         }
     }
@@ -64,9 +65,9 @@ pub(crate) fn encode_whole_profile(
     reader: ProfileConsumer,
 ) -> Result<Vec<u8>, StatusError> {
     let unsymbolised = if reader == ProfileConsumer::File {
-        UnsymbolisedLocations::RequireReencoding
+        UnsymbolisedLocationPolicy::RequireReencoding
     } else {
-        UnsymbolisedLocations::Keep
+        UnsymbolisedLocationPolicy::Keep
     };
     if try_append_pprof_metadata(&mut bytes, unsymbolised, |coverage| reader.meta(kind, end, coverage)).is_ok() {
         return Ok(bytes);

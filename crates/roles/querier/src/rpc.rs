@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::StacktracesResponseWithFastEncoder;
+use flamelake_api::FastEncodingStacktracesResponse;
 use flamelake_api::querier::v1;
 use flamelake_api::roles::StacktraceMerger;
 use flamelake_api::types::v1 as types;
@@ -14,7 +14,7 @@ use http::{HeaderName, HeaderValue};
 
 use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::render::ProfileConsumer;
-use crate::service::{AnswerWithMissingData, Caller};
+use crate::service::{Caller, PossiblyIncompleteAnswer};
 use crate::{Querier, about, range_cut};
 
 /// The response header that lists the data that an answer had to exclude.
@@ -92,7 +92,7 @@ fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn StacktraceM
                 Ok(answers
                     .merge_stacktraces(context.tenants.as_slice(), request)
                     .await?
-                    .map(StacktracesResponseWithFastEncoder))
+                    .map(FastEncodingStacktracesResponse))
             })
         },
     )
@@ -104,7 +104,7 @@ impl StacktraceMerger for Querier {
         &self,
         tenants: &[TenantId],
         request: v1::SelectMergeStacktracesRequest,
-    ) -> Result<AnswerWithMissingData<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
         if request.r#async.as_ref().is_some_and(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32) {
             return Err(StatusError::unimplemented(
                 "asynchronous queries are disabled: send the request without the field async, or set query-frontend.async-queries-enabled",
@@ -122,7 +122,7 @@ fn caller(context: &RequestContext) -> Caller {
 }
 
 async fn reply<T>(
-    call: impl Future<Output = Result<AnswerWithMissingData<T>, StatusError>>,
+    call: impl Future<Output = Result<PossiblyIncompleteAnswer<T>, StatusError>>,
 ) -> Result<ResponseWithHeaders<T>, StatusError> {
     let (answer, mut headers) = range_cut::with_header(call).await;
     let answer = answer?;

@@ -12,21 +12,21 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_analysis::function_table::FunctionCostTable;
-use flamelake_analysis::goroutines::goroutine_leaf_trim_patterns;
-use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, TimeSteps};
-use flamelake_analysis::report::ScaledFlameGraph;
+use flamelake_analysis::goroutines::runtime_frames_to_trim;
+use flamelake_analysis::reading::{AggregationMethod, ProfileAggregator, TimeSteps};
+use flamelake_analysis::report::FlameGraphWithUnitFactor;
 use flamelake_analysis::step_costs::CostsByTimeStep;
-use flamelake_analysis::totals::IncludedSamples;
-use flamelake_analysis::weighted_tree::IntegerWeights;
+use flamelake_analysis::totals::SampleFilterOutcome;
 use flamelake_analysis::weighted_tree::{
-    WeightedCallTree, fit_to_js_safe_integers, to_integer_weights_and_scale, tree_view_to_flame_graph,
+    IntegerWeights, WeightedCallTree, approximate_weights_as_integers, fit_to_js_safe_integers,
+    tree_view_to_flame_graph,
 };
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::function_sums::SelfAndTotalByFunction;
-use flamelake_model::process::{ProcessFilter, SampleLabelNames};
+use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::MatchOp;
-use flamelake_model::top_k::{CallTreeSet, GlobalTopKTree, HeaviestNodesRequest};
+use flamelake_model::top_k::{CallTreeSet, HeaviestCallTreeNodes, HeaviestNodesRequest};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_runtime::query_memory::MemoryReservation;
 
@@ -76,7 +76,7 @@ impl Querier {
 /// Returns patterns for the runtime functions that are skipped when looking for the innermost function of a stack. For example, goroutine
 /// profiles skip Go's runtime. The result depends on the profile type of `selection`.
 fn runtime_leaf_skips(selection: &ProfileSelectionCriteria) -> Vec<FunctionRegex> {
-    selection.profile_type.as_ref().map(|id| goroutine_leaf_trim_patterns(&id.to_string())).unwrap_or_default()
+    selection.profile_type.as_ref().map(|id| runtime_frames_to_trim(&id.to_string())).unwrap_or_default()
 }
 
 /// A set of profiles that have about the same weight in a rate or average. To compute a function's cost, its sum in each such set is
@@ -86,7 +86,7 @@ struct WeightGroup {
     selection: ProfileSelectionCriteria,
     filter: SampleFilter,
     factor: f64,
-    sample_labels: SampleLabelNames,
+    sample_labels: SampleLabelNamesByService,
 }
 
 /// The selected profiles, divided into groups that have about the same weight in a rate or average. There are no groups if no profile has a
@@ -109,7 +109,7 @@ impl<'a> ResolvedSelection<'a> {
         query: &FunctionSeriesQuery,
         step_ms: Option<i64>,
         detail: Detail,
-    ) -> Result<(Self, AggregatedProfileValues), StatusError> {
+    ) -> Result<(Self, ProfileAggregator), StatusError> {
         let profile_ids = query.filter.profile_ids.clone();
         let group_by = query.group_by.clone();
         let may_pool = detail != Detail::Processes;
@@ -157,7 +157,7 @@ impl<'a> ResolvedSelection<'a> {
                 selection: selection.clone(),
                 filter,
                 factor: 1.0,
-                sample_labels: SampleLabelNames::default(),
+                sample_labels: SampleLabelNamesByService::default(),
             }
         };
         Self { querier, caller, groups: selections.iter().map(group).collect() }
@@ -251,7 +251,7 @@ impl<'a> ResolvedSelection<'a> {
             let group_by = group_by.to_vec();
             let query = FunctionSeriesQuery { selection, filter, functions, group_by, step_ms: 1 };
             let query = steps.map_or_else(
-                || query.with_range_as_single_bucket(),
+                || query.with_one_step_covering_range(),
                 |steps| query.with_aligned_buckets(steps.step_ms()),
             );
             let part = self.querier.execute(self.caller, PartialQuery::FunctionSeries(query)).await?;
@@ -284,7 +284,7 @@ impl<'a> ResolvedSelection<'a> {
         known: Option<CostsByTimeStep>,
         group_by: &[String],
         steps: Option<TimeSteps>,
-    ) -> Result<(IncludedSamples, Vec<MemoryReservation>), StatusError> {
+    ) -> Result<(SampleFilterOutcome, Vec<MemoryReservation>), StatusError> {
         let (kept, kept_charge) = match known {
             Some(kept) => (kept, MemoryReservation::empty()),
             None => self.step_costs(BTreeSet::new(), group_by, steps).await?,
@@ -294,7 +294,7 @@ impl<'a> ResolvedSelection<'a> {
             filter.stacks = None;
         });
         let (all, all_charge) = unfiltered.step_costs(BTreeSet::new(), group_by, steps).await?;
-        Ok((IncludedSamples::Stacks { kept, all }, vec![kept_charge, all_charge]))
+        Ok((SampleFilterOutcome::Stacks { kept, all }, vec![kept_charge, all_charge]))
     }
 
     /// Reads the weighted costs of functions over the whole range. The size of the table depends only on the number of functions, not on
@@ -323,11 +323,11 @@ impl<'a> ResolvedSelection<'a> {
         &self,
         max_nodes: Option<usize>,
         sum: i64,
-    ) -> Result<Option<ScaledFlameGraph>, StatusError> {
+    ) -> Result<Option<FlameGraphWithUnitFactor>, StatusError> {
         let factors = Vec::from_iter(self.groups.iter().map(|group| group.factor));
         // Scale the weights to integers. The search for the heaviest nodes then adds exactly, so ties do not depend on the order of
         // addition. `scale` converts the result back.
-        let Some(IntegerWeights { weights, scale }) = to_integer_weights_and_scale(&factors, sum) else {
+        let Some(IntegerWeights { weights, scale }) = approximate_weights_as_integers(&factors, sum) else {
             return Ok(None);
         };
         let side = self
@@ -336,7 +336,7 @@ impl<'a> ResolvedSelection<'a> {
             .zip(weights)
             .map(|(group, weight)| (group.selection.clone(), group.filter.clone(), weight));
         let is_weighted = factors.len() > 1;
-        let draw = move |top_k: GlobalTopKTree<1>| {
+        let draw = move |top_k: HeaviestCallTreeNodes<1>| {
             let drawn = tree_view_to_flame_graph(&top_k.view(), if top_k.node_count() == 0 { 1.0 } else { scale });
             if is_weighted { fit_to_js_safe_integers(drawn) } else { drawn }
         };
@@ -350,7 +350,7 @@ impl<'a> ResolvedSelection<'a> {
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let trees = self.querier.tree_set(self.caller, selection, filter, HeaviestNodesRequest::default()).await?;
             charge.resize_to_bytes(tree.memory_bytes() + trees.memory_bytes()).await;
-            let part = run_blocking(move || trees.into_tree()).await?;
+            let part = run_blocking(move || trees.into_merged_tree()).await?;
             charge.resize_to_bytes(tree.memory_bytes() + 2 * part.memory_bytes()).await;
             let add = move |tree: &mut WeightedCallTree| {
                 tree.add_tree_with_weight(part, factor);
@@ -372,9 +372,7 @@ impl<'a> ResolvedSelection<'a> {
         let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, .. } in self.groups.clone() {
             parts.push(self.querier.tree_set(self.caller, selection, filter, HeaviestNodesRequest::default()).await?);
-            charge
-                .resize_to_bytes(parts.iter().map(CallTreeSet::memory_bytes_without_merge_overhead).sum::<usize>())
-                .await;
+            charge.resize_to_bytes(parts.iter().map(CallTreeSet::current_memory_bytes).sum::<usize>()).await;
         }
         Ok((parts, charge))
     }

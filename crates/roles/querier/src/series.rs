@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 
 use flamelake_api::types::v1;
 use flamelake_model::Label;
-use flamelake_model::query::{ExemplarCandidate, PartialTimeSeries, UnmergedTimeSeriesPoint};
+use flamelake_model::query::{ExemplarCandidate, PartialTimeSeries, PartialTimeSeriesPoint};
 
 use crate::check::CheckedSeries;
 
@@ -40,7 +40,7 @@ fn to_series(part: PartialTimeSeries, checked: &CheckedSeries) -> v1::Series {
     }
 }
 
-fn point(point: UnmergedTimeSeriesPoint, checked: &CheckedSeries) -> v1::Point {
+fn point(point: PartialTimeSeriesPoint, checked: &CheckedSeries) -> v1::Point {
     let divisor = if checked.average { point.profiles.max(1) } else { 1 };
     v1::Point {
         value: point.sum as f64 / divisor as f64,

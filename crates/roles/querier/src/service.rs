@@ -26,7 +26,7 @@ use flamelake_api::roles::meter::UsageMeter;
 use flamelake_api::roles::{OwnCodeRuleStore, QueryIngesterLocator, StoreGatewayApi};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::{Limits, LimitsSource};
-pub(crate) use flamelake_model::AnswerWithMissingData;
+pub(crate) use flamelake_model::PossiblyIncompleteAnswer;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampNs};
@@ -199,10 +199,10 @@ impl Querier {
         caller: &Caller,
         method: &'static str,
         call: impl Future<Output = Result<T, StatusError>> + Send,
-    ) -> Result<AnswerWithMissingData<T>, StatusError> {
+    ) -> Result<PossiblyIncompleteAnswer<T>, StatusError> {
         let mut answer = None;
         self.run_boxed(caller, method, Box::pin(call.map_ok(|value| answer = Some(value)))).await?;
-        Ok(AnswerWithMissingData {
+        Ok(PossiblyIncompleteAnswer {
             value: answer.expect("a call that succeeds stores its answer"),
             excluded: caller.list_excluded(),
         })

@@ -4,21 +4,21 @@ mod averages;
 mod silence;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{LabelGroupTotal, ProfileAbsenceQuery, ProfileTotalsQuery, ProfileTotalsReader};
+use flamelake_api::roles::{ProfileAbsenceQuery, ProfileTotalsQuery, ProfileTotalsReader, SeriesGroupAggregate};
 use flamelake_model::StatusError;
 use flamelake_model::query::{FunctionTimeSeries, PartialTimeSeries};
 use flamelake_model::recording_rule::RecordingRuleAggregation;
 
 use crate::Querier;
 use crate::check::{FunctionSeriesInput, FunctionsInput, SeriesInput};
-use crate::service::{AnswerWithMissingData, Caller};
+use crate::service::{Caller, PossiblyIncompleteAnswer};
 
 #[async_trait]
 impl ProfileTotalsReader for Querier {
     async fn window_totals(
         &self,
         query: ProfileTotalsQuery,
-    ) -> Result<AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError> {
+    ) -> Result<PossiblyIncompleteAnswer<Vec<SeriesGroupAggregate>>, StatusError> {
         let caller = Caller::new(std::slice::from_ref(&query.tenant), true);
         let asked = async {
             match query.function.clone() {
@@ -38,7 +38,11 @@ impl ProfileTotalsReader for Querier {
 /// These methods compute the value of a recording rule in one time window. They query a time series with the window's length as its step,
 /// and so get a point at each end of the window. Each point covers the time before it, so only the second is used.
 impl Querier {
-    async fn totals(&self, caller: &Caller, query: &ProfileTotalsQuery) -> Result<Vec<LabelGroupTotal>, StatusError> {
+    async fn totals(
+        &self,
+        caller: &Caller,
+        query: &ProfileTotalsQuery,
+    ) -> Result<Vec<SeriesGroupAggregate>, StatusError> {
         let input = SeriesInput {
             profile_type: query.profile_type.to_string(),
             label_selector: query.selector.to_string(),
@@ -51,7 +55,7 @@ impl Querier {
         let parts = self.series_sums(caller, &input).await?;
         let total = |part: PartialTimeSeries| {
             let point = part.points.iter().find(|point| point.timestamp.0 == query.end_ms)?;
-            Some(LabelGroupTotal { group: part.group, total: point.sum })
+            Some(SeriesGroupAggregate { group: part.group, total: point.sum })
         };
         Ok(parts.into_iter().filter_map(total).collect())
     }
@@ -61,7 +65,7 @@ impl Querier {
         function: String,
         caller: &Caller,
         query: &ProfileTotalsQuery,
-    ) -> Result<Vec<LabelGroupTotal>, StatusError> {
+    ) -> Result<Vec<SeriesGroupAggregate>, StatusError> {
         let input = FunctionSeriesInput {
             profile_type: query.profile_type.to_string(),
             label_selector: query.selector.to_string(),
@@ -75,7 +79,7 @@ impl Querier {
         let series = self.function_series(caller, &input).await?;
         let total = |part: FunctionTimeSeries| {
             let point = part.points.iter().find(|point| point.timestamp.0 == query.end_ms)?;
-            Some(LabelGroupTotal { group: part.group, total: point.total })
+            Some(SeriesGroupAggregate { group: part.group, total: point.total })
         };
         Ok(series.functions.into_iter().filter_map(total).collect())
     }

@@ -16,9 +16,9 @@ use flamelake_debuginfo::PerQuerySymbolTableLookup;
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, PartialResult, PartialResultWithStats};
 use flamelake_model::top_k::{CallTrie, HeaviestNodesRequest};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
-use flamelake_query_engine::FinishedSum;
 use flamelake_query_engine::{
-    CacheKey, CacheableQueryResult, MergedProfileBuilder, QueryCacheHandle, ServiceCostsPerStack, query_needs_symbols,
+    CacheKey, CacheableQueryResult, MergedProfile, MergedProfileBuilder, ProfileMergeOutcome, QueryCacheHandle,
+    query_needs_symbols,
 };
 use foldhash::HashMap;
 use parking_lot::Mutex;
@@ -98,7 +98,7 @@ impl CachedAnswer {
 impl CacheableQueryResult for CachedAnswer {
     fn own_bytes(&self) -> usize {
         match &self.0.result {
-            PartialResult::TreeSet(trees) => trees.memory_bytes_without_tries(),
+            PartialResult::TreeSet(trees) => trees.memory_bytes_excluding_call_tries(),
             other => other.memory_bytes(),
         }
     }
@@ -324,7 +324,7 @@ impl AnswerCache {
     /// sum, which is cached. Returns `None` if the sum cannot answer the query or is not worth building.
     pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<MergedProfileBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
-        MergedProfileBuilder::for_query(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
+        MergedProfileBuilder::for_query_if_cacheable(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
             .filter(|_| is_worth)
     }
 
@@ -337,14 +337,14 @@ impl AnswerCache {
         cache: &QueryCacheHandle,
         subquery: &Subquery,
         builder: &MergedProfileBuilder,
-        build: impl Future<Output = Result<FinishedSum, StatusError>>,
-    ) -> Result<Arc<ServiceCostsPerStack>, StatusError> {
+        build: impl Future<Output = Result<ProfileMergeOutcome, StatusError>>,
+    ) -> Result<Arc<MergedProfile>, StatusError> {
         let key = make_key(subquery.sources, builder.sample_selection_query());
         let _only_builder = self.find_lock(key).lock_owned().await;
         if let Some(sum) = cache.get(key) {
             return Ok(sum);
         }
-        let FinishedSum { sum, is_complete } = build.await?;
+        let ProfileMergeOutcome { sum, is_complete } = build.await?;
         let sum = Arc::new(sum);
         if is_complete && sum.memory_bytes() <= self.sum_bytes_max {
             cache.try_insert_long_lived(key, &sum);
@@ -356,7 +356,7 @@ impl AnswerCache {
     /// evicted while queries are served from cached answers. Rebuilding the sum would require reading the block of every day.
     pub(crate) fn touch_sum(&self, cache: &QueryCacheHandle, subquery: &Subquery, query: &PartialQuery) {
         if let Some(builder) = self.plan_sum(subquery, query) {
-            cache.get::<ServiceCostsPerStack>(make_key(subquery.sources, builder.sample_selection_query()));
+            cache.get::<MergedProfile>(make_key(subquery.sources, builder.sample_selection_query()));
         }
     }
 
@@ -383,11 +383,7 @@ impl AnswerCache {
         let fits = match answer.result {
             PartialResult::TreeSet(mut trees) => {
                 let compact = move || {
-                    (
-                        trees.try_merge_into_single_tree(bytes_max)
-                            && trees.memory_bytes_without_merge_overhead() <= bytes_max,
-                        trees,
-                    )
+                    (trees.try_merge_into_single_tree(bytes_max) && trees.current_memory_bytes() <= bytes_max, trees)
                 };
                 let done = flamelake_runtime::spawn_blocking(compact).await;
                 let (fits, trees) =

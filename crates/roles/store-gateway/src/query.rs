@@ -9,10 +9,9 @@ use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
 use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
-use flamelake_query_engine::FinishedSum;
 use flamelake_query_engine::{
-    BlockReadPlan, MergedProfileBuilder, PartitionSubsetView, ProfileSourceError, QueryCacheHandle, execute_query,
-    execute_query_with_cache, partitions_with_cached_call_trees,
+    BlockReadPlan, MergedProfileBuilder, PartitionSubsetView, ProfileMergeOutcome, ProfileSourceError,
+    QueryCacheHandle, execute_query, execute_query_with_cache, partitions_with_cached_call_trees,
 };
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount, run_within_memory_budget};
 use futures::FutureExt as _;
@@ -125,8 +124,8 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
     let build = async {
         total = read_concurrently(&BlockRead { sum: Some(Arc::clone(&builder)), ..read.clone() }, subquery.blocks())
             .await?;
-        let FinishedSum { sum, is_complete } = builder.finish();
-        Ok(FinishedSum { sum, is_complete: is_complete && total.is_complete() })
+        let ProfileMergeOutcome { sum, is_complete } = builder.finish();
+        Ok(ProfileMergeOutcome { sum, is_complete: is_complete && total.is_complete() })
     };
     let sum = shared.answers.get_or_build_sum(&read.results, subquery, &builder, Box::pin(build)).await?;
     let _charge = MemoryReservation::reserve(sum.memory_bytes()).await;
@@ -151,7 +150,7 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
             && let Some(reservation) = reserve(&read.shared, tasks.len())
         {
             waiting.next();
-            let read = QueryMemoryAccount::current().scope(read.clone().execute_all(block));
+            let read = QueryMemoryAccount::current().set_as_current_during(read.clone().execute_all(block));
             let read = read.instrument(tracing::trace_span!(target: "flamelake::span", "read block", %block));
             tasks.spawn(read.map(|done| (done, reservation)));
         }
@@ -378,7 +377,7 @@ async fn execute_plan(
     let mut answers = PartialAnswers::default();
     for run in plan.split_into_prefetch_batches(reader)? {
         let _ahead =
-            shared.cores.run_with_permit(tenant.clone(), plan.prefetch_tables_and_samples(reader, query, run)).await?;
+            shared.cores.run_with_permit(tenant.clone(), plan.prefetch_query_inputs(reader, query, run)).await?;
         let shares = split_by_work(
             run,
             |part| plan.estimate_partition_cost(reader, part),
@@ -394,7 +393,7 @@ async fn execute_plan(
         // Run the first group of partitions in the current task, so that a small query spawns no tasks.
         let first = shares.next();
         let mut others: JoinSet<_> =
-            shares.map(|share| QueryMemoryAccount::current().scope(share).in_current_span()).collect();
+            shares.map(|share| QueryMemoryAccount::current().set_as_current_during(share).in_current_span()).collect();
         if let Some(first) = first {
             answers.append(first.await?);
         }
@@ -422,7 +421,7 @@ async fn execute_partitions(
         let mut answers = PartialAnswers::default();
         let mut rest = &*parts;
         while !rest.is_empty() {
-            let step = samples.partitions_within_fetch_limit(&reader, rest, ahead_bytes_max).boxed().await?;
+            let step = samples.leading_partitions_that_fit(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.prefetch_samples(&reader, step).boxed().await?;
             let some = PartitionSubsetView::new(&reader, step);
             let source = SymbolisedProfileSource::new(&some, &read.names, &read.results);

@@ -81,16 +81,16 @@ impl StoreGatewayApi for RemoteStoreGateway {
         let bytes_max = config.message_bytes_max.as_usize();
         let mut client =
             StoreGatewayServiceClient::new(self.peers.channel(&self.address)?).max_decoding_message_size(bytes_max);
-        request.query.lower_pruning_threshold_bytes(bytes_max / 8 * 7);
+        request.query.cap_tree_size_limit(bytes_max / 8 * 7);
         let message = peer::build_peer_request(v1::QueryRequest::from(&request), config.query_timeout);
         let mut pieces = client.query(message).await.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = QueryAnswerChunkAssembler::new(&request.query, bytes_max);
         let mut charge = MemoryReservation::empty();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
             assembler.add_chunk(piece)?;
-            charge.resize_to_bytes(assembler.decoded_bytes_estimate()).await;
+            charge.resize_to_bytes(assembler.estimate_memory_to_decode()).await;
         }
-        large_answers::offload_to_thread_if_large(assembler.decoded_bytes_estimate(), move || assembler.finish())
+        large_answers::offload_to_thread_if_large(assembler.estimate_memory_to_decode(), move || assembler.finish())
             .await?
     }
 }

@@ -60,7 +60,7 @@ impl MergedAnswer {
         self.charge
             .resize_to_bytes(self.merger.memory_bytes() + self.merger.estimate_merge_memory_bytes(&parts.answers))
             .await;
-        let is_quick = self.merger.can_merge_without_blocking(&parts.answers);
+        let is_quick = self.merger.is_quick_to_merge(&parts.answers);
         // Move the memory reservations into the closure, because it keeps running and using the memory even if the query is cancelled.
         let add = move || {
             let PartialAnswers { answers, charges: _charges } = parts;

@@ -25,7 +25,7 @@ use crate::lease::Lease;
 use crate::manifest::{DIRECTORY, LOGS, MANIFESTS, Manifest, Part};
 use crate::place::PlaceKind;
 use crate::spool::Spool;
-use crate::{DataLocation, ProgressReporter, format_timestamp};
+use crate::{ProgressReporter, StorageOrBackup, format_timestamp};
 
 const TENANTS_AT_ONCE: usize = 4;
 
@@ -33,9 +33,9 @@ const TENANTS_AT_ONCE: usize = 4;
 #[derive(Debug)]
 pub struct BackupRequest<'a> {
     /// The storage to back up. It is only read.
-    pub storage: &'a DataLocation,
+    pub storage: &'a StorageOrBackup,
     /// Where the snapshot is written. The folder or bucket must be empty or hold an earlier backup.
-    pub backup: &'a DataLocation,
+    pub backup: &'a StorageOrBackup,
     /// The tenants to copy. If the set is empty, all tenants are copied, together with the directory of tenants and tokens.
     pub tenants: BTreeSet<TenantId>,
     /// The flag `--keep`: how long a tenant's snapshot is retained after a newer one was taken. `None` reuses the value of the tenant's

@@ -10,12 +10,12 @@ use crate::manifest::{DIRECTORY, MANIFESTS, Manifest, Part};
 use crate::objects::{DamagedObject, is_not_found};
 use crate::place::PlaceKind;
 use crate::timeline::{SnapshotTime, find_misdated};
-use crate::{DataLocation, ProgressReporter, format_timestamp};
+use crate::{ProgressReporter, StorageOrBackup, format_timestamp};
 
 /// All snapshots of one backup.
 #[derive(Debug)]
 pub(crate) struct History<'a> {
-    place: &'a DataLocation,
+    place: &'a StorageOrBackup,
     pub(crate) kind: PlaceKind,
     /// The readable manifests, oldest first.
     pub(crate) manifests: Vec<Manifest>,
@@ -42,7 +42,7 @@ impl PartVersion<'_> {
 }
 
 impl<'a> History<'a> {
-    pub(crate) async fn read(place: &'a DataLocation, report: ProgressReporter<'a>) -> anyhow::Result<Self> {
+    pub(crate) async fn read(place: &'a StorageOrBackup, report: ProgressReporter<'a>) -> anyhow::Result<Self> {
         let mut history = Self { place, kind: place.kind().await?, manifests: Vec::new(), damaged: Vec::new(), report };
         if history.kind != PlaceKind::Snapshots {
             history.manifests.push(history.describe_layout().await?);
@@ -67,7 +67,7 @@ impl<'a> History<'a> {
     /// Builds a manifest for a plain copy that has no manifests. The time of each tenant's copy is estimated from the newest object in its
     /// catalog.
     async fn describe_layout(&self) -> anyhow::Result<Manifest> {
-        let DataLocation { bucket, catalog, .. } = self.place;
+        let StorageOrBackup { bucket, catalog, .. } = self.place;
         let mut manifest = Manifest { number: 1, ..Manifest::default() };
         let directory = self.read_directory_if_intact().await?;
         for tenant in catalog.tenants().await? {

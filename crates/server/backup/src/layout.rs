@@ -10,7 +10,7 @@ use flamelake_object_storage::StoredObjectMetadata;
 
 use crate::index::{Index, IndexEntry, OwnedObjects};
 use crate::place::PlaceKind;
-use crate::{DataLocation, ProgressReporter};
+use crate::{ProgressReporter, StorageOrBackup};
 
 pub(crate) const ADMIN: &str = "admin/";
 /// The subfolders of a tenant that a backup does not copy object by object. They either need special handling, or the compactor recreates
@@ -22,7 +22,7 @@ const INDEXES: [&str; 2] = ["findings", "recording-rules"];
 /// Maximum number of attempts to read or copy data that servers are changing concurrently.
 pub(crate) const ATTEMPTS_MAX: u32 = 10;
 
-impl DataLocation {
+impl StorageOrBackup {
     pub(crate) fn objects_of<'a>(&'a self, owner: &'a str) -> OwnedObjects<'a> {
         OwnedObjects { bucket: &self.bucket, owner }
     }

@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use futures::future::{Either, select};
 
-use crate::{DataLocation, ProgressReporter};
+use crate::{ProgressReporter, StorageOrBackup};
 
 const RENEW_EVERY: Duration = Duration::from_secs(3);
 const TAKEN_OVER: &str =
@@ -50,12 +50,12 @@ impl Activity {
 /// A lease on a backup. It is valid for as long as its object is rewritten regularly.
 #[derive(Debug)]
 pub(crate) struct Lease<'a> {
-    place: &'a DataLocation,
+    place: &'a StorageOrBackup,
     key: String,
 }
 
 impl<'a> Lease<'a> {
-    pub(crate) async fn announce(place: &'a DataLocation, activity: Activity) -> anyhow::Result<Self> {
+    pub(crate) async fn announce(place: &'a StorageOrBackup, activity: Activity) -> anyhow::Result<Self> {
         // Use a new key for each lease, because some object stores allow a key to be written only once per second.
         let key = format!("{}{:032x}", activity.folder(), place.clock.random());
         place.bucket.put(&key, Bytes::new()).await?;
@@ -64,7 +64,7 @@ impl<'a> Lease<'a> {
 
     /// Acquires the lease for writing, and waits while another backup run holds it.
     pub(crate) async fn take_for_writing(
-        place: &'a DataLocation,
+        place: &'a StorageOrBackup,
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<Self> {
         let mut has_waited = false;

@@ -39,6 +39,6 @@ mod restore;
 
 pub use backup::{BackupReport, BackupRequest};
 pub use listing::{SnapshotSummary, list_snapshots};
-pub use place::DataLocation;
+pub use place::StorageOrBackup;
 pub use progress::{ProgressCounters, ProgressEvent, ProgressReporter, format_timestamp};
 pub use restore::{ChangesToUndo, RestoreRequest, RestoredProfileCounts};

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::history::History;
 use crate::manifest::Manifest;
 use crate::place::PlaceKind;
-use crate::{DataLocation, ProgressReporter, format_timestamp};
+use crate::{ProgressReporter, StorageOrBackup, format_timestamp};
 
 /// One line of the list of snapshots.
 #[derive(Debug, Serialize)]
@@ -35,7 +35,7 @@ pub struct SnapshotSummary {
 /// Lists the snapshots, oldest first. If `tenants` is not empty, it lists only the snapshots that have a new copy of one of these tenants,
 /// and omits all other tenants.
 pub fn list_snapshots<'a>(
-    backup: &'a DataLocation,
+    backup: &'a StorageOrBackup,
     tenants: &'a [TenantId],
     reporter: ProgressReporter<'a>,
 ) -> LocalBoxFuture<'a, anyhow::Result<Vec<SnapshotSummary>>> {

@@ -22,7 +22,7 @@ const NO_ROOM: &str = "cannot write blocks to a temporary folder: set TMPDIR to 
 
 /// A folder or bucket that holds either the data of servers or a backup.
 #[derive(Clone, Debug)]
-pub struct DataLocation {
+pub struct StorageOrBackup {
     /// The folder, or the bucket and prefix, as shown to the operator.
     pub(crate) name: String,
     pub(crate) bucket: Bucket,
@@ -33,7 +33,7 @@ pub struct DataLocation {
     _folder: Option<Arc<TempDir>>,
 }
 
-/// The kind of data in a [`DataLocation`].
+/// The kind of data in a [`StorageOrBackup`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlaceKind {
     /// Not a backup that Flamelake wrote: the servers' own folder or bucket, a file-by-file copy of it, or an empty location.
@@ -44,7 +44,7 @@ pub(crate) enum PlaceKind {
     Snapshots,
 }
 
-impl DataLocation {
+impl StorageOrBackup {
     /// Creates a location for the data in `bucket`. `display_name` describes it in messages. `write_ahead_logs` are the logs that belong to
     /// this data.
     pub fn new(

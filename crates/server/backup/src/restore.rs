@@ -35,7 +35,7 @@ use crate::lease::{Activity, Lease};
 use crate::manifest::Manifest;
 use crate::place::PlaceKind;
 use crate::spool::Spool;
-use crate::{DataLocation, ProgressCounters, ProgressReporter};
+use crate::{ProgressCounters, ProgressReporter, StorageOrBackup};
 
 const TENANTS_AT_ONCE: usize = 4;
 /// Maximum number of blocks or documents of one tenant that are read or copied at the same time.
@@ -45,9 +45,9 @@ const OBJECTS_AT_ONCE: usize = 4;
 #[derive(Debug)]
 pub struct RestoreRequest<'a> {
     /// A backup, or a plain copy of a storage.
-    pub backup: &'a DataLocation,
+    pub backup: &'a StorageOrBackup,
     /// The storage to restore into.
-    pub storage: &'a DataLocation,
+    pub storage: &'a StorageOrBackup,
     /// The tenants to restore. If the set is empty, all tenants are restored, together with the list of tenants and tokens.
     pub tenants: BTreeSet<TenantId>,
     /// The flag `--as`: restore the tenant under this name. `tenants` must then have exactly one entry.

@@ -21,7 +21,7 @@ use futures::StreamExt as _;
 
 use crate::objects::put;
 use crate::progress::count;
-use crate::{DataLocation, ProgressReporter};
+use crate::{ProgressReporter, StorageOrBackup};
 
 const NO_ROOM: &str = "cannot copy the write-ahead logs to a temporary file: set TMPDIR to a folder with free space";
 /// Maximum memory for buffered log rows. Above it, the rows are written as a block.
@@ -43,7 +43,7 @@ pub(crate) struct Spool {
 impl Spool {
     /// Copies the profiles of the `wanted` tenants from the write-ahead logs to a temporary file. An empty set means all tenants.
     pub(crate) async fn read_logs(
-        place: &DataLocation,
+        place: &StorageOrBackup,
         wanted: &BTreeSet<TenantId>,
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<Self> {
@@ -128,7 +128,7 @@ impl Spool {
         &self,
         tenant: &TenantId,
         state: &mut CatalogState,
-        target: &DataLocation,
+        target: &StorageOrBackup,
         report: ProgressReporter<'_>,
     ) -> anyhow::Result<()> {
         let store = async |builder: &BlockBuilder, state: &mut CatalogState| {

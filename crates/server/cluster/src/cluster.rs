@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use flamelake_api::roles::IngesterApi;
 use flamelake_ingester::{Ingester, RingRegistrar};
-use flamelake_ring::IngesterReadOnlyStatus;
-use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, MemberLifecycleState, Ring, RingError, RingHandle};
+use flamelake_ring::{
+    ClusterRole, IngesterReadOnlyStatus, MemberId, MemberIdentity, MemberLifecycleState, Ring, RingError, RingHandle,
+};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use tracing::warn;
 
 use crate::admission::{Admission, AdmittingIngester, AdmittingSingleIngester};
-use crate::members::RingMembers;
+use crate::members::LocalRingView;
 use crate::recovery::Recoverer;
 use crate::registration::Registration;
 use crate::remote::MemberConnector;
@@ -55,7 +56,7 @@ pub struct Cluster {
     config: ClusterConfig,
     ring: Ring,
     instance: MemberIdentity,
-    members: Arc<RingMembers>,
+    members: Arc<LocalRingView>,
     registration: Arc<Registration>,
     admission: Admission,
     /// Whether the process leaves the ring at SIGTERM.
@@ -71,7 +72,7 @@ impl Cluster {
         let ClusterDeps { ring, remote, clock } = deps;
         let admission = Admission::default();
         let members =
-            RingMembers::new(ring.handle(), instance.id.clone(), Arc::clone(&remote), SharedClock::clone(&clock));
+            LocalRingView::new(ring.handle(), instance.id.clone(), Arc::clone(&remote), SharedClock::clone(&clock));
         let registration = Registration::new(
             ring.handle(),
             instance.clone(),
@@ -104,7 +105,7 @@ impl Cluster {
     }
 
     /// Returns the lookup through which the roles of this process find the cluster's ingesters and store-gateways.
-    pub fn members(&self) -> Arc<RingMembers> {
+    pub fn members(&self) -> Arc<LocalRingView> {
         Arc::clone(&self.members)
     }
 

@@ -1,4 +1,4 @@
-//! The client and server of the gRPC service through which a process sends a request to all members of the cluster ([`Broadcaster`]).
+//! The client and server of the gRPC service through which a process sends a request to all members of the cluster ([`ClusterBroadcaster`]).
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use flamelake_api::flamelake::member::v1;
 use flamelake_api::flamelake::member::v1::inquiry_service_client::InquiryServiceClient;
 use flamelake_api::flamelake::member::v1::inquiry_service_server::{InquiryService, InquiryServiceServer};
-use flamelake_api::roles::inquiry::{BroadcastHandler, Broadcaster, ClusterBroadcastTopic};
+use flamelake_api::roles::inquiry::{ClusterBroadcastHandler, ClusterBroadcastTopic, ClusterBroadcaster};
 use flamelake_model::StatusError;
 use flamelake_ring::{ClusterMemberRecord, ClusterRole, MemberId, RingHandle};
 use flamelake_rpc::peer::{self, PeerChannels};
@@ -26,7 +26,7 @@ pub struct ClusterRequestBroadcaster {
     own_id: MemberId,
     peers: PeerChannels,
     /// The handler of each topic. Handlers hold this struct to send requests of their own, so a strong reference would form a cycle.
-    respondents: Mutex<BTreeMap<u32, Weak<dyn BroadcastHandler>>>,
+    respondents: Mutex<BTreeMap<u32, Weak<dyn ClusterBroadcastHandler>>>,
 }
 
 impl ClusterRequestBroadcaster {
@@ -37,7 +37,11 @@ impl ClusterRequestBroadcaster {
     }
 
     /// Registers the component of this process that handles requests about `topic`.
-    pub fn register_topic_handler(&self, topic: ClusterBroadcastTopic, handler: &Arc<impl BroadcastHandler + 'static>) {
+    pub fn register_topic_handler(
+        &self,
+        topic: ClusterBroadcastTopic,
+        handler: &Arc<impl ClusterBroadcastHandler + 'static>,
+    ) {
         self.respondents.lock().insert(topic as u32, Arc::downgrade(handler) as _);
     }
 
@@ -67,7 +71,7 @@ impl ClusterRequestBroadcaster {
 }
 
 #[async_trait]
-impl Broadcaster for ClusterRequestBroadcaster {
+impl ClusterBroadcaster for ClusterRequestBroadcaster {
     async fn ask_in_json(
         &self,
         topic: ClusterBroadcastTopic,

@@ -18,12 +18,11 @@ mod grpc;
 mod member_rpc;
 mod inquiries;
 
-pub use cluster::LeaveRingOutcome;
-pub use cluster::{Cluster, ClusterConfig, ClusterDeps};
+pub use cluster::{Cluster, ClusterConfig, ClusterDeps, LeaveRingOutcome};
 pub use grpc::GrpcMemberConnector;
 pub use inquiries::ClusterRequestBroadcaster;
 pub use lifecycle::{LifecycleError, ProcessLifecycle};
 pub use member_rpc::member_list_grpc_service;
-pub use members::RingMembers;
+pub use members::LocalRingView;
 pub use remote::MemberConnector;
 pub use ring_view::{KnownIngester, VersionedIngesterList};

@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes, IngesterMembershipSnapshot,
-    IngesterQueryApi, NamedMemberClient, PushRouter, QueryIngesterLocator, StoreGatewayApi, StoreGatewayLocator,
+    ClusterMemberClient, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
+    IngesterMembershipSnapshot, IngesterQueryApi, PushRouter, QueryIngesterLocator, StoreGatewayApi,
+    StoreGatewayLocator,
 };
 use flamelake_model::{StatusError, TenantId};
-use flamelake_ring::PositionAmongCompactors;
-use flamelake_ring::{self as ring, ClusterRole, HashRingPosition, MemberId, MemberStatus, RingHandle};
+use flamelake_ring::{
+    self as ring, ClusterRole, HashRingPosition, MemberId, MemberStatus, PositionAmongCompactors, RingHandle,
+};
 use flamelake_runtime::clock::SharedClock;
 use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
@@ -41,13 +43,13 @@ const ETCD_WAIT: Duration = Duration::from_millis(300);
 /// disk are excluded, because they cannot read a log in the bucket.
 pub(crate) fn takeover_candidates(snapshot: &ring::RingSnapshot, missing: &str) -> Vec<Arc<ring::ClusterMemberRecord>> {
     let mut members = snapshot
-        .ingesters_for_ring_position(HashRingPosition::for_log_recovery_of_member(missing), snapshot.members().len());
-    members.retain(|member| member.has_shared_wal() && member.id.as_str() != missing);
+        .ingesters_for_ring_position(HashRingPosition::for_choosing_log_recoverer(missing), snapshot.members().len());
+    members.retain(|member| member.has_wal_in_object_store() && member.id.as_str() != missing);
     members
 }
 
 /// Resolves members of the ring to the APIs of their roles. The local ingester and store-gateway are added once they are built.
-pub struct RingMembers {
+pub struct LocalRingView {
     ring: RingHandle,
     own: MemberId,
     remote: Arc<dyn MemberConnector>,
@@ -60,13 +62,13 @@ pub struct RingMembers {
     pub(crate) announcements: Announcements,
 }
 
-impl fmt::Debug for RingMembers {
+impl fmt::Debug for LocalRingView {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "RingMembers of {}", self.own)
+        write!(f, "LocalRingView of {}", self.own)
     }
 }
 
-impl RingMembers {
+impl LocalRingView {
     pub(crate) fn new(ring: RingHandle, own: MemberId, remote: Arc<dyn MemberConnector>, clock: SharedClock) -> Self {
         Self {
             ring,
@@ -92,7 +94,7 @@ impl RingMembers {
     }
 
     /// Whether this process evaluates the tenant's recording rules. While the ring changes, this may be true in two processes.
-    pub fn evaluates_recording_rules_of(&self, tenant: &TenantId) -> bool {
+    pub fn is_rule_evaluator_for(&self, tenant: &TenantId) -> bool {
         self.ring.snapshot().querier_for_recording_rules(tenant).is_some_and(|member| member.id == self.own)
     }
 
@@ -108,18 +110,18 @@ impl RingMembers {
 
     /// Returns the index of this process among the compactors that can be assigned work, and the number of these compactors. `None` if this
     /// process is not one of them.
-    pub fn local_compactor_index_and_count(&self) -> Option<PositionAmongCompactors> {
+    pub fn own_position_among_compactors(&self) -> Option<PositionAmongCompactors> {
         self.ring.snapshot().compactor_index_and_count(&self.own)
     }
 
     /// The highest format version of catalogs and blocks that all members of the cluster can read. It is `None` while this process's member
     /// list may be incomplete.
-    pub fn common_storage_format_version(&self) -> Option<u32> {
+    pub fn highest_mutually_readable_format(&self) -> Option<u32> {
         self.ring.up_to_date_snapshot().map(|snapshot| snapshot.common_storage_format_version())
     }
 
     /// Announces that a catalog with this format version exists. Members that cannot read the format get no more work.
-    pub fn announce_stored_format_version(&self, catalog_format_version: u32) {
+    pub fn announce_catalog_format_version(&self, catalog_format_version: u32) {
         self.announcements.raise_format(catalog_format_version);
     }
 
@@ -181,32 +183,32 @@ impl RingMembers {
         name: &str,
         address: &str,
         narrow: fn(Arc<dyn IngesterApi>) -> Arc<T>,
-    ) -> NamedMemberClient<T> {
+    ) -> ClusterMemberClient<T> {
         let api = match self.ingester.get() {
             Some(own) if name == self.own.as_str() => Arc::clone(own),
             _ => self.remote.ingester(name, address),
         };
-        NamedMemberClient { name: name.to_owned(), api: narrow(api) }
+        ClusterMemberClient { name: name.to_owned(), api: narrow(api) }
     }
 
-    fn gateway(&self, member: &ring::ClusterMemberRecord) -> NamedMemberClient<dyn StoreGatewayApi> {
+    fn gateway(&self, member: &ring::ClusterMemberRecord) -> ClusterMemberClient<dyn StoreGatewayApi> {
         let api: Arc<dyn StoreGatewayApi> = match self.gateway.get() {
             Some(own) if member.id == self.own => Arc::clone(own),
             _ => self.remote.gateway(member),
         };
-        NamedMemberClient { name: member.id.to_string(), api }
+        ClusterMemberClient { name: member.id.to_string(), api }
     }
 }
 
 #[async_trait]
-impl PushRouter for RingMembers {
+impl PushRouter for LocalRingView {
     fn for_service(
         &self,
         tenant: &TenantId,
         service_name: &str,
         tenant_shards: usize,
         count: usize,
-    ) -> Vec<NamedMemberClient<dyn IngesterAppendApi>> {
+    ) -> Vec<ClusterMemberClient<dyn IngesterAppendApi>> {
         let members = self.ring.snapshot().ingesters_for_service(tenant, service_name, tenant_shards, count);
         members.iter().map(|member| self.ingester(member.id.as_str(), &member.address, |api| api as _)).collect()
     }
@@ -226,7 +228,7 @@ impl PushRouter for RingMembers {
 }
 
 #[async_trait]
-impl IngesterDiscoveryForDeletes for RingMembers {
+impl IngesterDiscoveryForDeletes for LocalRingView {
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
         // Make sure that this process knows every ingester, by asking the known ingesters for their member lists. A new ingester waits for
         // the other ingesters to know it before it accepts pushes, but does not wait for compactors. So a compactor's own list may lack an
@@ -243,13 +245,13 @@ impl IngesterDiscoveryForDeletes for RingMembers {
         }
     }
 
-    fn all_ingesters(&self) -> Vec<NamedMemberClient<dyn IngesterAdminApi>> {
+    fn all_ingesters(&self) -> Vec<ClusterMemberClient<dyn IngesterAdminApi>> {
         self.view().ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect()
     }
 }
 
 #[async_trait]
-impl QueryIngesterLocator for RingMembers {
+impl QueryIngesterLocator for LocalRingView {
     fn all(&self) -> IngesterMembershipSnapshot {
         let VersionedIngesterList { epoch, ingesters } = self.view();
         let members =
@@ -284,7 +286,7 @@ impl QueryIngesterLocator for RingMembers {
         self.ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() > epoch).await;
     }
 
-    fn stand_ins(&self, missing: &str) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, missing: &str) -> Vec<ClusterMemberClient<dyn IngesterQueryApi>> {
         let members = takeover_candidates(&self.ring.snapshot(), missing);
         members
             .iter()
@@ -305,13 +307,14 @@ impl QueryIngesterLocator for RingMembers {
 
     fn is_recoverable(&self, name: &str) -> bool {
         let snapshot = self.ring.snapshot();
-        MemberId::parse(name).is_ok_and(|id| snapshot.get(&id).is_some_and(|seen| seen.member.has_shared_wal()))
+        MemberId::parse(name)
+            .is_ok_and(|id| snapshot.get(&id).is_some_and(|seen| seen.member.has_wal_in_object_store()))
     }
 }
 
 #[async_trait]
-impl StoreGatewayLocator for RingMembers {
-    fn for_block(&self, block: &str) -> Vec<NamedMemberClient<dyn StoreGatewayApi>> {
+impl StoreGatewayLocator for LocalRingView {
+    fn for_block(&self, block: &str) -> Vec<ClusterMemberClient<dyn StoreGatewayApi>> {
         let Ok(block) = Ulid::from_string(block) else { return Vec::new() };
         let mut members = self.ring.snapshot().store_gateways_for_block(block, CANDIDATES);
         // Skip the store-gateways that cannot read the newest storage format. The member list may still show them as usable, if this
@@ -357,7 +360,7 @@ mod tests {
             .await
             .unwrap();
         let remote = Arc::new(GrpcMemberConnector::new(PeerChannels::new(PeerConfig::default())));
-        let members = RingMembers::new(ring.handle(), MemberId::parse("front").unwrap(), remote, Arc::clone(&clock));
+        let members = LocalRingView::new(ring.handle(), MemberId::parse("front").unwrap(), remote, Arc::clone(&clock));
         let seconds_waited = async || {
             let begun = Instant::now();
             let timed = async |wait: futures::future::BoxFuture<'_, ()>| {

@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_ingester::Ingester;
-use flamelake_ring::MemberRemovalOutcome;
-use flamelake_ring::{ClusterMemberRecord, MemberId, RingHandle};
+use flamelake_ring::{ClusterMemberRecord, MemberId, MemberRemovalOutcome, RingHandle};
 use flamelake_runtime::clock::SharedClock;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::members::{RingMembers, takeover_candidates};
+use crate::members::{LocalRingView, takeover_candidates};
 
 /// How often the ring is checked for lost ingesters.
 const TICK: Duration = Duration::from_millis(500);
@@ -24,7 +23,7 @@ pub(crate) struct Recoverer {
     pub(crate) ring: RingHandle,
     pub(crate) own: MemberId,
     pub(crate) ingester: Arc<Ingester>,
-    pub(crate) members: Arc<RingMembers>,
+    pub(crate) members: Arc<LocalRingView>,
     pub(crate) clock: SharedClock,
 }
 
@@ -41,7 +40,7 @@ impl Recoverer {
             self.clock.sleep(TICK).await;
             self.members.close_old_connections();
             for member in self.ring.members_due_for_recovery_or_removal() {
-                if member.has_shared_wal() && self.is_chosen_to_recover(member.id.as_str()) {
+                if member.has_wal_in_object_store() && self.is_chosen_to_recover(member.id.as_str()) {
                     self.recover(&member).await;
                 }
             }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_ingester::RingRegistrar;
 use flamelake_ring::{
-    ClusterMemberRecord, ClusterRole, MemberIdentity, MemberLifecycleState, Membership, PublishedMemberState,
-    RingError, RingHandle,
+    ClusterMemberRecord, ClusterRole, LocalMemberRegistration, MemberIdentity, MemberLifecycleState,
+    PublishedMemberState, RingError, RingHandle,
 };
 use flamelake_runtime::clock::SharedClock;
 use futures::future::join_all;
@@ -35,7 +35,7 @@ pub(crate) struct Registration {
     clock: SharedClock,
     lease_ttl: Duration,
     /// `None` before the process joins and after it has left.
-    membership: Mutex<Option<Membership>>,
+    membership: Mutex<Option<LocalMemberRegistration>>,
     superseded: OnceCell<CancellationToken>,
 }
 
@@ -55,7 +55,7 @@ impl Registration {
 
     /// Completes joining the cluster. `membership` is this process's new entry, in the state `JOINING`. It is announced to the other
     /// members and then changed to `ACTIVE`.
-    pub(crate) async fn begin(&self, membership: Membership) {
+    pub(crate) async fn begin(&self, membership: LocalMemberRegistration) {
         let token = membership.token_cancelled_when_superseded();
         let _ = self.superseded.set(token);
         let mut slot = self.membership.lock().await;
@@ -113,7 +113,7 @@ impl Registration {
 
     /// Changes this process's state in etcd to `ACTIVE`. The ingester starts accepting pushes before that, because a distributor may see
     /// the new state before etcd has confirmed it to this process.
-    async fn activate(&self, membership: &Membership) {
+    async fn activate(&self, membership: &LocalMemberRegistration) {
         let superseded = membership.token_cancelled_when_superseded();
         if superseded.is_cancelled() {
             return;

@@ -86,7 +86,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, S
     };
     let series_pprofs = |series: IncomingSeries| {
         let name = series.label("__name__").to_owned();
-        let is_estimated = series.label(flamelake_model::label_name::LABEL_MARKING_ESTIMATED_STACKS) == "true";
+        let is_estimated = series.label(flamelake_model::label_name::HAS_ESTIMATED_STACKS_LABEL) == "true";
         series.profiles.into_iter().map(move |one| UploadedPprofProfile {
             name: name.clone(),
             pprof: one.content.into_pprof(),

@@ -86,7 +86,7 @@ fn config_rpc(config: &ConfigTexts) -> RpcRouter {
     ];
     texts.into_iter().fold(RpcRouter::new(), |router, (path, text)| {
         let data = axum::body::Bytes::from(text);
-        router.with_unary_method_without_tenant(path, MethodIdempotence::Yes, move |_, _: status::GetConfigRequest| {
+        router.with_tenantless_method(path, MethodIdempotence::Yes, move |_, _: status::GetConfigRequest| {
             let data = data.clone();
             async move { Ok(HttpBody { content_type: YAML.to_owned(), data, extensions: Vec::new() }) }
         })
@@ -95,7 +95,7 @@ fn config_rpc(config: &ConfigTexts) -> RpcRouter {
 
 /// Serves the build information as an RPC method.
 pub(crate) fn rpc() -> RpcRouter {
-    RpcRouter::new().with_unary_method_without_tenant(
+    RpcRouter::new().with_tenantless_method(
         "/status.v1.StatusService/GetBuildInfo",
         MethodIdempotence::Yes,
         |_, _: status::GetBuildInfoRequest| async {

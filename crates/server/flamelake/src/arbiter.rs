@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
-use flamelake_object_storage::PutCleanupReport;
 use flamelake_object_storage::{
     BUCKET_VERSIONING_WARNING, Bucket, BucketDependencies, ConcurrentWriteArbiter, ConcurrentWriteArbiterError,
+    InterruptedWriteCleanupReport,
 };
-use flamelake_ring::EtcdNameClaims;
+use flamelake_ring::EtcdUniqueNameRegistry;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 use prometheus::Registry;
@@ -35,7 +35,7 @@ pub(crate) fn open_bucket(
     if settings.journal.arbiter.is_empty() {
         return Ok(bucket);
     }
-    let names = EtcdNameClaims::new(&settings.ring, Arc::clone(clock))?;
+    let names = EtcdUniqueNameRegistry::new(&settings.ring, Arc::clone(clock))?;
     Ok(bucket.with_put_if_absent_arbiter(Arc::new(EtcdArbiter(names))))
 }
 
@@ -109,8 +109,8 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
 /// failure, the next start tries again.
 async fn sweep(bucket: &Bucket) {
     match bucket.clean_up_after_interrupted_puts(ABANDONED_AFTER).await {
-        Ok(PutCleanupReport { released_keys: 0, deleted_objects: 0 }) => {}
-        Ok(PutCleanupReport { released_keys: names, deleted_objects: objects }) => {
+        Ok(InterruptedWriteCleanupReport { released_keys: 0, deleted_objects: 0 }) => {}
+        Ok(InterruptedWriteCleanupReport { released_keys: names, deleted_objects: objects }) => {
             info!(names, objects, "removed the leftovers of interrupted writes from etcd and the bucket")
         }
         Err(error) => warn!(
@@ -145,7 +145,7 @@ pub(crate) fn version_id_implies_versioning(settings: &ServerSettings) -> bool {
 }
 
 #[derive(Debug)]
-struct EtcdArbiter(EtcdNameClaims);
+struct EtcdArbiter(EtcdUniqueNameRegistry);
 
 #[async_trait]
 impl ConcurrentWriteArbiter for EtcdArbiter {

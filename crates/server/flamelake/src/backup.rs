@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use flamelake_backup::{
-    BackupRequest, DataLocation, ProgressCounters, ProgressEvent, ProgressReporter, RestoreRequest,
-    RestoredProfileCounts, SnapshotSummary, format_timestamp, list_snapshots,
+    BackupRequest, ProgressCounters, ProgressEvent, ProgressReporter, RestoreRequest, RestoredProfileCounts,
+    SnapshotSummary, StorageOrBackup, format_timestamp, list_snapshots,
 };
 use flamelake_cli::terminal::{print_to_stderr, print_to_stdout};
 use flamelake_journal::{BucketLogStore, FileLogStore, JournalMetrics, LogLocation, LogStore};
@@ -148,8 +148,8 @@ fn open_target(settings: &ServerSettings) -> anyhow::Result<Bucket> {
     open_bucket(settings, &SystemClock::shared(), &Registry::new())
 }
 
-fn to_place(bucket: Bucket, logs: Vec<Arc<dyn LogStore>>, settings: &ServerSettings) -> DataLocation {
-    DataLocation::new(name_place(settings), bucket, logs, settings.catalog.clone(), SystemClock::shared())
+fn to_place(bucket: Bucket, logs: Vec<Arc<dyn LogStore>>, settings: &ServerSettings) -> StorageOrBackup {
+    StorageOrBackup::new(name_place(settings), bucket, logs, settings.catalog.clone(), SystemClock::shared())
 }
 
 fn name_place(settings: &ServerSettings) -> String {

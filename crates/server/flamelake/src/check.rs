@@ -9,14 +9,13 @@ use std::sync::Arc;
 use anyhow::{bail, ensure};
 use flamelake_auth::TokensFile;
 use flamelake_catalog::CATALOG_FORMAT_MAX;
-use flamelake_config::NumberSpellings;
 use flamelake_config::{
-    ByteSize, ConfigSection as _, ConfiguredValues, Limits, SHORTEST_PLAUSIBLE_RETENTION_PERIOD, TenantLimits,
-    format_duration, parse_duration,
+    ByteSize, ConfigSection as _, ConfiguredValues, Limits, NumberSpellings, SHORTEST_PLAUSIBLE_RETENTION_PERIOD,
+    TenantLimits, format_duration, parse_duration,
 };
 use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
-use flamelake_ring::{ClusterRole, EtcdNameClaims};
+use flamelake_ring::{ClusterRole, EtcdUniqueNameRegistry};
 use flamelake_rpc::tls::ListenerTlsFiles;
 use flamelake_rpc::{AllowedHosts, PathPrefix};
 use flamelake_runtime::clock::SystemClock;
@@ -116,7 +115,7 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
 fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
     let clock = SystemClock::shared();
     if settings.has_peers() {
-        EtcdNameClaims::new(&settings.ring, Arc::clone(&clock))?;
+        EtcdUniqueNameRegistry::new(&settings.ring, Arc::clone(&clock))?;
     }
     // Check the clients for source code, findings and recording rules only in a querier. The Helm chart gives all roles the same
     // configuration file, but gives these clients' secrets only to queriers.

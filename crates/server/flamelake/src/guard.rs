@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_auth::{AccessGuard, OperatorAccessPolicy, SingleSignOnService};
+use flamelake_auth::{AccessGuard, SingleSignOnService, TokenlessAdminAccess};
 use flamelake_rpc::RouterBuilder;
 
 use crate::access::access;
@@ -25,7 +25,7 @@ pub(crate) fn open(
     }
     let sign_on = SingleSignOnService::new_if_enabled(&settings.sign_on, tokens.as_ref(), clock)?;
     let operators =
-        if settings.auth_open_admin { OperatorAccessPolicy::Everybody } else { OperatorAccessPolicy::Local };
+        if settings.auth_open_admin { TokenlessAdminAccess::Everybody } else { TokenlessAdminAccess::Local };
     let guard = match tokens {
         Some(tokens) => AccessGuard::new(tokens, access, registry),
         None => AccessGuard::without_authentication(operators, access, registry),

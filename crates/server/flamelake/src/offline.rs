@@ -8,7 +8,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail, ensure};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::verify::verify_block;
-use flamelake_catalog::{CatalogState, CatalogStore, CatalogVerification};
+use flamelake_catalog::{CatalogState, CatalogStore, CatalogVerificationReport};
 use flamelake_cli::terminal::print_to_stdout;
 use flamelake_cli::{ErrorWithExitCode, show_time};
 use flamelake_journal::{
@@ -254,7 +254,8 @@ impl Offline {
     }
 
     async fn catalog_verify(&self, tenant: &TenantId) -> anyhow::Result<()> {
-        let CatalogVerification { state, damage, adoptable, incomplete, kept } = self.catalog.verify(tenant).await?;
+        let CatalogVerificationReport { state, damage, adoptable, incomplete, kept } =
+            self.catalog.verify(tenant).await?;
         let mut text = String::new();
         for (key, reason) in &damage {
             writeln!(text, "{key}: damaged: {reason}")?;
@@ -368,7 +369,7 @@ impl Offline {
         for entry in &segment.entries {
             let (frames, bytes) = tenants.entry(&entry.tenant).or_default();
             *frames += entry.frames.len();
-            *bytes += entry.encoded_bytes();
+            *bytes += entry.encoded_len();
         }
         let epoch_id = epoch.id().epoch;
         let seq = segment.seq;

@@ -11,19 +11,18 @@ use flamelake_auth::AccessGuard;
 use flamelake_cluster::ProcessLifecycle;
 use flamelake_config::ConfiguredValues;
 use flamelake_ring::ClusterRole;
-use flamelake_rpc::MethodDeclaration;
 use flamelake_rpc::{
-    AllowedHosts, PathPrefix, RouterBuilder, RpcRouter, Server, ServerConfig, ServerMetrics, ServiceHealth,
+    AllowedHosts, MethodDeclaration, PathPrefix, RouterBuilder, RpcRouter, Server, ServerConfig, ServerMetrics,
+    ServiceHealth,
 };
 use flamelake_runtime::clock::SharedClock;
 
 use crate::admin::{self, StatusState, starting_routes};
 use crate::config::ServerSettings;
 use crate::contribution::Contribution;
-use crate::memory;
-use crate::open_files;
 use crate::process::Process;
 use crate::starting::DeferredRoutes;
+use crate::{memory, open_files};
 
 /// How long requests in flight may continue after SIGTERM in a process without a querier. Pushes and calls from other members are retried
 /// elsewhere.

@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_runtime::metrics::{Metric as _, register_metrics_collector};
-use flamelake_runtime::query_memory::MemoryShortageCounts;
-use flamelake_runtime::query_memory::QueryMemoryBudget;
+use flamelake_runtime::query_memory::{QueryMemoryBudget, QueryRestartAndRefusalCounts};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntGauge};
@@ -62,7 +61,7 @@ impl Collector for BudgetMetrics {
 
     fn collect(&self) -> Vec<MetricFamily> {
         let _updating = self.updating.lock();
-        let MemoryShortageCounts { restarts, refusals } = self.budget.restarted_and_refused_query_counts();
+        let QueryRestartAndRefusalCounts { restarts, refusals } = self.budget.restarted_and_refused_query_counts();
         self.bytes.set(i64::try_from(self.budget.reserved_bytes()).unwrap_or(i64::MAX));
         self.restarts.inc_by(restarts - self.restarts.get());
         self.refusals.inc_by(refusals - self.refusals.get());

@@ -14,26 +14,18 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use crate::admin::{self, ConfigTexts, StatusState};
-use crate::certificates;
-use crate::check;
 use crate::config::ServerSettings;
 use crate::contribution::Contribution;
-use crate::disks;
 use crate::greeting::greet;
-use crate::guard;
 use crate::ingester_routes::{self, IngesterControl};
-use crate::membership;
-use crate::memory;
 use crate::ports::Ports;
-use crate::private_folders;
 use crate::process::Process;
-use crate::query_budget;
 use crate::reload::Reloader;
-use crate::self_profiling;
 use crate::single::Ownership;
 use crate::target::Roles;
 use crate::tls::Tls;
 use crate::wiring::{self, BuiltRoles};
+use crate::{certificates, check, disks, guard, membership, memory, private_folders, query_budget, self_profiling};
 
 /// The conditions that a process can be waiting for, as `/ready` names them.
 const RING: &str = "ring (etcd)";

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use anyhow::{Context as _, bail};
 use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_ingester::Ingester;
-use flamelake_journal::{FallbackLogStore, JournalConfig, JournalError, LogLocation, LogStore, open_log_store};
+use flamelake_journal::{JournalConfig, JournalError, LogLocation, LogStore, MultiLocationLogStore, open_log_store};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
@@ -80,7 +80,7 @@ impl Takeover {
         if is_remote || disks != previous.disks {
             ownership.record(disks).await?;
         }
-        Ok(Self { logs: Arc::new(FallbackLogStore::new(current, others)), ownership, own_disk, has_earlier_disks })
+        Ok(Self { logs: Arc::new(MultiLocationLogStore::new(current, others)), ownership, own_disk, has_earlier_disks })
     }
 
     /// Takes over the logs written under other ingester names. Call it after the ingester has started and before it serves requests.
@@ -89,7 +89,7 @@ impl Takeover {
         // its write-ahead log. That does not work if the takeover happened before this server's log existed.
         self.ownership.confirm().await?;
         ingester
-            .recover_other_ingesters(name)
+            .recover_orphaned_wals(name)
             .await
             .context("cannot take over the write-ahead logs that were written under an earlier ring.instance-id")?;
         if self.has_earlier_disks {

@@ -9,8 +9,7 @@ use std::io::Write as _;
 use anyhow::ensure;
 use flamelake_block::meta::BlockMeta;
 use flamelake_catalog::CatalogStore;
-use flamelake_cli::sql::SqlInvocation;
-use flamelake_cli::sql::{DuckDbInstallation, SqlCommandArguments};
+use flamelake_cli::sql::{DuckDbInstallation, SqlCommandArguments, SqlInvocation};
 use flamelake_cli::terminal::{print_to_stderr, print_to_stdout as print_out};
 use flamelake_cli::{flush_tenant, show_time};
 use flamelake_config::{CommandLineFlags, ConfigSection as _};
@@ -29,7 +28,7 @@ pub(crate) struct Sql {
 impl Sql {
     /// Separates the server's flags from those of the command. Returns `None` if the user asked for help.
     pub(crate) fn parse(arguments: &[String]) -> anyhow::Result<Option<Self>> {
-        Ok(match SqlCommandArguments::parse_unless_help(arguments, &ServerSettings::keys())? {
+        Ok(match SqlCommandArguments::parse_invocation(arguments, &ServerSettings::keys())? {
             SqlInvocation::Run(arguments) => Some(Self { arguments }),
             SqlInvocation::ShowHelp => None,
         })

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use flamelake_admin::TenantDirectory;
 use flamelake_api::roles::{
-    IngesterAdminApi, IngesterApi, IngesterDiscoveryForDeletes, IngesterQueryApi, NamedMemberClient,
+    ClusterMemberClient, IngesterAdminApi, IngesterApi, IngesterDiscoveryForDeletes, IngesterQueryApi,
     QueryIngesterLocator, StandaloneIngester, StoreGatewayApi,
 };
 use flamelake_auth::TokensFile;
@@ -117,7 +117,7 @@ impl LocalRoles {
         match &self.ingester {
             Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterQueryApi> = Arc::clone(ingester) as _;
-                Arc::new(StandaloneIngester(NamedMemberClient { name: cluster.local_member_id().to_string(), api }))
+                Arc::new(StandaloneIngester(ClusterMemberClient { name: cluster.local_member_id().to_string(), api }))
             }
             _ => cluster.members(),
         }
@@ -129,7 +129,7 @@ impl LocalRoles {
         match &self.ingester {
             Some(ingester) if cluster.is_single_server() => {
                 let api: Arc<dyn IngesterAdminApi> = Arc::clone(ingester) as _;
-                Arc::new(StandaloneIngester(NamedMemberClient { name: cluster.local_member_id().to_string(), api }))
+                Arc::new(StandaloneIngester(ClusterMemberClient { name: cluster.local_member_id().to_string(), api }))
             }
             _ => cluster.members(),
         }

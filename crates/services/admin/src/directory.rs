@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flamelake_auth::{
     AccessAttempt, AccessRight, AccessRights, StoredToken, TenantAndTokenDirectory, TenantScope, TokenCreatorKind,
-    TokenGrant, hash_token, token_like_words_in_header,
+    TokenGrant, hash_token, possible_tokens_in_tenant_header,
 };
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
@@ -90,7 +90,7 @@ impl State {
     /// known tenants are ignored.
     fn may_contain_token(&self, header: &str) -> bool {
         let is_tenant = |word: &[u8]| str::from_utf8(word).is_ok_and(|name| self.records.tenants.contains_key(name));
-        let mut words = token_like_words_in_header(header.as_bytes());
+        let mut words = possible_tokens_in_tenant_header(header.as_bytes());
         words.any(|word| self.keys_by_hash.contains_key(&hash_token(word)) && !is_tenant(word))
     }
 }

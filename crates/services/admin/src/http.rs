@@ -10,9 +10,9 @@ use flamelake_config::parse_duration;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::{AdminCaller, HttpError, ManageableTenants, TenancyMode};
 use flamelake_wire::admin::{
-    AccessTokenDetails, AdminAuditEntry, AdminChangeList, AdminQueryParameters, AdminRepairResponse, CreatedToken,
-    PutTenantOrTokenParameters, RefusedApiClientList, RevokeTokenParameters, TenantDetails, TenantList, TenantState,
-    TokenList, UsageReport,
+    AccessDenialReport, AccessTokenDetails, AdminAuditEntry, AdminChangeList, AdminQueryParameters,
+    AdminRepairResponse, CreatedToken, PutTenantOrTokenParameters, RevokeTokenParameters, TenantDetails, TenantList,
+    TenantState, TokenList, UsageReport,
 };
 use flamelake_wire::cluster::RingReport;
 use futures::future::join_all;
@@ -35,10 +35,10 @@ type Answer<T> = Result<Json<T>, HttpError>;
 
 impl AdminService {
     /// Returns the admin API's routes for operators. The callback `describe_ring` returns the current list of cluster members.
-    pub fn operator_routes(self: &Arc<Self>, describe_ring: Arc<dyn Fn() -> RingReport + Send + Sync>) -> Router {
+    pub fn admin_api_routes(self: &Arc<Self>, describe_ring: Arc<dyn Fn() -> RingReport + Send + Sync>) -> Router {
         let members = async move |State(admin): Service| Json(admin.describe_members(describe_ring()).await);
         let refused =
-            async |State(admin): Service| Json(RefusedApiClientList { senders: admin.list_refused_senders().await });
+            async |State(admin): Service| Json(AccessDenialReport { senders: admin.list_refused_senders().await });
         Router::new()
             .route("/api/v1/admin/tenants", get(list_tenants))
             .route(

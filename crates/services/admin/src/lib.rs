@@ -33,11 +33,10 @@ pub use copy::TenantsAndTokensSnapshot;
 pub use directory::TenantDirectory;
 pub use records::RestoreRecord;
 pub use restore::{TenantRestoreRequest, TenantsInRestoreTarget};
-pub use rewind::RollbackOutcome;
-pub use rewind::TenantsAndTokensRollback;
+pub use rewind::{RollbackOutcome, TenantsAndTokensRollback};
 pub use service::{AdminService, AdminServiceDeps};
 pub use settings::TenantSettings;
-pub use usage::RestoredProfilesRecorder;
+pub use usage::RestoreBillingExempter;
 
 #[cfg(test)]
 mod tests;

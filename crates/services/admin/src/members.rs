@@ -3,15 +3,14 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::MemberResponse;
 use flamelake_api::roles::inquiry::{
-    BroadcastHandler, ClusterBroadcastTopic, decode_broadcast_json, encode_cluster_message_as_json,
+    ClusterBroadcastHandler, ClusterBroadcastTopic, MemberResponse, decode_cluster_message_from_json,
+    encode_cluster_message_as_json,
 };
 use flamelake_config::LimitsSource as _;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_telemetry::BuildInfo;
-use flamelake_wire::admin::RefusedApiClient;
-use flamelake_wire::admin::TenantState;
+use flamelake_wire::admin::{AccessDenialTally, TenantState};
 use flamelake_wire::cluster::{ClusterMemberHealth, RingReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -39,10 +38,10 @@ pub(crate) enum MemberRequest {
 }
 
 #[async_trait]
-impl BroadcastHandler for AdminService {
+impl ClusterBroadcastHandler for AdminService {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let directory = &self.deps.directory;
-        Ok(match decode_broadcast_json(request)? {
+        Ok(match decode_cluster_message_from_json(request)? {
             MemberRequest::CatchUp(version) => encode_cluster_message_as_json(&self.catch_up(version).await?),
             MemberRequest::Snapshot(known) => {
                 directory.state.read().check()?;
@@ -188,7 +187,7 @@ impl AdminService {
                  or has not yet learned that the erasure has begun. The erasure is retried automatically"
             )));
         }
-        self.deps.catalog.forget_tenant(tenant);
+        self.deps.catalog.clear_in_memory_tenant_state(tenant);
         Ok(())
     }
 
@@ -203,9 +202,9 @@ impl AdminService {
         answers.into_iter().flat_map(|answer| answer.result.unwrap_or_default()).collect()
     }
 
-    pub(crate) async fn list_refused_senders(&self) -> Vec<RefusedApiClient> {
+    pub(crate) async fn list_refused_senders(&self) -> Vec<AccessDenialTally> {
         let mut all = AccessTracker::default();
-        self.query_members::<Vec<RefusedApiClient>>(MemberRequest::RefusedSenders)
+        self.query_members::<Vec<AccessDenialTally>>(MemberRequest::RefusedSenders)
             .await
             .into_iter()
             .flatten()

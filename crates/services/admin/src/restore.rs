@@ -19,7 +19,7 @@ use crate::directory::{ALL_TENANTS, State, TenantDirectory};
 use crate::records::{Records, RestoreRecord, TenantRecord};
 use crate::rounds::POLL_INTERVAL;
 use crate::settings::TenantSettings;
-use crate::usage::RestoredProfilesRecorder;
+use crate::usage::RestoreBillingExempter;
 
 /// An assumed upper bound on how long a server takes to read the tenants and tokens from the bucket.
 const READING_TIME: Duration = Duration::from_secs(2);
@@ -124,20 +124,16 @@ impl TenantsInRestoreTarget {
 
     /// Waits until all servers have had time to read the restored tenant's new settings, such as its retention. A server that cannot read
     /// them does no harm, because it then deletes no data.
-    pub async fn wait_for_servers_to_reload(&self) {
+    pub async fn wait_for_settings_propagation(&self) {
         let age_ms = self.directory.now_ms() - self.changed_at_ms.load(Ordering::Relaxed);
         let age = Duration::from_millis(age_ms.max(0) as u64);
         self.directory.clock.sleep((POLL_INTERVAL + READING_TIME).saturating_sub(age)).await;
     }
 
-    /// Returns a [`RestoredProfilesRecorder`] for `target_tenant`. It records which profiles were restored, so that they are not billed
+    /// Returns a [`RestoreBillingExempter`] for `target_tenant`. It records which profiles were restored, so that they are not billed
     /// as newly pushed profiles.
-    pub fn restored_profiles_recorder(
-        &self,
-        target_tenant: TenantLife,
-        catalog: Arc<CatalogStore>,
-    ) -> RestoredProfilesRecorder {
-        RestoredProfilesRecorder::new(Arc::clone(&self.directory), catalog, target_tenant)
+    pub fn billing_exempter(&self, target_tenant: TenantLife, catalog: Arc<CatalogStore>) -> RestoreBillingExempter {
+        RestoreBillingExempter::new(Arc::clone(&self.directory), catalog, target_tenant)
     }
 }
 

@@ -39,7 +39,7 @@ pub struct RollbackOutcome {
 
 impl TenantsAndTokensRollback<'_> {
     /// Returns the tenants and tokens to restore, and notes for the operator about changes since the snapshot.
-    pub fn restored_tenants_and_tokens(self) -> Result<RollbackOutcome, StatusError> {
+    pub fn compute_outcome(self) -> Result<RollbackOutcome, StatusError> {
         let mut records = self.then.records.clone();
         let mut notes = Vec::new();
         for (name, now) in &self.now.records.tenants {

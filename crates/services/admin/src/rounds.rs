@@ -28,7 +28,7 @@ const COUNT_INTERVAL_MIN: Duration = Duration::from_secs(60);
 const TENANTS_AT_ONCE: usize = 4;
 
 impl AdminService {
-    /// Reads the tenants and tokens from the bucket for the first time. If that times out, [`run`](Self::run) keeps trying.
+    /// Reads the tenants and tokens from the bucket for the first time. If that times out, [`run_background_tasks`](Self::run_background_tasks) keeps trying.
     #[boxed]
     pub async fn load_tenants_and_tokens(&self) {
         if self.with_timeout(self.deps.directory.refresh()).await.is_err() || self.deps.directory.version() == Some(0) {
@@ -43,7 +43,7 @@ impl AdminService {
     }
 
     /// Runs the background tasks until `stop` is cancelled, and then saves the usage counters.
-    pub fn run(self: Arc<Self>, stop: CancellationToken) -> BoxFuture<'static, ()> {
+    pub fn run_background_tasks(self: Arc<Self>, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut saved = BTreeMap::new();
             let work = async {
@@ -171,7 +171,7 @@ impl AdminService {
         // upgrading the catalog.
         self.record_outcome(
             "directory",
-            self.deps.catalog.upgrade_format_for_custom_retention(tenant).await.map_err(to_status),
+            self.deps.catalog.protect_retention_against_downgrade(tenant).await.map_err(to_status),
         );
         self.count_days(tenant, meters, end_day).await
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::IngesterDiscoveryForDeletes;
-use flamelake_api::roles::inquiry::Broadcaster;
+use flamelake_api::roles::inquiry::ClusterBroadcaster;
 use flamelake_api::roles::meter::{DailyUsage, UsageMeter};
 use flamelake_auth::TokensFile;
 use flamelake_catalog::CatalogStore;
@@ -31,7 +31,7 @@ pub struct AdminServiceDeps {
     /// The ingesters, which hold the rows that are not in blocks yet.
     pub ingesters: Arc<dyn IngesterDiscoveryForDeletes>,
     /// Sends requests to all processes of the cluster.
-    pub members: Arc<dyn Broadcaster>,
+    pub members: Arc<dyn ClusterBroadcaster>,
     /// The usage counters of the components that run in this process.
     pub meters: Vec<Arc<UsageMeter>>,
     /// Returns whether this process's compactor is responsible for a tenant. `None` if the process has no compactor.

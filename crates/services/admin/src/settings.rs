@@ -54,7 +54,7 @@ impl TenantSettings {
     }
 
     /// Returns the record of a restore from `source_tenant` into this tenant, or `None` if there was no such restore.
-    pub fn find_restore_origin(&self, source_tenant: &TenantLife) -> Option<&RestoreRecord> {
+    pub fn record_of_restore_from(&self, source_tenant: &TenantLife) -> Option<&RestoreRecord> {
         self.0.origins.get(&source_tenant.to_string())
     }
 

@@ -237,7 +237,7 @@ impl AdminService {
             // again at the tenant's next catalog commit or daily usage count.
             self.record_outcome(
                 "directory",
-                self.deps.catalog.upgrade_format_for_custom_retention(tenant).await.map_err(to_status),
+                self.deps.catalog.protect_retention_against_downgrade(tenant).await.map_err(to_status),
             );
         }
         Ok(())

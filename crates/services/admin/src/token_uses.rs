@@ -1,7 +1,7 @@
 //! Collects when and from which address each token was last used, from running processes and from the records that stopped processes have
 //! saved.
 
-use flamelake_api::roles::inquiry::{decode_broadcast_json, encode_cluster_message_as_json};
+use flamelake_api::roles::inquiry::{decode_cluster_message_from_json, encode_cluster_message_as_json};
 use flamelake_model::{DAY_MS, StatusError};
 use flamelake_object_storage::{StorageError, StoredObjectMetadata};
 use futures::future::join_all;
@@ -28,7 +28,7 @@ impl AdminService {
         for some in entries.chunks(REQUESTS_AT_ONCE) {
             let read = join_all(some.iter().map(|entry| self.bucket.get(&entry.key))).await;
             for bytes in read.into_iter().filter(|read| !matches!(read, Err(StorageError::NotFound { .. }))) {
-                merge_uses(&mut uses, decode_broadcast_json(&bytes.map_err(to_status)?).unwrap_or_default());
+                merge_uses(&mut uses, decode_cluster_message_from_json(&bytes.map_err(to_status)?).unwrap_or_default());
             }
         }
         Ok(uses)

@@ -13,5 +13,5 @@ mod restored;
 
 pub(crate) use self::meters::Meters;
 pub(crate) use self::report::{Grouping, ReportAudience};
-pub use self::restored::RestoredProfilesRecorder;
+pub use self::restored::RestoreBillingExempter;
 pub(crate) use self::statement::Month;

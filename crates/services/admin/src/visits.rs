@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use flamelake_auth::{AccessAttempt, hash_token};
 use flamelake_model::HOUR_MS;
-use flamelake_wire::admin::{RefusedApiClient, RefusedApiClientAndReason};
+use flamelake_wire::admin::{AccessDenialKey, AccessDenialTally};
 
 const SENDERS_MAX: usize = 1000;
 const USES_MAX: usize = 200_000;
@@ -33,7 +33,7 @@ pub(crate) struct AccessTracker {
     /// The time and the client address of each token's last request, keyed by the hash of the token.
     uses: BTreeMap<String, (i64, String)>,
     /// For each refused client, the time of its last request and the number of its requests.
-    refused: BTreeMap<RefusedApiClientAndReason, (i64, u64)>,
+    refused: BTreeMap<AccessDenialKey, (i64, u64)>,
 }
 
 impl AccessTracker {
@@ -41,8 +41,8 @@ impl AccessTracker {
         let shorten = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
         if let Some(reason) = visit.refusal {
             let [token, address, tenant, reason] = [visit.token, &visit.address, visit.tenant, reason].map(shorten);
-            self.add(RefusedApiClient {
-                sender: RefusedApiClientAndReason { token, address, tenant, reason },
+            self.add(AccessDenialTally {
+                sender: AccessDenialKey { token, address, tenant, reason },
                 last_at_ms: now_ms,
                 requests: 1,
             });
@@ -57,7 +57,7 @@ impl AccessTracker {
         self.uses.iter().map(|(sha256, last)| (to_fingerprint(sha256), last.clone())).collect()
     }
 
-    pub(crate) fn add(&mut self, RefusedApiClient { sender, last_at_ms, requests }: RefusedApiClient) {
+    pub(crate) fn add(&mut self, AccessDenialTally { sender, last_at_ms, requests }: AccessDenialTally) {
         let known = self.refused.entry(sender).or_default();
         *known = (known.0.max(last_at_ms), known.1 + requests);
         if self.refused.len() > SENDERS_MAX {
@@ -70,9 +70,9 @@ impl AccessTracker {
     }
 
     /// Lists the senders that were refused in the last hour, the newest first.
-    pub(crate) fn list_refused(&self, now_ms: i64) -> Vec<RefusedApiClient> {
+    pub(crate) fn list_refused(&self, now_ms: i64) -> Vec<AccessDenialTally> {
         let recent = self.refused.iter().filter(|(_, (at_ms, _))| *at_ms >= now_ms - HOUR_MS);
-        let mut all = Vec::from_iter(recent.map(|(sender, &(last_at_ms, requests))| RefusedApiClient {
+        let mut all = Vec::from_iter(recent.map(|(sender, &(last_at_ms, requests))| AccessDenialTally {
             sender: sender.clone(),
             last_at_ms,
             requests,

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use addr2line::Context;
 use addr2line::gimli::{self, EndianSlice, RunTimeEndian};
 use bytes::Bytes;
-use flamelake_model::dwz::{SupplementaryDebugFileLink, dwz_supplement_file_id, find_appended_dwz_supplement_file};
+use flamelake_model::dwz::{
+    SupplementaryDebugFileLink, debug_sup_checksum_or_build_id, find_appended_dwz_supplement_file,
+};
 use flamelake_rpc::RequestMemoryAccount;
 use hashbrown::{HashMap, HashSet};
 use object::{Object, ObjectKind, ObjectSection, ObjectSegment, ObjectSymbol, SegmentFlags, SymbolKind};
@@ -141,7 +143,7 @@ fn link_of(elf: &object::File<'_>) -> Option<SupplementaryDebugFileLink> {
 fn open_supplement<'a>(file: &'a [u8], link: &SupplementaryDebugFileLink) -> Option<object::File<'a>> {
     let elf = object::File::parse(file).ok()?;
     let debug_sup = elf.section_by_name(".debug_sup").and_then(|section| section.data().ok());
-    (dwz_supplement_file_id(debug_sup, elf.build_id().ok().flatten())? == link.id).then_some(elf)
+    (debug_sup_checksum_or_build_id(debug_sup, elf.build_id().ok().flatten())? == link.id).then_some(elf)
 }
 
 fn layout(elf: &object::File<'_>) -> BinaryLayout {

@@ -10,8 +10,7 @@ use flamelake_query_engine::{
     BlockReader, CacheKey, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, QueryCacheHandle,
     for_each_function,
 };
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::{SymbolSource, unsymbolised_frame_name};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource, unsymbolised_frame_name};
 use hashbrown::HashMap;
 
 use crate::build_id::BuildId;

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{SourceMapLookup, SourceMaps};
+use flamelake_api::roles::{SourceMapLookupResult, SourceMaps};
 use flamelake_model::source_map::{JavaScriptStackFrame, source_map_id};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::RequestMemoryAccount;
@@ -121,7 +121,7 @@ impl SourceMaps for Symboliser {
         service: &str,
         version: &str,
         frames: &[JavaScriptStackFrame],
-    ) -> SourceMapLookup {
+    ) -> SourceMapLookupResult {
         // Run the lookup in a separate task. If the push stops waiting for it, the task still finishes loading the source map into the
         // cache for later pushes.
         let this = self.clone();
@@ -137,7 +137,7 @@ impl SourceMaps for Symboliser {
             Err(_) => format!("timed out after {WAIT_MAX:?}"),
         };
         tracing::warn!(why, "source maps could not be read, so a profile keeps its minified function names");
-        SourceMapLookup { frames: Vec::new(), problem: Some(format!("source maps could not be read: {why}")) }
+        SourceMapLookupResult { frames: Vec::new(), problem: Some(format!("source maps could not be read: {why}")) }
     }
 }
 
@@ -148,7 +148,7 @@ impl Symboliser {
         service: &str,
         version: &str,
         frames: &[JavaScriptStackFrame],
-    ) -> Result<SourceMapLookup, StatusError> {
+    ) -> Result<SourceMapLookupResult, StatusError> {
         let known = self.listing_cache().get(tenant).await?;
         let mut by_file: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, frame) in frames.iter().enumerate().filter(|_| !known.is_empty()) {
@@ -191,7 +191,7 @@ impl Symboliser {
         let fits_build = originals.iter().any(Option::is_some);
         let problem = problems.into_iter().find(|(outcome, _)| *outcome == UseOutcome::NoColumns || !fits_build);
         let problem = problem.map(|(_, text)| text);
-        Ok(SourceMapLookup { frames: originals, problem })
+        Ok(SourceMapLookupResult { frames: originals, problem })
     }
 }
 

@@ -8,7 +8,7 @@ use flamelake_analysis::moment::{TIME_EXAMPLES, parse_time_to_unix_ms};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{HttpError, RequestTenants, TenancyMode};
-use flamelake_wire::parameters::{FindingParameters, parameters_from_pairs};
+use flamelake_wire::parameters::{FindingsApiParameters, parameters_from_pairs};
 use http::HeaderMap;
 
 use crate::answers::FindingFilter;
@@ -35,7 +35,7 @@ impl FindingsService {
 /// The tenants of a request, and the parameters of its query string.
 struct Request {
     tenants: RequestTenants,
-    params: FindingParameters,
+    params: FindingsApiParameters,
 }
 
 impl Request {

@@ -96,7 +96,7 @@ impl Inspection<'_> {
             service: self.service.to_owned(),
             title: self.service.to_owned(),
             profile_type: profiled.profile_type.to_string(),
-            labels: route_by(&profiled.fleet.shared_labels()),
+            labels: route_by(&profiled.fleet.labels_common_to_all_processes()),
             found_ms: self.reader.now_ms,
             ..Finding::default()
         }
@@ -114,7 +114,8 @@ impl Inspection<'_> {
 
 /// Returns the labels by which teams route alerts.
 fn route_by(labels: &Labels) -> BTreeMap<String, String> {
-    let names = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_IDENTITY).chain(["team", "owner"]);
+    let names =
+        WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS).chain(["team", "owner"]);
     names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 

@@ -5,14 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_analysis::function_table::FunctionCostTable;
-use flamelake_analysis::kind::supersedes_profile_type;
-use flamelake_analysis::reading::{
-    AggregatedProfileValue, AggregatedProfileValues, ProfileAggregationParams, TimeSteps,
-};
+use flamelake_analysis::kind::is_preferred_over_duplicate;
+use flamelake_analysis::reading::{AggregatedProfileValue, ProfileAggregationParams, ProfileAggregator, TimeSteps};
 use flamelake_analysis::report::SourceLineCost;
 use flamelake_analysis::watch::{
     MeasuredResource, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceUsageHistory, TimeSpan,
-    USAGE_INTERVAL_MS, environment_name_from_labels,
+    USAGE_HISTORY_STEP_MS, environment_name_from_labels,
 };
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_config::Limits;
@@ -21,8 +19,7 @@ use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
-use flamelake_model::tree::InputTreeNode;
-use flamelake_model::tree::Tree;
+use flamelake_model::tree::{InputTreeNode, Tree};
 use flamelake_model::{
     Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_gauge_profile_type, label_name,
 };
@@ -133,7 +130,7 @@ impl ProfileReader {
         let version_labels = &self.limits.findings_version_labels;
         let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE]
             .into_iter()
-            .chain(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_IDENTITY))
+            .chain(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS))
             .map(str::to_owned);
         let label_names = own.chain(version_labels.iter().cloned()).collect();
         let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
@@ -171,7 +168,7 @@ impl ProfileReader {
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
             let Some(TimeSpan { until_ms, .. }) = fleet.span() else { continue };
             let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
-                ..=USAGE_INTERVAL_MS => supersedes_profile_type(id, other),
+                ..=USAGE_HISTORY_STEP_MS => is_preferred_over_duplicate(id, other),
                 _ => until_ms > *other_ms,
             };
             if best.as_ref().is_none_or(is_better) {
@@ -193,14 +190,14 @@ impl ProfileReader {
         let Some(selection) = self.select(Some(profile_type), &selector, span) else {
             return Ok(ServiceUsageHistory::new(selector, Vec::new(), &[]));
         };
-        let steps = TimeSteps::new(selection.range, Some(USAGE_INTERVAL_MS));
+        let steps = TimeSteps::new(selection.range, Some(USAGE_HISTORY_STEP_MS));
         let profile_type = profile_type.clone();
         let (coverage, sample_labels) =
-            self.querier.read_pushes(&self.tenant, selection, USAGE_INTERVAL_MS, self.urgency).await?;
+            self.querier.read_pushes(&self.tenant, selection, USAGE_HISTORY_STEP_MS, self.urgency).await?;
         run_blocking(move || {
             let factor = to_nanoseconds(&profile_type) as f64;
             let are_states = coverage.has_states || is_gauge_profile_type(&profile_type.to_string());
-            let readings = AggregatedProfileValues::new(
+            let readings = ProfileAggregator::new(
                 vec![coverage],
                 ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels },
             );
@@ -301,13 +298,15 @@ impl ProfileReader {
             step_ms: 1,
         };
         let PartialResult::FunctionSeries(series) =
-            self.read(PartialQuery::FunctionSeries(query.with_aligned_buckets(USAGE_INTERVAL_MS))).await?
+            self.read(PartialQuery::FunctionSeries(query.with_aligned_buckets(USAGE_HISTORY_STEP_MS))).await?
         else {
             return Err(mismatch());
         };
         let sums = series.functions.into_iter().map(|series| {
-            let points =
-                series.points.iter().map(|point| (point.timestamp.0.div_euclid(USAGE_INTERVAL_MS), point.total as f64));
+            let points = series
+                .points
+                .iter()
+                .map(|point| (point.timestamp.0.div_euclid(USAGE_HISTORY_STEP_MS), point.total as f64));
             (series.function, points.collect())
         });
         Ok(sums.collect())

@@ -1,7 +1,7 @@
 //! Queries the operator's Prometheus for the request rate of a service. An answer that may be incomplete is not used, because too few
 //! requests would make the code look slower per request.
 
-use flamelake_analysis::watch::{RequestRateSeries, TimeSpan, USAGE_INTERVAL_MS};
+use flamelake_analysis::watch::{RequestRateSeries, TimeSpan, USAGE_HISTORY_STEP_MS};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{Labels, TenantId};
 use flamelake_outgoing::read_body_within_limit;
@@ -66,8 +66,8 @@ impl Prometheus {
     ) -> Result<Vec<RequestRateSeries>, String> {
         let mut url = self.url.clone();
         url.set_path(&format!("{}/api/v1/query_range", url.path().trim_end_matches('/')));
-        let seconds = [span.from_ms, span.until_ms, USAGE_INTERVAL_MS]
-            .map(|ms| (ms / USAGE_INTERVAL_MS * USAGE_INTERVAL_MS / 1000).to_string());
+        let seconds = [span.from_ms, span.until_ms, USAGE_HISTORY_STEP_MS]
+            .map(|ms| (ms / USAGE_HISTORY_STEP_MS * USAGE_HISTORY_STEP_MS / 1000).to_string());
         url.query_pairs_mut()
             .append_pair("query", &fill_in(query, service))
             .extend_pairs(["start", "end", "step"].iter().zip(seconds));
@@ -109,12 +109,12 @@ fn fill_in(query: &str, service: &str) -> String {
 }
 
 fn to_series(series: &Value) -> RequestRateSeries {
-    let labels = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_IDENTITY)
+    let labels = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS)
         .filter_map(|name| Some((name, series["metric"][name].as_str()?)));
     // Convert a Prometheus sample to the index of its ten-minute interval and its rate. A rate covers the time before its timestamp, so the
     // sample belongs to the interval that ends at that timestamp.
     let to_cell = |point: &Value| {
-        Some(((point[0].as_f64()? * 1000.0) as i64 / USAGE_INTERVAL_MS - 1, point[1].as_str()?.parse().ok()?))
+        Some(((point[0].as_f64()? * 1000.0) as i64 / USAGE_HISTORY_STEP_MS - 1, point[1].as_str()?.parse().ok()?))
     };
     RequestRateSeries {
         labels: Labels::from_pairs(labels),

@@ -6,8 +6,7 @@ use bytes::Bytes;
 use flamelake_api::roles::ProfileRemovalListener;
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange};
-use flamelake_object_storage::DocumentUpdate;
-use flamelake_object_storage::{Bucket, StorageError, VersionedTenantDocument};
+use flamelake_object_storage::{Bucket, DocumentUpdate, StorageError, VersionedTenantDocument};
 use flamelake_runtime::clock::SharedClock;
 
 use crate::document::FindingsDocument;

@@ -11,15 +11,15 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
-    LabelGroupTotal, ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery,
-    ProfileTotalsReader, QueryPriority,
+    ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery, ProfileTotalsReader,
+    QueryPriority, SeriesGroupAggregate,
 };
 use flamelake_config::{Limits, Secret};
-use flamelake_model::coverage::PushSummaries;
-use flamelake_model::process::SampleLabelNames;
+use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
-use flamelake_model::{AnswerWithMissingData, DAY_MS, HOUR_MS, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_model::{DAY_MS, HOUR_MS, PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_testkit::FakeClock;
 use parking_lot::Mutex;
@@ -44,8 +44,8 @@ impl ProfileTotalsReader for EmptyQuerier {
     async fn window_totals(
         &self,
         _: ProfileTotalsQuery,
-    ) -> Result<AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError> {
-        Ok(AnswerWithMissingData::default())
+    ) -> Result<PossiblyIncompleteAnswer<Vec<SeriesGroupAggregate>>, StatusError> {
+        Ok(PossiblyIncompleteAnswer::default())
     }
 
     async fn is_silent(&self, _: ProfileAbsenceQuery) -> bool {
@@ -66,8 +66,8 @@ impl ProfileQueryRunner for EmptyQuerier {
         _: ProfileSelectionCriteria,
         cell_ms: i64,
         _: QueryPriority,
-    ) -> Result<(PushSummaries, SampleLabelNames), StatusError> {
-        Ok((PushSummaries::new(cell_ms), SampleLabelNames::default()))
+    ) -> Result<(ProfilingActivity, SampleLabelNamesByService), StatusError> {
+        Ok((ProfilingActivity::new(cell_ms), SampleLabelNamesByService::default()))
     }
 }
 

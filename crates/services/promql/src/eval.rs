@@ -10,7 +10,7 @@ use flamelake_model::StatusError;
 use crate::ast::{Expr, VectorSelector};
 use crate::over_time::{Window, Windows};
 use crate::plan::Plan;
-use crate::values::{Budget, EvaluationTimes, Series, SeriesWithSamples, Value, Vector, WindowSemantics};
+use crate::values::{Budget, EvaluationTimes, PointRepresentation, Series, SeriesWithSamples, Value, Vector};
 
 /// The samples of each selector of a query, indexed by the selector's id.
 #[derive(Debug, Default)]
@@ -173,6 +173,6 @@ fn points(series: &Series, steps: EvaluationTimes) -> SeriesWithSamples {
         name: series.name.clone(),
         labels: series.labels.clone(),
         points: points.collect(),
-        layout: WindowSemantics::Samples,
+        layout: PointRepresentation::Samples,
     }
 }

@@ -22,11 +22,11 @@ pub mod document;
 
 pub use ast::{DurationMsDisplay, ParsedPromqlQuery};
 pub use parse::{TIME_MS_MAX, parse_duration_ms, parse_promql_query, parse_selector};
-pub use plan::{DEFAULT_LOOKBACK_MS, FunctionInputRequirement, LabelsToKeep, SampleSemantics, SelectorHints};
+pub use plan::{AmountOrState, DEFAULT_LOOKBACK_MS, FunctionInputRequirement, LabelsToKeep, SelectorUsage};
 pub use query::{InstantSample, PromqlEvaluationRequest, evaluate_instant_query, evaluate_to_json};
 pub use source::{SampleLoadRequest, SeriesSource};
 pub use values::{
-    EvaluationTimes, SeriesExistenceTimes, SeriesWithSamples, TimedValue, WindowSemantics, check_sample_limit,
+    EvaluationTimes, ObservedTimestamps, PointRepresentation, SeriesWithSamples, TimedValue, check_sample_limit,
     promql_execution_error,
 };
 

@@ -9,7 +9,7 @@
 use flamelake_model::StatusError;
 
 use crate::values::{
-    Budget, EvaluationTimes, Series, SeriesExistenceTimes, SeriesWithSamples, TimedValue, Vector, WindowSemantics,
+    Budget, EvaluationTimes, ObservedTimestamps, PointRepresentation, Series, SeriesWithSamples, TimedValue, Vector,
 };
 
 /// A function that reduces the samples of a non-empty window to one value.
@@ -155,7 +155,7 @@ impl Windows {
 pub(crate) struct Window<'a> {
     points: &'a [TimedValue],
     range_ms: i64,
-    presence: Option<&'a SeriesExistenceTimes>,
+    presence: Option<&'a ObservedTimestamps>,
     from: usize,
     to: usize,
 }
@@ -168,11 +168,11 @@ impl<'a> Window<'a> {
     /// Creates a sliding window of `range_ms` over a series. The series' field `layout` determines which of its points belong to a window.
     pub(crate) fn over(series: &'a SeriesWithSamples, range_ms: i64) -> Self {
         match &series.layout {
-            WindowSemantics::Samples => Self::new(&series.points, range_ms),
-            WindowSemantics::Filled(presence) => {
+            PointRepresentation::Samples => Self::new(&series.points, range_ms),
+            PointRepresentation::Filled(presence) => {
                 Self { presence: Some(presence), ..Self::new(&series.points, range_ms) }
             }
-            WindowSemantics::WindowAmounts => Self::new(&series.points, 1),
+            PointRepresentation::WindowAmounts => Self::new(&series.points, 1),
         }
     }
 
@@ -269,15 +269,15 @@ mod tests {
 
     #[test]
     fn the_layout_decides_what_a_window_holds() {
-        let sums = |layout: WindowSemantics| {
+        let sums = |layout: PointRepresentation| {
             let points = [(10, 0.0), (20, 5.0), (30, 0.0), (40, 0.0), (50, 0.0)].into();
             let series = SeriesWithSamples { name: None, labels: Default::default(), points, layout };
             let mut window = Window::over(&series, 20);
             [10, 20, 30, 40, 50].map(|end| OverTime::Sum.apply(window.at(end), 20))
         };
-        let filled = |unless| WindowSemantics::Filled(SeriesExistenceTimes { observed: [20].into(), unless });
-        assert_eq!(sums(WindowSemantics::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
-        assert_eq!(sums(WindowSemantics::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
+        let filled = |unless| PointRepresentation::Filled(ObservedTimestamps { observed: [20].into(), unless });
+        assert_eq!(sums(PointRepresentation::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
+        assert_eq!(sums(PointRepresentation::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
         assert_eq!(sums(filled(None)), [None, Some(5.0), Some(5.0), None, None]);
         assert_eq!(sums(filled(Some([20, 50].into()))), [Some(0.0), Some(5.0), Some(5.0), Some(0.0), None]);
     }

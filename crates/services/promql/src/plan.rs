@@ -55,13 +55,13 @@ pub(crate) struct SelectorPlan {
     /// evaluation time.
     pub(crate) bucket_ms: Option<i64>,
     pub(crate) labels: LabelsToKeep,
-    pub(crate) usage: SelectorHints,
+    pub(crate) usage: SelectorUsage,
 }
 
 /// Whether the values of a series are amounts, such as CPU time, or states, such as memory in use. Only the storage that provides the
 /// series can determine this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SampleSemantics {
+pub enum AmountOrState {
     /// Each value was consumed during its own span of time, like the CPU time in a 10-second profile. Successive values can be added up.
     Amount,
     /// Each value is a measurement at one moment, like the memory in use. It behaves like a Prometheus gauge.
@@ -75,13 +75,13 @@ pub struct FunctionInputRequirement {
     /// The name of the function.
     pub function: &'static str,
     /// The kind of value that the function needs.
-    pub value_kind: SampleSemantics,
+    pub value_kind: AmountOrState,
 }
 
 /// How a PromQL query uses the samples of one selector, for example in `rate` or in a subquery. The storage uses this to decide what it
 /// returns.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SelectorHints {
+pub struct SelectorUsage {
     /// Set if the samples are passed to a function that accepts only one kind of value. The kinds are amounts, such as CPU time, and
     /// states, such as memory in use.
     pub demand: Option<FunctionInputRequirement>,
@@ -91,14 +91,14 @@ pub struct SelectorHints {
     pub in_subquery: bool,
 }
 
-impl SelectorHints {
+impl SelectorUsage {
     /// Returns the usage of the selectors inside the arguments of `call`, given that `self` is the usage at the call itself. For example,
     /// in `rate(x[5m])` the values of `x` must be amounts that add up.
     fn within(self, call: &Call) -> Self {
         let own = |value_kind| Some(FunctionInputRequirement { function: call.function.name, value_kind });
         let demand = match call.function.body {
-            Body::OverTime(OverTime::Rate | OverTime::Increase) => own(SampleSemantics::Amount),
-            Body::Trend(_) => own(SampleSemantics::State),
+            Body::OverTime(OverTime::Rate | OverTime::Increase) => own(AmountOrState::Amount),
+            Body::Trend(_) => own(AmountOrState::State),
             // These functions return amounts (such as CPU time) for amounts, and states (such as memory in use) for states. So if an
             // enclosing function requires one of the two kinds, the requirement also applies to their argument.
             Body::Math(_)
@@ -156,7 +156,7 @@ impl Plan {
     pub(crate) fn new(query: &ParsedPromqlQuery, scope: PlanOptions) -> Result<Self, StatusError> {
         let mut planner =
             Planner { scope, selectors: vec![None; query.selectors], subqueries: vec![None; query.subqueries] };
-        planner.walk(&query.root, scope.steps, SelectorHints::default())?;
+        planner.walk(&query.root, scope.steps, SelectorUsage::default())?;
         let unplanned = || {
             StatusError::internal(
                 "internal error: a PromQL selector is missing from the query plan; please report this",
@@ -176,7 +176,7 @@ struct Planner {
 }
 
 impl Planner {
-    fn walk(&mut self, expr: &Expr, steps: EvaluationTimes, usage: SelectorHints) -> Result<(), StatusError> {
+    fn walk(&mut self, expr: &Expr, steps: EvaluationTimes, usage: SelectorUsage) -> Result<(), StatusError> {
         match expr {
             Expr::Number(_) | Expr::Text(_) => Ok(()),
             Expr::Group(inner) | Expr::Negated(inner) => self.walk(inner, steps, usage),
@@ -189,7 +189,7 @@ impl Planner {
                 Ok(())
             }
             Expr::Subquery(subquery) => {
-                self.subquery(subquery, steps, SelectorHints { is_rate: false, in_subquery: true, ..usage })
+                self.subquery(subquery, steps, SelectorUsage { is_rate: false, in_subquery: true, ..usage })
             }
             Expr::Call(call) => match window_sum(call, OverTime::allows_bucket_sums) {
                 Some((selector, range_ms)) if self.scope.push_down => {
@@ -213,7 +213,7 @@ impl Planner {
         &mut self,
         aggregate: &Aggregate,
         steps: EvaluationTimes,
-        usage: SelectorHints,
+        usage: SelectorUsage,
     ) -> Result<(), StatusError> {
         if let (Aggregator::Sum, Expr::Call(call), true) =
             (aggregate.op, aggregate.expr.without_parens(), self.scope.push_down)
@@ -239,7 +239,7 @@ impl Planner {
         steps: EvaluationTimes,
         range_ms: i64,
         labels: LabelsToKeep,
-        usage: SelectorHints,
+        usage: SelectorUsage,
     ) {
         let times = self.shifted(selector.shift, steps);
         self.selector(selector, steps, range_ms, Some(bucket_ms(times, range_ms)), labels, usage);
@@ -252,7 +252,7 @@ impl Planner {
         window_ms: i64,
         bucket_ms: Option<i64>,
         labels: LabelsToKeep,
-        usage: SelectorHints,
+        usage: SelectorUsage,
     ) {
         let times = self.shifted(selector.shift, steps);
         if let Some(slot) = self.selectors.get_mut(selector.id) {
@@ -264,7 +264,7 @@ impl Planner {
         &mut self,
         subquery: &Subquery,
         steps: EvaluationTimes,
-        usage: SelectorHints,
+        usage: SelectorUsage,
     ) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);

@@ -5,7 +5,7 @@ use flamelake_model::StatusError;
 use flamelake_model::selector::Matcher;
 
 use crate::eval::SelectorSamples;
-use crate::plan::{LabelsToKeep, Plan, SelectorHints, SelectorPlan};
+use crate::plan::{LabelsToKeep, Plan, SelectorPlan, SelectorUsage};
 use crate::values::{EvaluationTimes, SeriesWithSamples, check_sample_limit};
 
 /// A request for the samples in `(after, until]`.
@@ -25,7 +25,7 @@ pub struct SampleLoadRequest {
     /// first window starts at `after`.
     pub ends: EvaluationTimes,
     /// What the query does with the samples.
-    pub usage: SelectorHints,
+    pub usage: SelectorUsage,
 }
 
 impl SampleLoadRequest {

@@ -96,20 +96,20 @@ pub struct SeriesWithSamples {
     /// The samples in order of time, at most one per millisecond.
     pub points: Arc<[TimedValue]>,
     /// How the evaluator decides which of the points belong to a time window.
-    pub layout: WindowSemantics,
+    pub layout: PointRepresentation,
 }
 
 /// Which points of a [`SeriesWithSamples`] belong to a time window, such as the 5 minutes of `x[5m]`.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub enum WindowSemantics {
+pub enum PointRepresentation {
     /// The points are ordinary samples. A time window contains those after its start, up to and including its end.
     #[default]
     Samples,
-    /// Like `Samples`, but the storage has filled gaps with zeros. The [`SeriesExistenceTimes`] says in which time windows the series
+    /// Like `Samples`, but the storage has filled gaps with zeros. The [`ObservedTimestamps`] says in which time windows the series
     /// counts as existing.
-    Filled(SeriesExistenceTimes),
+    Filled(ObservedTimestamps),
     /// Each point is already the total of the whole time window that ends at the point's timestamp. The storage may return such points only
-    /// if the selector is the argument of `rate`. See [`SelectorHints::is_rate`](crate::SelectorHints::is_rate).
+    /// if the selector is the argument of `rate`. See [`SelectorUsage::is_rate`](crate::SelectorUsage::is_rate).
     WindowAmounts,
 }
 
@@ -118,7 +118,7 @@ pub enum WindowSemantics {
 ///
 /// The decision depends only on the timestamps inside the window, so instant and range queries give the same result.
 #[derive(Clone, Debug, PartialEq)]
-pub struct SeriesExistenceTimes {
+pub struct ObservedTimestamps {
     /// The times of the real samples, as opposed to filled-in zeros, in ascending order. The series exists in each window that contains one
     /// of these times.
     pub observed: Arc<[i64]>,
@@ -128,7 +128,7 @@ pub struct SeriesExistenceTimes {
     pub unless: Option<Arc<[i64]>>,
 }
 
-impl SeriesExistenceTimes {
+impl ObservedTimestamps {
     /// Whether the series exists in the window `(after_ms, until_ms]`.
     pub fn exists_in_window(&self, after_ms: i64, until_ms: i64) -> bool {
         let any =

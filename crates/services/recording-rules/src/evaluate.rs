@@ -5,10 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{LabelGroupTotal, ProfileTotalsQuery, ProfileTotalsReader};
-use flamelake_model::Label;
+use flamelake_api::roles::{ProfileTotalsQuery, ProfileTotalsReader, SeriesGroupAggregate};
 use flamelake_model::recording_rule::RecordingRuleQuery;
-use flamelake_model::{AnswerWithMissingData, ErrorCode, StatusError, TenantId};
+use flamelake_model::{ErrorCode, Label, PossiblyIncompleteAnswer, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt as _, stream};
 
@@ -118,7 +117,7 @@ impl Evaluator {
         }
         let tenant_label = (!self.tenant_label.is_empty())
             .then(|| Label { name: self.tenant_label.as_str().into(), value: tenant.as_str().into() });
-        let series = groups.into_iter().map(|LabelGroupTotal { group, total }| Series {
+        let series = groups.into_iter().map(|SeriesGroupAggregate { group, total }| Series {
             labels: rule.spec.output_labels(&group, tenant_label.as_ref()),
             value: total,
         });
@@ -131,7 +130,7 @@ impl Evaluator {
         rule: &Rule,
         span: WindowSpan,
         accept_gaps: bool,
-    ) -> Result<Vec<LabelGroupTotal>, StatusError> {
+    ) -> Result<Vec<SeriesGroupAggregate>, StatusError> {
         let RecordingRuleQuery { profile_type, selector, value } =
             rule.spec.parse_query().map_err(|error| StatusError::from_error_with_code(&error))?;
         let query = ProfileTotalsQuery {
@@ -144,7 +143,7 @@ impl Evaluator {
             start_ms: span.start_ms,
             end_ms: span.end_ms,
         };
-        let AnswerWithMissingData { value, excluded } = self.querier.window_totals(query).await?;
+        let PossiblyIncompleteAnswer { value, excluded } = self.querier.window_totals(query).await?;
         if !excluded.is_empty() {
             let left_out = excluded.join("; ");
             if !accept_gaps {

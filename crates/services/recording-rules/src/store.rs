@@ -66,7 +66,7 @@ impl RuleStore {
         now: Duration,
     ) -> Result<RulesById, StatusError> {
         if let Some(known) = known.as_ref()
-            && now.saturating_sub(known.read_at) < VersionedTenantDocument::<RulesDocument>::MAX_CACHE_AGE
+            && now.saturating_sub(known.read_at) < VersionedTenantDocument::<RulesDocument>::MAX_POLL_INTERVAL
             && !self.rules.has_newer_version(tenant, &known.place).await?
         {
             return Ok(known.rules.clone());

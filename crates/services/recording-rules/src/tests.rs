@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_api::flamelake::prometheus::v1::WriteRequest;
-use flamelake_api::roles::{LabelGroupTotal, ProfileAbsenceQuery, ProfileTotalsQuery};
+use flamelake_api::roles::{ProfileAbsenceQuery, ProfileTotalsQuery, SeriesGroupAggregate};
 use flamelake_api::types::v1::LabelPair;
 use flamelake_config::Limits;
 use flamelake_model::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpec};
@@ -48,7 +48,7 @@ impl ProfileTotalsReader for FakeQuerier {
     async fn window_totals(
         &self,
         query: ProfileTotalsQuery,
-    ) -> Result<flamelake_model::AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError> {
+    ) -> Result<flamelake_model::PossiblyIncompleteAnswer<Vec<SeriesGroupAggregate>>, StatusError> {
         self.silence.queries.fetch_add(1, Ordering::Relaxed);
         let selector = query.selector.to_string();
         let has = |word: &str| selector.contains(&format!("\"{word}\""));
@@ -60,7 +60,7 @@ impl ProfileTotalsReader for FakeQuerier {
             false if has("many") => 5,
             false => usize::from(!has("nothing")),
         };
-        let total = |number: usize| LabelGroupTotal {
+        let total = |number: usize| SeriesGroupAggregate {
             group: query.group_by.iter().map(|_| Some(format!("g{number}"))).collect(),
             total: match &query.function {
                 Some(name) => name.len() as i64,
@@ -68,7 +68,7 @@ impl ProfileTotalsReader for FakeQuerier {
             },
         };
         let excluded = if has("gaps") { vec!["ingester x: away".to_owned()] } else { Vec::new() };
-        Ok(flamelake_model::AnswerWithMissingData { value: (0..groups).map(total).collect(), excluded })
+        Ok(flamelake_model::PossiblyIncompleteAnswer { value: (0..groups).map(total).collect(), excluded })
     }
 }
 

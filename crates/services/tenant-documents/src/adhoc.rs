@@ -13,7 +13,7 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use flamelake_analysis::kind::{is_same_or_similar_measurement, most_common_profile_type};
+use flamelake_analysis::kind::{are_related_profile_types, conventional_profile_type_id};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::waste::list_cpu_waste_advice;
 use flamelake_api::adhocprofiles::v1;
@@ -232,10 +232,9 @@ fn build_response(
     nodes: FlameGraphNodeLimit,
 ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
     let chosen = trees::choose(types, wanted.filter(|api_name| !api_name.is_empty()))?;
-    let graph = FlameGraph::new(&chosen.tree.view(nodes.0));
-    let mut notes =
-        Vec::from_iter(chosen.is_estimated.then(|| QueryResultCaveat::for_stacks_inferred_from_calls().text));
-    if is_same_or_similar_measurement(most_common_profile_type("cpu"), &chosen.profile_type.to_string()) {
+    let graph = FlameGraph::new(&chosen.tree.truncated_view(nodes.0));
+    let mut notes = Vec::from_iter(chosen.is_estimated.then(|| QueryResultCaveat::for_estimated_stacks().text));
+    if are_related_profile_types(conventional_profile_type_id("cpu"), &chosen.profile_type.to_string()) {
         notes.extend(list_cpu_waste_advice(&chosen.tree));
     }
     Ok(v1::AdHocProfilesGetResponse {

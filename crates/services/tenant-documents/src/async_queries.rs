@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use flamelake_api::querier::v1;
 use flamelake_api::roles::StacktraceMerger;
 use flamelake_config::{ByteSize, LimitsSource};
-use flamelake_model::{AnswerWithMissingData, ErrorCode, StatusError, TenantId};
+use flamelake_model::{ErrorCode, PossiblyIncompleteAnswer, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
@@ -182,7 +182,7 @@ impl AsyncQueries {
         &self,
         tenant: &TenantId,
         id: &str,
-    ) -> Result<AnswerWithMissingData<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
         let missing = || {
             let why = format!(
                 "there is no asynchronous query {id:?}; results are kept for {} minutes",
@@ -225,7 +225,7 @@ impl StacktraceMerger for AsyncQueries {
         &self,
         tenants: &[TenantId],
         mut request: v1::SelectMergeStacktracesRequest,
-    ) -> Result<AnswerWithMissingData<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
         let wanted = request.r#async.take().filter(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32);
         let Some(wanted) = wanted else { return self.shared.querier.merge_stacktraces(tenants, request).await };
         let [tenant] = tenants else {
@@ -300,7 +300,7 @@ fn too_many(max: usize) -> StatusError {
     ))
 }
 
-fn outcome_response(id: &Id, ended: Outcome) -> AnswerWithMissingData<v1::SelectMergeStacktracesResponse> {
+fn outcome_response(id: &Id, ended: Outcome) -> PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse> {
     match ended {
         Outcome::Failure { error } => status_response(id, v1::AsyncQueryStatus::Failure, error),
         Outcome::Success(answer) => (*answer).map(|response| v1::SelectMergeStacktracesResponse {
@@ -314,9 +314,9 @@ fn status_response(
     id: &Id,
     status: v1::AsyncQueryStatus,
     error: String,
-) -> AnswerWithMissingData<v1::SelectMergeStacktracesResponse> {
+) -> PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse> {
     let r#async = Some(message(id, status, error));
-    AnswerWithMissingData {
+    PossiblyIncompleteAnswer {
         value: v1::SelectMergeStacktracesResponse { r#async, ..Default::default() },
         excluded: Vec::new(),
     }

@@ -163,7 +163,7 @@ fn check(setting: &v1::Setting) -> Result<(), StatusError> {
         return Err(StatusError::invalid_argument(why));
     }
     if setting.name.starts_with(OWN_CODE_SETTING_PREFIX) {
-        StackFilter::parse_code_origin_overrides(&setting.value)?;
+        StackFilter::parse_own_code_setting(&setting.value)?;
     }
     let is_web_address = ["http://", "https://"].iter().any(|scheme| setting.value.starts_with(scheme));
     if setting.name == TRACE_URL_SETTING && !(is_web_address && setting.value.contains("{traceId}")) {

@@ -5,14 +5,13 @@ use std::sync::Arc;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_block::meta::Ulid;
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
-use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, ProfilesOfOneSeries, SampleBatch};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::{SymbolSource, SymbolTable};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable};
 use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -34,7 +33,7 @@ fn identity() -> BlockProvenance {
 
 /// Builds `factor` times 200,000 samples on 5,000 stacks. As in real CPU profiles, values are multiples of the period and stacks follow a
 /// power law.
-fn partition(factor: usize) -> PartitionRows {
+fn partition(factor: usize) -> InMemoryPartition {
     let mut random = StdRng::seed_from_u64(1);
     let mut frame = ProfileFrameBuilder::cpu("bench").start_series(&[]);
     for number in 0..5_000 {
@@ -47,12 +46,14 @@ fn partition(factor: usize) -> PartitionRows {
     let mut stacks = Vec::new();
     table.intern_profile_symbols(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|number| series(number, PROFILES * factor, &stacks, &mut random)).collect();
-    PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series }
+    InMemoryPartition { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series }
 }
 
-fn series(number: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
-    let mut rows =
-        RowsOfOneSeries { labels: Labels::from_pairs([("pod", format!("{number}"))]), ..RowsOfOneSeries::default() };
+fn series(number: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> ProfilesOfOneSeries {
+    let mut rows = ProfilesOfOneSeries {
+        labels: Labels::from_pairs([("pod", format!("{number}"))]),
+        ..ProfilesOfOneSeries::default()
+    };
     for profile in 0..profiles {
         let start = rows.stacks.len() as u32;
         let pick = |random: &mut StdRng| stacks[(random.random::<f64>().powi(3) * stacks.len() as f64) as usize];
@@ -91,8 +92,8 @@ async fn sum(reader: &BlockReader) -> i64 {
     sums.iter().sum()
 }
 
-fn clone_rows(rows: &PartitionRows) -> PartitionRows {
-    PartitionRows {
+fn clone_rows(rows: &InMemoryPartition) -> InMemoryPartition {
+    InMemoryPartition {
         service_name: rows.service_name.clone(),
         symbols: Arc::clone(&rows.symbols) as Arc<dyn SymbolSource>,
         series: rows.series.clone(),

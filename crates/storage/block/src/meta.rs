@@ -37,16 +37,16 @@ const PREFIX: &str = "{\"crc32c\":\"";
 /// measurement.
 pub const LABELS_KEPT_IN_HOURLY_SUMS: [&str; 11] = [
     label_name::SERVICE_NAME,
-    label_name::INTERNAL_SERVICE_NAME_LABEL,
+    label_name::SERVICE_NAME_COPY_LABEL,
     label_name::NAME,
     label_name::PROFILE_TYPE,
     label_name::SAMPLE_TYPE,
     label_name::SAMPLE_UNIT,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,
-    label_name::TYPE_LABEL_FOR_EMPTY_PROFILES,
-    label_name::LABEL_LISTING_GAUGE_TYPES,
-    label_name::SAMPLED_OUT_MARKER,
+    label_name::EMPTY_PROFILE_TYPE_LABEL,
+    label_name::GAUGE_SAMPLE_TYPES_LABEL,
+    label_name::TOTALS_ONLY_LABEL,
 ];
 
 /// Consecutive rows of one table.
@@ -303,18 +303,18 @@ impl BlockMeta {
 
     /// Whether the label `label` may have been dropped when the block's profiles were replaced by hourly sums. If so, a
     /// series without the label may still contain profiles that had it.
-    pub fn may_have_dropped_label(&self, label: &str) -> bool {
+    pub fn hourly_sums_may_omit_label(&self, label: &str) -> bool {
         self.is_hourly
             && !LABELS_KEPT_IN_HOURLY_SUMS.contains(&label)
-            && ![label_name::LABEL_MARKING_HOURLY_SUMS, label_name::TENANT_ID].contains(&label)
+            && ![label_name::HOURLY_SUM_WEIGHT_LABEL, label_name::TENANT_ID].contains(&label)
             && !self.hourly_labels.iter().flatten().any(|kept| kept == label)
     }
 
     /// Whether the label that `matcher` tests may have been dropped when the block's profiles were replaced by hourly sums. Returns false
     /// for the matcher `=~".*"`, which matches whether or not the label exists. See
-    /// [`may_have_dropped_label`](Self::may_have_dropped_label).
+    /// [`hourly_sums_may_omit_label`](Self::hourly_sums_may_omit_label).
     pub fn may_have_dropped_matcher_label(&self, matcher: &Matcher) -> bool {
-        self.may_have_dropped_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
+        self.hourly_sums_may_omit_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
     }
 
     /// Number of partitions.

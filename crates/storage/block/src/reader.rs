@@ -28,14 +28,14 @@ use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, boxed, yield_to_other_ta
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use tokio::sync::OnceCell;
 
-pub use self::ahead::{PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_MAX, SampleReadMode};
+pub use self::ahead::{PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_MAX, SampleGranularity};
 use self::cached_samples::SampleCache;
 use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
 use self::piece_cache::PieceCache;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
 use self::samples::{Piece, Samples, batches, column_names, piece_positions, pieces};
-pub use self::samples_ahead::{PartitionSeries, SampleFetchPlan};
+pub use self::samples_ahead::{SampleFetchPlan, SelectedSeriesInPartition};
 use self::symbols::{BlockSymbols, FunctionTree, LocationTable};
 use self::table_reader::TableReader;
 use crate::meta::{BLOCK_META_FILE_NAME, BlockMeta, FileMeta, PartitionMeta, RowRange, Ulid};

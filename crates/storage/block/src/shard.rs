@@ -51,12 +51,12 @@ impl Shard {
     }
 
     /// Returns the length of the hash prefix in bits.
-    pub fn prefix_bits(self) -> u8 {
+    pub fn hash_prefix_length(self) -> u8 {
         self.bits
     }
 
     /// Returns the hash prefix as a number.
-    pub fn prefix_of_service_hash(self) -> u32 {
+    pub fn hash_prefix_value(self) -> u32 {
         self.index
     }
 
@@ -109,7 +109,7 @@ mod tests {
     /// The hash of a service must never change, or queries would look for the service in the wrong blocks.
     #[test]
     fn services_stay_where_they_are() {
-        assert_eq!(["", "checkout"].map(|name| Shard::for_service(name).prefix_of_service_hash()), [0x2d06, 0xc959]);
+        assert_eq!(["", "checkout"].map(|name| Shard::for_service(name).hash_prefix_value()), [0x2d06, 0xc959]);
     }
 
     #[test]

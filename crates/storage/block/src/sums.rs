@@ -131,7 +131,7 @@ pub struct ProfileTotalsReadPlan {
 
 /// The two plans that together read all profile totals that a query needs from one partition.
 #[derive(Debug)]
-pub struct PartitionTotalsPlans {
+pub struct PooledAndUnpooledPlans {
     /// Reads the totals that were added up over groups of processes (pools). `None` if the query cannot use them.
     pub pools: Option<ProfileTotalsReadPlan>,
     /// Reads each series that `pools` does not cover.
@@ -140,7 +140,7 @@ pub struct PartitionTotalsPlans {
 
 impl ProfileTotalsReadPlan {
     /// Creates a plan that uses no precomputed totals, and reads the individual profiles of the whole time range.
-    pub fn raw_profiles_only() -> Self {
+    pub fn without_precomputed_totals() -> Self {
         Self { sections: Vec::new(), gaps: vec![(i64::MIN, i64::MAX)] }
     }
 }
@@ -154,7 +154,7 @@ impl BucketedTimeRange {
 
     /// Clips an interval, given by its first and last millisecond, to the query's time range. Returns the first and last nanosecond of the
     /// result.
-    pub fn clip_to_query_range(self, interval_ms: RangeInclusive<i64>) -> RangeInclusive<TimestampNs> {
+    pub fn intersect_with(self, interval_ms: RangeInclusive<i64>) -> RangeInclusive<TimestampNs> {
         let first = TimestampMs(self.from_ms.max(*interval_ms.start()));
         let last = TimestampMs(self.to_ms.min(*interval_ms.end()));
         first.to_ns()..=last.last_ns_of_millisecond()
@@ -196,7 +196,11 @@ impl BucketedTimeRange {
     }
 
     /// Plans which precomputed profile totals to read from a partition.
-    pub fn plan_profile_totals_reads(self, partition: &PartitionMeta, pooling: ProcessPooling) -> PartitionTotalsPlans {
+    pub fn plan_profile_totals_reads(
+        self,
+        partition: &PartitionMeta,
+        pooling: ProcessPooling,
+    ) -> PooledAndUnpooledPlans {
         let stored = || {
             let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
             row_counts.filter(|(_, rows)| *rows > 0).map(|(section, _)| section)
@@ -224,8 +228,8 @@ impl BucketedTimeRange {
             Some(_) => plan(&[ProfileTotalsSectionKind::Unpooled]),
             None => plan(&[ProfileTotalsSectionKind::Unpooled, ProfileTotalsSectionKind::Pooled]),
         };
-        let other_series = others.unwrap_or_else(ProfileTotalsReadPlan::raw_profiles_only);
-        PartitionTotalsPlans { pools, other_series }
+        let other_series = others.unwrap_or_else(ProfileTotalsReadPlan::without_precomputed_totals);
+        PooledAndUnpooledPlans { pools, other_series }
     }
 }
 
@@ -247,7 +251,7 @@ impl PrecomputedSumsKind {
                 (Vec::new(), step_ms == 0 || !cells.gaps(partition, step_ms).is_empty())
             }
             Self::Pushes(cells) | Self::Pools(cells) => {
-                let PartitionTotalsPlans { pools, other_series } =
+                let PooledAndUnpooledPlans { pools, other_series } =
                     cells.plan_profile_totals_reads(partition, self.process_pooling());
                 let plans = || pools.iter().chain([&other_series]);
                 let sections = pools.iter().map(|_| SECTIONS[0]).chain(plans().flat_map(|plan| plan.sections.clone()));

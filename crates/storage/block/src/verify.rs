@@ -32,7 +32,12 @@ pub async fn verify_block(
     Ok(faults)
 }
 
-async fn verify_file(bucket: &Bucket, tenant: &TenantId, meta: &BlockMeta, file: &FileMeta) -> Option<FaultDescription> {
+async fn verify_file(
+    bucket: &Bucket,
+    tenant: &TenantId,
+    meta: &BlockMeta,
+    file: &FileMeta,
+) -> Option<FaultDescription> {
     let name = &file.name;
     let bytes = match bucket.get(&format!("{}{name}", block_folder(tenant, meta.ulid))).await {
         Ok(bytes) => bytes,

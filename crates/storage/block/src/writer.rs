@@ -20,7 +20,7 @@ mod table_writer;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use flamelake_model::rows::RowsOfOneSeries;
+use flamelake_model::rows::ProfilesOfOneSeries;
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId, label_name};
 use flamelake_symbols::SymbolSource;
 
@@ -36,8 +36,7 @@ use crate::meta::{
     BLOCK_META_FILE_NAME, BLOCK_VERSION_WITH_HOURLY_SUMS, BLOCK_VERSION_WITH_SHARDS, BlockMeta, FIRST_BLOCK_VERSION,
     PartitionMeta, PartitionRowRanges, RowRange, Ulid, WriteAheadLogRange,
 };
-use crate::partition::PartitionStream;
-use crate::partition::StackUsageMask;
+use crate::partition::{StreamingPartition, UsedStackFlags};
 use crate::shard::Shard;
 use crate::sums::PROFILES_MIN_FOR_PRECOMPUTED_SUMS;
 use crate::table::{TABLES, Table};
@@ -123,7 +122,7 @@ pub const PARTITIONS_MAX: usize = 65_535;
 /// them lazily. A block has at most [`PARTITIONS_MAX`] partitions, with fewer than 2³² samples each.
 pub fn write_block<'a>(
     provenance: BlockProvenance,
-    partitions: impl Iterator<Item = impl Into<PartitionStream<'a>>>,
+    partitions: impl Iterator<Item = impl Into<StreamingPartition<'a>>>,
 ) -> Result<FinishedBlock, WriteError> {
     let mut writer = BlockWriter::new(provenance.ulid)?;
     for partition in partitions {
@@ -207,7 +206,7 @@ impl BlockWriter {
     /// Makes the writer also precompute the sums of each series over 6 hours and over a day, and the [sums over whole
     /// services](crate::sums). A release that supports only block version 1 treats such long intervals as damage.
     #[must_use]
-    pub fn with_long_rollups(self) -> Self {
+    pub fn with_daily_and_service_rollups(self) -> Self {
         Self { with_long_rollups: true, ..self }
     }
 
@@ -236,12 +235,12 @@ impl BlockWriter {
     }
 
     /// Adds a partition. This is CPU-bound, so do not call it on an async thread.
-    pub fn write_partition<'a>(&mut self, partition: impl Into<PartitionStream<'a>>) -> Result<(), WriteError> {
+    pub fn write_partition<'a>(&mut self, partition: impl Into<StreamingPartition<'a>>) -> Result<(), WriteError> {
         self.write_stream(partition.into())
     }
 
-    fn write_stream(&mut self, partition: PartitionStream<'_>) -> Result<(), WriteError> {
-        let PartitionStream { service_name, symbols, used_stacks, samples, series } = partition;
+    fn write_stream(&mut self, partition: StreamingPartition<'_>) -> Result<(), WriteError> {
+        let StreamingPartition { service_name, symbols, used_stacks, samples, series } = partition;
         let mut open = self.begin_partition(service_name, &*symbols, used_stacks, samples)?;
         for series in series {
             self.write_series(&mut open, series)?;
@@ -250,12 +249,12 @@ impl BlockWriter {
     }
 
     /// Starts a partition and writes its symbols. Then add its series with `write_series`, and finish it with `end_partition`. The fields
-    /// of [`PartitionStream`] describe the arguments.
+    /// of [`StreamingPartition`] describe the arguments.
     pub fn begin_partition(
         &mut self,
         service_name: String,
         symbols: &dyn SymbolSource,
-        used_stacks: StackUsageMask,
+        used_stacks: UsedStackFlags,
         sample_count: u64,
     ) -> Result<PartitionInProgress, WriteError> {
         let too_large = |what| WriteError::TooLarge { block: self.block, what };
@@ -283,7 +282,7 @@ impl BlockWriter {
     pub fn write_series(
         &mut self,
         partition: &mut PartitionInProgress,
-        series: RowsOfOneSeries,
+        series: ProfilesOfOneSeries,
     ) -> Result<(), WriteError> {
         partition.types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
         // The callback cannot return an error, so keep the first one and skip the remaining writes.
@@ -399,12 +398,12 @@ impl BlockWriter {
 
     /// Finishes all files. `provenance` must have the id that was passed to [`new`](Self::new).
     pub fn finish(self, provenance: BlockProvenance) -> Result<FinishedBlock, WriteError> {
-        self.finish_with_shard(provenance, None)
+        self.finish_with_optional_shard(provenance, None)
     }
 
     /// Like [`finish`](Self::finish), but can mark the block as a shard, which holds only a subset of the tenant's services. Such a block
     /// has at least format version 2, so releases that do not support shards refuse to read it.
-    pub fn finish_with_shard(
+    pub fn finish_with_optional_shard(
         self,
         provenance: BlockProvenance,
         shard: Option<ShardMetadata>,

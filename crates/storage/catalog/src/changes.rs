@@ -5,8 +5,7 @@ use std::sync::Arc;
 
 use flamelake_model::TenantId;
 
-use crate::CatalogVersion;
-use crate::{CatalogError, CatalogState, CatalogStore, keys};
+use crate::{CatalogError, CatalogState, CatalogStore, CatalogVersion, keys};
 
 impl CatalogStore {
     /// Like [`cached_state`](Self::cached_state), but does not count as a use. Background jobs that go through all tenants then do not keep

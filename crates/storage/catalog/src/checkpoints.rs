@@ -7,9 +7,8 @@ use bytes::Bytes;
 use flamelake_model::TenantId;
 use flamelake_runtime::boxed;
 
-use crate::CatalogVersion;
 use crate::load::ListingPolicy;
-use crate::{CatalogError, CatalogState, CatalogStore, keys};
+use crate::{CatalogError, CatalogState, CatalogStore, CatalogVersion, keys};
 
 /// For a large catalog, the committing process still writes every 16th checkpoint, in case no compactor is running.
 const FALLBACK_EVERY: u64 = 16;

@@ -21,7 +21,7 @@ const ATTEMPTS_MAX: u32 = 16;
 
 /// A sign that a tenant's catalog has lost data or was replaced since it was last backed up.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum BackupMismatch {
+pub enum SuspectedDataLoss {
     /// The catalog's version is lower than the version of the copy.
     #[error(
         "the tenant was not backed up, because the storage may have lost recent data: the tenant's catalog (its list of blocks) is older than the copy in the backup"
@@ -44,7 +44,7 @@ pub type WriteAheadLogName = str;
 
 /// The result that a repair of a tenant's catalog would have.
 #[derive(Debug)]
-pub struct RepairPreview {
+pub struct CatalogRepairPreview {
     /// The catalog state that a server would use after repairing any damage.
     pub state: CatalogState,
     /// The blocks that the server would neither add to the catalog nor delete, each with the reason.
@@ -55,7 +55,7 @@ impl CatalogStore {
     /// Returns the catalog state that a server would use after repairing any damage. Also returns the blocks that the server would neither
     /// list nor delete, so that an operator can inspect them. Nothing is written to the bucket.
     #[boxed]
-    pub async fn preview_repair(&self, tenant: &TenantId) -> Result<RepairPreview, CatalogError> {
+    pub async fn preview_repair(&self, tenant: &TenantId) -> Result<CatalogRepairPreview, CatalogError> {
         for _ in 0..ATTEMPTS_MAX {
             let Chain { mut state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
             let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
@@ -64,9 +64,9 @@ impl CatalogStore {
             // lost ones.
             if self.list_catalog(tenant).await?.last_version() == state.version {
                 self.apply_audit(&mut state, &audit, &damage, &CatalogState::default());
-                return Ok(RepairPreview { state, kept_outside_catalog: audit.kept });
+                return Ok(CatalogRepairPreview { state, kept_outside_catalog: audit.kept });
             } else if damage.is_empty() {
-                return Ok(RepairPreview { state, kept_outside_catalog: BTreeMap::new() });
+                return Ok(CatalogRepairPreview { state, kept_outside_catalog: BTreeMap::new() });
             }
         }
         Err(CatalogError::Contention { tenant: tenant.clone(), attempts: ATTEMPTS_MAX })
@@ -89,9 +89,9 @@ impl CatalogStore {
         current_state: &CatalogState,
         backup_state: &CatalogState,
         log_has_tenant_rows: &(dyn Fn(&WriteAheadLogName) -> bool + Sync),
-    ) -> Result<Option<BackupMismatch>, CatalogError> {
+    ) -> Result<Option<SuspectedDataLoss>, CatalogError> {
         let found = current_state.suspected_loss_since_backup(backup_state, log_has_tenant_rows);
-        if found == Some(BackupMismatch::Unrelated)
+        if found == Some(SuspectedDataLoss::Unrelated)
             && self.may_have_dropped_logs(tenant, current_state, backup_state).await?
         {
             return Ok(None);
@@ -172,7 +172,7 @@ impl CatalogState {
         &self,
         backup_state: &Self,
         log_has_tenant_rows: &dyn Fn(&WriteAheadLogName) -> bool,
-    ) -> Option<BackupMismatch> {
+    ) -> Option<SuspectedDataLoss> {
         let is_known = |log: &String| self.covered.contains_key(log) || log_has_tenant_rows(log);
         let is_missing = |meta: &Arc<BlockMeta>| {
             let rows = RowSet::from_block(meta).without_blocks(self.blocks.values().map(Arc::as_ref));
@@ -184,12 +184,12 @@ impl CatalogState {
         if backup_state.blocks.is_empty() {
             None
         } else if self.version < backup_state.version {
-            Some(BackupMismatch::Older)
+            Some(SuspectedDataLoss::Older)
         } else if !has_expired && !backup_state.covered.keys().any(is_known) {
-            Some(BackupMismatch::Unrelated)
+            Some(SuspectedDataLoss::Unrelated)
         } else {
             (self.version - backup_state.version > COMMITS_MAX && replaced.any(is_missing))
-                .then_some(BackupMismatch::LostRows)
+                .then_some(SuspectedDataLoss::LostRows)
         }
     }
 }

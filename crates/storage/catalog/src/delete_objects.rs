@@ -9,10 +9,9 @@ use flamelake_model::{StatusError, TenantId, TimestampMs};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::DeletePredicate;
 use crate::commit::check_format;
 use crate::ranges::is_non_final_block_of_flush;
-use crate::{CatalogVersion, LogName, SegmentNumber};
+use crate::{CatalogVersion, DeletePredicate, LogName, SegmentNumber};
 
 /// The format version of the objects that record a delete.
 pub const DELETION_RECORD_FORMAT_VERSION: u32 = 1;
@@ -21,7 +20,7 @@ pub const DELETE_REQUEST_FILE_NAME: &str = "request.json";
 /// Name of the object that holds the [`LogPositionsAtDeleteStart`], the positions in the write-ahead logs up to which a delete request applies.
 pub const DELETE_LOG_POSITIONS_FILE_NAME: &str = "fence.json";
 /// Name of the object that is written once no block in the catalog contains rows that match the delete request.
-pub const DELETE_REWRITE_FINISHED_FILE_NAME: &str = "rewritten.json";
+pub const DELETION_APPLIED_FILE_NAME: &str = "rewritten.json";
 /// Name of the receipt, the object that reports the completion of a delete request. It is written once the deleted rows are gone from all
 /// stored files, except for the files that the receipt lists.
 pub const DELETE_RECEIPT_FILE_NAME: &str = "receipt.json";
@@ -191,7 +190,7 @@ pub fn encode_delete_record(record: &impl Serialize) -> Vec<u8> {
 }
 
 /// Verifies and decodes a stored object. It never panics, whatever the input.
-pub fn decode_delete_record<Record: DeserializeOwned>(stored_json: &[u8]) -> Result<Record, String> {
+pub fn verify_and_decode_record<Record: DeserializeOwned>(stored_json: &[u8]) -> Result<Record, String> {
     #[derive(Deserialize)]
     struct Format {
         format: u32,

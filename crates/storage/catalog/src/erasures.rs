@@ -14,9 +14,9 @@ use flamelake_object_storage::StorageError;
 use futures::future::{join_all, try_join_all};
 
 use crate::delete_objects::{
-    self, BlockEmptiedByDelete, DELETE_LOG_POSITIONS_FILE_NAME, DELETE_REQUEST_FILE_NAME,
-    DELETE_REWRITE_FINISHED_FILE_NAME, EMPTIED_BLOCK_RECORD_PREFIX, LogPositionsAtDeleteStart,
-    REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest, decode_delete_record,
+    self, BlockEmptiedByDelete, DELETE_LOG_POSITIONS_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETION_APPLIED_FILE_NAME,
+    EMPTIED_BLOCK_RECORD_PREFIX, LogPositionsAtDeleteStart, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest,
+    verify_and_decode_record,
 };
 use crate::ranges::RowSet;
 use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
@@ -85,7 +85,7 @@ impl CatalogStore {
         let mut fenced = Vec::new();
         let mut emptied = Vec::new();
         for &(id, name) in &objects {
-            let is_final = objects.contains(&(id, DELETE_REWRITE_FINISHED_FILE_NAME));
+            let is_final = objects.contains(&(id, DELETION_APPLIED_FILE_NAME));
             if name == DELETE_LOG_POSITIONS_FILE_NAME {
                 fenced.push((id, is_final));
             } else if name.starts_with(EMPTIED_BLOCK_RECORD_PREFIX) {
@@ -114,11 +114,12 @@ impl CatalogStore {
 
     async fn read_delete(&self, folder: &str, id: Ulid, is_final: bool) -> Result<Option<FencedDelete>, CatalogError> {
         let parse = |bytes: &[u8]| {
-            decode_delete_record::<StoredDeleteRequest>(bytes)?.predicate().map_err(|error| error.message)
+            verify_and_decode_record::<StoredDeleteRequest>(bytes)?.predicate().map_err(|error| error.message)
         };
         let predicate = self.read_object(&format!("{folder}{id}/{DELETE_REQUEST_FILE_NAME}"), parse).await?;
-        let fence =
-            self.read_object(&format!("{folder}{id}/{DELETE_LOG_POSITIONS_FILE_NAME}"), decode_delete_record).await?;
+        let fence = self
+            .read_object(&format!("{folder}{id}/{DELETE_LOG_POSITIONS_FILE_NAME}"), verify_and_decode_record)
+            .await?;
         Ok(predicate.zip(fence).map(|(predicate, fence)| FencedDelete { id, predicate, fence, is_final }))
     }
 

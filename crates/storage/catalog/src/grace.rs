@@ -22,7 +22,7 @@ const SAVES_PER_PERIOD: u32 = 8;
 
 /// A condition that a block must meet for a whole grace period (a safety delay) before the block is deleted or replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum CleanupReason {
+pub enum BlockRemovalCondition {
     /// The block is live (queries read it), and is older than the retention period.
     Expired,
     /// The block is live, and is old enough for its profiles to be replaced by one sum per hour.
@@ -33,7 +33,7 @@ pub enum CleanupReason {
     Unlisted,
 }
 
-impl CleanupReason {
+impl BlockRemovalCondition {
     fn key(self, tenant: &TenantId) -> String {
         let name = match self {
             Self::Expired => "expired",
@@ -65,16 +65,16 @@ pub struct GracePeriodProgress {
 }
 
 impl GracePeriodProgress {
-    /// Returns how long the block has been observed in its [`CleanupReason`], such as "expired".
+    /// Returns how long the block has been observed in its [`BlockRemovalCondition`], such as "expired".
     pub fn elapsed(self) -> Duration {
         Duration::from_millis(self.waited_ms)
     }
 }
 
 /// The running grace periods of the tenants that this process cleans up, by tenant and condition.
-pub(crate) type GraceTimers = HashMap<(TenantId, CleanupReason), GraceTimer>;
+pub(crate) type GraceTimers = HashMap<(TenantId, BlockRemovalCondition), GraceTimer>;
 
-/// Measures how long each block of one tenant has met one [`CleanupReason`], such as "expired". All times are from the monotonic
+/// Measures how long each block of one tenant has met one [`BlockRemovalCondition`], such as "expired". All times are from the monotonic
 /// clock.
 #[derive(Clone, Debug)]
 pub(crate) struct GraceTimer {
@@ -98,10 +98,10 @@ impl CatalogStore {
     ///
     /// A block's [`CleanupOnset`] is stored as [`GracePeriodProgress::is_sudden`] when its grace period begins.
     #[boxed]
-    pub async fn advance_grace_periods_before_cleanup(
+    pub async fn track_grace_periods(
         &self,
         tenant: &TenantId,
-        reason: CleanupReason,
+        reason: BlockRemovalCondition,
         due_blocks: BTreeMap<Ulid, CleanupOnset>,
         grace_period: Duration,
     ) -> Result<BTreeMap<Ulid, GracePeriodProgress>, CatalogError> {
@@ -137,16 +137,16 @@ impl CatalogStore {
     #[boxed]
     pub async fn list_expiring_blocks(&self, tenant: &TenantId) -> Result<BTreeSet<Ulid>, CatalogError> {
         let mut blocks = BTreeSet::new();
-        for condition in [CleanupReason::Expired, CleanupReason::Summable] {
+        for condition in [BlockRemovalCondition::Expired, BlockRemovalCondition::Summable] {
             let waiting = self.read_countdown(&condition.key(tenant)).await?.blocks;
             blocks.extend(waiting.into_iter().filter(|(_, progress)| !progress.is_sudden).map(|(block, _)| block));
         }
         Ok(blocks)
     }
 
-    /// Whether the caller should call [`advance_grace_periods_before_cleanup`](Self::advance_grace_periods_before_cleanup) again soon. That is the case while a block's
+    /// Whether the caller should call [`track_grace_periods`](Self::track_grace_periods) again soon. That is the case while a block's
     /// grace period is running, or while the progress saved in the bucket is outdated.
-    pub fn has_pending_cleanup_timers(&self, tenant: &TenantId, reason: CleanupReason) -> bool {
+    pub fn grace_periods_need_update(&self, tenant: &TenantId, reason: BlockRemovalCondition) -> bool {
         let countdowns = self.inner.countdowns.lock();
         let countdown = countdowns.get(&(tenant.clone(), reason));
         countdown.is_some_and(|countdown| !countdown.blocks.is_empty() || countdown.saved_at.is_none())
@@ -155,11 +155,14 @@ impl CatalogStore {
     /// Stops the timers of the tenant's grace periods, the safety delays before its blocks are deleted. Call this when another process
     /// takes over the tenant's cleanup. Otherwise, if the cleanup returns to this process, it would count the time in between as waiting
     /// time without having watched the blocks.
-    pub fn stop_grace_periods(&self, tenant: &TenantId) {
+    pub fn pause_grace_periods(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();
-        for condition in
-            [CleanupReason::Expired, CleanupReason::ExpiredUpload, CleanupReason::Summable, CleanupReason::Unlisted]
-        {
+        for condition in [
+            BlockRemovalCondition::Expired,
+            BlockRemovalCondition::ExpiredUpload,
+            BlockRemovalCondition::Summable,
+            BlockRemovalCondition::Unlisted,
+        ] {
             countdowns.remove(&(tenant.clone(), condition));
         }
     }

@@ -23,7 +23,7 @@ pub struct DeletePredicate {
 
 /// Whether a series matches the selector and the profile type of a delete request.
 #[derive(Debug, PartialEq, Eq)]
-pub enum DeleteMatch<'a> {
+pub enum SeriesMatchOutcome<'a> {
     /// The series matches.
     Yes,
     /// The series does not match.
@@ -59,7 +59,7 @@ impl DeletePredicate {
     /// In old blocks, one row can be the sum of an hour of profiles. Such a row is deleted only if all of those profiles are known to
     /// match.
     pub fn time_range_to_delete(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
-        let range = (self.match_series(block, labels) == DeleteMatch::Yes).then_some(self.range)?;
+        let range = (self.match_series(block, labels) == SeriesMatchOutcome::Yes).then_some(self.range)?;
         if hourly::is_series_of_hourly_sums(labels) { self.whole_hours() } else { Some(range) }
     }
 
@@ -72,23 +72,23 @@ impl DeletePredicate {
     }
 
     /// Tests the selector against a series that may have lost labels, as happens when old profiles are replaced by hourly sums.
-    pub fn match_series(&self, block: &BlockMeta, labels: &Labels) -> DeleteMatch<'_> {
+    pub fn match_series(&self, block: &BlockMeta, labels: &Labels) -> SeriesMatchOutcome<'_> {
         // A profile without samples is stored with a special label that marks it as empty. Restore its normal labels, including the profile
         // type, so that the delete matches such profiles too.
-        let labels = empty_profile::restore_profile_type_label(labels);
+        let labels = empty_profile::without_empty_profile_marker(labels);
         let mut lost = Vec::new();
         for matcher in self.selector.matchers() {
             match labels.get(matcher.name()) {
                 None if block.may_have_dropped_matcher_label(matcher) => lost.push(matcher.name()),
                 value if matcher.matches_value(value.unwrap_or_default()) => {}
-                _ => return DeleteMatch::No,
+                _ => return SeriesMatchOutcome::No,
             }
         }
         let is_type = |wanted: &str| labels.get(label_name::PROFILE_TYPE) == Some(wanted);
         if !self.profile_type.as_deref().is_none_or(is_type) {
-            return DeleteMatch::No;
+            return SeriesMatchOutcome::No;
         }
-        if lost.is_empty() { DeleteMatch::Yes } else { DeleteMatch::Unknown { lost_labels: lost } }
+        if lost.is_empty() { SeriesMatchOutcome::Yes } else { SeriesMatchOutcome::Unknown { lost_labels: lost } }
     }
 
     /// Whether the block may contain rows that this delete matches, judged by the block's catalog entry alone. Only the time range and the

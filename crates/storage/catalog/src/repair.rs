@@ -50,7 +50,7 @@ pub(crate) struct RepairContext {
 
 /// The result of verifying a catalog against the stored blocks.
 #[derive(Clone, Debug)]
-pub struct CatalogVerification {
+pub struct CatalogVerificationReport {
     /// The state as far as it can be read from the catalog's objects.
     pub state: CatalogState,
     /// The key of each damaged catalog object, and what is wrong with it.
@@ -66,7 +66,7 @@ pub struct CatalogVerification {
 impl CatalogStore {
     /// Compares the catalog with the stored blocks. Unlike a load, this never repairs or writes anything.
     #[boxed]
-    pub async fn verify(&self, tenant: &TenantId) -> Result<CatalogVerification, CatalogError> {
+    pub async fn verify(&self, tenant: &TenantId) -> Result<CatalogVerificationReport, CatalogError> {
         let Chain { state, mut damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
         let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
         let mut audit = self.audit(tenant, &state, self.take_inventory(tenant).await?, health).await?;
@@ -79,7 +79,7 @@ impl CatalogStore {
             }
         }
         let adoptable = audit.adoptable.iter().map(|meta| meta.ulid).collect();
-        Ok(CatalogVerification {
+        Ok(CatalogVerificationReport {
             state,
             damage: damage.objects,
             adoptable,

@@ -77,7 +77,7 @@ impl Default for CatalogState {
 
 /// Why a commit cannot be applied to a catalog state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum InvalidCommit {
+pub enum InvalidCommitError {
     /// The commit removes a block that another commit has already removed.
     #[error("cannot remove block {block} from the catalog, because it was already removed or was never added")]
     NotLive {
@@ -164,25 +164,25 @@ impl CatalogState {
     }
 
     /// Checks that a commit is valid on this state.
-    pub fn check_commit(&self, commit: &Commit) -> Result<(), InvalidCommit> {
+    pub fn check_commit(&self, commit: &Commit) -> Result<(), InvalidCommitError> {
         for (log, (from, to)) in &commit.covered {
             let at = self.position(log);
             if at != *from || from >= to {
-                return Err(InvalidCommit::Watermark { log: log.clone(), at, from: *from, to: *to });
+                return Err(InvalidCommitError::Watermark { log: log.clone(), at, from: *from, to: *to });
             }
         }
         for block in &commit.remove {
             if !self.blocks.contains_key(block) {
-                return Err(InvalidCommit::NotLive { block: *block });
+                return Err(InvalidCommitError::NotLive { block: *block });
             }
         }
         let floor = self.floor.max(commit.floor.unwrap_or(Ulid::nil()));
         for block in commit.add.iter().map(|meta| meta.ulid) {
             if block <= floor {
-                return Err(InvalidCommit::BelowFloor { block, floor });
+                return Err(InvalidCommitError::BelowFloor { block, floor });
             }
             if self.blocks.contains_key(&block) {
-                return Err(InvalidCommit::Live { block });
+                return Err(InvalidCommitError::Live { block });
             }
         }
         Ok(())

@@ -6,7 +6,7 @@ use std::time::Duration;
 use flamelake_block::meta::Ulid;
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
-use flamelake_object_storage::{Bucket, StoreClockEstimate};
+use flamelake_object_storage::{Bucket, ObjectStoreTimeEstimator};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::Registry;
@@ -31,7 +31,7 @@ pub struct CatalogStore {
 pub(crate) struct Inner {
     pub(crate) bucket: Bucket,
     pub(crate) clock: SharedClock,
-    pub(crate) store_time: StoreClockEstimate,
+    pub(crate) store_time: ObjectStoreTimeEstimator,
     pub(crate) config: CatalogConfig,
     pub(crate) metrics: Metrics,
     cache: Mutex<Cache>,
@@ -46,7 +46,7 @@ impl CatalogStore {
     pub fn new(bucket: Bucket, clock: SharedClock, config: CatalogConfig, registry: &Registry) -> Self {
         let cache = Mutex::new(Cache::new(&config));
         let metrics = Metrics::register(registry);
-        let store_time = StoreClockEstimate::new(Arc::clone(&clock));
+        let store_time = ObjectStoreTimeEstimator::new(Arc::clone(&clock));
         let partition_lists = Mutex::new(PartitionListCache::new(&config));
         let upgrade = FormatUpgrade::default();
         let countdowns = Mutex::default();
@@ -71,7 +71,7 @@ impl CatalogStore {
     /// `newest_format_all_can_read` returns the highest format that all processes of the cluster can read. It returns `None` while
     /// the list of processes may be incomplete. `announce_format_in_use` is called whenever a catalog has a higher format than seen before.
     #[must_use]
-    pub fn with_format_negotiation(
+    pub fn with_automatic_format_upgrades(
         self,
         newest_format_all_can_read: impl Fn() -> Option<CatalogFormatVersion> + Send + Sync + 'static,
         announce_format_in_use: impl Fn(CatalogFormatVersion) + Send + Sync + 'static,
@@ -114,7 +114,7 @@ impl CatalogStore {
 
     /// Records that an earlier process has left a write-ahead log. The installation then does not count as new, even if the bucket is
     /// empty. This matters because only a new installation may use the newest catalog format without a delay.
-    pub fn mark_installation_as_existing(&self) {
+    pub fn disable_immediate_format_upgrade(&self) {
         self.inner.upgrade.record_new_installation(false);
     }
 
@@ -125,9 +125,9 @@ impl CatalogStore {
 
     /// Forgets the cached catalog of a tenant that is being erased, and stops the timers that delay the deletion of its blocks. Otherwise
     /// the tenant's missing catalog would be mistaken for data loss.
-    pub fn forget_tenant(&self, tenant: &TenantId) {
+    pub fn clear_in_memory_tenant_state(&self, tenant: &TenantId) {
         self.cache_for(tenant).forget(tenant);
-        self.stop_grace_periods(tenant);
+        self.pause_grace_periods(tenant);
     }
 
     /// Returns how long the files of a removed block are kept (`catalog.delete-delay`).
@@ -149,13 +149,13 @@ impl CatalogStore {
 
     /// Generates an id for a block that will be added to the catalog `state`. A catalog rejects blocks whose id is at or below a limit,
     /// called its floor. The generated id is above that limit even if the clock is wrong.
-    pub fn next_block_id(&self, state: &CatalogState) -> Ulid {
-        self.next_replacement_block_id(state, &[])
+    pub fn generate_block_id(&self, state: &CatalogState) -> Ulid {
+        self.generate_replacement_block_id(state, &[])
     }
 
-    /// Like [`next_block_id`](Self::next_block_id), for a block that replaces `replaced_blocks`. The new id sorts after their ids, so a
+    /// Like [`generate_block_id`](Self::generate_block_id), for a block that replaces `replaced_blocks`. The new id sorts after their ids, so a
     /// catalog repair prefers the new block to the replaced ones.
-    pub fn next_replacement_block_id(&self, state: &CatalogState, replaced_blocks: &[Ulid]) -> Ulid {
+    pub fn generate_replacement_block_id(&self, state: &CatalogState, replaced_blocks: &[Ulid]) -> Ulid {
         let now_ms = u64::try_from(self.now_ms()).unwrap_or(0);
         let after = replaced_blocks.iter().copied().fold(state.floor, Ulid::max);
         Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())

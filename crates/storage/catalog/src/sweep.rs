@@ -10,13 +10,13 @@ use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
 use flamelake_runtime::boxed;
 use tracing::{info, warn};
 
-use crate::CleanupOnset;
 use crate::audit::{Audit, GarbageReason};
 use crate::commit::Commit;
 use crate::inventory::Inventory;
 use crate::keys::{self, CatalogListing};
 use crate::{
-    CatalogCommitOutcome, CatalogError, CatalogState, CatalogStore, CleanupReason, GracePeriodProgress, RemovalReason,
+    BlockRemovalCondition, CatalogCommitOutcome, CatalogError, CatalogState, CatalogStore, CleanupOnset,
+    GracePeriodProgress, RemovalReason,
 };
 
 /// Number of checkpoints that are kept regardless of their age.
@@ -205,8 +205,7 @@ impl CatalogStore {
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
         let due = unlisted.chain(postdated).chain(audit.kept.keys().copied());
         let seen = due.map(|block| (block, CleanupOnset::Normal)).collect();
-        self.advance_grace_periods_before_cleanup(tenant, CleanupReason::Unlisted, seen, self.inner.config.orphan_grace)
-            .await
+        self.track_grace_periods(tenant, BlockRemovalCondition::Unlisted, seen, self.inner.config.orphan_grace).await
     }
 
     /// Returns the removed blocks that neither a running query nor a repair can still need.

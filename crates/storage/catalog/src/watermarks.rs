@@ -22,7 +22,7 @@ impl CatalogStore {
     ///
     /// `rows_expired_before_ms` is the Unix time in milliseconds before which rows have expired. If a delete request has emptied one of the
     /// log's blocks after that time, the record stays, so that a replay cannot bring back deleted rows.
-    pub async fn prune_departed_ingester_watermarks(
+    pub async fn prune_obsolete_watermarks(
         &self,
         tenant: &TenantId,
         state: &CatalogState,

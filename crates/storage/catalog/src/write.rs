@@ -16,7 +16,7 @@ use crate::chain::CommitIds;
 use crate::commit::{CATALOG_FORMAT_WITH_SHARDS, Commit, FORMAT, FORMAT_WITH_ADMIN_RETENTION, StoredCommit};
 use crate::entry::to_catalog_entry;
 use crate::load::ListingPolicy;
-use crate::{CatalogError, CatalogState, CatalogStore, InvalidCommit, keys};
+use crate::{CatalogError, CatalogState, CatalogStore, InvalidCommitError, keys};
 
 /// Maximum number of attempts for one commit. An attempt fails if another writer creates the next version first.
 const ATTEMPTS_MAX: u32 = 64;
@@ -44,7 +44,7 @@ pub enum CatalogCommitOutcome {
         /// The newest state of the catalog.
         state: Arc<CatalogState>,
         /// The first rule that the commit violates.
-        why: InvalidCommit,
+        why: InvalidCommitError,
     },
 }
 
@@ -92,7 +92,7 @@ impl CatalogStore {
     }
 
     /// Whether `catalog.format-max` allows the format that
-    /// [`upgrade_format_for_custom_retention`](Self::upgrade_format_for_custom_retention) needs.
+    /// [`protect_retention_against_downgrade`](Self::protect_retention_against_downgrade) needs.
     pub fn format_limit_allows_custom_retention(&self) -> bool {
         self.inner.config.format_max >= FORMAT_WITH_ADMIN_RETENTION
     }
@@ -102,7 +102,7 @@ impl CatalogStore {
     ///
     /// Every commit does this too, so only tenants without new commits need the call.
     #[boxed]
-    pub async fn upgrade_format_for_custom_retention(&self, tenant: &TenantId) -> Result<(), CatalogError> {
+    pub async fn protect_retention_against_downgrade(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         if self.format_for_retention(tenant) > FORMAT && self.load(tenant).await?.version > 0 {
             self.upgrade_catalog_to_format_2(tenant).await?;
         }

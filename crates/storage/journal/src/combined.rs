@@ -15,13 +15,13 @@ use crate::{JournalError, JournalMetrics};
 /// A log store that creates new write-ahead logs in the currently configured store, and finds the logs of earlier runs in any of the
 /// stores.
 #[derive(Debug)]
-pub struct FallbackLogStore {
+pub struct MultiLocationLogStore {
     current: Arc<dyn LogStore>,
     /// All stores, including the current one.
     all: Vec<Arc<dyn LogStore>>,
 }
 
-impl FallbackLogStore {
+impl MultiLocationLogStore {
     /// Combines the log store that is configured now with those of earlier configurations. No two stores may use the same folder or bucket.
     pub fn new(current_store: Arc<dyn LogStore>, earlier_stores: Vec<Arc<dyn LogStore>>) -> Self {
         let all = [Arc::clone(&current_store)].into_iter().chain(earlier_stores).collect();
@@ -30,7 +30,7 @@ impl FallbackLogStore {
 }
 
 #[async_trait]
-impl LogStore for FallbackLogStore {
+impl LogStore for MultiLocationLogStore {
     fn clock(&self) -> &SharedClock {
         self.current.clock()
     }

@@ -53,7 +53,7 @@ impl FileLogStore {
         clock: SharedClock,
         metrics: JournalMetrics,
     ) -> Result<Self, JournalError> {
-        Self::open_with_faults(root, bytes_per_file, clock, metrics, LogFileFaults::default())
+        Self::open_with_injected_faults(root, bytes_per_file, clock, metrics, LogFileFaults::default())
     }
 
     /// Opens a folder read-only and without locking it, so that segments can be read while the ingester that writes them is running. A
@@ -71,7 +71,7 @@ impl FileLogStore {
     }
 
     /// Like [`open`](Self::open), with injected disk faults.
-    pub fn open_with_faults(
+    pub fn open_with_injected_faults(
         root: &Path,
         bytes_per_file: u64,
         clock: SharedClock,

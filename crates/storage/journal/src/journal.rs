@@ -217,7 +217,7 @@ impl Journal {
         entry: JournalEntry,
         attachment: Option<DecodedEntryPayload>,
     ) -> Result<oneshot::Receiver<Result<u64, JournalError>>, JournalError> {
-        let bytes = entry.encoded_bytes();
+        let bytes = entry.encoded_len();
         if bytes > ENTRY_BYTES_MAX {
             return Err(JournalError::TooLarge { bytes, bytes_max: ENTRY_BYTES_MAX });
         }

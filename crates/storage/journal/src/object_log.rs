@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_object_storage::{Bucket, PutOutcome, StorageError, StoreClockEstimate, StoredObjectMetadata};
+use flamelake_object_storage::{Bucket, ObjectStoreTimeEstimator, PutOutcome, StorageError, StoredObjectMetadata};
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
@@ -41,14 +41,14 @@ struct Shared {
     clock: SharedClock,
     metrics: JournalMetrics,
     tombstone_keep: Duration,
-    store_time: StoreClockEstimate,
+    store_time: ObjectStoreTimeEstimator,
 }
 
 impl BucketLogStore {
     /// Creates a store for the logs in `bucket`, which must have passed the startup probe for conditional creates.
     /// `keep_tombstones_for` is how long the marker that ends a log stays in the bucket (`log.tombstone-keep`).
     pub fn new(bucket: Bucket, keep_tombstones_for: Duration, clock: SharedClock, metrics: JournalMetrics) -> Self {
-        let store_time = StoreClockEstimate::new(Arc::clone(&clock));
+        let store_time = ObjectStoreTimeEstimator::new(Arc::clone(&clock));
         Self { shared: Arc::new(Shared { bucket, clock, metrics, tombstone_keep: keep_tombstones_for, store_time }) }
     }
 }

@@ -79,7 +79,10 @@ impl ReplayableLogHandle {
     /// - [`JournalError::Missing`]: its number is absent from the log. That is harmless only if its rows are already in blocks. The stream
     ///   continues.
     /// - [`JournalError::Vanished`]: another process has meanwhile flushed its rows to blocks and deleted it.
-    pub async fn read_segments_after(&self, after_segment_number: SegmentNumber) -> Result<SegmentStream, JournalError> {
+    pub async fn read_segments_after(
+        &self,
+        after_segment_number: SegmentNumber,
+    ) -> Result<SegmentStream, JournalError> {
         let segments = self.log.segments(after_segment_number).await?;
         let clock = Arc::clone(&self.clock);
         let metrics = self.metrics.clone();

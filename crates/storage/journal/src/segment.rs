@@ -41,7 +41,7 @@ pub struct JournalEntry {
 
 impl JournalEntry {
     /// Returns the encoded size of the entry, including framing. Limits are checked against it.
-    pub fn encoded_bytes(&self) -> usize {
+    pub fn encoded_len(&self) -> usize {
         8 + self.tenant.as_str().len() + self.frames.iter().map(|frame| 4 + frame.len()).sum::<usize>()
     }
 }
@@ -275,7 +275,7 @@ fn write_body(ingester: &str, entries: &[JournalEntry], raw: &mut Vec<u8>) {
     tenants.sort_unstable();
     tenants.dedup();
     raw.clear();
-    raw.reserve_exact(64 + entries.iter().map(JournalEntry::encoded_bytes).sum::<usize>());
+    raw.reserve_exact(64 + entries.iter().map(JournalEntry::encoded_len).sum::<usize>());
     raw.put_u16_le(u16::try_from(ingester.len()).expect("ingester names are short"));
     raw.put_slice(ingester.as_bytes());
     raw.put_u32_le(tenants.len() as u32);

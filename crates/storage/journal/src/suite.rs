@@ -12,10 +12,9 @@ use parking_lot::Mutex;
 use crate::log::SegmentPutError;
 use crate::segment::PackedBody;
 use crate::{
-    CommittedEntryListener, DecodedEntryPayload, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore,
-    ReplayableLogHandle, WriteAheadLogSegment, open_replayable_logs,
+    CommittedEntryListener, DecodedEntryPayload, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogName,
+    LogStore, ReplayableLogHandle, SegmentNumber, WriteAheadLogSegment, open_replayable_logs,
 };
-use crate::{LogName, SegmentNumber};
 
 /// Runs the whole suite on empty storage. Panics at the first failure.
 pub async fn run_conformance_suite<F: Future<Output = Arc<dyn LogStore>>>(open: impl Fn() -> F) {

@@ -301,7 +301,7 @@ impl Bucket {
     }
 
     /// Returns how many bytes [`get_ranges`](Self::get_ranges) transfers and holds, including the gaps between nearby ranges.
-    pub fn bytes_needed_to_fetch_ranges(&self, ranges: &[Range<u64>]) -> u64 {
+    pub fn download_size_including_gaps(&self, ranges: &[Range<u64>]) -> u64 {
         let sum = |ranges: &[Range<u64>]| ranges.iter().map(|range| range.end.saturating_sub(range.start)).sum();
         if self.inner.local { sum(ranges) } else { sum(&ranges::plan(ranges)) }
     }

@@ -28,8 +28,7 @@ pub mod faulty;
 #[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
-pub use bucket::arbiter::PutCleanupReport;
-pub use bucket::arbiter::{ConcurrentWriteArbiter, ConcurrentWriteArbiterError};
+pub use bucket::arbiter::{ConcurrentWriteArbiter, ConcurrentWriteArbiterError, InterruptedWriteCleanupReport};
 pub use bucket::local_cache::{ObjectDiskCache, ObjectDiskCacheConfig};
 pub use bucket::upload::ObjectUpload;
 pub use bucket::{Bucket, BucketDependencies, PutOutcome, StoredObjectMetadata};
@@ -37,8 +36,7 @@ pub use config::{AzureConfig, FilesystemConfig, GcsConfig, S3Config, StorageConf
 pub use disk::FreeSpaceLevel;
 pub use error::StorageError;
 pub use leftovers::remove_unfinished_files;
-pub use numbered::{DocumentUpdate, VersionWriteOutcome};
-pub use numbered::{DocumentVersionId, VersionedTenantDocument};
+pub use numbered::{DocumentUpdate, DocumentVersionId, VersionWriteOutcome, VersionedTenantDocument};
 pub use probe::{BUCKET_VERSIONING_WARNING, StoreFeatureCheck};
 pub use retry::RetryPolicy;
-pub use store_time::StoreClockEstimate;
+pub use store_time::ObjectStoreTimeEstimator;

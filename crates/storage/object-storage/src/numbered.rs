@@ -96,7 +96,7 @@ impl<T> Clone for VersionedTenantDocument<T> {
 impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
     /// How long after a read [`has_newer_version`](Self::has_newer_version) reliably detects changes to the document. After that time, read
     /// the document's newest version again.
-    pub const MAX_CACHE_AGE: Duration = Duration::from_secs(OLD_VERSION_RETENTION.as_secs() / 2);
+    pub const MAX_POLL_INTERVAL: Duration = Duration::from_secs(OLD_VERSION_RETENTION.as_secs() / 2);
 
     /// Creates a handle to a document whose versions are stored in `tenants/<tenant>/<folder>/`. Error messages call the document
     /// `display_name`.
@@ -134,7 +134,7 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
     /// Whether the document has a newer version than `version`. One small request checks whether the next version number exists.
     ///
     /// That next version is eventually deleted too. Trust the answer only if `version` was known to be the newest within the last
-    /// [`Self::MAX_CACHE_AGE`].
+    /// [`Self::MAX_POLL_INTERVAL`].
     pub async fn has_newer_version(&self, tenant: &TenantId, version: &DocumentVersionId) -> Result<bool, StatusError> {
         let next = self.bucket.get_object_metadata(&self.key(tenant, version.number.saturating_add(1))).await;
         Ok(next.map_err(|error| StatusError::from_error_with_code(&error))?.is_some())

@@ -13,14 +13,14 @@ use crate::StoredObjectMetadata;
 /// Estimates the current time of the object store's clock, without ever overestimating it. The estimate is the timestamp of a listed
 /// object, plus the monotonic time that has passed after the listing.
 #[derive(Debug)]
-pub struct StoreClockEstimate {
+pub struct ObjectStoreTimeEstimator {
     clock: SharedClock,
     /// The offset that converts this process's monotonic time to the object store's time, in Unix milliseconds. The sum of the two is never
     /// ahead of the store's real clock.
     origin_ms: AtomicI64,
 }
 
-impl StoreClockEstimate {
+impl ObjectStoreTimeEstimator {
     /// Creates an estimate without any information. Until the first listing is observed, no object counts as old.
     pub fn new(clock: SharedClock) -> Self {
         Self { clock, origin_ms: AtomicI64::new(i64::MIN) }
@@ -60,7 +60,7 @@ mod tests {
     #[test]
     fn only_a_newer_object_or_waiting_makes_an_object_old() {
         let clock = FakeClock::at_unix_nanos(millis(9000 * HOUR) * 1_000_000);
-        let time = StoreClockEstimate::new(clock.to_shared_clock());
+        let time = ObjectStoreTimeEstimator::new(clock.to_shared_clock());
         time.update_from_modification_times(&[written_at(1)]);
         assert!(!time.is_object_older_than(&written_at(1), 2 * HOUR), "the wall clock alone proves nothing");
         clock.advance(2 * HOUR);

@@ -5,7 +5,7 @@ mod overwriting;
 use bytes::Bytes;
 use futures::future::join_all;
 
-pub use overwriting::StoreWithoutConditionalCreate;
+pub use overwriting::AlwaysOverwritingStore;
 
 use crate::{Bucket, PutOutcome, StorageError};
 

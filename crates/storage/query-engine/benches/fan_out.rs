@@ -10,13 +10,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use flamelake_block::meta::Ulid;
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_model::query::{
     PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
 };
-use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
@@ -50,7 +50,7 @@ fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
     let mut stacks = Vec::new();
     table.intern_profile_symbols(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, &stacks, &mut random)).collect();
-    let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
+    let rows = InMemoryPartition { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
     let tenant = TenantId::anonymous();
     let ulid = Ulid(u128::from(number));
     let log_ranges = Vec::new();
@@ -65,9 +65,9 @@ fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
     runtime.block_on(BlockReader::open(bucket, &tenant, ulid)).expect("the block was just written")
 }
 
-fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
+fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> ProfilesOfOneSeries {
     let labels = [("service_name", "bench"), ("__profile_type__", CPU), ("pod", &format!("pod-{pod}"))];
-    let mut rows = RowsOfOneSeries { labels: Labels::from_pairs(labels), ..RowsOfOneSeries::default() };
+    let mut rows = ProfilesOfOneSeries { labels: Labels::from_pairs(labels), ..ProfilesOfOneSeries::default() };
     for profile in 0..PROFILES {
         let start = rows.stacks.len() as u32;
         let mut used: Vec<u32> = (0..SAMPLES).map(|_| stacks[random.random_range(0..stacks.len())]).collect();

@@ -7,14 +7,14 @@ use std::sync::Arc;
 
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
 use flamelake_block::meta::Ulid;
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_model::query::{
     ExemplarKind, FunctionSelector, FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria, SampleFilter,
     TimeSeriesQuery,
 };
-use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
@@ -43,7 +43,7 @@ fn reader(runtime: &tokio::runtime::Runtime, factor: usize) -> BlockReader {
     let mut stacks = Vec::new();
     table.intern_profile_symbols(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, PROFILES * factor, &stacks, &mut random)).collect();
-    let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
+    let rows = InMemoryPartition { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
     let tenant = TenantId::anonymous();
     let ulid = Ulid(1);
     let log_ranges = Vec::new();
@@ -58,9 +58,9 @@ fn reader(runtime: &tokio::runtime::Runtime, factor: usize) -> BlockReader {
     runtime.block_on(BlockReader::open(bucket, &tenant, ulid)).expect("the block was just written")
 }
 
-fn series(pod: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
+fn series(pod: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> ProfilesOfOneSeries {
     let labels = [("service_name", "bench"), ("__profile_type__", CPU), ("pod", &format!("pod-{pod}"))];
-    let mut rows = RowsOfOneSeries { labels: Labels::from_pairs(labels), ..RowsOfOneSeries::default() };
+    let mut rows = ProfilesOfOneSeries { labels: Labels::from_pairs(labels), ..ProfilesOfOneSeries::default() };
     for profile in 0..profiles {
         let start = rows.stacks.len() as u32;
         let mut used: Vec<u32> = (0..SAMPLES).map(|_| stacks[random.random_range(0..stacks.len())]).collect();

@@ -4,9 +4,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_block::reader::PartitionSeries;
 use flamelake_block::reader::{
-    BlockReader, PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_MAX, SampleFetchPlan, SampleReadMode,
+    BlockReader, PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_MAX, SampleFetchPlan, SampleGranularity,
+    SelectedSeriesInPartition,
 };
 use flamelake_block::sums::PrecomputedSumsKind;
 use flamelake_model::TimestampNs;
@@ -15,8 +15,7 @@ use flamelake_model::query::{PartialQuery, SampleFilter};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_runtime::boxed;
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::SymbolSource;
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use futures::FutureExt as _;
 
 use crate::block_source::partition_info;
@@ -119,7 +118,7 @@ impl BlockReadPlan {
     /// # Errors
     /// Fails like [`execute_query`](crate::execute_query()).
     #[boxed]
-    pub async fn prefetch_tables_and_samples(
+    pub async fn prefetch_query_inputs(
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
@@ -139,7 +138,7 @@ impl BlockReadPlan {
         let samples = async {
             let plan = self.locate_samples(reader, query, partition_numbers).await?;
             let fits =
-                plan.partitions_within_fetch_limit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await?
+                plan.leading_partitions_that_fit(reader, partition_numbers, READ_AHEAD_BYTES_MAX).boxed().await?
                     == partition_numbers;
             let ahead = if fits {
                 plan.prefetch_samples(reader, partition_numbers).boxed().await?
@@ -172,9 +171,9 @@ impl BlockReadPlan {
             return Ok(SampleFetchPlan::default());
         }
         let selected = select_series(&PartitionSubsetView::new(reader, partition_numbers), &filter).await?;
-        let wanted: Vec<PartitionSeries<'_>> = selected
+        let wanted: Vec<SelectedSeriesInPartition<'_>> = selected
             .iter()
-            .map(|it| PartitionSeries { partition_number: it.part as u16, series_indexes: &it.series })
+            .map(|it| SelectedSeriesInPartition { partition_number: it.part as u16, series_indexes: &it.series })
             .collect();
         if let Some(PrecomputedSumsKind::Stacks(cells)) = sums {
             return Ok(reader.plan_service_rollup_fetch(&wanted, cells).await?);
@@ -245,12 +244,13 @@ fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)
             PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() }
         }
         PartialQuery::TimeSeries(_) => {
-            let samples = Some(SampleReadMode::Each(OptionalSampleColumns::default()));
+            let samples = Some(SampleGranularity::Each(OptionalSampleColumns::default()));
             PartitionDataToRead { profiles: true, symbols: functions, samples, ..PartitionDataToRead::default() }
         }
         PartialQuery::FunctionSeries(series) => {
             let columns = RowFilter::new(&series.filter).columns();
-            let samples = if reads_rollups(series) { SampleReadMode::Summed } else { SampleReadMode::Each(columns) };
+            let samples =
+                if reads_rollups(series) { SampleGranularity::Summed } else { SampleGranularity::Each(columns) };
             PartitionDataToRead {
                 profiles: true,
                 symbols: functions,
@@ -259,7 +259,7 @@ fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)
             }
         }
         PartialQuery::Heatmap(heatmap) => {
-            let ids = SampleReadMode::Each(OptionalSampleColumns { spans: true, traces: true });
+            let ids = SampleGranularity::Each(OptionalSampleColumns { spans: true, traces: true });
             PartitionDataToRead {
                 profiles: true,
                 samples: (heatmap.kind == HeatmapDotKind::Span).then_some(ids),
@@ -268,14 +268,14 @@ fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)
         }
     };
     let selects_ids = !CorrelationIdMatcher::from_selector(&query.selection().selector).is_empty();
-    let samples = if selects_ids { Some(SampleReadMode::Each(ID_COLUMNS)) } else { needs.samples };
+    let samples = if selects_ids { Some(SampleGranularity::Each(ID_COLUMNS)) } else { needs.samples };
     let filter = SeriesFilter::for_values(query);
     Some((PartitionDataToRead { samples, sums: filter.sums, ..needs }, filter))
 }
 
-fn samples(filter: &SampleFilter) -> SampleReadMode {
+fn samples(filter: &SampleFilter) -> SampleGranularity {
     let rows = RowFilter::new(filter);
-    if rows.accepts_all() { SampleReadMode::Summed } else { SampleReadMode::Each(rows.columns()) }
+    if rows.accepts_all() { SampleGranularity::Summed } else { SampleGranularity::Each(rows.columns()) }
 }
 
 /// A view of a block that exposes only a subset of the block's partitions.

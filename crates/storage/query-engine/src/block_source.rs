@@ -7,8 +7,7 @@ use flamelake_block::meta::{PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, ReadError};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{ErrorCode, HasErrorCode, StatusError, TimestampNs};
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::SymbolSource;
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
 use crate::{PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
 

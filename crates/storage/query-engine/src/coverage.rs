@@ -15,10 +15,10 @@ use flamelake_block::sums::{
     ProfileTotalsSectionId,
 };
 use flamelake_model::coverage::{
-    GroupByValues, PROCESS_POOL_LABEL, PushSummaries, PushSummariesOfProcess, PushSummariesQuery,
-    SampleSumsOfLabelGroup, add_push, index_of_summary_containing, merge_adjacent_summaries,
+    GroupByValues, POOLED_PROCESSES_WEIGHT_LABEL, ProcessProfilingActivity, ProfilingActivity, ProfilingActivityQuery,
+    SampleSumsOfLabelGroup, append_or_merge_push, index_of_summary_containing, merge_adjacent_summaries,
 };
-use flamelake_model::process::SampleLabelNames;
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, LabelsBuilder, TimestampNs, hourly, is_gauge_series, label_name};
@@ -42,13 +42,13 @@ const PUSH_BYTES: usize = 24;
 pub(crate) async fn query_coverage(
     source: &dyn ProfileSource,
     query: &PartialQuery,
-    coverage_query: &PushSummariesQuery,
+    coverage_query: &ProfilingActivityQuery,
     stats: &mut QueryStats,
-) -> Result<PushSummaries, ProfileSourceError> {
+) -> Result<ProfilingActivity, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
     let rows =
         RowFilter::new(&SampleFilter { profile_ids: coverage_query.profile_ids.clone(), ..SampleFilter::default() });
-    let mut found = PushSummaries::new(coverage_query.cell_ms);
+    let mut found = ProfilingActivity::new(coverage_query.cell_ms);
     let mut points = 0;
     let mut parts = Vec::new();
     let mut charge = MemoryReservation::empty();
@@ -64,7 +64,7 @@ pub(crate) async fn query_coverage(
             let part = scan.sum().await?;
             points += part.count_points();
             check_points(points)?;
-            charge.resize_to_bytes(points * PushSummaries::BYTES_PER_DATA_POINT).await;
+            charge.resize_to_bytes(points * ProfilingActivity::BYTES_PER_DATA_POINT).await;
             parts.push(part);
         }
     }
@@ -81,7 +81,7 @@ pub(crate) async fn query_coverage(
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
-    query: &'a PushSummariesQuery,
+    query: &'a ProfilingActivityQuery,
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
     /// The series that the query selects, in ascending order.
@@ -91,7 +91,7 @@ struct Scan<'a> {
     others: Vec<u32>,
     /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
-    processes: Vec<PushSummariesOfProcess>,
+    processes: Vec<ProcessProfilingActivity>,
     /// The precomputed summaries of pushes that the query uses, grouped by series and `owner`. Each row summarises consecutive pushes.
     ///
     /// One push can be split into several series, for example one per `handler` label. To count it only once, it is counted under just one
@@ -107,10 +107,10 @@ impl<'a> Scan<'a> {
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
-        query: &'a PushSummariesQuery,
+        query: &'a ProfilingActivityQuery,
         filter: &'a SeriesFilter<'a>,
         rows: &'a RowFilter,
-        new_labels: &mut SampleLabelNames,
+        new_labels: &mut SampleLabelNamesByService,
     ) -> Result<[Self; 2], ProfileSourceError> {
         let mut single = Self {
             source,
@@ -126,7 +126,7 @@ impl<'a> Scan<'a> {
             gaps: Vec::new(),
         };
         let mut pools = single.clone();
-        let mut plan = ProfileTotalsReadPlan::raw_profiles_only();
+        let mut plan = ProfileTotalsReadPlan::without_precomputed_totals();
         if let Some(block) = filter.sums.and(source.sums()) {
             let pooling = filter.sums.map_or(ProcessPooling::Forbidden, PrecomputedSumsKind::process_pooling);
             let plans =
@@ -156,7 +156,7 @@ impl<'a> Scan<'a> {
     }
 
     fn add_process(&mut self, labels: Labels) -> usize {
-        self.processes.push(PushSummariesOfProcess { labels, summaries: Vec::new(), groups: Vec::new() });
+        self.processes.push(ProcessProfilingActivity { labels, summaries: Vec::new(), groups: Vec::new() });
         self.processes.len() - 1
     }
 
@@ -179,13 +179,13 @@ impl<'a> Scan<'a> {
     ///
     /// Labels that differ within one push, such as `handler`, are added to `new_labels`. They describe samples, so they must not be used to
     /// tell processes apart.
-    fn add_pools(&mut self, members: &[ProfileTotalsRow], new_labels: &mut SampleLabelNames) {
+    fn add_pools(&mut self, members: &[ProfileTotalsRow], new_labels: &mut SampleLabelNamesByService) {
         let partition = self.partition;
         for member in members.iter().filter(|member| partition.series.binary_search(&member.series).is_ok()) {
             let first = member.total as u32;
             if !self.process_of.contains_key(&first) {
                 let mut labels = LabelsBuilder::from_labels(&self.labels_of_process(first));
-                labels.set(PROCESS_POOL_LABEL, &member.summary.duration_ns.to_string());
+                labels.set(POOLED_PROCESSES_WEIGHT_LABEL, &member.summary.duration_ns.to_string());
                 let pool = self.add_process(labels.build());
                 self.process_of.insert(first, pool);
             }
@@ -210,7 +210,7 @@ impl<'a> Scan<'a> {
         let source = self.source;
         let part = self.partition.part;
         self.gaps =
-            gaps.iter().map(|&(first_ms, last_ms)| cells.clip_to_query_range(first_ms..=last_ms).into_inner()).collect();
+            gaps.iter().map(|&(first_ms, last_ms)| cells.intersect_with(first_ms..=last_ms).into_inner()).collect();
         let Some(block) = source.sums() else { return Ok(()) };
         if !gaps.is_empty() {
             // Make the source decode and cache its prefetched table of profiles, by reading an empty list of series from it. Otherwise
@@ -243,7 +243,7 @@ impl<'a> Scan<'a> {
     /// labels in which they differ then describe samples instead of processes, and are added to `new_labels`.
     async fn find_pushes(
         &mut self,
-        new_labels: &mut SampleLabelNames,
+        new_labels: &mut SampleLabelNamesByService,
         stats: &mut QueryStats,
     ) -> Result<(), ProfileSourceError> {
         let Self { source, partition, rows, query, ref process_of, .. } = *self;
@@ -258,7 +258,7 @@ impl<'a> Scan<'a> {
             stats.profiles += run.len() as u64;
             if series == owner {
                 let summaries = &mut self.processes[process_of[&series]].summaries;
-                run.iter().for_each(|row| add_push(summaries, row.summary, query.cell_ms));
+                run.iter().for_each(|row| append_or_merge_push(summaries, row.summary, query.cell_ms));
             } else {
                 shared_pushes.insert((process_of[&owner], process_of[&series]));
             }
@@ -282,8 +282,8 @@ impl<'a> Scan<'a> {
                             Entry::Vacant(_) => continue,
                         };
                         if first == series {
-                            let push = hourly::row_to_push_summary(profile, is_hourly);
-                            add_push(&mut self.processes[process].summaries, push, query.cell_ms);
+                            let push = hourly::summarise_pushes_in_row(profile, is_hourly);
+                            append_or_merge_push(&mut self.processes[process].summaries, push, query.cell_ms);
                         } else if first != last_partner {
                             last_partner = first;
                             shared_pushes.insert((process_of[&first], process));
@@ -308,7 +308,7 @@ impl<'a> Scan<'a> {
     ///
     /// A matcher such as `handler="/login"` selects only part of a push, so the search for pushes ignores it. The totals must respect it,
     /// so this step applies the whole selector.
-    async fn sum(mut self) -> Result<PushSummaries, ProfileSourceError> {
+    async fn sum(mut self) -> Result<ProfilingActivity, ProfileSourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
         self.selected
@@ -345,7 +345,7 @@ impl<'a> Scan<'a> {
         }
         self.processes.retain(|process| !process.summaries.is_empty());
         self.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
-        Ok(PushSummaries { has_states, processes: self.processes, ..PushSummaries::new(query.cell_ms) })
+        Ok(ProfilingActivity { has_states, processes: self.processes, ..ProfilingActivity::new(query.cell_ms) })
     }
 }
 
@@ -364,7 +364,7 @@ impl<'a> Totals<'a> {
     /// Adds the totals of some profiles, given as `(time in milliseconds, total)`, to the sums of one process. The process has one sum per
     /// time interval of consecutive pushes, and each total goes to the interval that contains its time. Neighbouring profiles usually share
     /// an interval, so the last lookup is reused.
-    fn add(&mut self, processes: &[PushSummariesOfProcess], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
+    fn add(&mut self, processes: &[ProcessProfilingActivity], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
         let summaries = &processes[key.0].summaries;
         let sums = self.sums.entry(key).or_default();
         let known = sums.len();
@@ -389,7 +389,7 @@ impl<'a> Totals<'a> {
 }
 
 /// Records the labels in which two series of one push differ.
-fn add_differences(found: &mut SampleLabelNames, left: &Labels, right: &Labels) {
+fn add_differences(found: &mut SampleLabelNamesByService, left: &Labels, right: &Labels) {
     let names = left.iter().chain(right).map(|label| &*label.name);
     for name in names.filter(|name| left.get(name) != right.get(name)) {
         found.insert(left.value_or_empty(label_name::SERVICE_NAME), name);

@@ -46,7 +46,7 @@ pub(crate) async fn query_function_series(
     }
     let rows = RowFilter::new(&series_query.filter);
     let by_rollups = reads_rollups(series_query);
-    let has_functions = !series_query.functions.selects_nothing();
+    let has_functions = !series_query.functions.is_empty_name_set();
     let mut cells = FunctionSeriesBuilder::new(grid);
     let mut charge = MemoryReservation::empty();
     for partition in select_series(source, &filter).await? {

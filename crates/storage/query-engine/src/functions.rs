@@ -28,7 +28,7 @@ pub(crate) async fn search_functions(
                 }
                 let mut at = place.at.clone();
                 at.add_file(file.to_owned());
-                index.add(name, &place.service, at);
+                index.record_function_in_service(name, &place.service, at);
             }
         };
         source.functions(place.part, &mut sink).await?;

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use flamelake_model::heatmap::{
-    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery,
+    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey, HeatmapQuery,
 };
 use flamelake_model::query::{PartialQuery, QueryStats};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
@@ -47,7 +47,7 @@ async fn profiles(
         let mut sink = |series: u32, profiles: &[ProfileRow]| {
             stats.profiles += profiles.len() as u64;
             for profile in profiles {
-                let key = HeatmapDotKey {
+                let key = HeatmapProfileOrSpanKey {
                     time: TimestampNs(profile.time_ns),
                     profile_id: profile.id,
                     span_id: 0,
@@ -87,13 +87,13 @@ async fn spans(
 }
 
 /// Calls `take` for each sample of a profile that has a span. The span id 0 means no span.
-fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut(HeatmapDotKey, i64)) {
+fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut(HeatmapProfileOrSpanKey, i64)) {
     for at in profile.samples_start as usize..profile.samples_end as usize {
         let (Some(&span_id), Some(&value)) = (batch.spans.get(at), batch.values.get(at)) else { return };
         if span_id != 0 {
             let trace_id = batch.traces.get(at).copied().unwrap_or_default();
             let time = TimestampNs(profile.time_ns);
-            take(HeatmapDotKey { time, profile_id: ProfileId([0; 16]), span_id, trace_id }, value);
+            take(HeatmapProfileOrSpanKey { time, profile_id: ProfileId([0; 16]), span_id, trace_id }, value);
         }
     }
 }
@@ -103,7 +103,7 @@ fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut
 struct Groups<'a> {
     query: &'a HeatmapQuery,
     groups: HashMap<Vec<Option<String>>, usize>,
-    dots: Vec<BTreeMap<HeatmapDotKey, HeatmapDot>>,
+    dots: Vec<BTreeMap<HeatmapProfileOrSpanKey, HeatmapDot>>,
     count: usize,
     /// For each series of the current partition: the index of its group, and the labels that its heatmap dots are reported with.
     series: HashMap<u32, (usize, Labels)>,
@@ -135,7 +135,7 @@ impl<'a> Groups<'a> {
         }
     }
 
-    fn add(&mut self, series: u32, key: HeatmapDotKey, value: i64) {
+    fn add(&mut self, series: u32, key: HeatmapProfileOrSpanKey, value: i64) {
         let Some((group, labels)) = self.series.get(&series) else { return };
         let dot = HeatmapDot { key, value, labels: labels.clone() };
         match self.dots[*group].get_mut(&key) {

@@ -138,13 +138,13 @@ pub(crate) fn common_labels(left: &Labels, right: &Labels) -> Labels {
 /// Whether a label is internal, so that label queries hide it. One internal label names the ingestion sampling rule that kept a profile.
 /// Others mark special profiles, such as those without samples.
 fn is_annotation(name: &str) -> bool {
-    name == label_name::SAMPLING_RULE || empty_profile::is_storage_marker_label(name)
+    name == label_name::SAMPLING_RULE_LABEL || empty_profile::is_storage_marker_label(name)
 }
 
 /// If a sampling rule kept the profiles of this series, returns that rule as the annotation `pyroscope.ingest.sampled`, which Pyroscope
 /// clients expect.
 pub(crate) fn sampling_annotation(labels: &Labels) -> Option<Label> {
-    let value = labels.get(label_name::SAMPLING_RULE)?;
+    let value = labels.get(label_name::SAMPLING_RULE_LABEL)?;
     Some(Label { name: "pyroscope.ingest.sampled".into(), value: value.into() })
 }
 

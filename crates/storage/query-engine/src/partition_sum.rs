@@ -11,7 +11,7 @@ use std::sync::Arc;
 use flamelake_model::function_series::{FunctionRegex, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
-use flamelake_model::top_k::{CallTrie, PartialCallTree};
+use flamelake_model::top_k::{CallTrie, DataSourceCallTree};
 use flamelake_model::{TimestampMs, label_name};
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolSource;
@@ -20,7 +20,7 @@ use crate::call_site::CallSite;
 use crate::leaves::LeafMap;
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
-use crate::source::SourcePartitionNumber;
+use crate::source::PartitionNumberInSource;
 use crate::stack_filter::{describe_stack_filter, function_tree, older_stacks_with_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
@@ -30,14 +30,14 @@ use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, Q
 struct PartitionSum {
     /// The summed values, usually as one call tree. Data in an ingester's memory can need two. The first reuses the call paths that an
     /// earlier query has built, and the second holds the newer stacks.
-    trees: Vec<PartialCallTree>,
+    trees: Vec<DataSourceCallTree>,
     /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
 }
 
 impl CacheableQueryResult for PartitionSum {
     fn own_bytes(&self) -> usize {
-        self.trees.iter().map(|tree| size_of::<PartialCallTree>() + tree.memory_bytes_without_trie()).sum()
+        self.trees.iter().map(|tree| size_of::<DataSourceCallTree>() + tree.memory_bytes_without_trie()).sum()
     }
 
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
@@ -96,7 +96,7 @@ impl<'a> PartitionSumReader<'a> {
         &self,
         partition: &SelectedPartition,
         stats: &mut QueryStats,
-    ) -> Result<Vec<PartialCallTree>, ProfileSourceError> {
+    ) -> Result<Vec<DataSourceCallTree>, ProfileSourceError> {
         let key = self.make_key(partition).await?;
         let kept = key.and_then(|key| self.cache.get::<PartitionSum>(key));
         self.cache.record_sum_lookup(kept.is_some());
@@ -112,7 +112,7 @@ impl<'a> PartitionSumReader<'a> {
         stats.samples += sum.stats.samples;
         // If the sum is in the cache, link each returned tree to its cache entry. The tree's memory is then counted once, against the
         // cache's limit, and not also against the query's memory limit.
-        let hand_out = |tree: PartialCallTree| {
+        let hand_out = |tree: DataSourceCallTree| {
             if is_kept { tree.with_trie_owned_by_cache(Arc::<PartitionSum>::clone(&sum)) } else { tree }
         };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
@@ -150,7 +150,7 @@ impl<'a> PartitionSumReader<'a> {
                 rows.push((series, from.0, to.0));
                 continue;
             };
-            for &(first_ms, last_ms) in processes.accepted_time_ranges_ms(&entry.labels) {
+            for &(first_ms, last_ms) in processes.time_ranges_to_include(&entry.labels) {
                 let first = from.max(TimestampMs(first_ms).to_ns());
                 let last = to.min(TimestampMs(last_ms).last_ns_of_millisecond());
                 rows.extend((first <= last).then_some((series, first.0, last.0)));
@@ -195,7 +195,7 @@ pub async fn partitions_with_cached_call_trees(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     cache: &QueryCacheHandle,
-) -> Result<Vec<SourcePartitionNumber>, ProfileSourceError> {
+) -> Result<Vec<PartitionNumberInSource>, ProfileSourceError> {
     let mut summed = Vec::new();
     let Some(reader) = PartitionSumReader::new(source, query, cache) else { return Ok(summed) };
     for partition in reader.select_partitions().await? {
@@ -219,7 +219,7 @@ pub(crate) fn is_one_sum_per_service(series: &FunctionSeriesQuery) -> bool {
 /// Returns false if the query has a stack filter and requests only the total over all functions. That total needs no function names, so
 /// reading the samples directly is cheaper than building a call tree.
 fn starts_from_sums(series: &FunctionSeriesQuery) -> bool {
-    let needs_no_tree = series.functions.selects_nothing() && series.filter.stacks.is_some();
+    let needs_no_tree = series.functions.is_empty_name_set() && series.filter.stacks.is_some();
     is_one_sum_per_service(series) && reads_rollups(series) && series.filter.through.is_none() && !needs_no_tree
 }
 
@@ -234,13 +234,13 @@ fn build_tree(
     site: &CallSite,
     filter: &SampleFilter,
     mut values: Vec<(u32, i64)>,
-) -> PartialCallTree {
+) -> DataSourceCallTree {
     LeafMap::resolve(symbols, &filter.leaf_skips).replace_stacks(symbols, site, &mut values);
     let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
     match symbols.trie() {
-        Some(trie) => PartialCallTree::from_values(trie, values),
+        Some(trie) => DataSourceCallTree::from_self_values(trie, values),
         None => {
-            PartialCallTree::new(values, symbols.function_node_count() as usize, describe, |name| symbols.name(name))
+            DataSourceCallTree::new(values, symbols.function_node_count() as usize, describe, |name| symbols.name(name))
         }
     }
 }

@@ -12,7 +12,7 @@ use flamelake_model::rows::ProfileRow;
 use flamelake_model::top_k::PrunedCallTree;
 use flamelake_pprof::frame::Line;
 use flamelake_pprof::{
-    FunctionToIntern, MappingRef, MappingToIntern, MergedProfileTiming, PprofBuilder, is_go_generic_instantiation,
+    FunctionToIntern, MappingDescriptor, MappingRef, PprofBuilder, ProfileTimeMetadata, is_go_generic_instantiation,
 };
 use flamelake_symbols::{FunctionAndLineNumber, SymbolDetailLevel, SymbolSource};
 
@@ -77,7 +77,7 @@ pub(crate) async fn export_pprof(
         covered.add(source, &partition, &series_filter, filter).await?;
         yield_to_other_tasks().await;
     }
-    builder.add_timing(covered.coverage);
+    builder.merge_time_metadata(covered.coverage);
     // Encoding needs memory in addition to the builder's tables. The encoded profile is smaller than those tables, so count half of their
     // size on top against the query's memory limit.
     charge.resize_to_bytes(builder.memory_bytes() / 2 * 3).await;
@@ -110,7 +110,7 @@ const PROFILES_SEEN_MAX: usize = 1 << 20;
 /// Adds up the time that the matching profiles cover. A profile that was split into several series by its sample labels is counted once.
 #[derive(Default)]
 struct CoverageCollector {
-    coverage: MergedProfileTiming,
+    coverage: ProfileTimeMetadata,
     seen: HashSet<ProfileId, foldhash::fast::RandomState>,
 }
 
@@ -129,7 +129,7 @@ impl CoverageCollector {
                 for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                     if self.seen.len() >= PROFILES_SEEN_MAX || self.seen.insert(profile.id) {
                         let ProfileRow { time_ns, duration_ns, period, .. } = *profile;
-                        self.coverage.add(MergedProfileTiming {
+                        self.coverage.add(ProfileTimeMetadata {
                             time_nanos: time_ns,
                             duration_nanos: duration_ns,
                             period,
@@ -225,7 +225,7 @@ impl<'a> SymbolTranslator<'a> {
             return *known;
         }
         let view = self.symbols.mapping(mapping);
-        let new = builder.intern_mapping(MappingToIntern {
+        let new = builder.intern_mapping(MappingDescriptor {
             memory_start: view.memory_start,
             memory_limit: view.memory_limit,
             file_offset: view.file_offset,

@@ -35,7 +35,7 @@ impl ProcessFilteredSource<'_> {
         let entries = self.source.series(part).await?;
         let mut reads = Reads::new();
         for &one in series {
-            for &(first_ms, last_ms) in self.filter.accepted_time_ranges_ms(&entries[one as usize].labels) {
+            for &(first_ms, last_ms) in self.filter.time_ranges_to_include(&entries[one as usize].labels) {
                 let from = from.max(TimestampMs(first_ms).to_ns());
                 let to = to.min(TimestampMs(last_ms).last_ns_of_millisecond());
                 if from <= to {

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use flamelake_block::sums::{BucketedTimeRange, PrecomputedSumsKind};
-use flamelake_model::process::{ProcessFilter, SampleLabelNames};
+use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
-use flamelake_model::sample_ids::{CorrelationIdMatcher, may_match_series};
+use flamelake_model::sample_ids::{CorrelationIdMatcher, may_have_matching_samples};
 use flamelake_model::selector::Matcher;
 use flamelake_model::{Labels, TimestampNs, empty_profile, label_name};
 use flamelake_runtime::yield_to_other_tasks;
@@ -37,7 +37,7 @@ pub(crate) struct SeriesFilter<'a> {
     /// The names of the labels that differ within one push, such as `handler`. It is set only for coverage queries, which find when each
     /// process pushed. Such queries must see whole pushes. So they ignore matchers on these labels, and also select profiles without
     /// samples.
-    sample_labels: Option<&'a SampleLabelNames>,
+    sample_labels: Option<&'a SampleLabelNamesByService>,
     processes: Option<&'a ProcessFilter>,
     /// Which kind of a block's precomputed sums can answer the query. `None` if the query cannot use any of them.
     pub(crate) sums: Option<PrecomputedSumsKind>,
@@ -58,7 +58,7 @@ impl<'a> SeriesFilter<'a> {
     pub(crate) fn for_values(query: &'a PartialQuery) -> Self {
         let selection = query.selection();
         let stripped =
-            selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::SAMPLED_OUT_MARKER);
+            selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::TOTALS_ONLY_LABEL);
         let sample_labels = if let PartialQuery::Coverage(query) = query { Some(&query.sample_labels) } else { None };
         let filter =
             Self { stripped, sample_labels, processes: query.process_filter(), ..Self::for_labels(query, selection) };
@@ -76,7 +76,7 @@ impl<'a> SeriesFilter<'a> {
         };
         match query {
             PartialQuery::Coverage(query) if query.profile_ids.is_empty() => {
-                let is_pooled = query.may_pool && is_by_service(&query.group_by, label_name::SAMPLING_RULE);
+                let is_pooled = query.may_pool && is_by_service(&query.group_by, label_name::SAMPLING_RULE_LABEL);
                 Some(if is_pooled { PrecomputedSumsKind::Pools } else { PrecomputedSumsKind::Pushes }(cells(
                     query.cell_ms,
                 )))
@@ -131,7 +131,7 @@ impl<'a> SeriesFilter<'a> {
         };
         self.has_type_and_time(entry)
             && self.matches_labels(&entry.labels, is_of_samples)
-            && self.processes.is_none_or(|filter| !filter.accepted_time_ranges_ms(&entry.labels).is_empty())
+            && self.processes.is_none_or(|filter| !filter.time_ranges_to_include(&entry.labels).is_empty())
     }
 
     /// Whether a series matches the query's profile type and time range. The selector is not tested.
@@ -139,10 +139,10 @@ impl<'a> SeriesFilter<'a> {
         self.overlaps(entry.min_time, entry.max_time)
             && match &self.type_id {
                 Some(id) if self.sample_labels.is_some() => {
-                    empty_profile::profile_type_of_series(&entry.labels) == Some(id)
+                    empty_profile::profile_type_from_labels(&entry.labels) == Some(id)
                 }
                 Some(id) => entry.labels.value_or_empty(label_name::PROFILE_TYPE) == id,
-                None => !empty_profile::is_series_of_empty_profiles(&entry.labels),
+                None => !empty_profile::has_empty_profile_marker(&entry.labels),
             }
             && (self.stripped || !is_stripped(&entry.labels))
     }
@@ -151,14 +151,14 @@ impl<'a> SeriesFilter<'a> {
     pub(crate) fn matches_labels(&self, labels: &Labels, is_ignored: impl Fn(&Matcher) -> bool) -> bool {
         let unmarked = self
             .sample_labels
-            .filter(|_| empty_profile::is_series_of_empty_profiles(labels))
-            .map(|_| empty_profile::restore_profile_type_label(labels));
+            .filter(|_| empty_profile::has_empty_profile_marker(labels))
+            .map(|_| empty_profile::without_empty_profile_marker(labels));
         let labels = unmarked.as_ref().unwrap_or(labels);
         self.selection
             .selector
             .matchers()
             .iter()
-            .all(|matcher| is_ignored(matcher) || may_match_series(matcher, labels))
+            .all(|matcher| is_ignored(matcher) || may_have_matching_samples(matcher, labels))
     }
 
     fn overlaps(&self, min: TimestampNs, max: TimestampNs) -> bool {
@@ -177,7 +177,7 @@ fn holds(sorted: &[Arc<str>], id: &str) -> bool {
 }
 
 fn is_stripped(labels: &Labels) -> bool {
-    labels.get(label_name::SAMPLED_OUT_MARKER) == Some("true")
+    labels.get(label_name::TOTALS_ONLY_LABEL) == Some("true")
 }
 
 /// The matching series of one partition.

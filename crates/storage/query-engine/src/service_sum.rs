@@ -15,7 +15,7 @@ use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs, label_name};
 use flamelake_runtime::{boxed, yield_to_other_tasks};
-use flamelake_symbols::{SymbolDetailLevel, SymbolSnapshot, SymbolSource, SymbolTable};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable, SymbolTableSnapshot};
 use parking_lot::Mutex;
 
 use crate::partition_sum::is_one_sum_per_service;
@@ -29,9 +29,9 @@ use crate::{
 
 /// The samples that a query selects from one service, added up by stack across many blocks. Only samples with a positive value count.
 #[derive(Debug)]
-pub struct ServiceCostsPerStack {
+pub struct MergedProfile {
     series: Arc<[SeriesLabelsAndTimeRange]>,
-    symbols: SymbolSnapshot,
+    symbols: SymbolTableSnapshot,
     stacks: Vec<u32>,
     values: Vec<i64>,
     /// The number of profiles and samples that were read to compute the sum.
@@ -40,15 +40,15 @@ pub struct ServiceCostsPerStack {
 
 /// The result of [`MergedProfileBuilder::finish`].
 #[derive(Debug)]
-pub struct FinishedSum {
+pub struct ProfileMergeOutcome {
     /// The summed samples.
-    pub sum: ServiceCostsPerStack,
+    pub sum: MergedProfile,
     /// Whether `sum` includes everything that was added. It is false if [`MergedProfileBuilder::add_samples_and_spill`] reached the memory
     /// limit, and has already returned some of the sums.
     pub is_complete: bool,
 }
 
-/// Builds a [`ServiceCostsPerStack`]. Several tasks may add their blocks at the same time.
+/// Builds a [`MergedProfile`]. Several tasks may add their blocks at the same time.
 #[derive(Debug)]
 pub struct MergedProfileBuilder {
     /// A query that selects the rows to sum, and that reads their symbols in full detail.
@@ -73,7 +73,7 @@ impl MergedProfileBuilder {
     /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `memory_bytes_max` bytes.
     /// Returns `None` if the query needs more detail than one total value per stack, or if other queries are unlikely to reuse the
     /// result.
-    pub fn for_query(query: &PartialQuery, range: TimeRange, memory_bytes_max: usize) -> Option<Self> {
+    pub fn for_query_if_cacheable(query: &PartialQuery, range: TimeRange, memory_bytes_max: usize) -> Option<Self> {
         let selection = query.selection();
         let filter = query.sample_filter()?;
         let is_one_sum = match query {
@@ -125,7 +125,7 @@ impl MergedProfileBuilder {
         &self,
         source: &dyn ProfileSource,
         query: &PartialQuery,
-    ) -> Result<Vec<ServiceCostsPerStack>, ProfileSourceError> {
+    ) -> Result<Vec<MergedProfile>, ProfileSourceError> {
         let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
         let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
         let series_filter = SeriesFilter::for_values(query);
@@ -147,7 +147,7 @@ impl MergedProfileBuilder {
         symbols: &dyn SymbolSource,
         mut values: Vec<(u32, i64)>,
         read: &QueryStats,
-    ) -> Option<ServiceCostsPerStack> {
+    ) -> Option<MergedProfile> {
         let mut growing = self.growing.lock();
         growing.symbols.import_stacks_ignoring_build_ids(symbols, &mut values);
         let GrowingSum { symbols, sums, stats, .. } = &mut *growing;
@@ -162,10 +162,10 @@ impl MergedProfileBuilder {
     }
 
     /// Returns the summed samples that [`Self::add_samples_and_spill`] has not already returned.
-    pub fn finish(&self) -> FinishedSum {
+    pub fn finish(&self) -> ProfileMergeOutcome {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_complete = !growing.is_rest;
-        FinishedSum { sum: growing.freeze(&self.series), is_complete }
+        ProfileMergeOutcome { sum: growing.freeze(&self.series), is_complete }
     }
 }
 
@@ -174,7 +174,7 @@ impl GrowingSum {
         self.symbols.memory_bytes() + size_of_val(&self.sums[..])
     }
 
-    fn freeze(self, series: &Arc<[SeriesLabelsAndTimeRange]>) -> ServiceCostsPerStack {
+    fn freeze(self, series: &Arc<[SeriesLabelsAndTimeRange]>) -> MergedProfile {
         let mut stacks = Vec::new();
         let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
@@ -188,7 +188,7 @@ impl GrowingSum {
         }
         stacks.shrink_to_fit();
         values.shrink_to_fit();
-        ServiceCostsPerStack {
+        MergedProfile {
             series: Arc::clone(series),
             symbols: self.symbols.snapshot(),
             stacks,
@@ -198,9 +198,9 @@ impl GrowingSum {
     }
 }
 
-impl ServiceCostsPerStack {
+impl MergedProfile {
     /// Runs a query on these summed samples, with the same result as on the original blocks. The query must select the same rows as the one
-    /// that was passed to [`MergedProfileBuilder::for_query`].
+    /// that was passed to [`MergedProfileBuilder::for_query_if_cacheable`].
     ///
     /// # Errors
     /// Fails like [`execute_query`](crate::execute_query()).
@@ -228,7 +228,7 @@ impl ServiceCostsPerStack {
     }
 }
 
-impl CacheableQueryResult for ServiceCostsPerStack {
+impl CacheableQueryResult for MergedProfile {
     fn own_bytes(&self) -> usize {
         self.memory_bytes()
     }
@@ -237,7 +237,7 @@ impl CacheableQueryResult for ServiceCostsPerStack {
 /// These methods ignore their time range arguments. The summed samples appear as a single profile, which is in the time range of every
 /// query that runs on them.
 #[async_trait]
-impl ProfileSource for ServiceCostsPerStack {
+impl ProfileSource for MergedProfile {
     fn name(&self) -> String {
         "the sum of a service".to_owned()
     }

@@ -10,13 +10,12 @@ pub use flamelake_block::reader::BlockReader;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{StatusError, TimestampNs};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::SymbolSource;
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
 use crate::CacheKey;
 
 /// The number of a partition within a [`ProfileSource`].
-pub type SourcePartitionNumber = u32;
+pub type PartitionNumberInSource = u32;
 
 /// Identifies the contents of a partition for use in cache keys. It is unique within one tenant and one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -36,7 +35,7 @@ pub enum PartitionContentId {
 #[derive(Clone, Debug)]
 pub struct PartitionInfo {
     /// The partition's number, which the methods of [`ProfileSource`] take as their `part` argument.
-    pub part: SourcePartitionNumber,
+    pub part: PartitionNumberInSource,
     /// Identifies the partition's contents in cache keys. If it is `None`, sums of the partition are not cached.
     pub rows_id: Option<PartitionContentId>,
     /// Value of the label `service_name`.

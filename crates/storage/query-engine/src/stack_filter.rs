@@ -11,8 +11,9 @@ use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::CallTrie;
 use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::FilterProgress;
-use flamelake_symbols::{FilteredCallTree, StackFilterLocationMatcher, SymbolDetailLevel, SymbolSource};
+use flamelake_symbols::{
+    FilteredCallTree, StackFilterLocationMatcher, StackFilterProgress, SymbolDetailLevel, SymbolSource,
+};
 
 use crate::select::SelectedPartition;
 use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
@@ -119,7 +120,7 @@ pub(crate) async fn match_locations<'a>(
     )
     .await;
     let mut matcher = StackFilterLocationMatcher::new(symbols, stacks, service);
-    while matcher.evaluate_next_batch() == FilterProgress::Unfinished {
+    while matcher.match_more_locations() == StackFilterProgress::Unfinished {
         yield_to_other_tasks().await;
     }
     (matcher, charge)

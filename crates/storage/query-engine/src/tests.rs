@@ -175,7 +175,7 @@ fn fleet() -> Vec<TestProfile> {
         profile(2, 200, labels("a", CPU, &[("pod", "p2")]), &[("main;work+inlined;leaf", 7)]),
         profile(3, 200, labels("b", CPU, &[("zone", "z")]), &[("main;other", 11)]),
         profile(4, 300, labels("a", HEAP, &[("pod", "p1")]), &[("main;alloc", 1000)]),
-        profile(5, 200, labels("a", CPU, &[("pod", "p1"), (label_name::SAMPLED_OUT_MARKER, "true")]), &[("main", 999)]),
+        profile(5, 200, labels("a", CPU, &[("pod", "p1"), (label_name::TOTALS_ONLY_LABEL, "true")]), &[("main", 999)]),
     ]
 }
 
@@ -337,7 +337,7 @@ fn exemplars_sum_a_profile_over_its_series() {
 
 #[test]
 fn the_sampling_rule_is_returned_as_an_annotation_and_not_as_a_label() {
-    let kept = |rule: &str| labels("a", CPU, &[("pod", "p"), (label_name::SAMPLING_RULE, rule)]);
+    let kept = |rule: &str| labels("a", CPU, &[("pod", "p"), (label_name::SAMPLING_RULE_LABEL, rule)]);
     let fleet = [
         profile(1, 100, labels("a", CPU, &[("pod", "p")]), &[("main", 6)]),
         profile(2, 150, kept("half"), &[("main", 5)]),
@@ -355,7 +355,7 @@ fn the_sampling_rule_is_returned_as_an_annotation_and_not_as_a_label() {
     assert_eq!(series[0].points[1].best_exemplar().unwrap().labels, labels("a", CPU, &[]));
     let names = PartialQuery::LabelNames(untyped("{}", 0, 1000));
     assert_eq!(strings(ask(&fleet, &names)), ["__name__", "__profile_type__", "pod", "service_name"]);
-    let name = label_name::SAMPLING_RULE.to_owned();
+    let name = label_name::SAMPLING_RULE_LABEL.to_owned();
     let values = PartialQuery::LabelValues { selection: untyped("{}", 0, 1000), name: name.clone() };
     assert_eq!(strings(ask(&fleet, &values)), [""; 0]);
     for label_names in [vec![], vec!["service_name".to_owned(), "pod".to_owned(), name]] {
@@ -537,9 +537,9 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                     limit: step_ms as usize % 4 + 1,
                 }),
                 12 | 13 => {
-                    let mut sample_labels = flamelake_model::process::SampleLabelNames::default();
+                    let mut sample_labels = flamelake_model::process::SampleLabelNamesByService::default();
                     (0..if kind == 12 { 3 } else { 1 }).for_each(|at| sample_labels.insert(&format!("s{at}"), "core"));
-                    PartialQuery::Coverage(flamelake_model::coverage::PushSummariesQuery {
+                    PartialQuery::Coverage(flamelake_model::coverage::ProfilingActivityQuery {
                         may_pool: true,
                         selection: typed,
                         profile_ids: Vec::new(),

@@ -201,7 +201,7 @@ impl<'a> Buckets<'a> {
         let points = &mut self.points[group];
         let is_new =
             !self.states.contains(&series) || *self.counted.entry((group, profile.id)).or_insert(series) == series;
-        points.add(bucket, value, u64::from(is_new) * hourly::row_to_push_summary(profile, self.is_hourly).pushes);
+        points.add(bucket, value, u64::from(is_new) * hourly::summarise_pushes_in_row(profile, self.is_hourly).pushes);
         if let Some(annotation) = self.annotation_of.get(&series) {
             points.annotate(bucket, annotation);
         }

@@ -4,7 +4,7 @@
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::query::QueryStats;
-use flamelake_model::top_k::{CallTreeSet, HeaviestNodesRequest, PartialCallTree};
+use flamelake_model::top_k::{CallTreeSet, DataSourceCallTree, HeaviestNodesRequest};
 use flamelake_model::tree::Tree;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
@@ -23,7 +23,7 @@ impl TreeReader<'_> {
     /// Merges all partitions into one complete call tree of function names.
     pub(crate) async fn read_tree(self) -> Result<Tree, ProfileSourceError> {
         let mut all = Tree::default();
-        let mut add = |tree: PartialCallTree| {
+        let mut add = |tree: DataSourceCallTree| {
             tree.merge_into(&mut all);
             all.memory_bytes()
         };
@@ -56,7 +56,7 @@ impl TreeReader<'_> {
         // Keep `tables` ordered so that each table is less than half as long as the one before it, by merging tables of similar size.
         // Merging every service directly into one long table would take quadratic time.
         let mut tables = Vec::<SelfAndTotalByFunction>::new();
-        let mut add = |tree: PartialCallTree| {
+        let mut add = |tree: DataSourceCallTree| {
             let mut table = tree.function_sums(functions);
             while let Some(earlier) = tables.pop_if(|earlier| earlier.len() <= 2 * table.len()) {
                 table.merge(earlier);
@@ -73,7 +73,10 @@ impl TreeReader<'_> {
 
     /// Calls `add` with each call tree of each selected partition. `add` returns the size of the result so far in bytes, which is counted
     /// against the query's memory limit.
-    async fn each_tree(self, add: &mut (dyn FnMut(PartialCallTree) -> usize + Send)) -> Result<(), ProfileSourceError> {
+    async fn each_tree(
+        self,
+        add: &mut (dyn FnMut(DataSourceCallTree) -> usize + Send),
+    ) -> Result<(), ProfileSourceError> {
         let mut charge = MemoryReservation::empty();
         for partition in self.sums.select_partitions().await? {
             for tree in self.sums.read_trees(&partition, self.stats).await? {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use flamelake_block::meta::Ulid;
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, BlockWriter, block_folder};
 use flamelake_model::function_index::FunctionSearchQuery;
@@ -13,7 +13,7 @@ use flamelake_model::query::{
     FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, PartialQuery, PartialResult, ProfileSelectionCriteria,
     SampleFilter,
 };
-use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
@@ -31,7 +31,7 @@ const SERIES: usize = 3;
 /// Profiles per series: one every 30 seconds for five hours.
 const PROFILES: i64 = 600;
 
-fn partition(random: &mut StdRng) -> PartitionRows {
+fn partition(random: &mut StdRng) -> InMemoryPartition {
     let mut frame = ProfileFrameBuilder::cpu("shop");
     for _ in 0..30 {
         let depth = random.random_range(1..6);
@@ -44,12 +44,12 @@ fn partition(random: &mut StdRng) -> PartitionRows {
     stacks.sort_unstable();
     stacks.dedup();
     let series = (0..SERIES).map(|pod| series(pod, &stacks, random)).collect();
-    PartitionRows { service_name: "shop".to_owned(), symbols: Arc::new(table.snapshot()), series }
+    InMemoryPartition { service_name: "shop".to_owned(), symbols: Arc::new(table.snapshot()), series }
 }
 
-fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
+fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> ProfilesOfOneSeries {
     let labels = [("service_name", "shop"), ("__profile_type__", CPU), ("pod", &format!("pod-{pod}"))];
-    let mut rows = RowsOfOneSeries { labels: Labels::from_pairs(labels), ..RowsOfOneSeries::default() };
+    let mut rows = ProfilesOfOneSeries { labels: Labels::from_pairs(labels), ..ProfilesOfOneSeries::default() };
     for profile in 0..PROFILES {
         let start = rows.stacks.len() as u32;
         for &stack in stacks {
@@ -73,7 +73,7 @@ fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> RowsOfOneSeries {
     rows
 }
 
-async fn reader(rows: PartitionRows, with_rollups: bool) -> BlockReader {
+async fn reader(rows: InMemoryPartition, with_rollups: bool) -> BlockReader {
     let tenant = TenantId::anonymous();
     let ulid = Ulid(1);
     let mut writer = BlockWriter::new(ulid).unwrap();

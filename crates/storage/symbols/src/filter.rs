@@ -15,6 +15,5 @@ mod locations;
 mod stacks;
 mod tree;
 
-pub use self::locations::FilterProgress;
-pub use self::locations::StackFilterLocationMatcher;
+pub use self::locations::{StackFilterLocationMatcher, StackFilterProgress};
 pub use self::tree::FilteredCallTree;

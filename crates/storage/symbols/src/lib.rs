@@ -10,12 +10,11 @@ mod interner;
 mod append;
 mod filter;
 
-pub use filter::FilterProgress;
-pub use filter::{FilteredCallTree, StackFilterLocationMatcher};
+pub use filter::{FilteredCallTree, StackFilterLocationMatcher, StackFilterProgress};
 pub use flamelake_pprof::unsymbolised_frame_name;
-pub use snapshot::SymbolSnapshot;
+pub use snapshot::SymbolTableSnapshot;
 pub use source::{
-    FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolDetailLevel, SymbolSource, SymbolTableId,
+    FunctionAndLineNumber, FunctionView, LocationId, LocationView, MappingView, StackId, SymbolDetailLevel,
+    SymbolSource, SymbolTableId,
 };
-pub use source::{LocationId, StackId};
 pub use table::{SymbolTable, UNSYMBOLISED_BUILD_IDS_MAX};

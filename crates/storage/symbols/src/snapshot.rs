@@ -83,11 +83,11 @@ impl Rows {
 /// An immutable view of a [`crate::SymbolTable`], which is cheap to clone. It has no separate list of function names: a name id is simply a
 /// string id of the table. Iterating over all name ids therefore also yields other strings, such as file names.
 #[derive(Clone, Debug)]
-pub struct SymbolSnapshot {
+pub struct SymbolTableSnapshot {
     rows: Arc<Rows>,
 }
 
-impl SymbolSnapshot {
+impl SymbolTableSnapshot {
     pub(crate) fn new(rows: Rows) -> Self {
         Self { rows: Arc::new(rows) }
     }
@@ -98,7 +98,7 @@ impl SymbolSnapshot {
     }
 }
 
-impl SymbolSource for SymbolSnapshot {
+impl SymbolSource for SymbolTableSnapshot {
     fn table_id(&self) -> Option<SymbolTableId> {
         Some(self.rows.id)
     }

@@ -16,7 +16,7 @@ use self::children::{ChildIndex, Edge};
 use self::fingerprint::{Fingerprint, FingerprintIndex};
 use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, FunctionRow, LocationRow, MappingRow, Rows, StackNode};
-use crate::{FunctionAndLineNumber, StackId, SymbolSnapshot};
+use crate::{FunctionAndLineNumber, StackId, SymbolTableSnapshot};
 
 /// The id of the empty stack, which is the root of both the location tree and the function tree.
 const ROOT: u32 = 0;
@@ -101,8 +101,8 @@ impl SymbolTable {
     }
 
     /// Returns an immutable view of the current table. This is cheap because chunks are shared, and the view never blocks the writer.
-    pub fn snapshot(&self) -> SymbolSnapshot {
-        SymbolSnapshot::new(self.rows.clone())
+    pub fn snapshot(&self) -> SymbolTableSnapshot {
+        SymbolTableSnapshot::new(self.rows.clone())
     }
 
     /// Returns the number of distinct stacks and stack prefixes (nodes of the location tree). The ingester uses it to limit the table's

@@ -3,8 +3,8 @@
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::finding::{FindingList, ReleasesResponse};
 use flamelake_analysis::overview::{EmptyResultReason, ServiceOverviewResponse, TraceReport};
-use flamelake_analysis::report::{AggregatedProfileReport, MeasurementKindList};
-use flamelake_wire::{ServerError, admin, cluster, compare, deletes, functions, parameters, pushes};
+use flamelake_analysis::report::{AggregatedProfileReport, ProfileTypeListResponse};
+use flamelake_wire::{ApiErrorBody, admin, cluster, compare, deletes, functions, parameters, pushes};
 use schemars::Schema;
 use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
@@ -26,13 +26,13 @@ pub(crate) fn describe_types() -> Map<String, Value> {
     let mut schemas = describe!(for_deserialize:
         compare::CompareRequest, deletes::DeleteProfilesRequestBody, admin::TenantPatch, admin::CreateTokenRequest, cluster::RemoveClusterMemberRequest, admin::AdminQueryParameters,
         admin::PutTenantOrTokenParameters, admin::RevokeTokenParameters, parameters::ProfileReportParameters, parameters::SampleFilterParameters, parameters::FunctionSearchParameters,
-        parameters::FindingParameters, admin::CreateSessionRequest
+        parameters::FindingsApiParameters, admin::CreateSessionRequest
     );
     schemas.extend(describe!(for_serialize:
-        ServerError, AggregatedProfileReport, MeasurementKindList, Comparison, FindingList, ReleasesResponse, ServiceOverviewResponse, TraceReport, EmptyResultReason,
+        ApiErrorBody, AggregatedProfileReport, ProfileTypeListResponse, Comparison, FindingList, ReleasesResponse, ServiceOverviewResponse, TraceReport, EmptyResultReason,
         functions::FunctionSearchResponse, functions::FunctionTimeline,
         pushes::IngestResponse, pushes::RefusalList, pushes::IngestionTotalsByService, pushes::IngestionCardinalityReport, deletes::DeleteRequestList, admin::TenantList,
-        admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::RefusedApiClientList,
+        admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::AccessDenialReport,
         admin::AdminChangeList, admin::AdminRepairResponse, admin::CreatedSessionToken, cluster::RingReport, cluster::CompactorStatus, cluster::ShutdownStatus, cluster::DownscaleStatus
     ));
     schemas

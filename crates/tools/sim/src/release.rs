@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{IngesterMembershipSnapshot, IngesterQueryApi, NamedMemberClient, QueryIngesterLocator};
+use flamelake_api::roles::{ClusterMemberClient, IngesterMembershipSnapshot, IngesterQueryApi, QueryIngesterLocator};
 use flamelake_config::ByteSize;
 use flamelake_distributor::DistributorConfig;
 use flamelake_model::StatusError;
@@ -67,7 +67,7 @@ impl QueryIngesterLocator for IgnoringMarks {
         self.0.changed(epoch).await;
     }
 
-    fn stand_ins(&self, missing: &str) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, missing: &str) -> Vec<ClusterMemberClient<dyn IngesterQueryApi>> {
         self.0.stand_ins(missing)
     }
 

@@ -67,7 +67,7 @@ impl CatalogCommitCounts {
         self.upgrades += u64::from(stored.commit.is_empty());
         if let Some(first) = stored.commit.add.first().filter(|meta| meta.is_split) {
             self.splits += 1;
-            self.further_splits += u64::from(1 << first.shard.prefix_bits() > stored.commit.add.len());
+            self.further_splits += u64::from(1 << first.shard.hash_prefix_length() > stored.commit.add.len());
         }
     }
 }

@@ -93,7 +93,7 @@ impl ProcessContext {
         };
         let catalog = CatalogStore::new(bucket.clone(), Arc::clone(&self.clock), config, &registry);
         let catalog =
-            Arc::new(catalog.with_format_negotiation(common_format(&self.world, self.release, members), drop));
+            Arc::new(catalog.with_automatic_format_upgrades(common_format(&self.world, self.release, members), drop));
         Storage { bucket, catalog, registry }
     }
 
@@ -149,7 +149,7 @@ impl ProcessContext {
         lifecycle.supervise_membership(&cluster);
         let members = Arc::downgrade(&cluster.members());
         let Storage { bucket, catalog, registry } =
-            self.storage(move || members.upgrade()?.common_storage_format_version());
+            self.storage(move || members.upgrade()?.highest_mutually_readable_format());
         let journal =
             JournalConfig { url: "bucket".to_owned(), tombstone_keep: TOMBSTONE_KEEP, ..JournalConfig::default() };
         let logs = open_log_store(&journal, &bucket, Arc::clone(&self.clock), &registry).map_err(text)?;

@@ -3,8 +3,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_model::ProfileId;
-use flamelake_model::label_name;
+use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::{
     Function, Line, Location, Mapping, ProfileFrame, SameLabelSampleRange, StringTable, ValueType,
 };
@@ -272,7 +271,7 @@ fn full_labels(spec: &ProfileFrameBuilder, own: &BTreeMap<String, String>) -> BT
     for (name, value) in [
         (label_name::NAME, &spec.name),
         (label_name::SERVICE_NAME, &spec.service),
-        (label_name::INTERNAL_SERVICE_NAME_LABEL, &spec.service),
+        (label_name::SERVICE_NAME_COPY_LABEL, &spec.service),
         (label_name::PERIOD_TYPE, &spec.period_type.0),
         (label_name::PERIOD_UNIT, &spec.period_type.1),
     ] {

@@ -38,13 +38,13 @@ impl SampleLabelsBuilder {
     }
 
     /// Adds the label `span_id`: the little-endian bytes of `span_id` as 16 hex characters (docs/compatibility/ingest.md#sample-labels).
-    pub fn span(&mut self, span_id: u64) -> &mut Self {
+    pub fn span_id_label(&mut self, span_id: u64) -> &mut Self {
         let text = hex::encode(span_id.to_le_bytes());
         self.label("span_id", &text)
     }
 
     /// Adds the label `trace_id`, as 32 hex characters.
-    pub fn trace(&mut self, trace_id: [u8; 16]) -> &mut Self {
+    pub fn trace_id_label(&mut self, trace_id: [u8; 16]) -> &mut Self {
         let text = hex::encode(trace_id);
         self.label("trace_id", &text)
     }

@@ -14,11 +14,11 @@ const CONDITION: &str = "if-none-match";
 
 /// The proxy. It listens until the process exits, and handles one request per connection.
 #[derive(Debug)]
-pub struct S3ProxyWithoutConditionalCreate {
+pub struct AlwaysOverwritingS3Proxy {
     endpoint: String,
 }
 
-impl S3ProxyWithoutConditionalCreate {
+impl AlwaysOverwritingS3Proxy {
     /// Starts a proxy in front of `server_address`, which is given as `host:port`.
     ///
     /// # Errors

@@ -59,7 +59,7 @@ pub fn find_program_or_skip_test(test_name: &str, program_name: &str, check_argu
 }
 
 /// Finds libfaketime, which shifts the clock of a process that preloads it, or reports a skip.
-pub fn find_libfaketime(test_name: &str) -> Option<String> {
+pub fn find_libfaketime_or_skip_test(test_name: &str) -> Option<String> {
     const NAME: &str = "libfaketimeMT.so.1";
     let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(NAME));
     let system = PathBuf::from("/usr/lib/x86_64-linux-gnu/faketime").join(NAME);

@@ -28,16 +28,15 @@ use flamelake_model::function_series::SelfOrTotal;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
-pub use self::observations::ProcessFingerprint;
-pub use self::observations::{ComparisonParameters, ComparisonSide, ProcessCost};
+pub use self::observations::{ComparisonParameters, ComparisonSide, ProcessCost, ProcessFingerprint};
 pub use self::outcome::{ExcessiveCostGrowth, RegressionCheckOutcome};
 pub use self::result::{
-    AmbiguousCostGrowth, Comparison, CostGrowthUpperBound, CostlierFunctionWithoutRegression, EstimatedLoadChange,
-    FunctionCostChange, FunctionCostShares, FunctionWithTooFewProfiles, LoadAdjustedChange, ProfileSetTotals,
-    RegressedFunction, RegressionVerdict, SuspectedRegression,
+    Comparison, ComparisonSideSummary, CostGrowthUpperBound, DismissedRegression, EstimatedTrafficChange,
+    FunctionCostChange, FunctionCostShares, FunctionWithTooFewProfiles, RegressedFunction, RegressionVerdict,
+    SlowdownOrMoreTraffic, SuspectedRegression, TrafficAdjustedCostChange,
 };
 use self::review::{Review, is_release, prepare_contrast};
-pub use self::summary::BlamedFunction;
+pub use self::summary::RegressionCulprit;
 use self::summary::WORK_NOTED;
 pub use self::table::{ComparisonRowScope, ComparisonTable, TIME_SLICES_MAX};
 use self::table::{OWN, TOTAL, position};
@@ -146,10 +145,10 @@ pub fn compare_profile_sets(
     review.conclude(&mut found);
     found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));
     found.doubt =
-        contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| AmbiguousCostGrowth {
+        contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| SlowdownOrMoreTraffic {
             function: function.to_owned(),
-            growth: growth.excess_over_expected() / work.kinds[0].growth / sample_counts.totals[0],
-            relative: growth.excess_over_expected() / growth.expected,
+            growth: growth.actual_minus_expected() / work.kinds[0].growth / sample_counts.totals[0],
+            relative: growth.actual_minus_expected() / growth.expected,
         });
 
     if let Some(total_change) = found.total_change {
@@ -377,14 +376,14 @@ impl RowWriter<'_> {
             relative: (baseline > 0.0).then(|| change / baseline),
             p: test.result.p,
             p_adjusted: test.p_adjusted,
-            same_work: LoadAdjustedChange { low, high, ..self.to_same_work(test.estimate) },
+            same_work: TrafficAdjustedCostChange { low, high, ..self.to_same_work(test.estimate) },
         }
     }
 
-    fn to_same_work(&self, estimate: Estimate) -> LoadAdjustedChange {
+    fn to_same_work(&self, estimate: Estimate) -> TrafficAdjustedCostChange {
         let format = |fraction: f64| format_aggregated_value(fraction.abs() * self.whole, &self.unit);
         let change = round(estimate.change());
-        LoadAdjustedChange {
+        TrafficAdjustedCostChange {
             change,
             low: change,
             high: change,

@@ -10,7 +10,7 @@ use crate::report::CostWithShareOfTotal;
 
 /// The cost of some samples in two forms: the plain sum of their stored values, and a weighted sum that is a rate or an average.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct SampleCost {
+pub struct RawAndWeightedCost {
     /// The sum of the stored values. It wraps around on overflow.
     pub sum: i64,
     /// The cost as a rate or an average, such as cores. It is the sum of the stored values, each multiplied by the weight of its profile.
@@ -18,7 +18,7 @@ pub struct SampleCost {
     pub value: f64,
 }
 
-impl SampleCost {
+impl RawAndWeightedCost {
     /// Creates a cost from `sample_sum`, the sum of stored sample values. `multiplier` is the factor that converts this sum to a rate or an
     /// average, such as cores.
     pub(crate) fn from_sample_sum_and_multiplier(sample_sum: i64, multiplier: f64) -> Self {
@@ -36,14 +36,14 @@ impl SampleCost {
     }
 }
 
-impl AddAssign for SampleCost {
+impl AddAssign for RawAndWeightedCost {
     fn add_assign(&mut self, other: Self) {
         self.sum = self.sum.wrapping_add(other.sum);
         self.value += other.value;
     }
 }
 
-impl Sum for SampleCost {
+impl Sum for RawAndWeightedCost {
     fn sum<I: Iterator<Item = Self>>(costs: I) -> Self {
         costs.fold(Self::default(), |mut all, cost| {
             all += cost;
@@ -56,9 +56,9 @@ impl Sum for SampleCost {
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct SelfAndTotalCost {
     /// The cost of the stacks that end in the function.
-    pub own: SampleCost,
+    pub own: RawAndWeightedCost,
     /// The cost of the stacks that contain the function.
-    pub total: SampleCost,
+    pub total: RawAndWeightedCost,
 }
 
 impl SelfAndTotalCost {
@@ -66,8 +66,8 @@ impl SelfAndTotalCost {
     /// these sums to a rate or an average, such as cores.
     pub(crate) fn from_function_point(point: &FunctionSeriesPoint, profile_weight: f64) -> Self {
         Self {
-            own: SampleCost::from_sample_sum_and_multiplier(point.self_value, profile_weight),
-            total: SampleCost::from_sample_sum_and_multiplier(point.total, profile_weight),
+            own: RawAndWeightedCost::from_sample_sum_and_multiplier(point.self_value, profile_weight),
+            total: RawAndWeightedCost::from_sample_sum_and_multiplier(point.total, profile_weight),
         }
     }
 }

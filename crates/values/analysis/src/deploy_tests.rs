@@ -17,8 +17,8 @@ use crate::compare::{
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::recorded_runs::{RecordedRun, read_recording};
 use crate::watch::{
-    MeasuredResource, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, Regression, RegressionSearch,
-    ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS,
+    MeasuredResource, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, Regression, RegressionSearch,
+    ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS,
 };
 
 const PROFILES_PER_MINUTE: usize = 4;
@@ -162,10 +162,10 @@ impl Deploy {
         ComparisonSide { reading: Some(reading), processes, ..ComparisonSide::default() }
     }
 
-    fn to_point(&self, cell: &[RecordedProfile]) -> ProcessUsagePoint {
+    fn to_point(&self, cell: &[RecordedProfile]) -> ProcessCostInInterval {
         let span = TimeSpan::new(cell[0].at_ms, cell[cell.len() - 1].at_ms + self.profile_ms());
         let sum: f64 = cell.iter().map(|profile| self.sum(profile)).sum();
-        ProcessUsagePoint {
+        ProcessCostInInterval {
             span,
             pushes: cell.len() as u64,
             value: self.weight * sum * 1000.0 / span.length_ms() as f64,
@@ -174,7 +174,8 @@ impl Deploy {
 
     fn watch(&self) -> Vec<Regression> {
         let to_process = |own: &[RecordedProfile]| {
-            let cells = own.chunk_by(|left, right| left.at_ms / USAGE_INTERVAL_MS == right.at_ms / USAGE_INTERVAL_MS);
+            let cells =
+                own.chunk_by(|left, right| left.at_ms / USAGE_HISTORY_STEP_MS == right.at_ms / USAGE_HISTORY_STEP_MS);
             ProcessUsageHistory {
                 labels: own[0].labels.clone(),
                 points: cells.map(|cell| self.to_point(cell)).collect(),

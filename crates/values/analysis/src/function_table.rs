@@ -8,9 +8,8 @@ use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult, S
 use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::package::package_of;
 
-use crate::cost::{SampleCost, SelfAndTotalCost};
-use crate::reading::AggregatedProfileValue;
-use crate::reading::ProfileWeight;
+use crate::cost::{RawAndWeightedCost, SelfAndTotalCost};
+use crate::reading::{AggregatedProfileValue, ProfileWeight};
 use crate::report::{BinaryWithoutSymbolsRow, FunctionRow, PackageRow};
 use crate::shell::quote_for_shell;
 
@@ -22,7 +21,7 @@ const BINARIES_MAX: usize = 20;
 pub struct FunctionCostTable {
     /// The costs by function name. The map is sorted, so that floating-point sums are always added in the same order and round alike.
     costs: BTreeMap<String, SelfAndTotalCost>,
-    own: SampleCost,
+    own: RawAndWeightedCost,
 }
 
 /// The costliest rows of a table up to a limit, and the number of rows before that limit was applied.
@@ -39,11 +38,11 @@ impl FunctionCostTable {
     /// these sums of stored values to a rate or an average, such as cores.
     pub fn add_function_costs(&mut self, sums_by_function: &SelfAndTotalByFunction, profile_weight: ProfileWeight) {
         let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
-            own: SampleCost::from_sample_sum_and_multiplier(own, profile_weight),
-            total: SampleCost::from_sample_sum_and_multiplier(total, profile_weight),
+            own: RawAndWeightedCost::from_sample_sum_and_multiplier(own, profile_weight),
+            total: RawAndWeightedCost::from_sample_sum_and_multiplier(total, profile_weight),
         };
         let rows = sums_by_function.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
-        self.own += SampleCost::from_sample_sum_and_multiplier(
+        self.own += RawAndWeightedCost::from_sample_sum_and_multiplier(
             sums_by_function.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)),
             profile_weight,
         );
@@ -61,7 +60,7 @@ impl FunctionCostTable {
     }
 
     /// Returns the sum of the self costs of all functions in the table. If no function was filtered out, that is the cost of all stacks.
-    pub fn sum_self_costs(&self) -> SampleCost {
+    pub fn sum_self_costs(&self) -> RawAndWeightedCost {
         self.own
     }
 
@@ -108,14 +107,18 @@ impl FunctionCostTable {
 
     /// Ranks the packages by the summed self costs of their functions. The field `services` of each row is left at 0;
     /// [`add_service_counts_to_rows`] fills it.
-    pub fn rank_packages(&self, max_rows: usize, total_for_shares: &AggregatedProfileValue) -> TopRows<PackageRow> {
-        let mut packages: BTreeMap<&str, SampleCost> = BTreeMap::new();
+    pub fn rank_packages_by_self_cost(
+        &self,
+        max_rows: usize,
+        total_for_shares: &AggregatedProfileValue,
+    ) -> TopRows<PackageRow> {
+        let mut packages: BTreeMap<&str, RawAndWeightedCost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             *packages.entry(package_of(name)).or_default() += costs.own;
         }
-        let mut ranked: Vec<(&str, SampleCost)> = packages.into_iter().collect();
+        let mut ranked: Vec<(&str, RawAndWeightedCost)> = packages.into_iter().collect();
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
-        let row = |(name, cost): &(&str, SampleCost)| PackageRow {
+        let row = |(name, cost): &(&str, RawAndWeightedCost)| PackageRow {
             package: (*name).to_owned(),
             own: cost.with_share_of(total_for_shares),
             services: 0,
@@ -129,7 +132,7 @@ impl FunctionCostTable {
         &self,
         total_for_shares: &AggregatedProfileValue,
     ) -> Vec<BinaryWithoutSymbolsRow> {
-        let mut binaries: BTreeMap<&str, SampleCost> = BTreeMap::new();
+        let mut binaries: BTreeMap<&str, RawAndWeightedCost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             let parts = name.rsplit_once("!0x").filter(|(_, address)| address.bytes().all(|it| it.is_ascii_hexdigit()));
             // Skip mappings of the kernel, such as `[vdso]`, because users cannot upload debug information for them.
@@ -139,7 +142,7 @@ impl FunctionCostTable {
         }
         let mut ranked = Vec::from_iter(binaries);
         ranked.sort_by(|(_, one), (_, other)| other.value.total_cmp(&one.value));
-        let row = |(binary, cost): (&str, SampleCost)| BinaryWithoutSymbolsRow {
+        let row = |(binary, cost): (&str, RawAndWeightedCost)| BinaryWithoutSymbolsRow {
             binary: binary.to_owned(),
             own: cost.with_share_of(total_for_shares),
             command: format!("flamelake debuginfo upload {}", quote_for_shell(&format!("./{binary}"))),
@@ -215,7 +218,7 @@ mod tests {
         table.add_function_costs(&sums(&shop), 1.0 / 30.0);
         table.add_function_costs(&sums(&bank), 0.1);
         let mut functions = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 3, &total);
-        let mut packages = table.rank_packages(9, &total);
+        let mut packages = table.rank_packages_by_self_cost(9, &total);
         for service in [shop, bank] {
             add_service_counts_to_rows(&service, &mut functions.rows, &mut packages.rows);
         }

@@ -39,7 +39,7 @@ pub struct BenchmarkRun {
 
 /// The settings of a CI check of two builds: what the benchmark profiles measure, and how much growth is allowed.
 #[derive(Clone, Debug, Default)]
-pub struct BenchmarkCheckSettings {
+pub struct BenchmarkRegressionSettings {
     /// The unit of the stored values, such as `nanoseconds`.
     pub unit: String,
     /// The ID of the profile type.
@@ -96,7 +96,7 @@ pub struct SkippedBenchmark {
 pub fn compare_benchmark_runs(
     old_runs: Vec<BenchmarkRun>,
     new_runs: Vec<BenchmarkRun>,
-    settings: &BenchmarkCheckSettings,
+    settings: &BenchmarkRegressionSettings,
 ) -> BenchmarkCheckReport {
     let mut old_and_new_runs = [old_runs, new_runs];
     let skipped = drop_stray_files(&mut old_and_new_runs);
@@ -116,7 +116,7 @@ pub fn compare_benchmark_runs(
     comparison_setup.other_comparisons = common.len().saturating_sub(1);
     for benchmark in common {
         let comparison = compare_runs(&benchmark, settings, &comparison_setup);
-        let outcome = comparison.check_cost_growth_limit(settings.bound);
+        let outcome = comparison.check_for_regression(settings.bound);
         let function = match outcome {
             RegressionCheckOutcome::Slower(failure) => {
                 failure.function.or(comparison.suspicion.as_ref().map(|it| &*it.function))
@@ -165,7 +165,7 @@ impl BenchmarkCheckReport {
 
     /// Returns the comparison of the benchmark with the worst outcome, which decides the whole check. `None` if the builds have no
     /// benchmark in common.
-    pub fn find_worst_comparison(&self) -> Option<&Comparison> {
+    pub fn worst_benchmark_comparison(&self) -> Option<&Comparison> {
         self.benchmarks.first().map(|benchmark| &benchmark.comparison)
     }
 }
@@ -174,7 +174,7 @@ impl BenchmarkCheckReport {
 /// come first. Remaining ties are ordered by growth, the largest first.
 fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64) -> Ordering {
     let rank = |benchmark: &BenchmarkReport| {
-        let outcome = match benchmark.comparison.check_cost_growth_limit(bound) {
+        let outcome = match benchmark.comparison.check_for_regression(bound) {
             RegressionCheckOutcome::Slower(_) => 0,
             RegressionCheckOutcome::NotSlower(_) => 2,
             _ => 1,
@@ -187,7 +187,7 @@ fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64
 
 fn compare_runs(
     benchmark: &Benchmark,
-    settings: &BenchmarkCheckSettings,
+    settings: &BenchmarkRegressionSettings,
     comparison_setup: &ComparisonParameters,
 ) -> Comparison {
     let merge = |runs: &Vec<BenchmarkRun>| {
@@ -207,7 +207,7 @@ fn compare_runs(
 }
 
 /// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.
-fn observe_runs(side: usize, runs: &[BenchmarkRun], settings: &BenchmarkCheckSettings) -> ComparisonSide {
+fn observe_runs(side: usize, runs: &[BenchmarkRun], settings: &BenchmarkRegressionSettings) -> ComparisonSide {
     let to_process = |(number, run): (usize, &BenchmarkRun)| {
         let sum = run.filtered.total() as f64;
         ProcessCost { fingerprint: (2 * number + side) as u64, cost: sum, sum, levels: vec![sum] }

@@ -30,7 +30,7 @@ fn with_any_place(names: &str) -> Option<FunctionRegex> {
 ///
 /// With these patterns, a stack ends at its innermost frame outside Go's runtime. A stack that is wholly in the runtime loses only the
 /// frames that suspend the goroutine.
-pub fn goroutine_leaf_trim_patterns(profile_type: &str) -> Vec<FunctionRegex> {
+pub fn runtime_frames_to_trim(profile_type: &str) -> Vec<FunctionRegex> {
     let is_goroutines = profile_type.split(':').nth(1).is_some_and(|sample_type| sample_type.starts_with("goroutine"));
     if is_goroutines { SKIPS.clone() } else { Vec::new() }
 }
@@ -41,8 +41,8 @@ mod tests {
 
     #[test]
     fn only_the_runtime_is_skipped_and_only_for_goroutines() {
-        assert!(goroutine_leaf_trim_patterns("process_cpu:cpu:nanoseconds:cpu:nanoseconds").is_empty());
-        let skips = goroutine_leaf_trim_patterns("goroutine:goroutines:count::");
+        assert!(runtime_frames_to_trim("process_cpu:cpu:nanoseconds:cpu:nanoseconds").is_empty());
+        let skips = runtime_frames_to_trim("goroutine:goroutines:count::");
         for (name, expected) in [
             ("runtime.gopark", [true, true]),
             ("runtime.chanrecv1", [true, true]),

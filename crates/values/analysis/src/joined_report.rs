@@ -10,7 +10,7 @@ use flamelake_model::function_series::SelfOrTotal;
 use crate::amount::format_aggregated_value;
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat, coverage_note};
 use crate::report::{
-    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow, SourceFileLine,
+    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, GroupByResultRow, SourceFileLine,
     SourceLineCost,
 };
 
@@ -164,8 +164,8 @@ fn join_groups(
     pieces: &[&AggregatedProfileReport],
     joined: &AggregatedProfileReport,
     weighing: Weighing,
-) -> Vec<LabelGroupRow> {
-    let mut parts: BTreeMap<&BTreeMap<String, String>, Vec<(&AggregatedProfileReport, &LabelGroupRow)>> =
+) -> Vec<GroupByResultRow> {
+    let mut parts: BTreeMap<&BTreeMap<String, String>, Vec<(&AggregatedProfileReport, &GroupByResultRow)>> =
         BTreeMap::new();
     for piece in pieces {
         piece.groups.iter().for_each(|group| parts.entry(&group.labels).or_default().push((piece, group)));
@@ -195,7 +195,7 @@ fn join_groups(
         } else {
             divide(reading.sum as f64, joined.total.sum as f64)
         };
-        groups.push(LabelGroupRow { labels: labels.clone(), reading, share, series, sums });
+        groups.push(GroupByResultRow { labels: labels.clone(), reading, share, series, sums });
     }
     groups.sort_by(|one, other| other.share.total_cmp(&one.share));
     groups

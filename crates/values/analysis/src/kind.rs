@@ -158,7 +158,7 @@ impl<'a> Measurement<'a> {
 
 /// A kind of measurement, and the stored types that hold it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProfileTypeGroup {
+pub struct EquivalentProfileTypes {
     /// The name of the kind, such as `cpu`. Passing it to [`resolve_profile_types`] returns `types`.
     pub name: String,
     /// The IDs of the stored profile types that hold this kind of measurement. Never empty.
@@ -167,7 +167,7 @@ pub struct ProfileTypeGroup {
 
 /// Groups profile type IDs by what they measure, such as CPU time or memory in use. The well-known kinds of measurement come first, in a
 /// fixed order.
-pub fn group_equivalent_profile_types(profile_types: &[String]) -> Vec<ProfileTypeGroup> {
+pub fn group_equivalent_profile_types(profile_types: &[String]) -> Vec<EquivalentProfileTypes> {
     let mut kinds: BTreeMap<Measurement<'_>, Vec<String>> = BTreeMap::new();
     for id in profile_types {
         kinds.entry(Measurement::of(id)).or_default().push(id.clone());
@@ -180,14 +180,17 @@ pub fn group_equivalent_profile_types(profile_types: &[String]) -> Vec<ProfileTy
             if is_unique { short } else { parts.join(":") }
         }
     };
-    kinds.into_iter().map(|(measurement, types)| ProfileTypeGroup { name: name(measurement, &types), types }).collect()
+    kinds
+        .into_iter()
+        .map(|(measurement, types)| EquivalentProfileTypes { name: name(measurement, &types), types })
+        .collect()
 }
 
 /// The error for a name that matches several kinds of measurement.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AmbiguousProfileType {
     /// The kinds that the name matches.
-    pub candidates: Vec<ProfileTypeGroup>,
+    pub candidates: Vec<EquivalentProfileTypes>,
 }
 
 /// Returns the profile type IDs among `stored_types` that the user's input `requested_name` refers to. They all measure the same thing. The
@@ -251,7 +254,7 @@ pub fn resolve_profile_types(
 
 /// Returns the profile type ID that most agents use for the kind of measurement `measurement_name`, such as `memory`. If the name is
 /// unknown, returns the ID of CPU time.
-pub fn most_common_profile_type(measurement_name: &str) -> &'static str {
+pub fn conventional_profile_type_id(measurement_name: &str) -> &'static str {
     Known::named(measurement_name).unwrap_or(&KNOWN[0]).usual
 }
 
@@ -273,26 +276,26 @@ pub fn allocation_fallback_warning(requested_name: &str, resolved_types: &[Strin
 }
 
 /// Whether two profile type IDs measure the same thing in the same unit, so that their values can be added.
-pub fn is_same_measurement(profile_type: &str, other_type: &str) -> bool {
+pub fn are_equivalent_profile_types(profile_type: &str, other_type: &str) -> bool {
     Measurement::of(profile_type) == Measurement::of(other_type)
 }
 
 /// Whether the profile type `other_type` measures something similar to the queried type `queried_type`, as CPU samples do to CPU time. A
 /// user may then expect to see it in the same result.
-pub fn is_same_or_similar_measurement(queried_type: &str, other_type: &str) -> bool {
-    is_same_measurement(queried_type, other_type)
+pub fn are_related_profile_types(queried_type: &str, other_type: &str) -> bool {
+    are_equivalent_profile_types(queried_type, other_type)
         || Known::of(queried_type).is_some_and(|known| known.has_relative(other_type))
 }
 
 /// Whether the two profile types are duplicate measurements of the same thing, and `profile_type` is the better one. If a process stores
 /// both, only `profile_type` should be read.
-pub fn supersedes_profile_type(profile_type: &str, other_type: &str) -> bool {
+pub fn is_preferred_over_duplicate(profile_type: &str, other_type: &str) -> bool {
     // The JVM reports each allocation under one of two types: inside or outside of a thread-local allocation buffer (TLAB). These types are
     // not duplicates, so both must be read.
     let is_half = |id: &str| parts(id)[1].contains("_tlab_");
     let are_halves = is_half(profile_type) && is_half(other_type) && parts(profile_type)[1] != parts(other_type)[1];
     let order = |id: &str| Known::of(id).map(|known| (id != known.usual, known.rank(id)));
-    is_same_measurement(profile_type, other_type)
+    are_equivalent_profile_types(profile_type, other_type)
         && !are_halves
         && (order(profile_type), profile_type) < (order(other_type), other_type)
 }

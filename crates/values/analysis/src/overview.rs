@@ -35,7 +35,7 @@ pub struct ServiceOverviewResponse {
     pub releases: Vec<Release>,
     /// Notable changes in the range, such as spikes, that are worth investigating. Unlike the entries of `findings`, they have not passed a
     /// statistical test.
-    pub leads: Vec<InvestigationHint>,
+    pub leads: Vec<PerformanceHint>,
     /// One entry for each kind of measurement that the service sends, such as CPU time or memory in use.
     pub kinds: Vec<ProfileTypeOverview>,
     /// The costliest endpoints.
@@ -43,7 +43,7 @@ pub struct ServiceOverviewResponse {
     /// The costliest pods. If the profiles have no pod label, instances or hosts are listed instead.
     pub pods: Vec<EndpointOrPodCosts>,
     /// Instructions for enabling the kinds of profile that the service does not send.
-    pub missing: Vec<MissingProfileKind>,
+    pub missing: Vec<ProfilingSetupHint>,
     /// Caveats that help to interpret the numbers.
     pub notes: Vec<QueryResultCaveat>,
 }
@@ -51,7 +51,7 @@ pub struct ServiceOverviewResponse {
 /// A reference to a set of profiles, which a client turns into a link or a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Destination")]
-pub struct ProfileQueryLink {
+pub struct ProfileQueryDescription {
     /// The value of `service_name`. Empty for all services.
     pub service: String,
     /// The name of the kind of measurement, such as `cpu` or `memory`.
@@ -74,7 +74,7 @@ pub struct ProfileQueryLink {
 /// A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Lead")]
-pub struct InvestigationHint {
+pub struct PerformanceHint {
     /// What was noticed: `spike`, `rise`, `growth`, `waiting` or `release`.
     pub kind: String,
     /// One sentence of plain text that describes what was noticed. It contains the function name from `to.function`.
@@ -82,7 +82,7 @@ pub struct InvestigationHint {
     /// The costliest line of the function in `to.function`.
     pub place: Option<SourceFileLine>,
     /// A reference to the profiles that show what `text` describes.
-    pub to: ProfileQueryLink,
+    pub to: ProfileQueryDescription,
 }
 
 /// The overview of one kind of measurement of a service, such as its CPU time: the total, the time series and the costliest functions.
@@ -110,7 +110,7 @@ pub struct ProfileTypeOverview {
     /// the function calls. If no such function is found, all functions are considered.
     pub functions: Vec<FunctionWithHottestLine>,
     /// A reference to all profiles of this measurement.
-    pub to: ProfileQueryLink,
+    pub to: ProfileQueryDescription,
 }
 
 /// A function with its cost and its costliest source line.
@@ -146,13 +146,13 @@ pub struct EndpointOrPodCostShare {
     /// The share of the service's cost, from 0 to 1.
     pub share: f64,
     /// A reference to the profiles that have this cost.
-    pub to: ProfileQueryLink,
+    pub to: ProfileQueryDescription,
 }
 
 /// A kind of profile that a service does not send.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MissingKind")]
-pub struct MissingProfileKind {
+pub struct ProfilingSetupHint {
     /// The value of `service_name`.
     pub service: String,
     /// The category of measurement, such as waiting or memory, for which the service has no profiles.
@@ -175,9 +175,9 @@ pub struct TraceReport {
     pub parts: Vec<ServiceTraceSummary>,
     /// What the pods that served the request were waiting for during the request. If the request has no samples, this lists what the
     /// services waited for in the whole range.
-    pub waits: Vec<InvestigationHint>,
+    pub waits: Vec<PerformanceHint>,
     /// The services among those examined that do not record waiting time.
-    pub missing: Vec<MissingProfileKind>,
+    pub missing: Vec<ProfilingSetupHint>,
     /// Caveats that help to interpret the result.
     pub notes: Vec<QueryResultCaveat>,
 }
@@ -201,7 +201,7 @@ pub struct ServiceTraceSummary {
     /// The costliest functions of the service's own code, as opposed to libraries and the runtime.
     pub functions: Vec<FunctionWithHottestLine>,
     /// A reference to the profiles with these samples.
-    pub to: ProfileQueryLink,
+    pub to: ProfileQueryDescription,
 }
 
 /// The response of `/api/v1/readings/why-empty`.
@@ -224,5 +224,5 @@ pub struct SuggestedQuery {
     /// The suggestion, as an instruction to the user.
     pub text: String,
     /// A reference to the suggested profiles.
-    pub to: ProfileQueryLink,
+    pub to: ProfileQueryDescription,
 }

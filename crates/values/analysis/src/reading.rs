@@ -22,20 +22,21 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::coverage::{
-    GroupByValues, POOL_WEIGHT_FIXED_POINT_SCALE, PROCESS_POOL_LABEL, PushSummaries, SampleSumsOfLabelGroup,
+    GroupByValues, POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, ProfilingActivity,
+    SampleSumsOfLabelGroup,
 };
-use flamelake_model::process::SampleLabelNames;
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::{Labels, ProfileType, is_gauge_profile_type, label_name};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::hourly::{HourlyProfileSum, HourlyProfileSumPlan};
-pub use self::periods::ConsecutivePushes;
+pub use self::periods::ProfilingPeriod;
 use self::periods::{extend_to_edges, hold_hourly, hold_pool, hold_summaries, length, unite};
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::TimeSteps;
 use self::twins::twins_note;
-pub use self::weight_groups::EqualWeightProfiles;
+pub use self::weight_groups::ProfileWeightGroup;
 use self::weight_groups::weigh_snapshots;
 pub use self::windows::{RateWindows, TimeBucketWeights, TimedValue};
 use crate::amount::{format_aggregated_value, format_value};
@@ -122,7 +123,7 @@ impl QueryResultCaveat {
     }
 
     /// Creates the caveat that the stacks are estimates, because the profiler recorded only caller-callee pairs instead of whole stacks.
-    pub fn for_stacks_inferred_from_calls() -> Self {
+    pub fn for_estimated_stacks() -> Self {
         Self::new(
             "estimated_stacks",
             "The profiler recorded calls, so stacks are estimates and can show paths that never ran. Own costs are exact.",
@@ -137,7 +138,7 @@ pub struct ProcessPushHistory {
     /// profile type, are left out.
     pub labels: Labels,
     /// The periods in which the process pushed profiles, oldest first.
-    pub periods: Vec<ConsecutivePushes>,
+    pub periods: Vec<ProfilingPeriod>,
     /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
     groups: Vec<SampleSumsOfLabelGroup>,
@@ -171,7 +172,7 @@ struct Cohort {
 /// and `cohorts` has the indexes of those that contribute.
 #[derive(Debug, Default)]
 struct GroupTally {
-    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `AggregatedProfileValues::push_histories`.
+    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `ProfileAggregator::profiled_processes`.
     /// The second selects an entry in that process's `groups`.
     members: Vec<(usize, usize)>,
     cohorts: BTreeSet<usize>,
@@ -193,19 +194,19 @@ pub struct ProfileAggregationParams {
     /// The labels that define the groups.
     pub group_by: Vec<String>,
     /// For each service that was read, the names of the labels that differ between the samples of one push, such as `handler`.
-    pub sample_labels: SampleLabelNames,
+    pub sample_labels: SampleLabelNamesByService,
 }
 
 /// The rates, averages or sums of the profiles that one query selects: in total, per group-by group, and over time.
 #[derive(Debug)]
-pub struct AggregatedProfileValues {
+pub struct ProfileAggregator {
     measure: AggregationMethod,
     unit: String,
     rate_unit: String,
     /// The factor that converts a stored value per second to `rate_unit`. For example, it is 1e-9 for nanoseconds per second to cores.
     rate_scale: f64,
     steps: TimeSteps,
-    sample_labels: SampleLabelNames,
+    sample_labels: SampleLabelNamesByService,
     /// Number of profile types that were read.
     parts: usize,
     processes: Vec<ProcessPushHistory>,
@@ -218,13 +219,13 @@ pub struct AggregatedProfileValues {
     groups: BTreeMap<GroupByValues, GroupTally>,
 }
 
-impl AggregatedProfileValues {
+impl ProfileAggregator {
     /// Computes the rates, averages or sums. `push_summaries` has one entry per profile type. Each entry says when the processes
     /// pushed profiles, and what the values of those profiles add up to.
     ///
     /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `push_summaries`
-    /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE`].
-    pub fn new(push_summaries: Vec<PushSummaries>, params: ProfileAggregationParams) -> Self {
+    /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE_LABEL`].
+    pub fn new(push_summaries: Vec<ProfilingActivity>, params: ProfileAggregationParams) -> Self {
         let ProfileAggregationParams { profile_type, steps, group_by, sample_labels } = params;
         let are_states =
             is_gauge_profile_type(&profile_type.to_string()) || push_summaries.iter().any(|part| part.has_states);
@@ -235,10 +236,10 @@ impl AggregatedProfileValues {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
                 // An entry in the list of processes is not always a real process. It can be a precomputed sum over many similar processes,
                 // or over one hour. A label on such an entry gives the factor by which its values are multiplied when a rate is computed.
-                let weights = [PROCESS_POOL_LABEL, label_name::LABEL_MARKING_HOURLY_SUMS]
+                let weights = [POOLED_PROCESSES_WEIGHT_LABEL, label_name::HOURLY_SUM_WEIGHT_LABEL]
                     .map(|name| process.labels.get(name)?.parse::<f64>().ok());
                 let mut periods = match weights {
-                    [Some(weight), _] => hold_pool(&process.summaries, weight / POOL_WEIGHT_FIXED_POINT_SCALE),
+                    [Some(weight), _] => hold_pool(&process.summaries, weight / POOL_WEIGHT_LABEL_MULTIPLIER),
                     [_, Some(percent)] => hold_hourly(
                         &process.summaries,
                         if are_states || percent == 0.0 { 1.0 } else { percent / 100.0 },
@@ -263,7 +264,7 @@ impl AggregatedProfileValues {
         }
         let mut periods: Vec<_> = processes.iter_mut().flat_map(|process| &mut process.periods).collect();
         let spans = extend_to_edges(&mut periods, steps.range().end().0);
-        let RateUnit { name: rate_unit, scale: rate_scale } = rate_unit_and_conversion_factor(&profile_type);
+        let RateUnit { name: rate_unit, scale: rate_scale } = rate_unit_of(&profile_type);
         let mut readings = Self {
             measure: if are_states { AggregationMethod::Average } else { AggregationMethod::Rate },
             unit: profile_type.sample_unit,
@@ -308,7 +309,7 @@ impl AggregatedProfileValues {
             cohort.profiled_seconds +=
                 process.periods.iter().map(|period| period.duration_ns as f64 / 1e9).sum::<f64>();
             cohort.weighted_pushes += pushes as f64 * process.snapshot_weight;
-            cohort.process_ms += process.periods.iter().map(ConsecutivePushes::process_ms).sum::<f64>();
+            cohort.process_ms += process.periods.iter().map(ProfilingPeriod::process_ms).sum::<f64>();
             cohort.spans.extend(unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))));
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
@@ -336,7 +337,7 @@ impl AggregatedProfileValues {
     }
 
     /// The processes that pushed the selected profiles.
-    pub fn push_histories(&self) -> &[ProcessPushHistory] {
+    pub fn profiled_processes(&self) -> &[ProcessPushHistory] {
         &self.processes
     }
 
@@ -353,11 +354,11 @@ impl AggregatedProfileValues {
     /// Whether the list of processes includes pools. A pool is a precomputed sum over many similar processes, which is listed as
     /// if it were one process. Pools support rates but not averages, and a query cannot select an individual process within a pool.
     pub fn has_sums_over_multiple_processes(&self) -> bool {
-        self.processes.iter().any(|process| process.labels.get(PROCESS_POOL_LABEL).is_some())
+        self.processes.iter().any(|process| process.labels.get(POOLED_PROCESSES_WEIGHT_LABEL).is_some())
     }
 
     /// Returns, for each service, the names of the labels whose values differ between the samples of one push, such as `handler`.
-    pub fn per_sample_label_names(&self) -> &SampleLabelNames {
+    pub fn per_sample_label_names(&self) -> &SampleLabelNamesByService {
         &self.sample_labels
     }
 
@@ -415,14 +416,14 @@ impl AggregatedProfileValues {
     fn contributions<'a>(
         &'a self,
         tally: &'a GroupTally,
-    ) -> impl Iterator<Item = (&'a ProcessPushHistory, &'a ConsecutivePushes, i64)> {
+    ) -> impl Iterator<Item = (&'a ProcessPushHistory, &'a ProfilingPeriod, i64)> {
         tally.members.iter().flat_map(|&(process, group)| {
             let process = &self.processes[process];
             process.groups[group].sums.iter().map(move |&(at, sum)| (process, &process.periods[at as usize], sum))
         })
     }
 
-    fn weight(&self, process: &ProcessPushHistory, period: &ConsecutivePushes) -> f64 {
+    fn weight(&self, process: &ProcessPushHistory, period: &ProfilingPeriod) -> f64 {
         if self.measure == AggregationMethod::Average { process.snapshot_weight } else { period.weight }
     }
 
@@ -434,7 +435,7 @@ impl AggregatedProfileValues {
         }
         // Add the values of profiles that have a duration, and subtract those of the other profiles. The sign of the result shows which of
         // the two make up most of the sum.
-        let balance = |(_, period, sum): (_, &ConsecutivePushes, i64)| {
+        let balance = |(_, period, sum): (_, &ProfilingPeriod, i64)| {
             i128::from(sum).abs() * if period.represented_duration_ms() > 0 { 1 } else { -1 }
         };
         let has_time = tally.cohorts.iter().any(|cohort| !self.cohorts[*cohort].spans.is_empty());
@@ -537,7 +538,7 @@ pub struct RateUnit {
 }
 
 /// Returns the unit in which a profile type's rate is shown, such as `cores`.
-pub fn rate_unit_and_conversion_factor(profile_type: &ProfileType) -> RateUnit {
+pub fn rate_unit_of(profile_type: &ProfileType) -> RateUnit {
     let seconds = match profile_type.sample_unit.as_str() {
         "nanoseconds" => 1e-9,
         "microseconds" => 1e-6,

@@ -8,7 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::amount::format_aggregated_value;
-use crate::kind::{is_same_measurement, most_common_profile_type};
+use crate::kind::{are_equivalent_profile_types, conventional_profile_type_id};
 use crate::money::{Prices, YearlyCost};
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 
@@ -28,7 +28,7 @@ pub struct AggregatedProfileReport {
     pub total: AggregatedProfileValue,
     /// One row for each combination of values of the `groupBy` labels, largest value first.
     #[serde(default)]
-    pub groups: Vec<LabelGroupRow>,
+    pub groups: Vec<GroupByResultRow>,
     /// The number of groups that were found. `groups` has fewer rows if the request limits their number.
     #[serde(default)]
     pub groups_found: usize,
@@ -79,7 +79,7 @@ pub struct AggregatedProfileReport {
     pub stacks: String,
     /// The flame graph.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tree: Option<ScaledFlameGraph>,
+    pub tree: Option<FlameGraphWithUnitFactor>,
     /// The prices that the costs per year assume. `None` if the measurement has no price.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prices: Option<Prices>,
@@ -126,7 +126,10 @@ impl AggregatedProfileReport {
 
     /// Adds the cost per year to the total, the groups, the functions and the packages. Only cores and memory in use have a price.
     pub fn apply_prices(&mut self, prices: &Prices) {
-        let is_heap = self.profile_types.iter().all(|id| is_same_measurement(id, most_common_profile_type("memory")));
+        let is_heap = self
+            .profile_types
+            .iter()
+            .all(|id| are_equivalent_profile_types(id, conventional_profile_type_id("memory")));
         let cost_of = |reading: &AggregatedProfileValue| match reading.measure {
             AggregationMethod::Rate if reading.value_unit == "cores" => prices.yearly_cost_of_cores(reading.together),
             AggregationMethod::Average if is_heap => prices.yearly_cost_of_memory(reading.together),
@@ -146,7 +149,7 @@ impl AggregatedProfileReport {
 /// The result for one combination of values of the `groupBy` labels.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "GroupRow")]
-pub struct LabelGroupRow {
+pub struct GroupByResultRow {
     /// The values of the `groupBy` labels. A label that the group lacks is left out.
     pub labels: BTreeMap<String, String>,
     /// The rate, average or sum of the group's profiles.
@@ -299,7 +302,7 @@ pub struct CallerOrCalleeRow {
 /// A flame graph with integer bar values, and a factor that converts them to the same rates or averages that the tables show.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ScaledTree")]
-pub struct ScaledFlameGraph {
+pub struct FlameGraphWithUnitFactor {
     /// The bars of the flame graph.
     pub flamebearer: Flamebearer,
     /// The factor that turns the value of a bar into a value in `value_unit`.
@@ -324,9 +327,9 @@ pub struct Flamebearer {
 /// The response of `/api/v1/readings/types`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindList")]
-pub struct MeasurementKindList {
+pub struct ProfileTypeListResponse {
     /// The kinds of measurement in the selected profiles, the most common kinds first.
-    pub kinds: Vec<ProfileTypeGroupRow>,
+    pub kinds: Vec<ProfileTypeListEntry>,
     /// Caveats about the list.
     #[serde(default)]
     pub notes: Vec<QueryResultCaveat>,
@@ -335,7 +338,7 @@ pub struct MeasurementKindList {
 /// One kind of measurement, such as `cpu`, and the profile types that contain it.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindRow")]
-pub struct ProfileTypeGroupRow {
+pub struct ProfileTypeListEntry {
     /// The name of the kind of measurement, such as `cpu`. A query accepts it in place of a profile type ID.
     pub name: String,
     /// The IDs of the profile types that a query for `name` reads.
@@ -388,19 +391,22 @@ pub(crate) mod tests {
         let usual = Prices::default();
         let with_memory = Prices::new(0.0425, f64::from(1 << 30), "USD");
         assert_eq!(
-            price(most_common_profile_type("cpu"), AggregationMethod::Rate, "cores", &usual).as_deref(),
+            price(conventional_profile_type_id("cpu"), AggregationMethod::Rate, "cores", &usual).as_deref(),
             Some("$190")
         );
-        assert_eq!(price(most_common_profile_type("cpu"), AggregationMethod::Sum, "nanoseconds", &usual), None);
-        assert_eq!(price(most_common_profile_type("wall"), AggregationMethod::Rate, "seconds/s", &usual), None);
-        assert_eq!(price(most_common_profile_type("memory"), AggregationMethod::Average, "bytes", &usual), None);
+        assert_eq!(price(conventional_profile_type_id("cpu"), AggregationMethod::Sum, "nanoseconds", &usual), None);
+        assert_eq!(price(conventional_profile_type_id("wall"), AggregationMethod::Rate, "seconds/s", &usual), None);
+        assert_eq!(price(conventional_profile_type_id("memory"), AggregationMethod::Average, "bytes", &usual), None);
         assert_eq!(
-            price(most_common_profile_type("memory"), AggregationMethod::Average, "bytes", &with_memory).as_deref(),
+            price(conventional_profile_type_id("memory"), AggregationMethod::Average, "bytes", &with_memory).as_deref(),
             Some("$4,400")
         );
-        assert_eq!(price(most_common_profile_type("alloc"), AggregationMethod::Rate, "bytes/s", &with_memory), None);
         assert_eq!(
-            price(most_common_profile_type("goroutines"), AggregationMethod::Average, "count", &with_memory),
+            price(conventional_profile_type_id("alloc"), AggregationMethod::Rate, "bytes/s", &with_memory),
+            None
+        );
+        assert_eq!(
+            price(conventional_profile_type_id("goroutines"), AggregationMethod::Average, "count", &with_memory),
             None
         );
     }
@@ -413,7 +419,7 @@ pub(crate) mod tests {
         let labels = [("pod".to_owned(), "a".to_owned())].into();
         let own = CostWithShareOfTotal::new(5, 0.5, &total);
         report.groups =
-            vec![LabelGroupRow { labels, reading: total, share: 1.0, series: vec![None], sums: Vec::new() }];
+            vec![GroupByResultRow { labels, reading: total, share: 1.0, series: vec![None], sums: Vec::new() }];
         report.callers = vec![CallerOrCalleeRow { own, other: true, ..CallerOrCalleeRow::default() }];
         let document = serde_json::to_value(&report).unwrap();
         assert_eq!((&document["groups"][0]["value"], &document["groups"][0]["series"]), (&json!(2.0), &json!([null])));

@@ -11,9 +11,8 @@ use flamelake_model::TimestampMs;
 use flamelake_model::coverage::GroupByValues;
 use flamelake_model::function_series::FunctionSeriesResult;
 
-use crate::cost::{SampleCost, SelfAndTotalCost};
-use crate::reading::ProfileWeight;
-use crate::reading::TimeSteps;
+use crate::cost::{RawAndWeightedCost, SelfAndTotalCost};
+use crate::reading::{ProfileWeight, TimeSteps};
 use crate::report::FunctionRow;
 
 /// How the time series of a function is computed.
@@ -22,7 +21,7 @@ pub struct FunctionChartOptions {
     /// If true, the row also gets the sum of the function's stored sample values in each time step (`total_sums`).
     pub has_sample_sums: bool,
     /// The number of time steps in the moving window over which the function's share is computed. See
-    /// [`AggregatedProfileValues::steps_per_push_interval`](crate::reading::AggregatedProfileValues::steps_per_push_interval).
+    /// [`ProfileAggregator::steps_per_push_interval`](crate::reading::ProfileAggregator::steps_per_push_interval).
     pub smoothing_window_steps: usize,
 }
 
@@ -31,20 +30,20 @@ pub struct FunctionChartOptions {
 pub struct CostsByTimeStep {
     /// The time steps of the chart. With `None`, the whole range is one step.
     steps: Option<TimeSteps>,
-    all: Vec<SampleCost>,
-    groups: BTreeMap<GroupByValues, BTreeMap<usize, SampleCost>>,
+    all: Vec<RawAndWeightedCost>,
+    groups: BTreeMap<GroupByValues, BTreeMap<usize, RawAndWeightedCost>>,
     functions: HashMap<String, Vec<SelfAndTotalCost>>,
 }
 
 impl CostsByTimeStep {
     /// Creates a cost of zero for each of the time steps. With `None`, the whole range is one step.
     pub fn new(steps: Option<TimeSteps>) -> Self {
-        let all = vec![SampleCost::default(); steps.map_or(1, TimeSteps::count)];
+        let all = vec![RawAndWeightedCost::default(); steps.map_or(1, TimeSteps::count)];
         Self { steps, all, groups: BTreeMap::new(), functions: HashMap::new() }
     }
 
     /// Creates the costs for a query without time steps or group-by labels. `total` is the cost of the whole range.
-    pub fn from_total(total: SampleCost) -> Self {
+    pub fn with_single_step(total: RawAndWeightedCost) -> Self {
         let groups = (!total.is_zero()).then(|| (GroupByValues::new(), [(0, total)].into())).into_iter().collect();
         Self { steps: None, all: vec![total], groups, functions: HashMap::new() }
     }
@@ -57,7 +56,7 @@ impl CostsByTimeStep {
         for totals in function_series.totals {
             let group = self.groups.entry(totals.group).or_default();
             for (step, point) in totals.points.iter().map(|point| (index(point.timestamp), point)) {
-                let cost = SampleCost::from_sample_sum_and_multiplier(point.value, profile_weight);
+                let cost = RawAndWeightedCost::from_sample_sum_and_multiplier(point.value, profile_weight);
                 self.all[step] += cost;
                 *group.entry(step).or_default() += cost;
             }
@@ -82,7 +81,7 @@ impl CostsByTimeStep {
 
     /// Returns the cost over the whole time range of the samples whose group-by labels have the values in `group`. With `None`, all samples
     /// count.
-    pub(crate) fn total(&self, group: Option<&GroupByValues>) -> SampleCost {
+    pub(crate) fn total(&self, group: Option<&GroupByValues>) -> RawAndWeightedCost {
         match group {
             None => self.all.iter().copied().sum(),
             Some(group) => self.groups.get(group).into_iter().flat_map(|costs| costs.values().copied()).sum(),
@@ -90,7 +89,7 @@ impl CostsByTimeStep {
     }
 
     /// Returns the cost in each time step of the samples whose group-by labels have the values in `group`. With `None`, all samples count.
-    pub(crate) fn by_step(&self, group: Option<&GroupByValues>) -> Vec<SampleCost> {
+    pub(crate) fn by_step(&self, group: Option<&GroupByValues>) -> Vec<RawAndWeightedCost> {
         let Some(group) = group else { return self.all.clone() };
         let costs = self.groups.get(group);
         (0..self.all.len()).map(|step| costs.and_then(|costs| costs.get(&step)).copied().unwrap_or_default()).collect()
@@ -127,16 +126,16 @@ impl CostsByTimeStep {
 
 /// Computes a moving sum: each step's value becomes the sum of the last `window_steps` steps, including itself. The steps at the start,
 /// which have too few predecessors, get the sum of the first `window_steps` steps.
-fn add_rounds(costs: impl Iterator<Item = SampleCost>, window_steps: usize) -> Vec<SampleCost> {
-    let costs: Vec<SampleCost> = costs.collect();
+fn add_rounds(costs: impl Iterator<Item = RawAndWeightedCost>, window_steps: usize) -> Vec<RawAndWeightedCost> {
+    let costs: Vec<RawAndWeightedCost> = costs.collect();
     if window_steps <= 1 {
         return costs;
     }
     let mut before = vec![0.0];
     costs.iter().for_each(|cost| before.push(before[before.len() - 1] + cost.value));
-    let of_round = |(at, cost): (usize, &SampleCost)| {
+    let of_round = |(at, cost): (usize, &RawAndWeightedCost)| {
         let end = (at + 1).max(window_steps).min(costs.len());
-        SampleCost { value: before[end] - before[end.saturating_sub(window_steps)], ..*cost }
+        RawAndWeightedCost { value: before[end] - before[end.saturating_sub(window_steps)], ..*cost }
     };
     costs.iter().enumerate().map(of_round).collect()
 }
@@ -148,10 +147,10 @@ fn add_rounds(costs: impl Iterator<Item = SampleCost>, window_steps: usize) -> V
 /// 0, which stays 0.
 pub(crate) fn scale_series_by_share(
     series: &[Option<f64>],
-    subset_costs: impl Iterator<Item = SampleCost>,
-    total_costs: &[SampleCost],
+    subset_costs: impl Iterator<Item = RawAndWeightedCost>,
+    total_costs: &[RawAndWeightedCost],
 ) -> Vec<Option<f64>> {
-    let value = |((value, part), whole): ((&Option<f64>, SampleCost), &SampleCost)| match *value {
+    let value = |((value, part), whole): ((&Option<f64>, RawAndWeightedCost), &RawAndWeightedCost)| match *value {
         Some(value) if whole.value > 0.0 => Some(value * (part.value / whole.value)),
         value => value.filter(|value| *value == 0.0),
     };
@@ -205,7 +204,10 @@ mod tests {
         assert_eq!(row.self_series, [Some(1.0), None, Some(0.0), None], "held, idle, and without profiles");
         assert_eq!((row.total_series[0], row.total_sums), (Some(2.0), vec![Some(70), None, Some(0), None]));
         let pod = vec![Some("b".to_owned())];
-        assert_eq!((costs.total(None).sum, costs.total(Some(&pod))), (70, SampleCost { sum: 10, value: 60.0 }));
-        assert_eq!(costs.by_step(Some(&pod))[..2], [SampleCost { sum: 10, value: 60.0 }, SampleCost::default()]);
+        assert_eq!((costs.total(None).sum, costs.total(Some(&pod))), (70, RawAndWeightedCost { sum: 10, value: 60.0 }));
+        assert_eq!(
+            costs.by_step(Some(&pod))[..2],
+            [RawAndWeightedCost { sum: 10, value: 60.0 }, RawAndWeightedCost::default()]
+        );
     }
 }

@@ -6,15 +6,15 @@
 use flamelake_model::coverage::GroupByValues;
 
 use crate::amount::format_aggregated_value;
-use crate::cost::SampleCost;
+use crate::cost::RawAndWeightedCost;
 use crate::percent::format_percent;
-use crate::reading::{AggregatedProfileValue, AggregatedProfileValues, AggregationMethod, QueryResultCaveat};
-use crate::report::LabelGroupRow;
+use crate::reading::{AggregatedProfileValue, AggregationMethod, ProfileAggregator, QueryResultCaveat};
+use crate::report::GroupByResultRow;
 use crate::step_costs::{CostsByTimeStep, scale_series_by_share};
 
 /// Which samples of the selected profiles a response includes.
 #[derive(Debug)]
-pub enum IncludedSamples {
+pub enum SampleFilterOutcome {
     /// All samples of the selected profiles.
     All,
     /// Only the samples whose stacks pass a filter. They are shown as a rate or average, like the whole profiles.
@@ -42,16 +42,16 @@ pub struct KeyedGroupRow {
     /// The values of the group-by labels that identify the group.
     pub key: GroupByValues,
     /// The group's row. Its time series are still empty.
-    pub row: LabelGroupRow,
+    pub row: GroupByResultRow,
 }
 
 /// The rates, averages or sums of the selected profiles, restricted to the samples that pass the query's stack or span filter.
 #[derive(Debug)]
 pub struct FilteredProfileAggregates {
     /// The rates, averages or sums of the whole profiles, before samples are filtered.
-    pub readings: AggregatedProfileValues,
+    pub readings: ProfileAggregator,
     /// The samples that the report includes.
-    pub samples: IncludedSamples,
+    pub samples: SampleFilterOutcome,
 }
 
 impl FilteredProfileAggregates {
@@ -65,7 +65,7 @@ impl FilteredProfileAggregates {
     pub fn rows_by_label_group(&self, group_by_label_names: &[String]) -> Vec<KeyedGroupRow> {
         let restrict = |(group, reading): (GroupByValues, AggregatedProfileValue)| {
             let reading = self.restrict(Some(&group), reading);
-            (matches!(self.samples, IncludedSamples::All) || reading.sum != 0).then_some((group, reading))
+            (matches!(self.samples, SampleFilterOutcome::All) || reading.sum != 0).then_some((group, reading))
         };
         let mut groups: Vec<(GroupByValues, AggregatedProfileValue)> =
             self.readings.values_by_label_group().into_iter().filter_map(restrict).collect();
@@ -75,8 +75,12 @@ impl FilteredProfileAggregates {
         groups.sort_by(|(_, one), (_, other)| is_sum(one).cmp(&is_sum(other)).then(other.value.total_cmp(&one.value)));
         let shares = shares(&self.total(), &groups.iter().map(|(_, reading)| reading).collect::<Vec<_>>());
         let row = |((group, reading), share): ((GroupByValues, AggregatedProfileValue), f64)| {
-            let labels = group_by_label_names.iter().zip(&group).filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
-            let row = LabelGroupRow { labels: labels.collect(), reading, share, series: Vec::new(), sums: Vec::new() };
+            let labels = group_by_label_names
+                .iter()
+                .zip(&group)
+                .filter_map(|(name, value)| Some((name.clone(), value.clone()?)));
+            let row =
+                GroupByResultRow { labels: labels.collect(), reading, share, series: Vec::new(), sums: Vec::new() };
             KeyedGroupRow { key: group, row }
         };
         groups.into_iter().zip(shares).map(row).collect()
@@ -88,11 +92,11 @@ impl FilteredProfileAggregates {
         let series = group_filter
             .map_or_else(|| self.readings.total_value_series(), |group| self.readings.value_series_for_group(group));
         match &self.samples {
-            IncludedSamples::All => series,
-            IncludedSamples::Stacks { kept, all } => {
+            SampleFilterOutcome::All => series,
+            SampleFilterOutcome::Stacks { kept, all } => {
                 scale_series_by_share(&series, kept.by_step(group_filter).into_iter(), &all.by_step(group_filter))
             }
-            IncludedSamples::Spans { .. } => {
+            SampleFilterOutcome::Spans { .. } => {
                 self.sample_sums_by_time_step(group_filter).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect()
             }
         }
@@ -103,22 +107,23 @@ impl FilteredProfileAggregates {
     pub fn sample_sums_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<Option<i64>> {
         let sums = group_filter
             .map_or_else(|| self.readings.raw_sums_by_step(), |group| self.readings.sample_sum_series_for_group(group));
-        let (IncludedSamples::Stacks { kept, .. } | IncludedSamples::Spans { kept, .. }) = &self.samples else {
+        let (SampleFilterOutcome::Stacks { kept, .. } | SampleFilterOutcome::Spans { kept, .. }) = &self.samples else {
             return sums;
         };
-        let restrict = |(sum, kept): (Option<i64>, SampleCost)| (sum.is_some() || kept.sum != 0).then_some(kept.sum);
+        let restrict =
+            |(sum, kept): (Option<i64>, RawAndWeightedCost)| (sum.is_some() || kept.sum != 0).then_some(kept.sum);
         sums.into_iter().zip(kept.by_step(group_filter)).map(restrict).collect()
     }
 
     /// Returns the caveats about the rate or average, such as gaps in the profiles. A query for certain spans or traces returns plain sums,
     /// so it has no such caveats.
     pub fn caveats(&self) -> Vec<QueryResultCaveat> {
-        if matches!(self.samples, IncludedSamples::Spans { .. }) { Vec::new() } else { self.readings.caveats() }
+        if matches!(self.samples, SampleFilterOutcome::Spans { .. }) { Vec::new() } else { self.readings.caveats() }
     }
 
     /// Returns a note on how much of the cost the stack filter keeps, or `None` if it keeps everything.
     pub fn stack_filter_caveat(&self) -> Option<QueryResultCaveat> {
-        let IncludedSamples::Stacks { kept, all } = &self.samples else { return None };
+        let SampleFilterOutcome::Stacks { kept, all } = &self.samples else { return None };
         let kept = kept.total(None);
         let all = all.total(None);
         let text = || {
@@ -129,8 +134,8 @@ impl FilteredProfileAggregates {
 
     fn restrict(&self, group: Option<&GroupByValues>, whole: AggregatedProfileValue) -> AggregatedProfileValue {
         let part = match &self.samples {
-            IncludedSamples::All => return whole,
-            IncludedSamples::Stacks { kept, all } => {
+            SampleFilterOutcome::All => return whole,
+            SampleFilterOutcome::Stacks { kept, all } => {
                 let kept = kept.total(group);
                 let all = all.total(group);
                 let share = if all.value > 0.0 { kept.value / all.value } else { 0.0 };
@@ -138,7 +143,7 @@ impl FilteredProfileAggregates {
                     [whole.value, whole.per_process, whole.together].map(|of| of * share);
                 AggregatedProfileValue { sum: kept.sum, value, per_process, together, ..whole }
             }
-            IncludedSamples::Spans { kept, unit } => {
+            SampleFilterOutcome::Spans { kept, unit } => {
                 let sum = kept.total(group).sum;
                 let value_unit = unit.clone();
                 let value = sum as f64;

@@ -36,13 +36,13 @@ pub struct CpuWaste {
     pub share: f64,
     /// The functions of the service's own code (not libraries) that are closest to the wasteful calls, costliest first. Empty if the
     /// profiles show none.
-    pub callers: Vec<CpuWastingCaller>,
+    pub callers: Vec<FunctionShareOfCpuWaste>,
 }
 
 /// A function in the service's own code, as opposed to libraries, that causes wasted CPU time.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Caller")]
-pub struct CpuWastingCaller {
+pub struct FunctionShareOfCpuWaste {
     /// The name of the function.
     pub function: String,
     /// The function's share of the waste, from 0 to 1.
@@ -112,8 +112,8 @@ impl CpuWaste {
     fn describe(&self, cores: &str) -> String {
         let is_garbage = RULES.iter().any(|rule| rule.name == self.rule && rule.blame == Blame::Allocations);
         let place = match self.callers.first() {
-            Some(CpuWastingCaller { function, .. }) if is_garbage => format!("and {function} allocates most"),
-            Some(CpuWastingCaller { function, share }) if *share < 0.95 => format!("most of all in {function}"),
+            Some(FunctionShareOfCpuWaste { function, .. }) if is_garbage => format!("and {function} allocates most"),
+            Some(FunctionShareOfCpuWaste { function, share }) if *share < 0.95 => format!("most of all in {function}"),
             _ => format!("in {}", self.function_to_investigate()),
         };
         format!("{} with {:.0} % of its CPU time{cores}, {place}", self.title, self.share * 100.0)
@@ -204,7 +204,7 @@ impl<'a> Calls<'a> {
         shares
     }
 
-    fn rank_allocators(&self) -> Vec<CpuWastingCaller> {
+    fn rank_allocators(&self) -> Vec<FunctionShareOfCpuWaste> {
         let mut costs = BTreeMap::new();
         for (owner, value) in self.nodes.iter().filter_map(|node| Some((node.owner?.1, node.value))) {
             *costs.entry(self.names[owner]).or_default() += value;
@@ -214,19 +214,19 @@ impl<'a> Calls<'a> {
 }
 
 impl Shares<'_> {
-    fn rank_callers(&self) -> Vec<CpuWastingCaller> {
+    fn rank_callers(&self) -> Vec<FunctionShareOfCpuWaste> {
         rank(&self.callers, self.total)
     }
 }
 
-fn rank(costs: &BTreeMap<&str, f64>, total: f64) -> Vec<CpuWastingCaller> {
+fn rank(costs: &BTreeMap<&str, f64>, total: f64) -> Vec<FunctionShareOfCpuWaste> {
     let mut ranked: Vec<(&str, f64)> = costs.iter().map(|(name, cost)| (*name, cost / total)).collect();
     ranked.retain(|(_, share)| *share >= CALLER_SHARE_MIN);
     ranked.sort_by(|one, other| other.1.total_cmp(&one.1));
     ranked
         .into_iter()
         .take(CALLERS_MAX)
-        .map(|(name, share)| CpuWastingCaller { function: name.to_owned(), share })
+        .map(|(name, share)| FunctionShareOfCpuWaste { function: name.to_owned(), share })
         .collect()
 }
 

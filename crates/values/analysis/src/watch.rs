@@ -16,24 +16,20 @@ mod uptime;
 mod leak;
 mod outlier;
 
-pub use self::fleet::IntervalIndex;
 pub use self::fleet::{
-    DeployedVersion, ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory,
-    TimeSpan, USAGE_INTERVAL_MS, environment_name_from_labels,
+    DeployedVersion, IntervalIndex, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn,
+    ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS, environment_name_from_labels,
 };
-pub use self::leak::{InsufficientHistoryError, LeakCandidateSnapshots, UsageByInterval};
 pub use self::leak::{
-    LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakDetectionSensitivity, LeakVerdict, ResourceLeak,
-    list_leak_candidates,
+    HeldAmountByInterval, InsufficientHistoryError, LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots,
+    LeakDetectionSensitivity, LeakDetector, LeakVerdict, ResourceLeak, list_leak_candidates,
 };
 pub use self::outlier::{CpuOutlierProcess, find_cpu_outlier_processes};
-pub use self::regression::RegressionImpact;
-pub use self::regression::{Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
+pub use self::regression::{Regression, RegressionCause, RegressionImpact, RegressionInEnvironment, RegressionOnset};
 pub use self::requests::RequestRateSeries;
 pub use self::search::{REGRESSION_LOOKBACK_MS, RELEASE_OBSERVATION_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
-pub use crate::judge::growth::{CostGrowth, FleetResourceUsage, NoVerdictReason};
-pub use crate::judge::subject::DisplayRate;
-pub use crate::judge::subject::MeasuredResource;
+pub use crate::judge::growth::{AverageProcessUsage, CostGrowth, NoVerdictReason};
+pub use crate::judge::subject::{MeasuredResource, RateWithUnit};
 
 #[cfg(test)]
 mod tests;

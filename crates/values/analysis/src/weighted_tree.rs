@@ -4,12 +4,10 @@
 mod calls;
 
 use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::tree::InputTreeNode;
-use flamelake_model::tree::{Tree, TreeView};
+use flamelake_model::tree::{InputTreeNode, Tree, TreeView};
 
-pub use self::calls::CallTreeLimits;
-pub use self::calls::CallTreeStart;
-use crate::report::{Flamebearer, ScaledFlameGraph};
+pub use self::calls::{CallTreeLimits, CallTreeStart};
+use crate::report::{FlameGraphWithUnitFactor, Flamebearer};
 
 /// When profiles have different weights, the values of a flame graph are scaled to integers with this total. JavaScript adds integers of
 /// this size exactly.
@@ -81,7 +79,7 @@ impl WeightedCallTree {
     /// Returns a tree of integers, and the factor that converts those integers to the weighted values.
     ///
     /// If all profiles have the same weight, the integers are the plain sums of the stored values.
-    pub fn into_integer_tree_and_scale(self) -> IntegerCallTree {
+    pub fn into_integer_tree(self) -> IntegerCallTree {
         let total = self.total();
         if self.factor.is_some() || total <= 0.0 {
             return IntegerCallTree { tree: self.sums, scale: self.factor.unwrap_or(1.0) };
@@ -106,16 +104,19 @@ pub struct IntegerCallTree {
     pub scale: f64,
 }
 
-/// Lays out the result of [`WeightedCallTree::into_integer_tree_and_scale`] as a flame graph of about `max_nodes` nodes.
-pub fn tree_to_flame_graph(tree: &Tree, value_multiplier: f64, max_nodes: Option<usize>) -> ScaledFlameGraph {
-    tree_view_to_flame_graph(&tree.view(max_nodes), value_multiplier)
+/// Lays out the result of [`WeightedCallTree::into_integer_tree`] as a flame graph of about `max_nodes` nodes.
+pub fn tree_to_flame_graph(tree: &Tree, value_multiplier: f64, max_nodes: Option<usize>) -> FlameGraphWithUnitFactor {
+    tree_view_to_flame_graph(&tree.truncated_view(max_nodes), value_multiplier)
 }
 
 /// Lays out an already truncated call tree as a flame graph. `value_multiplier` is the factor that converts the tree's integers to a rate
 /// or an average.
-pub fn tree_view_to_flame_graph(truncated_tree: &TreeView<'_>, value_multiplier: f64) -> ScaledFlameGraph {
+pub fn tree_view_to_flame_graph(truncated_tree: &TreeView<'_>, value_multiplier: f64) -> FlameGraphWithUnitFactor {
     let FlameGraph { names, levels, total, max_self } = FlameGraph::new(truncated_tree);
-    ScaledFlameGraph { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale: value_multiplier }
+    FlameGraphWithUnitFactor {
+        flamebearer: Flamebearer { names, levels, num_ticks: total, max_self },
+        scale: value_multiplier,
+    }
 }
 
 /// Fractional weights, expressed as integer multiples of a common unit.
@@ -129,7 +130,7 @@ pub struct IntegerWeights {
 
 /// Converts fractional weights to integers in the same proportions. The integers are small enough to multiply values up to `sample_sum_max`
 /// without overflow. Returns `None` if rounding would then change a weight by more than 0.05 %.
-pub fn to_integer_weights_and_scale(fractional_weights: &[f64], sample_sum_max: i64) -> Option<IntegerWeights> {
+pub fn approximate_weights_as_integers(fractional_weights: &[f64], sample_sum_max: i64) -> Option<IntegerWeights> {
     if let [only] = fractional_weights {
         return Some(IntegerWeights { weights: vec![1], scale: *only });
     }
@@ -142,8 +143,8 @@ pub fn to_integer_weights_and_scale(fractional_weights: &[f64], sample_sum_max: 
 
 /// Scales down the numbers of a flame graph, so that JavaScript can represent them exactly. It divides the positions of each bar's edges
 /// instead of the bar's width. Rounding then cannot push a bar outside its parent.
-pub fn fit_to_js_safe_integers(flame_graph: ScaledFlameGraph) -> ScaledFlameGraph {
-    let ScaledFlameGraph { mut flamebearer, scale } = flame_graph;
+pub fn fit_to_js_safe_integers(flame_graph: FlameGraphWithUnitFactor) -> FlameGraphWithUnitFactor {
+    let FlameGraphWithUnitFactor { mut flamebearer, scale } = flame_graph;
     let divisor = flamebearer.num_ticks / TICKS as i64 + 1;
     flamebearer.num_ticks /= divisor;
     flamebearer.max_self = 0;
@@ -157,7 +158,7 @@ pub fn fit_to_js_safe_integers(flame_graph: ScaledFlameGraph) -> ScaledFlameGrap
             flamebearer.max_self = flamebearer.max_self.max(*own);
         }
     }
-    ScaledFlameGraph { flamebearer, scale: scale * divisor as f64 }
+    FlameGraphWithUnitFactor { flamebearer, scale: scale * divisor as f64 }
 }
 
 #[cfg(test)]

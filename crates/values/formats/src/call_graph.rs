@@ -24,7 +24,7 @@ use crate::stacks::{ROOT, Stacks};
 const PLACES_MAX: usize = 20_000;
 
 /// The label that marks a series whose stacks were estimated from a call graph.
-pub(crate) const ESTIMATED_LABEL: (&str, &str) = (label_name::LABEL_MARKING_ESTIMATED_STACKS, "true");
+pub(crate) const ESTIMATED_LABEL: (&str, &str) = (label_name::HAS_ESTIMATED_STACKS_LABEL, "true");
 
 /// A function in the call graph. `name` and `file` are indexes into the file's string table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]

@@ -123,7 +123,7 @@ fn add_tags(event: &Event, parts: &[Part], mut source: IngestQueryParams) -> Res
     }
     for (name, value) in tags.split(',').map(str::trim).map(|tag| tag.split_once(':').unwrap_or((tag, "true"))) {
         if !name.is_empty()
-            && !WellKnownLabelKind::Noise.applies_to_label_name(name)
+            && !WellKnownLabelKind::Noise.includes_label_name(name)
             && !DROPPED.iter().any(|start| name.starts_with(start))
         {
             let name = RENAMED.iter().find(|(tag, _)| *tag == name).map_or(name, |(_, label)| label);

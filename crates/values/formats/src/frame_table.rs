@@ -52,7 +52,7 @@ impl FrameTable {
 
     /// Interns a frame by name and returns its id.
     pub(crate) fn intern_name(&mut self, name: &[u8]) -> Result<u32, DecodeError> {
-        self.tables.intern_location(name, 0).map(|frame| frame as u32)
+        self.tables.intern_location_for_line(name, 0).map(|frame| frame as u32)
     }
 
     /// Interns a frame with a source position. Functions with the same name in different files stay distinct.
@@ -103,7 +103,7 @@ impl FrameTable {
         line: i64,
     ) -> Result<u32, DecodeError> {
         if filename == 0 && start_line == 0 {
-            return self.tables.intern_location_by_name_id(name, line).map(|frame| frame as u32);
+            return self.tables.intern_location_by_string_index(name, line).map(|frame| frame as u32);
         }
         self.of_function((name, filename, start_line, 0), line)
     }

@@ -114,7 +114,7 @@ pub(crate) fn series(
     } else if is_gauge_profile_type(&format!(":{name}")) {
         &[]
     } else {
-        &[(label_name::LABEL_LISTING_GAUGE_TYPES, "*")]
+        &[(label_name::GAUGE_SAMPLE_TYPES_LABEL, "*")]
     };
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let is_empty = tables.sample_count() == 0;

@@ -47,7 +47,7 @@ pub use detect::{
     FormatDetectionError, UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR, detect_unsupported_compressed_profile,
 };
 pub use format::ProfileFileFormat;
-pub use pprof::{derive_profile_name, is_average_aggregation};
+pub use pprof::{infer_name_label, is_average_aggregation};
 pub use series::{DecodedRequestBody, IncomingSeries, ProfileContent, UnvalidatedProfile};
 pub use text_type::is_short_profile_type_name;
 pub use unpack::{decompress, is_compressed};

@@ -11,8 +11,7 @@ use flamelake_pprof::reader::{ProtobufErrorMessage, ProtobufReader, WIRE_TYPE_LE
 use flamelake_pprof::{DecodeError, ProtobufFieldValue, append_field, sanitise_profile_type_part};
 use serde::Deserialize;
 
-use crate::{DecodeLimits, FormatError, IngestQueryParams};
-use crate::{IncomingSeries, ProfileContent};
+use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams, ProfileContent};
 
 /// The end of the year 1970, in Unix nanoseconds. A profile with an earlier timestamp is treated as having no timestamp.
 const YEAR_1970_NS: i64 = 365 * 24 * 3600 * 1_000_000_000;
@@ -52,7 +51,7 @@ pub fn is_average_aggregation(client_aggregation_type: &str) -> bool {
 ///
 /// # Errors
 /// If the bytes are not a pprof message. If they are recognised as something else, such as an HTML page, the error says so.
-pub fn derive_profile_name(uncompressed_pprof: &[u8]) -> Result<String, DecodeError> {
+pub fn infer_name_label(uncompressed_pprof: &[u8]) -> Result<String, DecodeError> {
     Ok(parts(uncompressed_pprof)?.name(None))
 }
 
@@ -95,7 +94,7 @@ pub(crate) fn series(
         append_field(&mut message, 10, ProtobufFieldValue::Int(source.duration_ns() as u64));
     }
     let mut declared = vec![
-        (label_name::LABEL_LISTING_GAUGE_TYPES, states.as_str()),
+        (label_name::GAUGE_SAMPLE_TYPES_LABEL, states.as_str()),
         (label_name::CONVERT_TO_DELTAS_LABEL, if is_cumulative { "true" } else { "" }),
     ];
     declared.retain(|(_, value)| !value.is_empty());

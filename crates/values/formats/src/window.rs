@@ -20,9 +20,9 @@ pub(crate) fn move_into_window(decoded: &mut DecodedRequestBody, now_ns: i64, li
             ProfileContent::Pprof(_) => None,
         })
         .unzip();
-    let starts = || all.iter().map(|tables| tables.time_ns());
+    let starts = || all.iter().map(|tables| tables.start_time_ns());
     let Some((first, last)) = starts().min().zip(starts().max()) else { return };
-    let end = all.iter().map(|tables| tables.time_ns().saturating_add(tables.duration_ns())).fold(last, i64::max);
+    let end = all.iter().map(|tables| tables.start_time_ns().saturating_add(tables.duration_ns())).fold(last, i64::max);
     // Stay slightly below the maximum age, because ingestion checks the age again a moment later.
     let age_ns = limits.age_max_ns - limits.age_max_ns / 60;
     let oldest = if age_ns == 0 { i64::MIN } else { now_ns.saturating_sub(age_ns) };
@@ -50,7 +50,8 @@ pub(crate) fn move_into_window(decoded: &mut DecodedRequestBody, now_ns: i64, li
     // serves as its timestamp.
     let is_end_taken = first == last && (oldest..newest).contains(&end);
     let target = if is_end_taken { end } else { now_ns };
-    all.iter_mut().for_each(|tables| tables.set_time_ns(target.saturating_sub(last.saturating_sub(tables.time_ns()))));
+    all.iter_mut()
+        .for_each(|tables| tables.set_time_ns(target.saturating_sub(last.saturating_sub(tables.start_time_ns()))));
     decoded.warnings.push(match (is_end_taken, first == last) {
         (true, _) => format!("{why}: it was stored with its end time"),
         (false, true) => format!("{why}: it was stored with the current time"),
@@ -87,7 +88,7 @@ mod tests {
         let ages = decoded.series.iter().map(|series| {
             let ProfileContent::Tables(tables) = &series.profiles[0].content else { panic!("tables") };
             assert_eq!(tables.duration_ns(), duration_nanos);
-            (source.from_ns - tables.time_ns()) / (60 * SECOND_NS)
+            (source.from_ns - tables.start_time_ns()) / (60 * SECOND_NS)
         });
         (ages.collect(), decoded.warnings.concat())
     }

@@ -60,7 +60,7 @@ fn growth(criterion: &mut Criterion) {
                 bencher.iter(|| {
                     let mut all = Tree::new();
                     encoded.iter().for_each(|part| all.merge_encoded(part).expect("written by encode"));
-                    black_box(FlameGraph::new(&all.view(Some(2048))).levels.len())
+                    black_box(FlameGraph::new(&all.truncated_view(Some(2048))).levels.len())
                 });
             });
         }
@@ -74,7 +74,7 @@ fn draw(criterion: &mut Criterion) {
     group.throughput(Throughput::Elements(tree.len() as u64));
     for max_nodes in [Some(8192), None] {
         group.bench_function(format!("{max_nodes:?}"), |bencher| {
-            bencher.iter(|| black_box(FlameGraph::new(&tree.view(max_nodes)).levels.len()));
+            bencher.iter(|| black_box(FlameGraph::new(&tree.truncated_view(max_nodes)).levels.len()));
         });
     }
     group.finish();

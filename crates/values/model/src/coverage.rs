@@ -6,7 +6,7 @@
 //! if they are in the same cell and no gap of more than [`CONTINUOUS_PROFILING_GAP_MAX_MS`] separates them. The summaries therefore depend
 //! only on the pushes, not on where they are stored.
 
-use crate::process::SampleLabelNames;
+use crate::process::SampleLabelNamesByService;
 use crate::selection::ProfileSelectionCriteria;
 use crate::sorted::merge_sorted;
 use crate::{Labels, ProfileId};
@@ -19,20 +19,20 @@ pub const CONTINUOUS_PROFILING_GAP_MAX_MS: i64 = 120_000;
 ///
 /// The label's value is the pool's weight times 1,000,000. The weight compensates for gaps between profiles. For example, if each process
 /// is profiled for 10 of every 60 seconds, the weight is 6. Without gaps it is 1.
-pub const PROCESS_POOL_LABEL: &str = "__pool__";
-/// The factor by which the number in the label [`PROCESS_POOL_LABEL`] is scaled. That number is a weight that compensates for the gaps
+pub const POOLED_PROCESSES_WEIGHT_LABEL: &str = "__pool__";
+/// The factor by which the number in the label [`POOLED_PROCESSES_WEIGHT_LABEL`] is scaled. That number is a weight that compensates for the gaps
 /// between profiles, and a weight of 1 is written as 1,000,000.
-pub const POOL_WEIGHT_FIXED_POINT_SCALE: f64 = 1e6;
+pub const POOL_WEIGHT_LABEL_MULTIPLIER: f64 = 1e6;
 
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
 pub type GroupByValues = Vec<Option<String>>;
 
-/// An index into the list `summaries` of a [`PushSummariesOfProcess`].
-pub type SummaryIndex = u32;
+/// An index into the list `summaries` of a [`ProcessProfilingActivity`].
+pub type PushSummaryIndex = u32;
 
 /// A validated query that reports when each process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug)]
-pub struct PushSummariesQuery {
+pub struct ProfilingActivityQuery {
     /// The profiles to sum. A matcher on a label of individual samples, such as a thread name, restricts which samples are summed, but not
     /// which pushes are reported. A push without matching samples is reported with a sum of 0.
     pub selection: ProfileSelectionCriteria,
@@ -45,8 +45,8 @@ pub struct PushSummariesQuery {
     pub cell_ms: i64,
     /// The labels that are already known to describe individual samples, such as a thread name. They are ignored when the process of a
     /// series is identified.
-    pub sample_labels: SampleLabelNames,
-    /// If true, the continuously profiled processes of a service may be reported as a single process, called a [pool](PROCESS_POOL_LABEL).
+    pub sample_labels: SampleLabelNamesByService,
+    /// If true, the continuously profiled processes of a service may be reported as a single process, called a [pool](POOLED_PROCESSES_WEIGHT_LABEL).
     /// This applies only if the query selects and groups by no label other than the service name.
     pub may_pool: bool,
 }
@@ -114,7 +114,11 @@ pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, t
 /// Appends a push to a list of push summaries. If possible, the push is merged into the last summary, which keeps the list short while
 /// pushes arrive in order.
 #[inline]
-pub fn add_push(summaries: &mut Vec<ConsecutivePushesSummary>, single_push: ConsecutivePushesSummary, time_bucket_ms: i64) {
+pub fn append_or_merge_push(
+    summaries: &mut Vec<ConsecutivePushesSummary>,
+    single_push: ConsecutivePushesSummary,
+    time_bucket_ms: i64,
+) {
     if !summaries
         .last_mut()
         .is_some_and(|last| last.first_ms <= single_push.first_ms && last.try_merge_next(&single_push, time_bucket_ms))
@@ -138,12 +142,12 @@ pub struct SampleSumsOfLabelGroup {
     pub group: GroupByValues,
     /// The group's sum of sample values for each run of consecutive pushes, as `(index, sum)` pairs sorted by index. The index refers to
     /// the process's list `summaries`. Sums wrap on overflow. A run has no pair if its pushes have no selected series in this group.
-    pub sums: Vec<(SummaryIndex, i64)>,
+    pub sums: Vec<(PushSummaryIndex, i64)>,
 }
 
 impl SampleSumsOfLabelGroup {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
-    pub fn sort_and_sum_duplicates(indexes_and_sums: &mut Vec<(SummaryIndex, i64)>) {
+    pub fn sort_and_sum_duplicates(indexes_and_sums: &mut Vec<(PushSummaryIndex, i64)>) {
         indexes_and_sums.sort_by_key(|(summary, _)| *summary);
         indexes_and_sums.dedup_by(|next, sum| {
             let is_same = next.0 == sum.0;
@@ -157,8 +161,8 @@ impl SampleSumsOfLabelGroup {
 
 /// When one process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PushSummariesOfProcess {
-    /// The labels that identify the process, as returned by [`SampleLabelNames::process_labels`].
+pub struct ProcessProfilingActivity {
+    /// The labels that identify the process, as returned by [`SampleLabelNamesByService::process_labels`].
     pub labels: Labels,
     /// The process's pushes, sorted by time, with consecutive pushes combined into one summary where possible. Never empty.
     pub summaries: Vec<ConsecutivePushesSummary>,
@@ -166,7 +170,7 @@ pub struct PushSummariesOfProcess {
     pub groups: Vec<SampleSumsOfLabelGroup>,
 }
 
-impl PushSummariesOfProcess {
+impl ProcessProfilingActivity {
     fn count_points(&self) -> usize {
         self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
     }
@@ -194,31 +198,32 @@ impl PushSummariesOfProcess {
     }
 }
 
-/// The result of a [`PushSummariesQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
+/// The result of a [`ProfilingActivityQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PushSummaries {
+pub struct ProfilingActivity {
     /// The width in milliseconds of the time buckets ("cells") by which pushes were summarised. It is copied from the query.
     pub cell_ms: i64,
     /// Newly discovered labels that vary between the samples of one push, such as a thread name. The query did not list them in
     /// `sample_labels`, so they would make one process look like several. If there are any, the result has no processes, and the query must
     /// be repeated with these labels added.
-    pub new_sample_labels: SampleLabelNames,
+    pub new_sample_labels: SampleLabelNamesByService,
     /// Whether any selected series holds snapshots, such as memory in use, instead of amounts that add up over time. A series holds
     /// snapshots if its profile type implies so, or if the client that pushed it declared so.
     pub has_states: bool,
     /// The pushes of each process, sorted by the process's labels.
-    pub processes: Vec<PushSummariesOfProcess>,
+    pub processes: Vec<ProcessProfilingActivity>,
 }
 
-impl PushSummaries {
+impl ProfilingActivity {
     /// The bytes of memory for one data point of the result, which consists of one push summary and one sum.
-    pub const BYTES_PER_DATA_POINT: usize = size_of::<ConsecutivePushesSummary>() + size_of::<(SummaryIndex, i64)>();
+    pub const BYTES_PER_DATA_POINT: usize =
+        size_of::<ConsecutivePushesSummary>() + size_of::<(PushSummaryIndex, i64)>();
 
     /// Creates an empty result.
     pub fn new(time_bucket_ms: i64) -> Self {
         Self {
             cell_ms: time_bucket_ms,
-            new_sample_labels: SampleLabelNames::default(),
+            new_sample_labels: SampleLabelNamesByService::default(),
             has_states: false,
             processes: Vec::new(),
         }
@@ -235,7 +240,8 @@ impl PushSummaries {
         self.has_states |= other.has_states;
         let cell_ms = self.cell_ms;
         let processes = std::mem::take(&mut self.processes);
-        let by_labels = |left: &PushSummariesOfProcess, right: &PushSummariesOfProcess| left.labels.cmp(&right.labels);
+        let by_labels =
+            |left: &ProcessProfilingActivity, right: &ProcessProfilingActivity| left.labels.cmp(&right.labels);
         self.processes = merge_sorted(processes, other.processes, by_labels, |process, same_process| {
             process.merge(same_process, cell_ms);
             true
@@ -245,7 +251,7 @@ impl PushSummaries {
     /// Counts the data points of the result, to compare them with the size limit of a query result. Each process contributes its number of
     /// push summaries or its number of sums, whichever is larger.
     pub fn count_points(&self) -> usize {
-        self.processes.iter().map(PushSummariesOfProcess::count_points).sum()
+        self.processes.iter().map(ProcessProfilingActivity::count_points).sum()
     }
 }
 
@@ -258,15 +264,15 @@ mod tests {
     const CELL_MS: i64 = 600_000;
 
     /// Builds the coverage of one process from pushes given as `(time in seconds, duration in seconds, group, value)`.
-    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> PushSummaries {
-        let mut all = PushSummaries::new(CELL_MS);
+    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> ProfilingActivity {
+        let mut all = ProfilingActivity::new(CELL_MS);
         for &(time, duration, group, value) in pushes {
-            let process = PushSummariesOfProcess {
+            let process = ProcessProfilingActivity {
                 labels: Labels::default(),
                 summaries: vec![ConsecutivePushesSummary::from_single_profile(time * 1000, duration * 1_000_000_000)],
                 groups: vec![SampleSumsOfLabelGroup { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
             };
-            all.merge(PushSummaries { processes: vec![process], ..PushSummaries::new(CELL_MS) });
+            all.merge(ProfilingActivity { processes: vec![process], ..ProfilingActivity::new(CELL_MS) });
         }
         all
     }
@@ -288,7 +294,7 @@ mod tests {
         ) {
             let mut sorted: Vec<_> = pushes.iter().map(|(push, _)| *push).collect();
             sorted.sort_unstable();
-            let mut merged = PushSummaries::new(CELL_MS);
+            let mut merged = ProfilingActivity::new(CELL_MS);
             for source in 0..3 {
                 merged.merge(coverage(&pushes.iter().filter(|it| it.1 == source).map(|it| it.0).collect::<Vec<_>>()));
             }

@@ -29,7 +29,7 @@ impl SupplementaryDebugFileLink {
 
 /// Returns the id by which other files refer to a supplementary file, in lower-case hex. Both arguments come from the supplementary file
 /// itself. The id is the checksum in its `.debug_sup` section, or else its build id.
-pub fn dwz_supplement_file_id(debug_sup_section: Option<&[u8]>, own_build_id: Option<&[u8]>) -> Option<String> {
+pub fn debug_sup_checksum_or_build_id(debug_sup_section: Option<&[u8]>, own_build_id: Option<&[u8]>) -> Option<String> {
     let own = debug_sup_section.and_then(read_debug_sup).filter(|(is_supplement, _)| *is_supplement);
     own.map(|(_, link)| link.id).or_else(|| own_build_id.map(hex::encode))
 }
@@ -74,7 +74,7 @@ mod tests {
         assert_eq!(link(".debug_sup", b"\x05\0\0../a.debug\0\x02\x1f\0"), expected);
         assert_eq!(link(".debug_sup", b"\x05\0\0../a.debug\0\x03\x1f\0"), None);
         assert_eq!(link(".debug_sup", b"\x05\0\x01\0\x02\x1f\0"), None);
-        assert_eq!(dwz_supplement_file_id(Some(b"\x05\0\x01\0\x02\x1f\0"), None).as_deref(), Some("1f00"));
+        assert_eq!(debug_sup_checksum_or_build_id(Some(b"\x05\0\x01\0\x02\x1f\0"), None).as_deref(), Some("1f00"));
     }
 
     #[test]

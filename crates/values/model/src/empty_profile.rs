@@ -9,8 +9,8 @@
 use crate::{Labels, LabelsBuilder, label_name};
 
 /// The profile type id of a series, whether or not its profiles are empty.
-pub fn profile_type_of_series(labels: &Labels) -> Option<&str> {
-    labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::TYPE_LABEL_FOR_EMPTY_PROFILES))
+pub fn profile_type_from_labels(labels: &Labels) -> Option<&str> {
+    labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::EMPTY_PROFILE_TYPE_LABEL))
 }
 
 /// Whether `name` is `__empty__`, `__states__` or `__hourly__`. These hidden labels describe how to interpret the values of a series, and
@@ -18,27 +18,27 @@ pub fn profile_type_of_series(labels: &Labels) -> Option<&str> {
 pub fn is_storage_marker_label(name: &str) -> bool {
     matches!(
         name,
-        label_name::TYPE_LABEL_FOR_EMPTY_PROFILES
-            | label_name::LABEL_LISTING_GAUGE_TYPES
-            | label_name::LABEL_MARKING_HOURLY_SUMS
+        label_name::EMPTY_PROFILE_TYPE_LABEL
+            | label_name::GAUGE_SAMPLE_TYPES_LABEL
+            | label_name::HOURLY_SUM_WEIGHT_LABEL
     )
 }
 
 /// Whether the series holds empty profiles.
-pub fn is_series_of_empty_profiles(labels: &Labels) -> bool {
-    labels.get(label_name::PROFILE_TYPE).is_none() && labels.get(label_name::TYPE_LABEL_FOR_EMPTY_PROFILES).is_some()
+pub fn has_empty_profile_marker(labels: &Labels) -> bool {
+    labels.get(label_name::PROFILE_TYPE).is_none() && labels.get(label_name::EMPTY_PROFILE_TYPE_LABEL).is_some()
 }
 
 /// Returns the labels under which the empty profiles of a series are stored: `__profile_type__` is renamed to `__empty__`.
-pub fn labels_for_empty_profiles(labels: &Labels) -> Labels {
-    rename(labels, label_name::PROFILE_TYPE, label_name::TYPE_LABEL_FOR_EMPTY_PROFILES)
+pub fn with_empty_profile_marker(labels: &Labels) -> Labels {
+    rename(labels, label_name::PROFILE_TYPE, label_name::EMPTY_PROFILE_TYPE_LABEL)
 }
 
 /// For a series of empty profiles, renames the label `__empty__` back to `__profile_type__`. Other series are returned unchanged. Match
 /// selectors against the result.
-pub fn restore_profile_type_label(labels: &Labels) -> Labels {
-    if is_series_of_empty_profiles(labels) {
-        rename(labels, label_name::TYPE_LABEL_FOR_EMPTY_PROFILES, label_name::PROFILE_TYPE)
+pub fn without_empty_profile_marker(labels: &Labels) -> Labels {
+    if has_empty_profile_marker(labels) {
+        rename(labels, label_name::EMPTY_PROFILE_TYPE_LABEL, label_name::PROFILE_TYPE)
     } else {
         labels.clone()
     }
@@ -60,11 +60,11 @@ mod tests {
     fn a_marked_series_keeps_its_type_where_no_selector_of_types_finds_it() {
         let id = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
         let busy = Labels::from_pairs([(label_name::PROFILE_TYPE, id), ("pod", "a")]);
-        let idle = labels_for_empty_profiles(&busy);
+        let idle = with_empty_profile_marker(&busy);
         assert_eq!(idle.to_string(), format!(r#"{{__empty__="{id}", pod="a"}}"#));
-        assert_eq!((profile_type_of_series(&busy), profile_type_of_series(&idle)), (Some(id), Some(id)));
-        assert_eq!((is_series_of_empty_profiles(&busy), is_series_of_empty_profiles(&idle)), (false, true));
-        assert_eq!((restore_profile_type_label(&busy), restore_profile_type_label(&idle)), (busy.clone(), busy));
+        assert_eq!((profile_type_from_labels(&busy), profile_type_from_labels(&idle)), (Some(id), Some(id)));
+        assert_eq!((has_empty_profile_marker(&busy), has_empty_profile_marker(&idle)), (false, true));
+        assert_eq!((without_empty_profile_marker(&busy), without_empty_profile_marker(&idle)), (busy.clone(), busy));
         assert_eq!(idle.filtered(|label| !is_storage_marker_label(&label.name)).to_string(), r#"{pod="a"}"#);
     }
 }

@@ -112,7 +112,12 @@ impl FunctionSearchResult {
     }
 
     /// Records that a function occurs in a service. If the search result is then too large, the alphabetically last names are removed.
-    pub fn add(&mut self, function_name: &str, service_name: &str, occurrence: FunctionOccurrence) {
+    pub fn record_function_in_service(
+        &mut self,
+        function_name: &str,
+        service_name: &str,
+        occurrence: FunctionOccurrence,
+    ) {
         if !self.has_room_for(function_name) {
             self.more = true;
             return;
@@ -141,13 +146,13 @@ impl FunctionSearchResult {
         self.more |= part.more;
         for (name, places) in part.functions {
             for (service, place) in places {
-                self.add(&name, &service, place);
+                self.record_function_in_service(&name, &service, place);
             }
         }
     }
 
     /// Number of (function, service) pairs.
-    pub fn count_occurrences(&self) -> usize {
+    pub fn count_function_service_pairs(&self) -> usize {
         self.places
     }
 }
@@ -165,7 +170,7 @@ mod tests {
                 first: TimestampNs(*at),
                 last: TimestampNs(*at),
             };
-            index.add(name, service, place);
+            index.record_function_in_service(name, service, place);
         }
         index
     }
@@ -193,7 +198,7 @@ mod tests {
             let mut all = FunctionSearchResult::new(2);
             order.into_iter().for_each(|at| all.merge(parts[at].clone()));
             assert_eq!(text(&all), expected);
-            assert_eq!(all.count_occurrences(), 3);
+            assert_eq!(all.count_function_service_pairs(), 3);
         }
         assert_eq!(text(&part(2, &[("b", "s", 1), ("a", "s", 2)])), "a: s 2..2 1 types; b: s 1..1 1 types");
     }

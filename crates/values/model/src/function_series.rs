@@ -32,7 +32,7 @@ pub enum FunctionSelector {
 
 impl FunctionSelector {
     /// Whether no function is selected, as in a query that needs only the sum over all functions.
-    pub fn selects_nothing(&self) -> bool {
+    pub fn is_empty_name_set(&self) -> bool {
         matches!(self, Self::Names(names) if names.is_empty())
     }
 
@@ -73,7 +73,7 @@ impl FunctionSeriesQuery {
     /// Returns a copy of this query with one time bucket that spans all the original buckets. For example, a query from 100 to 130 with a
     /// step of 10 gets one bucket from 90 to 130. It starts at 90 because the first original bucket ends at 100.
     #[must_use]
-    pub fn with_time_steps_merged(&self) -> Self {
+    pub fn with_steps_merged_into_one(&self) -> Self {
         let last = self.last_point_time();
         let length = last.0.saturating_sub(self.selection.range.start().0);
         self.over(last, last, length.saturating_add(self.step_ms))
@@ -85,7 +85,7 @@ impl FunctionSeriesQuery {
     /// Buckets are aligned to the end of the range, so the newest profiles always count. A remainder of less than one bucket at the start
     /// is left out.
     #[must_use]
-    pub fn with_only_full_steps(&self, step_ms: i64) -> Self {
+    pub fn with_time_steps_inside_range(&self, step_ms: i64) -> Self {
         let start = self.selection.range.start();
         let end = self.selection.range.end();
         let length = end.0.saturating_sub(start.0).max(1);
@@ -96,7 +96,7 @@ impl FunctionSeriesQuery {
 
     /// Returns a query that sums exactly the profiles of this query's time range into a single time bucket.
     #[must_use]
-    pub fn with_range_as_single_bucket(&self) -> Self {
+    pub fn with_one_step_covering_range(&self) -> Self {
         let start = self.selection.range.start();
         let end = self.selection.range.end();
         self.clipped(end, end.0.saturating_sub(start.0).max(1))
@@ -373,18 +373,18 @@ mod tests {
             format!("{}..{} by {}", from.to_ms(), to.to_ms(), query.step_ms)
         };
         assert_eq!(text(query(100, 135, 10)), "90..130 by 10");
-        assert_eq!(text(query(100, 135, 10).with_time_steps_merged()), "90..130 by 40");
-        assert_eq!(query(100, 135, 10).with_time_steps_merged().last_point_time(), TimestampMs(130));
-        assert_eq!(text(query(100, 135, 7).with_only_full_steps(10)), "105..135 by 10");
-        assert_eq!(text(query(100, 135, 7).with_only_full_steps(i64::MAX)), "100..135 by 35");
-        assert_eq!(text(query(100, 100, 7).with_only_full_steps(5)), "99..100 by 1");
+        assert_eq!(text(query(100, 135, 10).with_steps_merged_into_one()), "90..130 by 40");
+        assert_eq!(query(100, 135, 10).with_steps_merged_into_one().last_point_time(), TimestampMs(130));
+        assert_eq!(text(query(100, 135, 7).with_time_steps_inside_range(10)), "105..135 by 10");
+        assert_eq!(text(query(100, 135, 7).with_time_steps_inside_range(i64::MAX)), "100..135 by 35");
+        assert_eq!(text(query(100, 100, 7).with_time_steps_inside_range(5)), "99..100 by 1");
         let points =
             |query: FunctionSeriesQuery| (query.selection.range.start().0, query.last_point_time().0, text(query));
         assert_eq!(points(query(100, 135, 10).clipped_to_time_range()), (100, 140, "100..135 by 10".to_owned()));
         assert_eq!(points(query(100, 130, 10).clipped_to_time_range()), (100, 130, "100..130 by 10".to_owned()));
         assert_eq!(points(query(100, 100, 10).clipped_to_time_range()), (100, 100, "90..100 by 10".to_owned()));
         assert_eq!(points(query(103, 130, 7).with_aligned_buckets(10)), (109, 139, "103..130 by 10".to_owned()));
-        assert_eq!(points(query(103, 103, 7).with_range_as_single_bucket()), (103, 103, "103..103 by 1".to_owned()));
+        assert_eq!(points(query(103, 103, 7).with_one_step_covering_range()), (103, 103, "103..103 by 1".to_owned()));
     }
 
     #[test]

@@ -42,7 +42,7 @@ pub struct HeatmapQuery {
 /// Identifies one profile or span in a heatmap, among those with the same group-by label values. When partial results are merged, the
 /// values of entries with equal keys are summed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct HeatmapDotKey {
+pub struct HeatmapProfileOrSpanKey {
     /// When the profile was taken.
     pub time: TimestampNs,
     /// The profile's id. All zero if the dot represents a span.
@@ -58,7 +58,7 @@ pub struct HeatmapDotKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeatmapDot {
     /// The time and the ids that identify this profile or span.
-    pub key: HeatmapDotKey,
+    pub key: HeatmapProfileOrSpanKey,
     /// The sum of the sample values of this profile or span. It wraps on overflow.
     pub value: i64,
     /// The labels that are the same in all series that contribute to this profile or span, except the group-by labels. Empty unless the
@@ -119,7 +119,7 @@ mod tests {
 
     fn dots(group: &str, dots: &[(i64, u8, i64, &str)]) -> HeatmapDotGroup {
         let dot = |&(at, id, value, pod): &(i64, u8, i64, &str)| HeatmapDot {
-            key: HeatmapDotKey {
+            key: HeatmapProfileOrSpanKey {
                 time: TimestampNs(at),
                 profile_id: ProfileId([id; 16]),
                 span_id: 0,

@@ -48,7 +48,7 @@ use WellKnownLabelKind::{
 impl WellKnownLabelKind {
     /// The labels that describe where a process is deployed. Processes that differ in one of them serve different traffic or run different
     /// programs, so they are not compared with each other.
-    pub const DEPLOYMENT_IDENTITY: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
+    pub const DEPLOYMENT_LOCATION_KINDS: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
     /// The labels by which users identify a process, in order of preference.
     pub const PROCESS_IDENTITY: [Self; 3] = [Pod, Instance, Host];
 
@@ -82,7 +82,7 @@ impl WellKnownLabelKind {
     }
 
     /// Whether a label has this meaning.
-    pub fn applies_to_label_name(self, name: &str) -> bool {
+    pub fn includes_label_name(self, name: &str) -> bool {
         self.label_names().contains(&name)
     }
 

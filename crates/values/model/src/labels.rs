@@ -10,7 +10,7 @@ pub mod label_name {
     /// The service that a profile comes from. Stored data is partitioned by this label.
     pub const SERVICE_NAME: &str = "service_name";
     /// Copy of `service_name`, set by the server.
-    pub const INTERNAL_SERVICE_NAME_LABEL: &str = "__service_name__";
+    pub const SERVICE_NAME_COPY_LABEL: &str = "__service_name__";
     /// The five-part profile type id, set by the server.
     pub const PROFILE_TYPE: &str = "__profile_type__";
     /// The sample type of a profile, such as `cpu`.
@@ -31,21 +31,21 @@ pub mod label_name {
     /// above 0.
     pub const SESSION_ID: &str = "__session_id__";
     /// `true` on profiles that a sampling rule did not select for full storage. Only their totals are stored, without stacks.
-    pub const SAMPLED_OUT_MARKER: &str = "__sampled__";
+    pub const TOTALS_ONLY_LABEL: &str = "__sampled__";
     /// Names the sampling rule under which a profile was kept. A sampling rule stores only a share of the pushed profiles. Clients see the
     /// value as an annotation, not as a label.
-    pub const SAMPLING_RULE: &str = "__sampled_by__";
+    pub const SAMPLING_RULE_LABEL: &str = "__sampled_by__";
     /// The profile type id of a series of empty profiles, set by the server (see [`crate::empty_profile`]). Hidden from clients.
-    pub const TYPE_LABEL_FOR_EMPTY_PROFILES: &str = "__empty__";
+    pub const EMPTY_PROFILE_TYPE_LABEL: &str = "__empty__";
     /// Lists the sample types that a client declares to be snapshots, such as memory in use. The names are separated by colons, and `*`
     /// means all types. Hidden from clients.
-    pub const LABEL_LISTING_GAUGE_TYPES: &str = "__states__";
+    pub const GAUGE_SAMPLE_TYPES_LABEL: &str = "__states__";
     /// `true` if the stacks of a series are estimates, because the profiler recorded only the costs between direct callers and callees.
-    pub const LABEL_MARKING_ESTIMATED_STACKS: &str = "__estimated__";
+    pub const HAS_ESTIMATED_STACKS_LABEL: &str = "__estimated__";
     /// Marks a series of [hourly sums](crate::hourly), each of which combines one hour of profiles from many processes. The value is a
     /// weight in percent that compensates for gaps between those profiles. For example, it is 600 if they measured 10 of every 60 seconds.
     /// Hidden from clients.
-    pub const LABEL_MARKING_HOURLY_SUMS: &str = "__hourly__";
+    pub const HOURLY_SUM_WEIGHT_LABEL: &str = "__hourly__";
     /// The tenant of a series in the answer to a query. Never stored.
     pub const TENANT_ID: &str = "__tenant_id__";
     /// The SDK that sent the profile. Used for language detection.

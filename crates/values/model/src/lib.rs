@@ -47,7 +47,7 @@ pub mod function_index;
 pub mod heatmap;
 pub mod merge;
 
-pub use answer::AnswerWithMissingData;
+pub use answer::PossiblyIncompleteAnswer;
 pub use decimal::multiply_decimal_floor;
 pub use error_code::{ErrorCode, HasErrorCode, StatusError};
 pub use integers::{FastDivisorForMultiples, greatest_common_divisor};

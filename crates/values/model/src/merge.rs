@@ -115,9 +115,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
         let sum = sizes().sum::<usize>();
         let largest = sizes().max().unwrap_or(0);
         match self.result {
-            PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => {
-                estimate_pprof_merge_bytes(sum)
-            }
+            PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => estimate_pprof_merge_bytes(sum),
             PartialResult::FunctionSums(_) => sum,
             // Estimate the extra memory as half the size of all partial results except the largest. The largest becomes the merged result,
             // so it needs none. The others mostly repeat its entries, and each is freed once it is merged.
@@ -128,7 +126,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     /// Whether merging these partial results is cheap enough to do on an I/O thread. In general, there must be at most four, and they and
     /// the result so far must all be small. Sets of call trees are an exception: they may be large, as long as their trees can be collected
     /// in one set without being merged.
-    pub fn can_merge_without_blocking(&self, parts: &[PartialResultWithStats]) -> bool {
+    pub fn is_quick_to_merge(&self, parts: &[PartialResultWithStats]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
         if let Some(tree_sets) = results().map(PartialResult::as_tree_set).collect::<Option<Vec<_>>>() {

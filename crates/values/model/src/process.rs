@@ -13,7 +13,7 @@ use crate::{Labels, label_name};
 /// For each service, the names of its *sample labels*: labels that can differ between the samples of one push, such as a thread name. They
 /// do not identify a process.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SampleLabelNames(BTreeMap<String, BTreeSet<String>>);
+pub struct SampleLabelNamesByService(BTreeMap<String, BTreeSet<String>>);
 
 /// The names of the sample labels of one service.
 #[derive(Clone, Copy, Debug)]
@@ -24,7 +24,7 @@ pub struct ServiceSampleLabels<'a> {
     pub label_names: &'a BTreeSet<String>,
 }
 
-impl SampleLabelNames {
+impl SampleLabelNamesByService {
     /// Records that `label_name` is a sample label of the service.
     pub fn insert(&mut self, service: &str, label_name: &str) {
         self.0.entry(service.to_owned()).or_default().insert(label_name.to_owned());
@@ -63,7 +63,7 @@ impl SampleLabelNames {
         let names = self.0.get(series.value_or_empty(label_name::SERVICE_NAME));
         series.filtered(|label| {
             let is_internal = label.name.starts_with("__")
-                && !matches!(&*label.name, label_name::SESSION_ID | label_name::LABEL_MARKING_HOURLY_SUMS);
+                && !matches!(&*label.name, label_name::SESSION_ID | label_name::HOURLY_SUM_WEIGHT_LABEL);
             !is_internal && !names.is_some_and(|names| names.contains(&*label.name))
         })
     }
@@ -79,7 +79,7 @@ pub type PushTimeRangesMs = Vec<InclusiveRangeMs>;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessFilter {
     /// The labels that are known to describe individual samples. They are removed from the labels of a series to identify its process.
-    pub sample_labels: SampleLabelNames,
+    pub sample_labels: SampleLabelNamesByService,
     /// For each selected process, the time ranges of the pushes to include. The key is a hash of the process's labels, from
     /// [`fingerprint_process`], because the hash is far smaller than the labels.
     pub ranges: BTreeMap<u64, PushTimeRangesMs>,
@@ -87,7 +87,7 @@ pub struct ProcessFilter {
 
 impl ProcessFilter {
     /// Returns the time ranges, in milliseconds, in which the profiles of a series pass the filter.
-    pub fn accepted_time_ranges_ms(&self, series_labels: &Labels) -> &[InclusiveRangeMs] {
+    pub fn time_ranges_to_include(&self, series_labels: &Labels) -> &[InclusiveRangeMs] {
         let fingerprint = fingerprint_process(&self.sample_labels.process_labels(series_labels));
         self.ranges.get(&fingerprint).map_or(&[], Vec::as_slice)
     }
@@ -123,7 +123,7 @@ mod tests {
 
     #[test]
     fn a_sample_label_of_one_service_still_names_the_processes_of_another() {
-        let mut sample_labels = SampleLabelNames::default();
+        let mut sample_labels = SampleLabelNamesByService::default();
         sample_labels.insert("shop", "worker");
         let process = |service| {
             let series = [("service_name", service), ("worker", "1"), ("__type__", "cpu"), ("__session_id__", "7")];

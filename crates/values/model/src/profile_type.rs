@@ -80,10 +80,10 @@ pub fn is_gauge_profile_type(profile_type: &str) -> bool {
 /// Whether a series holds snapshots, such as memory in use, instead of amounts that add up over time. Either its [type](is_gauge_profile_type)
 /// implies this, or its client declared that the values must be averaged.
 pub fn is_gauge_series(labels: &Labels) -> bool {
-    let Some(id) = empty_profile::profile_type_of_series(labels) else { return false };
+    let Some(id) = empty_profile::profile_type_from_labels(labels) else { return false };
     let is_own = |kind: &str| id.split(':').nth(1) == Some(kind);
     is_gauge_profile_type(id)
-        || labels.get(label_name::LABEL_LISTING_GAUGE_TYPES).is_some_and(|declared| declared.split(':').any(is_own))
+        || labels.get(label_name::GAUGE_SAMPLE_TYPES_LABEL).is_some_and(|declared| declared.split(':').any(is_own))
 }
 
 /// The error for a profile type id with too few or too many parts.
@@ -128,11 +128,11 @@ mod tests {
             let id = format!("pool:{kind}:count::");
             Labels::from_pairs([
                 (label_name::PROFILE_TYPE, id.as_str()),
-                (label_name::LABEL_LISTING_GAUGE_TYPES, declared),
+                (label_name::GAUGE_SAMPLE_TYPES_LABEL, declared),
             ])
         };
         assert!(is_gauge_series(&series("open", "idle:open")));
-        assert!(is_gauge_series(&empty_profile::labels_for_empty_profiles(&series("open", "open"))));
+        assert!(is_gauge_series(&empty_profile::with_empty_profile_marker(&series("open", "open"))));
         assert!(is_gauge_series(&series("inuse_objects", "")));
         assert!(!is_gauge_series(&series("opened", "idle:open")));
         assert!(!is_gauge_series(&series("open", "")));

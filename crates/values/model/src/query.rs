@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::coverage::{PushSummaries, PushSummariesQuery};
+use crate::coverage::{ProfilingActivity, ProfilingActivityQuery};
 use crate::function_index::{FunctionSearchQuery, FunctionSearchResult};
 pub use crate::function_series::{
     AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult,
@@ -19,7 +19,7 @@ use crate::process::ProcessFilter;
 pub use crate::selection::{ProfileSelectionCriteria, SampleFilter};
 use crate::stack_filter::StackFilter;
 pub use crate::time_series::{
-    ExemplarCandidate, ExemplarKind, PartialTimeSeries, TimeSeriesQuery, UnmergedTimeSeriesPoint,
+    ExemplarCandidate, ExemplarKind, PartialTimeSeries, PartialTimeSeriesPoint, TimeSeriesQuery,
 };
 use crate::top_k::{CallTreeSet, HeaviestNodesRequest, PrunedCallTree};
 use crate::tree::Tree;
@@ -97,7 +97,7 @@ pub enum PartialQuery {
     /// Requests a time series of the sums of the selected profiles.
     TimeSeries(TimeSeriesQuery),
     /// Requests when each process pushed profiles and how long they lasted, which is needed to compute rates and averages.
-    Coverage(PushSummariesQuery),
+    Coverage(ProfilingActivityQuery),
     /// Requests the self value and the total of each selected function over time.
     FunctionSeries(FunctionSeriesQuery),
     /// Requests the functions whose names match a pattern, and the services that run them.
@@ -178,7 +178,7 @@ impl PartialQuery {
     /// largest totals.
     ///
     /// The limit is never raised, and queries other than `TreeSet` are unchanged.
-    pub fn lower_pruning_threshold_bytes(&mut self, bytes_max: usize) {
+    pub fn cap_tree_size_limit(&mut self, bytes_max: usize) {
         if let Self::TreeSet { demand: HeaviestNodesRequest { whole: Some(whole), .. }, .. } = self {
             whole.bytes_max = whole.bytes_max.min(bytes_max);
         }
@@ -268,7 +268,7 @@ pub enum PartialResult {
     /// The result of `TimeSeries`, sorted by group.
     TimeSeries(Vec<PartialTimeSeries>),
     /// The result of `Coverage`.
-    Coverage(PushSummaries),
+    Coverage(ProfilingActivity),
     /// The result of `FunctionSeries`.
     FunctionSeries(FunctionSeriesResult),
     /// The result of `Functions`.
@@ -342,10 +342,11 @@ impl PartialResult {
             Self::FunctionSeries(series) => {
                 series.functions.len() * LABELS_BYTES + series.count_points() * POINT_BYTES / 2
             }
-            Self::Functions(index) => index.count_occurrences() * LABELS_BYTES,
+            Self::Functions(index) => index.count_function_service_pairs() * LABELS_BYTES,
             Self::Heatmap(groups) => crate::heatmap::count_dots(groups) * POINT_BYTES,
             Self::Coverage(coverage) => {
-                coverage.processes.len() * LABELS_BYTES + coverage.count_points() * PushSummaries::BYTES_PER_DATA_POINT
+                coverage.processes.len() * LABELS_BYTES
+                    + coverage.count_points() * ProfilingActivity::BYTES_PER_DATA_POINT
             }
             Self::TimeSpan(_) => 0,
         }
@@ -364,7 +365,7 @@ impl PartialResult {
             PartialQuery::FunctionSeries(_) => Self::FunctionSeries(FunctionSeriesResult::default()),
             PartialQuery::Functions(query) => Self::Functions(FunctionSearchResult::new(query.limit)),
             PartialQuery::Heatmap(_) => Self::Heatmap(Vec::new()),
-            PartialQuery::Coverage(query) => Self::Coverage(PushSummaries::new(query.cell_ms)),
+            PartialQuery::Coverage(query) => Self::Coverage(ProfilingActivity::new(query.cell_ms)),
             PartialQuery::TimeSpan(_) => Self::TimeSpan(None),
         }
     }

@@ -24,7 +24,7 @@ pub struct ProfileRow {
 
 /// All rows of one series. Profiles are sorted by (time, id), and the samples of each profile by stack.
 #[derive(Clone, Debug, Default)]
-pub struct RowsOfOneSeries {
+pub struct ProfilesOfOneSeries {
     /// All labels of the series, including those that name its sample type and unit.
     pub labels: Labels,
     /// The profiles, whose sample ranges index the columns below.

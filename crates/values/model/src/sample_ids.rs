@@ -63,7 +63,7 @@ impl CorrelationIdLabel {
     }
 
     /// Parses a value of the label. Returns `None` if it is not an id, or is zero.
-    pub fn parse(self, text: &[u8]) -> Option<CorrelationId> {
+    pub fn parse_value(self, text: &[u8]) -> Option<CorrelationId> {
         let span = || FromHex::from_hex(text).ok().map(|bytes| CorrelationId::Span(u64::from_le_bytes(bytes)));
         let id = match self {
             Self::Span => span(),
@@ -119,7 +119,7 @@ impl CorrelationIdMatcher {
         let value = matcher.value();
         let id = match matcher.op() {
             MatchOp::Matches | MatchOp::MatchesNot if value == ".*" => return None,
-            MatchOp::Equal | MatchOp::NotEqual if !value.is_empty() => Some(label.parse(value.as_bytes())?),
+            MatchOp::Equal | MatchOp::NotEqual if !value.is_empty() => Some(label.parse_value(value.as_bytes())?),
             _ => None,
         };
         Some(Self { matcher: matcher.clone(), label, id })
@@ -155,7 +155,7 @@ impl CorrelationIdMatcher {
 
 /// Whether a series can have samples that pass the matcher. Use this instead of comparing the series' label directly: span, trace and
 /// profile ids may be stored with the samples and not as labels.
-pub fn may_match_series(matcher: &Matcher, series_labels: &Labels) -> bool {
+pub fn may_have_matching_samples(matcher: &Matcher, series_labels: &Labels) -> bool {
     match series_labels.get(matcher.name()) {
         Some(value) => matcher.matches_value(value),
         None => matcher.matches_value("") || CorrelationIdMatcher::new(matcher).is_some(),
@@ -179,7 +179,8 @@ mod tests {
             ("plain", CorrelationIds { profile: ProfileId::parse(UUID).unwrap(), ..none }),
         ];
         let selector = Selector::parse(selector).unwrap();
-        let is_admitted = selector.matchers().iter().all(|matcher| may_match_series(matcher, &Labels::default()));
+        let is_admitted =
+            selector.matchers().iter().all(|matcher| may_have_matching_samples(matcher, &Labels::default()));
         let matchers = CorrelationIdMatcher::from_selector(&selector);
         let passing = samples.iter().filter(|(_, ids)| is_admitted && matchers.iter().all(|one| one.accepts(ids)));
         passing.map(|(name, _)| *name).collect::<Vec<_>>().join(" ")
@@ -216,7 +217,9 @@ mod tests {
     fn a_label_of_the_series_decides_for_all_its_samples() {
         let series = Labels::from_pairs([("span id", "255")]);
         let matcher = |value| Matcher::new("span id", MatchOp::Equal, value).unwrap();
-        assert!(may_match_series(&matcher("255"), &series) && !may_match_series(&matcher("256"), &series));
+        assert!(
+            may_have_matching_samples(&matcher("255"), &series) && !may_have_matching_samples(&matcher("256"), &series)
+        );
         assert!(!CorrelationIdMatcher::new(&matcher("255")).unwrap().needs_per_sample_check(&series));
     }
 }

@@ -35,7 +35,7 @@ pub struct SampleFilter {
     /// Keeps only the profiles that certain processes pushed at certain times.
     ///
     /// Older releases silently ignore this filter, so set it only if all servers support it. Any server that can answer a
-    /// `PushSummariesQuery` supports it.
+    /// `ProfilingActivityQuery` supports it.
     pub processes: Option<Arc<ProcessFilter>>,
     /// Keeps only the profiles in this time range. Only queries for function values over time use this field. They need it because their
     /// first and last time bucket can extend beyond the requested range.

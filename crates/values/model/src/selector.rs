@@ -209,7 +209,7 @@ impl fmt::Display for Selector {
 
 /// A quoted string that [`unquote`] has parsed.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unquoted {
+pub struct ParsedStringLiteral {
     /// The string's value, without the quotes and with escape sequences decoded.
     pub text: String,
     /// The length of the quoted string in the input, including the quotes.
@@ -220,8 +220,8 @@ pub struct Unquoted {
 ///
 /// # Errors
 /// A description of the syntax error.
-pub fn unquote(text: &str) -> Result<Unquoted, String> {
-    parse::string(text).map(|(text, consumed_bytes)| Unquoted { text, consumed_bytes })
+pub fn unquote(text: &str) -> Result<ParsedStringLiteral, String> {
+    parse::string(text).map(|(text, consumed_bytes)| ParsedStringLiteral { text, consumed_bytes })
 }
 
 /// Quotes a string so that [`unquote`] can read it back.

@@ -10,15 +10,14 @@ use crate::{Labels, ProfileType, label_name};
 /// The query must have no matchers and no profile type. It must request only labels that follow from a service name or a profile type id,
 /// such as `service_name` or `__unit__`.
 pub fn labels_if_query_lists_services(query: &PartialQuery) -> Option<&[String]> {
-    use label_name::{INTERNAL_SERVICE_NAME_LABEL, NAME, PROFILE_TYPE, SAMPLE_TYPE, SAMPLE_UNIT, SERVICE_NAME};
+    use label_name::{NAME, PROFILE_TYPE, SAMPLE_TYPE, SAMPLE_UNIT, SERVICE_NAME, SERVICE_NAME_COPY_LABEL};
     let (selection, names) = match query {
         PartialQuery::LabelValues { selection, name } => (selection, std::slice::from_ref(name)),
         PartialQuery::Series { selection, label_names } => (selection, label_names.as_slice()),
         _ => return None,
     };
     let is_known = |name: &String| {
-        [NAME, PROFILE_TYPE, SERVICE_NAME, INTERNAL_SERVICE_NAME_LABEL, SAMPLE_TYPE, SAMPLE_UNIT]
-            .contains(&name.as_str())
+        [NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_COPY_LABEL, SAMPLE_TYPE, SAMPLE_UNIT].contains(&name.as_str())
     };
     let selects_all = selection.profile_type.is_none() && selection.selector.is_empty();
     (selects_all && !names.is_empty() && names.iter().all(is_known)).then_some(names)
@@ -26,7 +25,7 @@ pub fn labels_if_query_lists_services(query: &PartialQuery) -> Option<&[String]>
 
 /// Derives labels from a service name and a profile type id, and returns those that are listed in `label_names`.
 pub fn labels_from_service_and_type(service: &str, type_id: &str, label_names: &[String]) -> Labels {
-    let service = [label_name::SERVICE_NAME, label_name::INTERNAL_SERVICE_NAME_LABEL].map(|name| (name, service));
+    let service = [label_name::SERVICE_NAME, label_name::SERVICE_NAME_COPY_LABEL].map(|name| (name, service));
     let parts = ProfileType::parse(type_id).ok();
     let named = parts.iter().flat_map(|parts| {
         [

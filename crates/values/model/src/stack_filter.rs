@@ -80,7 +80,7 @@ pub struct StackFilter {
 impl StackFilter {
     /// Parses a tenant's setting that reclassifies functions as a service's own code or as library code. It may contain only `as_own` and
     /// `as_library` rules.
-    pub fn parse_code_origin_overrides(text: &str) -> Result<Self, StatusError> {
+    pub fn parse_own_code_setting(text: &str) -> Result<Self, StatusError> {
         let filter = Self::parse(text)?;
         let corrects = filter
             .rules
@@ -109,7 +109,7 @@ impl StackFilter {
     }
 
     /// Whether applying the filter requires classifying functions as the service's own code, library code or runtime code.
-    pub fn needs_own_vs_library_classification(&self) -> bool {
+    pub fn depends_on_code_origin(&self) -> bool {
         self.is_own_only || self.rules.iter().any(|(_, frames)| frames.is_by_origin())
     }
 

@@ -59,7 +59,7 @@ pub struct ExemplarCandidate {
 
 /// One point of a time series in a partial result, before it is merged with the results of other blocks and servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct UnmergedTimeSeriesPoint {
+pub struct PartialTimeSeriesPoint {
     /// The end of the time bucket, inclusive.
     pub timestamp: TimestampMs,
     /// The sum of the totals of all profiles in the time bucket. It wraps on overflow.
@@ -74,7 +74,7 @@ pub struct UnmergedTimeSeriesPoint {
     pub annotations: Vec<Label>,
 }
 
-impl UnmergedTimeSeriesPoint {
+impl PartialTimeSeriesPoint {
     /// Maximum number of annotations per point. Keeping the first in sort order makes the result independent of the order of merges.
     pub const ANNOTATIONS_MAX: usize = 64;
 
@@ -91,7 +91,7 @@ pub struct PartialTimeSeries {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
     /// Points in ascending order.
-    pub points: Vec<UnmergedTimeSeriesPoint>,
+    pub points: Vec<PartialTimeSeriesPoint>,
 }
 
 /// Merges partial results into series sorted by group, with ascending points. The order of the parts does not matter.
@@ -115,7 +115,7 @@ pub(crate) fn add_time_series(all: &mut Vec<PartialTimeSeries>, part: Vec<Partia
     }
 }
 
-fn by_time(left: &UnmergedTimeSeriesPoint, right: &UnmergedTimeSeriesPoint) -> Ordering {
+fn by_time(left: &PartialTimeSeriesPoint, right: &PartialTimeSeriesPoint) -> Ordering {
     left.timestamp.cmp(&right.timestamp)
 }
 
@@ -133,7 +133,7 @@ fn sorted_parts(part: Vec<PartialTimeSeries>) -> Vec<Vec<PartialTimeSeries>> {
     part.into_iter().flat_map(alone).collect()
 }
 
-fn merge_point(into: &mut UnmergedTimeSeriesPoint, point: UnmergedTimeSeriesPoint) {
+fn merge_point(into: &mut PartialTimeSeriesPoint, point: PartialTimeSeriesPoint) {
     into.sum = into.sum.wrapping_add(point.sum);
     into.profiles += point.profiles;
     into.exemplars.extend(point.exemplars);
@@ -154,7 +154,7 @@ fn merge_annotations(into: &mut Vec<Label>, more: Vec<Label>) {
         into.extend(more);
         into.sort();
         into.dedup();
-        into.truncate(UnmergedTimeSeriesPoint::ANNOTATIONS_MAX);
+        into.truncate(PartialTimeSeriesPoint::ANNOTATIONS_MAX);
     }
 }
 
@@ -186,7 +186,7 @@ mod tests {
     use crate::{Labels, ProfileId, TimestampMs};
 
     fn series(group: &str, points: &[(i64, i64, u8)]) -> PartialTimeSeries {
-        let point = |(at, sum, id): &(i64, i64, u8)| UnmergedTimeSeriesPoint {
+        let point = |(at, sum, id): &(i64, i64, u8)| PartialTimeSeriesPoint {
             timestamp: TimestampMs(*at),
             sum: *sum,
             profiles: 1,
@@ -202,7 +202,7 @@ mod tests {
     }
 
     fn text(series: &[PartialTimeSeries]) -> String {
-        let point = |point: &UnmergedTimeSeriesPoint| {
+        let point = |point: &PartialTimeSeriesPoint| {
             let (id, value) =
                 point.best_exemplar().map_or((0, 0), |exemplar| (exemplar.profile_id.0[0], exemplar.value));
             format!("{}:{}/{}#{id}={value}", point.timestamp, point.sum, point.profiles)
@@ -246,7 +246,7 @@ mod tests {
         };
         assert_eq!(values([0..2, 1..3, 0..0]), ["000", "001", "002"]);
         let all = values([0..60, 50..90, 10..20]);
-        assert_eq!((all.len(), all[63].as_str()), (UnmergedTimeSeriesPoint::ANNOTATIONS_MAX, "063"));
+        assert_eq!((all.len(), all[63].as_str()), (PartialTimeSeriesPoint::ANNOTATIONS_MAX, "063"));
         assert_eq!(values([10..20, 50..90, 0..60]), all);
     }
 }

@@ -1,5 +1,5 @@
 //! Finds the k heaviest nodes of a sum of trees without merging the trees (docs/design/queries.md#a-flame-graph-costs-what-it-shows).
-//! The result is the same as that of [`Tree::view`]. Between processes, this is the threshold algorithm for distributed top-k (TPUT).
+//! The result is the same as that of [`Tree::truncated_view`]. Between processes, this is the threshold algorithm for distributed top-k (TPUT).
 //!
 //! Each server (*member*) sends a *local top-k*: its own heaviest nodes, and an upper bound for all its other nodes. The *cut* is the
 //! smallest total that the flame graph shows. If the result is uncertain, the querier sends a new request (*demand*) for specific nodes.
@@ -41,16 +41,16 @@ use crate::tree::Tree;
 pub use self::call_trie::{CallTrie, CallTrieHash, NameId, NodeId, SelfValue};
 pub use self::common_paths::{CallPathId, CallPathInterner};
 pub use self::function_fold::{SelfAndTotal, SelfAndTotalByNameId, SelfAndTotalCalculator};
-pub use self::global::{DiffTopK, FlameGraphTopK, GlobalTopKTree, TopKSearchOutcome};
+pub use self::global::{HeaviestCallTreeNodes, HeaviestDiffNodes, HeaviestFlameGraphNodes, TopKSearchOutcome};
 pub use self::local::{CallTreeResponse, HeaviestNodesRequest, PrunedCallTree, PrunedCallTreeNode};
-pub use self::source_tree::PartialCallTree;
-pub use self::whole::{CallTriesKnownToQuerier, FullTreeTransferOptions};
+pub use self::source_tree::DataSourceCallTree;
+pub use self::whole::{CallTriesKnownToQuerier, UnprunedResponseOptions};
 
 /// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and
 /// merging everything is slow.
 #[derive(Clone, Debug, Default)]
 pub struct CallTreeSet {
-    trees: Vec<PartialCallTree>,
+    trees: Vec<DataSourceCallTree>,
     /// The [estimated](Self::weigh) memory of all trees in `trees`, in bytes.
     bytes: usize,
     /// The sum of all trees that are not stored separately in `trees`. A tree is added here if it arrived already merged, or if it would
@@ -73,32 +73,32 @@ impl CallTreeSet {
     }
 
     /// Like [`memory_bytes`](Self::memory_bytes), but without the memory that merging can need.
-    pub fn memory_bytes_without_merge_overhead(&self) -> usize {
-        self.trees.iter().map(PartialCallTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
+    pub fn current_memory_bytes(&self) -> usize {
+        self.trees.iter().map(DataSourceCallTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
     /// Returns the bytes of memory that the trees use, excluding their [call tries](Self::call_tries), which hold the call paths of the
     /// unmerged trees.
-    pub fn memory_bytes_without_tries(&self) -> usize {
-        self.trees.iter().map(PartialCallTree::memory_bytes_without_trie).sum::<usize>() + self.merged.memory_bytes()
+    pub fn memory_bytes_excluding_call_tries(&self) -> usize {
+        self.trees.iter().map(DataSourceCallTree::memory_bytes_without_trie).sum::<usize>() + self.merged.memory_bytes()
     }
 
-    fn weigh(&self, tree: &PartialCallTree) -> usize {
+    fn weigh(&self, tree: &DataSourceCallTree) -> usize {
         tree.own_bytes() + self.demand.estimate_merge_bytes(tree)
     }
 
     /// The sum of the sample values of all trees in the set.
-    pub fn total(&self) -> i64 {
+    pub fn total_sample_value(&self) -> i64 {
         self.trees.iter().fold(self.merged.total(), |sum, tree| sum.saturating_add(tree.total_value()))
     }
 
     /// Lists the call trie of each unmerged tree. A call trie holds a tree's call paths without their values.
     pub fn call_tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
-        self.trees.iter().map(PartialCallTree::trie)
+        self.trees.iter().map(DataSourceCallTree::trie)
     }
 
     /// Adds a tree without merging it, such as the tree of one service in one block.
-    pub fn add(&mut self, tree: PartialCallTree) {
+    pub fn add(&mut self, tree: DataSourceCallTree) {
         if !tree.is_empty() {
             self.bytes += self.weigh(&tree);
             self.trees.push(tree);
@@ -108,7 +108,7 @@ impl CallTreeSet {
     /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `unmerged_bytes_max`. If the new tree does not fit, it is
     /// merged by function name. That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so
     /// only the trees beyond the limit cost time to merge.
-    pub fn add_or_merge(&mut self, mut tree: PartialCallTree, unmerged_bytes_max: usize) {
+    pub fn add_or_merge(&mut self, mut tree: DataSourceCallTree, unmerged_bytes_max: usize) {
         let room = unmerged_bytes_max.saturating_sub(self.bytes);
         // Two kinds of tree stay unmerged even if they exceed the memory limit:
         // - A tree that a server truncated to its heaviest nodes. Merging would lose its upper bound for the omitted nodes.
@@ -126,7 +126,7 @@ impl CallTreeSet {
     }
 
     /// Copies this cached set of trees for a new query. `requested_nodes` says which nodes that query needs. `cache_entry` is the entry
-    /// that holds this set. Each copied tree [keeps a reference](PartialCallTree::with_trie_owned_by_cache) to it, so that the cache, and not
+    /// that holds this set. Each copied tree [keeps a reference](DataSourceCallTree::with_trie_owned_by_cache) to it, so that the cache, and not
     /// the query, counts the memory of the shared paths.
     #[must_use]
     pub fn clone_referencing_cache_entry(
@@ -186,7 +186,7 @@ impl CallTreeSet {
     }
 
     /// Merges all complete trees by function name, and returns the result. Trees that have only a server's heaviest nodes are left out.
-    pub fn into_tree(mut self) -> Tree {
+    pub fn into_merged_tree(mut self) -> Tree {
         self.merge_complete_trees();
         self.merged
     }
@@ -207,15 +207,15 @@ impl CallTreeSet {
 
     /// Estimates the additional bytes of memory that are needed to find the `max_nodes` heaviest nodes of the sum of these trees.
     pub fn estimate_top_k_search_bytes(&self, max_nodes: usize) -> usize {
-        let nodes = self.trees.iter().map(PartialCallTree::len).sum::<usize>() + self.merged.len();
-        // The search first converts `self.merged` to a `PartialCallTree`, like the other trees. That needs a copy of the tree and
+        let nodes = self.trees.iter().map(DataSourceCallTree::len).sum::<usize>() + self.merged.len();
+        // The search first converts `self.merged` to a `DataSourceCallTree`, like the other trees. That needs a copy of the tree and
         // temporary arrays.
         2 * self.merged.memory_bytes() + lazy_merge::estimate_bytes(self.trees.len() + 1, nodes, max_nodes)
     }
 
-    fn into_trees(mut self) -> Vec<PartialCallTree> {
+    fn into_trees(mut self) -> Vec<DataSourceCallTree> {
         if !self.merged.is_empty() {
-            self.trees.push(PartialCallTree::from(&self.merged));
+            self.trees.push(DataSourceCallTree::from(&self.merged));
         }
         self.trees
     }

@@ -1,6 +1,6 @@
 //! Trees of function names with exact values. Flame graphs, diffs and the API's tree encoding are derived from them.
 //!
-//! A tree is never truncated while it is built or merged. [`Tree::view`] truncates only once, for rendering, so the result does not depend
+//! A tree is never truncated while it is built or merged. [`Tree::truncated_view`] truncates only once, for rendering, so the result does not depend
 //! on how the data was spread over blocks and servers. Merging is associative and commutative, because a node is identified by its path of
 //! names and its value wraps on overflow. Parents are stored before their children, so one backward pass computes all totals.
 
@@ -260,7 +260,7 @@ impl Tree {
     }
 
     /// A view for rendering, with sorted children and truncated to `max_nodes` if that is set.
-    pub fn view(&self, max_nodes: Option<usize>) -> TreeView<'_> {
+    pub fn truncated_view(&self, max_nodes: Option<usize>) -> TreeView<'_> {
         TreeView::new(self, max_nodes)
     }
 

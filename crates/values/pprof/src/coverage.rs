@@ -5,7 +5,7 @@ use crate::scan::ScannedProfile;
 
 /// Start, duration and period of a set of profiles, combined as `go tool pprof` does when it merges files. 0 = unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct MergedProfileTiming {
+pub struct ProfileTimeMetadata {
     /// Start of the earliest profile, nanoseconds since the epoch.
     pub time_nanos: i64,
     /// Total duration of all profiles, in nanoseconds.
@@ -14,7 +14,7 @@ pub struct MergedProfileTiming {
     pub period: i64,
 }
 
-impl MergedProfileTiming {
+impl ProfileTimeMetadata {
     /// Combines the timing of further profiles with this one. It keeps the earliest start and the longest period, and adds up the
     /// durations.
     pub fn add(&mut self, other: Self) {

@@ -12,14 +12,13 @@ use crate::inflate::GzipDecompressor;
 use crate::language::Language;
 use crate::normalise::NormalisedSamples;
 use crate::prune::prune;
-use crate::sample_types;
 use crate::scan::{RawSample, ScannedProfile};
 use crate::split::frames::{FrameWriter, Source};
 use crate::split::{SamplesGroupedByLabels, split};
 use crate::tables::ProfileTables;
 use crate::texts::StringBuffers;
 use crate::validate::{ProfileLimits, validate};
-use crate::{function_names, go_fixes, numeric_ids};
+use crate::{function_names, go_fixes, numeric_ids, sample_types};
 
 /// Maximum size of the decompression buffer that is kept between profiles. A larger buffer is
 /// shrunk.
@@ -47,7 +46,7 @@ struct TableContent {
     content_hash: [u8; 16],
 }
 
-/// Decodes one profile at a time. Call [`decode`](Self::decode) or [`load_converted_profile`](Self::load_converted_profile) first, then the other steps in the
+/// Decodes one profile at a time. Call [`decode`](Self::decode) or [`load_tables`](Self::load_tables) first, then the other steps in the
 /// order listed here.
 #[derive(Debug, Default)]
 pub struct ProfileDecoder {
@@ -91,11 +90,7 @@ impl ProfileDecoder {
     ///
     /// # Errors
     /// If the profile is too large.
-    pub fn load_converted_profile(
-        &mut self,
-        tables: ProfileTables,
-        pprof_bytes_max: usize,
-    ) -> Result<ProfileStats, DecodeError> {
+    pub fn load_tables(&mut self, tables: ProfileTables, pprof_bytes_max: usize) -> Result<ProfileStats, DecodeError> {
         self.release_memory();
         self.rewritten.clear();
         if pprof_bytes_max > 0 && tables.estimated_pprof_bytes() > pprof_bytes_max {
@@ -117,7 +112,7 @@ impl ProfileDecoder {
     }
 
     /// Bytes that identify the profile's content: the uncompressed message, or the content hash of [`ProfileTables`].
-    pub fn content_identity_bytes(&self) -> &[u8] {
+    pub fn bytes_to_hash_for_id(&self) -> &[u8] {
         self.tables.as_ref().map_or_else(|| self.inflater.bytes(), |tables| &tables.content_hash[..])
     }
 
@@ -186,7 +181,7 @@ impl ProfileDecoder {
 
     /// Whether this looks like a custom Go profile, created with `pprof.NewProfile`, judging by its sample type, period and duration. Such
     /// a profile counts the objects that exist at one moment, not events over time.
-    pub fn looks_like_custom_go_profile(&self) -> bool {
+    pub fn looks_like_go_count_profile(&self) -> bool {
         let ScannedProfile { sample_types, period_type, period: 1, duration_nanos: 0, .. } = &self.profile else {
             return false;
         };
@@ -228,7 +223,7 @@ impl ProfileDecoder {
     }
 
     /// Replaces all samples with a single sample that holds their sums and has no stack or labels. Sums saturate. Negative values count as
-    /// 0, as in [`normalise`](Self::normalise).
+    /// 0, as in [`normalise_samples`](Self::normalise_samples).
     pub fn collapse_into_one_sample(&mut self) {
         let columns = self.profile.sample_types.len();
         let mut sums = vec![0_i64; columns];
@@ -244,7 +239,7 @@ impl ProfileDecoder {
 
     /// Removes the stack frames that the pprof field `drop_frames` names, drops empty samples, and merges equal samples
     /// (docs/compatibility/ingest.md#normalisation).
-    pub fn normalise(&mut self) {
+    pub fn normalise_samples(&mut self) {
         if self.profile.drop_frames > 0 {
             let texts =
                 StringBuffers { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
@@ -253,12 +248,12 @@ impl ProfileDecoder {
         self.normalised.run(&mut self.profile, self.depth_max);
     }
 
-    /// Number of samples that remain after [`normalise`](Self::normalise). 0 means that the profile is empty, which is not an error.
-    pub fn normalised_sample_count(&self) -> usize {
+    /// Number of samples that remain after [`normalise_samples`](Self::normalise_samples). 0 means that the profile is empty, which is not an error.
+    pub fn sample_count_after_normalising(&self) -> usize {
         self.normalised.sample_count()
     }
 
-    /// Number of negative values that [`normalise`](Self::normalise) replaced with 0.
+    /// Number of negative values that [`normalise_samples`](Self::normalise_samples) replaced with 0.
     pub fn count_negative_values(&self) -> u64 {
         self.normalised.negatives
     }
@@ -308,8 +303,8 @@ impl ProfileDecoder {
         let language = self.detect_language(series_labels);
         self.validate(limits)?;
         self.repair_profiler_quirks(language, series_labels);
-        self.normalise();
-        if self.normalised_sample_count() == 0 {
+        self.normalise_samples();
+        if self.sample_count_after_normalising() == 0 {
             return Ok(Vec::new());
         }
         let split = self.group_samples_by_labels(series_labels)?;

@@ -41,24 +41,23 @@ mod append;
 mod dot;
 
 pub use append::{ProtobufFieldValue, append_field};
-pub use coverage::MergedProfileTiming;
+pub use coverage::ProfileTimeMetadata;
 pub use decoder::{ProfileDecoder, ProfileStats};
 pub use dot::{DOT_NODES_DEFAULT, MIN_NODE_BUDGET_FOR_DOT, render_dot_graph};
 pub use error::{DecodeError, RejectReason};
 pub use go_fixes::is_go_generic_instantiation;
 pub use language::Language;
 pub use merge::{
-    FunctionToIntern, LABEL_MARKER_FUNCTION_NAME, MappingRef, MappingToIntern, PprofBuilder, PprofMetadata,
+    FunctionToIntern, LABEL_MARKER_FUNCTION_NAME, MappingDescriptor, MappingRef, PprofBuilder, PprofMetadata,
 };
 pub use series_labels::{sanitise_profile_type_part, series_fingerprint, series_labels};
 pub use split::{SameLabelSampleGroup, SamplesGroupedByLabels};
 pub use sum::PprofMerger;
-pub use tables::StringIndex;
-pub use tables::{FunctionId, LineNumber, LocationId, MappingId};
-pub use tables::{FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags};
-pub use truncate::FlameGraphMismatch;
-pub use truncate::FlameGraphTruncationSummary;
+pub use tables::{
+    FunctionId, FunctionRow, LineNumber, LocationId, MappingId, MappingRow, ProfileHeader, ProfileTables,
+    ProfileTablesBuilder, StringIndex, SymbolFlags,
+};
+pub use truncate::{FlameGraphCutoff, SamplesDifferFromFlameGraph};
 pub use unnamed::unsymbolised_frame_name;
 pub use validate::ProfileLimits;
-pub use write::try_append_pprof_metadata;
-pub use write::{ReencodingRequired, UnsymbolisedLocations};
+pub use write::{ReencodingRequired, UnsymbolisedLocationPolicy, try_append_pprof_metadata};

@@ -12,10 +12,9 @@ use flamelake_model::query::GoPgoOptions;
 use flamelake_model::{ProfileType, TimestampMs};
 use hashbrown::{HashMap, HashTable};
 
-use crate::coverage::MergedProfileTiming;
+use crate::coverage::ProfileTimeMetadata;
 use crate::error::DecodeError;
-use crate::frame::LocationIndex;
-use crate::frame::{Function, Line, Location, Mapping, StringRef, StringTable};
+use crate::frame::{Function, Line, Location, LocationIndex, Mapping, StringRef, StringTable};
 use crate::id_map::{ABSENT, IdMap};
 use crate::scan::ScannedProfile;
 use crate::unnamed::unsymbolised_frame_name;
@@ -30,7 +29,7 @@ pub const LABEL_MARKER_FUNCTION_NAME: &str = "\0label";
 /// A mapping to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "names are pprof's own")]
-pub struct MappingToIntern<'a> {
+pub struct MappingDescriptor<'a> {
     pub memory_start: u64,
     pub memory_limit: u64,
     pub file_offset: u64,
@@ -78,7 +77,7 @@ pub struct PprofMetadata {
 impl PprofMetadata {
     /// Creates the profile-level fields for the result of an API query whose time range ends at `query_end`. API clients expect a fixed
     /// sampling period, whatever the data says: 1 s for `process_cpu`, 512 KiB for `memory`, and otherwise 1.
-    pub fn for_api_query(profile_type: &ProfileType, query_end: TimestampMs) -> Self {
+    pub fn with_default_period(profile_type: &ProfileType, query_end: TimestampMs) -> Self {
         let period = match profile_type.name.as_str() {
             "process_cpu" => 1_000_000_000,
             "memory" => 512 * 1024,
@@ -95,10 +94,10 @@ impl PprofMetadata {
 
     /// Metadata for a pprof file, with the real time, duration and period of the merged profiles. If their start is unknown, the
     /// metadata has `fallback_time` instead.
-    pub fn for_pprof_file(profile_type: &ProfileType, fallback_time: TimestampMs, timing: MergedProfileTiming) -> Self {
-        let MergedProfileTiming { time_nanos, duration_nanos, period } = timing;
+    pub fn for_pprof_file(profile_type: &ProfileType, fallback_time: TimestampMs, timing: ProfileTimeMetadata) -> Self {
+        let ProfileTimeMetadata { time_nanos, duration_nanos, period } = timing;
         let time_nanos = if time_nanos == 0 { fallback_time.to_ns().0 } else { time_nanos };
-        Self { period, time_nanos, duration_nanos, ..Self::for_api_query(profile_type, fallback_time) }
+        Self { period, time_nanos, duration_nanos, ..Self::with_default_period(profile_type, fallback_time) }
     }
 }
 
@@ -123,17 +122,17 @@ pub struct PprofBuilder {
     /// Maps a leaf location to a copy of it that has no line number. It caches the results of the method `callee`.
     callees: HashMap<u32, u32, State>,
     state: State,
-    coverage: MergedProfileTiming,
+    coverage: ProfileTimeMetadata,
 }
 
 impl PprofBuilder {
     /// Returns the earliest start, the total duration and the longest sampling period of the profiles merged so far.
-    pub fn merged_timing(&self) -> MergedProfileTiming {
+    pub fn merged_timing(&self) -> ProfileTimeMetadata {
         self.coverage
     }
 
     /// Records the start, duration and sampling period of the profiles whose samples are added through [`add_sample`](Self::add_sample).
-    pub fn add_timing(&mut self, timing: MergedProfileTiming) {
+    pub fn merge_time_metadata(&mut self, timing: ProfileTimeMetadata) {
         self.coverage.add(timing);
     }
 
@@ -173,7 +172,7 @@ impl PprofBuilder {
     }
 
     /// Interns a mapping.
-    pub fn intern_mapping(&mut self, parts: MappingToIntern<'_>) -> MappingRef {
+    pub fn intern_mapping(&mut self, parts: MappingDescriptor<'_>) -> MappingRef {
         let filename = self.string(parts.filename);
         let build_id = self.string(parts.build_id);
         let size = parts.memory_limit.saturating_sub(parts.memory_start);
@@ -235,8 +234,8 @@ impl PprofBuilder {
     }
 
     /// Interns a location that has only a function, with no address, mapping or line.
-    pub fn intern_function_location(&mut self, function: FunctionToIntern<'_>) -> LocationIndex {
-        let mapping = self.intern_mapping(MappingToIntern::default());
+    pub fn intern_location_for_function(&mut self, function: FunctionToIntern<'_>) -> LocationIndex {
+        let mapping = self.intern_mapping(MappingDescriptor::default());
         let function = self.intern_function(function);
         self.intern_location(mapping, 0, false, &[Line { function, line: 0 }])
     }
@@ -246,7 +245,7 @@ impl PprofBuilder {
     /// Put it at the root of a stack to prevent samples with different labels from being merged. The final query result converts it to a
     /// real label.
     pub fn intern_label_as_location(&mut self, label_name: &str, label_value: &str) -> LocationIndex {
-        self.intern_function_location(FunctionToIntern {
+        self.intern_location_for_function(FunctionToIntern {
             name: LABEL_MARKER_FUNCTION_NAME,
             system_name: label_value,
             filename: label_name,
@@ -280,7 +279,7 @@ impl PprofBuilder {
     pub fn merge_encoded(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
         let mut profile = ScannedProfile::default();
         profile.scan(bytes)?;
-        self.coverage.add(MergedProfileTiming::from_profile(&profile));
+        self.coverage.add(ProfileTimeMetadata::from_profile(&profile));
         Merge::new(&profile, bytes, self).run(self);
         Ok(())
     }
@@ -439,7 +438,7 @@ impl<'a> Merge<'a> {
             .mappings
             .iter()
             .map(|m| {
-                into.intern_mapping(MappingToIntern {
+                into.intern_mapping(MappingDescriptor {
                     memory_start: m.memory_start,
                     memory_limit: m.memory_limit,
                     file_offset: m.file_offset,
@@ -469,7 +468,7 @@ impl<'a> Merge<'a> {
             let lines: Option<Vec<Line>> =
                 lines.map(|line| Some(Line { function: function_of(line.function_id)?, line: line.line })).collect();
             let mapping = match raw.mapping_id {
-                0 => Some(into.intern_mapping(MappingToIntern::default())),
+                0 => Some(into.intern_mapping(MappingDescriptor::default())),
                 id => mappings.get(mapping_ids.get(id) as usize).copied(),
             };
             let location = lines.zip(mapping);

@@ -25,10 +25,10 @@ pub fn series_labels(profile: &ProfileFrame, samples: &SameLabelSampleRange, sam
     // The label `__states__` lists the sample types that measure a current state, such as memory in use: `inuse_space:inuse_objects`. This
     // series has only one sample type. If the label lists that type, reduce the label to it. Otherwise remove the label.
     if labels
-        .remove(label_name::LABEL_LISTING_GAUGE_TYPES)
+        .remove(label_name::GAUGE_SAMPLE_TYPES_LABEL)
         .is_some_and(|states| states.split(':').any(|state| state == kind))
     {
-        labels.set(label_name::LABEL_LISTING_GAUGE_TYPES, &kind);
+        labels.set(label_name::GAUGE_SAMPLE_TYPES_LABEL, &kind);
     }
     labels.set(label_name::SAMPLE_TYPE, &kind);
     labels.set(label_name::SAMPLE_UNIT, &unit);

@@ -56,7 +56,7 @@ impl SetIds {
     /// if it remains a label of the series.
     fn take(&mut self, label: CorrelationIdLabel, value: &[u8]) -> bool {
         let is_datadog = matches!(label, CorrelationIdLabel::DatadogSpan | CorrelationIdLabel::DatadogRoot);
-        match label.parse(value) {
+        match label.parse_value(value) {
             Some(CorrelationId::Span(span)) if !is_datadog || self.span == 0 || self.span == span => self.span = span,
             Some(CorrelationId::Trace(trace)) if !is_datadog || self.trace == [0; 16] || self.trace == trace => {
                 self.trace = trace
@@ -84,7 +84,8 @@ fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, St
             continue;
         };
         ids.take(label, value.as_bytes());
-        if label == CorrelationIdLabel::Profile && matches!(label.parse(value.as_bytes()), Some(CorrelationId::Span(_)))
+        if label == CorrelationIdLabel::Profile
+            && matches!(label.parse_value(value.as_bytes()), Some(CorrelationId::Span(_)))
         {
             labels.to_mut().retain(|(other, _)| other != name);
         }
@@ -192,11 +193,11 @@ fn merged_labels<'a>(
 /// Labels that the server sets or removes. A client's values for them are not stored.
 const SERVER_LABELS: [&str; 11] = [
     label_name::TENANT_ID,
-    label_name::LABEL_MARKING_HOURLY_SUMS,
+    label_name::HOURLY_SUM_WEIGHT_LABEL,
     label_name::CONVERT_TO_DELTAS_LABEL,
-    label_name::TYPE_LABEL_FOR_EMPTY_PROFILES,
+    label_name::EMPTY_PROFILE_TYPE_LABEL,
     label_name::CLIENT_ORDER_HINT,
-    label_name::INTERNAL_SERVICE_NAME_LABEL,
+    label_name::SERVICE_NAME_COPY_LABEL,
     label_name::PERIOD_TYPE,
     label_name::PERIOD_UNIT,
     label_name::SAMPLE_TYPE,

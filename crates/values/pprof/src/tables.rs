@@ -83,7 +83,7 @@ impl ProfileTables {
     }
 
     /// When the profile began, in nanoseconds since the epoch.
-    pub fn time_ns(&self) -> i64 {
+    pub fn start_time_ns(&self) -> i64 {
         self.profile.time_nanos
     }
 
@@ -245,7 +245,7 @@ pub struct ProfileTablesBuilder {
     locations: HashMap<(u64, i64), u64, Hash>,
 }
 
-/// The ids that [`ProfileTablesBuilder::intern_location`] created for a function name. 0 = not created yet.
+/// The ids that [`ProfileTablesBuilder::intern_location_for_line`] created for a function name. 0 = not created yet.
 #[derive(Clone, Copy, Debug, Default)]
 struct NameIds {
     function: u64,
@@ -327,16 +327,20 @@ impl ProfileTablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn intern_location(&mut self, function_name: &[u8], line: LineNumber) -> Result<LocationId, DecodeError> {
+    pub fn intern_location_for_line(
+        &mut self,
+        function_name: &[u8],
+        line: LineNumber,
+    ) -> Result<LocationId, DecodeError> {
         let name = self.intern_string(function_name)?;
-        self.intern_location_by_name_id(name, line)
+        self.intern_location_by_string_index(name, line)
     }
 
-    /// Like [`intern_location`](Self::intern_location), for a name that [`intern_string`](Self::intern_string) has already interned.
+    /// Like [`intern_location_for_line`](Self::intern_location_for_line), for a name that [`intern_string`](Self::intern_string) has already interned.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn intern_location_by_name_id(
+    pub fn intern_location_by_string_index(
         &mut self,
         function_name: StringIndex,
         line: LineNumber,
@@ -537,9 +541,9 @@ mod tests {
 
     fn tables() -> ProfileTables {
         let mut builder = ProfileTablesBuilder::new(1 << 20);
-        let main = builder.intern_location(b"main", 0).unwrap();
-        let work = builder.intern_location(b"work", 7).unwrap();
-        assert_eq!((main, work, builder.intern_location(b"main", 0).unwrap()), (1, 2, 1));
+        let main = builder.intern_location_for_line(b"main", 0).unwrap();
+        let work = builder.intern_location_for_line(b"work", 7).unwrap();
+        assert_eq!((main, work, builder.intern_location_for_line(b"main", 0).unwrap()), (1, 2, 1));
         let label = (builder.intern_string(b"thread").unwrap(), builder.intern_string(b"a").unwrap());
         builder.add_sample([work, main].into_iter(), &[3], std::iter::once(label)).unwrap();
         builder.add_sample([main].into_iter(), &[4], std::iter::empty()).unwrap();
@@ -554,10 +558,10 @@ mod tests {
         let of_message =
             ProfileDecoder::new().decode_to_profile_frames(&tables().encode(), &labels, &limits, id).unwrap();
         let mut decoder = ProfileDecoder::new();
-        let stats = decoder.load_converted_profile(tables(), 0).unwrap();
+        let stats = decoder.load_tables(tables(), 0).unwrap();
         decoder.validate(&limits).unwrap();
-        decoder.normalise();
-        assert_eq!((stats.samples, decoder.normalised_sample_count()), (2, 2));
+        decoder.normalise_samples();
+        assert_eq!((stats.samples, decoder.sample_count_after_normalising()), (2, 2));
         let split = decoder.group_samples_by_labels(&labels).unwrap();
         assert_eq!(decoder.build_profile_frames_for_ingesters(&split, id).unwrap(), of_message);
         assert_eq!(of_message.len(), 1);
@@ -575,7 +579,9 @@ mod tests {
         );
         for at in 0..1000_u64 {
             let ids: Vec<u64> = (0..20)
-                .map(|depth| builder.intern_location(format!("function.{}", at * depth % 991).as_bytes(), 0).unwrap())
+                .map(|depth| {
+                    builder.intern_location_for_line(format!("function.{}", at * depth % 991).as_bytes(), 0).unwrap()
+                })
                 .collect();
             builder.add_sample(ids.into_iter(), &[10_000_000], std::iter::empty()).unwrap();
         }
@@ -588,7 +594,7 @@ mod tests {
     #[test]
     fn contents_differ_in_their_hashes() {
         let mut builder = ProfileTablesBuilder::new(1 << 20);
-        let main = builder.intern_location(b"main", 0).unwrap();
+        let main = builder.intern_location_for_line(b"main", 0).unwrap();
         builder.add_sample([main].into_iter(), &[4], std::iter::empty()).unwrap();
         let other = builder.finish(&head()).unwrap();
         assert_eq!(tables().content_hash(), tables().content_hash());
@@ -599,6 +605,6 @@ mod tests {
 
     #[test]
     fn the_bound_holds() {
-        assert!(ProfileTablesBuilder::new(64).intern_location(&[b'x'; 65], 0).is_err());
+        assert!(ProfileTablesBuilder::new(64).intern_location_for_line(&[b'x'; 65], 0).is_err());
     }
 }

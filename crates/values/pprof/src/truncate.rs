@@ -7,7 +7,7 @@
 use hashbrown::HashMap;
 
 use crate::frame::Line;
-use crate::merge::{FunctionToIntern, MappingRef, MappingToIntern, PprofBuilder};
+use crate::merge::{FunctionToIntern, MappingDescriptor, MappingRef, PprofBuilder};
 
 const OTHER: &str = "other";
 /// The file name of a placeholder mapping that marks truncated stacks. When a server cuts off the end of a stack to answer a query, it puts
@@ -19,7 +19,7 @@ const TRUNCATION_MARKER: &str = "\0cut";
 /// For a pprof query with a node limit, the querier first computes the flame graph. It then fetches the stacks, cut down to the call paths
 /// in that graph. The merged stacks must have the same total and node count as the graph.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FlameGraphTruncationSummary {
+pub struct FlameGraphCutoff {
     /// The sum of all sample values.
     pub total: i64,
     /// The smallest total of any node that the flame graph shows. Call tree nodes with a smaller total are cut off.
@@ -30,7 +30,7 @@ pub struct FlameGraphTruncationSummary {
 
 /// A profile's samples do not match the flame graph whose truncation was to be applied to them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct FlameGraphMismatch;
+pub struct SamplesDifferFromFlameGraph;
 
 /// A tree of function names with the total of each node. Node 0 is the root, and parents come before their children.
 ///
@@ -131,7 +131,7 @@ impl PprofBuilder {
     /// stack.
     pub fn intern_truncation_marker(&mut self) -> u32 {
         let mapping =
-            self.intern_mapping(MappingToIntern { filename: TRUNCATION_MARKER, ..MappingToIntern::default() });
+            self.intern_mapping(MappingDescriptor { filename: TRUNCATION_MARKER, ..MappingDescriptor::default() });
         self.intern_location(mapping, 0, false, &[])
     }
 
@@ -155,17 +155,16 @@ impl PprofBuilder {
     /// or if some samples are negative or have no function.
     pub fn try_truncate_like_flame_graph(
         &mut self,
-        flame_graph: FlameGraphTruncationSummary,
-    ) -> Result<(), FlameGraphMismatch> {
+        flame_graph: FlameGraphCutoff,
+    ) -> Result<(), SamplesDifferFromFlameGraph> {
         let paths = Paths::of(self);
         let nodes = paths.totals[1..].iter().filter(|total| **total >= flame_graph.threshold).count();
         let is_named = (0..self.locations.len() as u32).all(|at| {
             !self.location_lines(at).is_empty() || self.is_truncation_marker(self.locations[at as usize].mapping)
         });
-        let is_same =
-            is_named && flame_graph == FlameGraphTruncationSummary { total: paths.totals[0], nodes, ..flame_graph };
+        let is_same = is_named && flame_graph == FlameGraphCutoff { total: paths.totals[0], nodes, ..flame_graph };
         if !is_same {
-            return Err(FlameGraphMismatch);
+            return Err(SamplesDifferFromFlameGraph);
         }
         self.keep(paths, flame_graph.threshold);
         Ok(())
@@ -202,7 +201,7 @@ impl PprofBuilder {
             self.intern_function(FunctionToIntern { name: OTHER, system_name: OTHER, ..FunctionToIntern::default() });
         let mapping = match (0..self.mappings.len() as u32).find(|mapping| !self.is_truncation_marker(*mapping)) {
             Some(index) => MappingRef { index, shift: 0 },
-            None => self.intern_mapping(MappingToIntern::default()),
+            None => self.intern_mapping(MappingDescriptor::default()),
         };
         self.intern_location(mapping, 0, false, &[Line { function, line: 0 }])
     }

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use flamelake_model::varint::{VarintWriter, put_varint};
 
-use crate::coverage::MergedProfileTiming;
+use crate::coverage::ProfileTimeMetadata;
 use crate::id_map::ABSENT;
 use crate::merge::{PprofBuilder, PprofMetadata};
 use crate::reader::{ProtobufErrorMessage, ProtobufReader};
@@ -20,7 +20,7 @@ impl PprofBuilder {
 
 /// Whether [`try_append_pprof_metadata`] accepts a profile in which a location has no function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum UnsymbolisedLocations {
+pub enum UnsymbolisedLocationPolicy {
     /// Such locations stay as they are.
     Keep,
     /// Such locations must be given names, so the profile has to be encoded again.
@@ -38,13 +38,13 @@ pub struct ReencodingRequired;
 /// Returns [`ReencodingRequired`] and leaves the bytes unchanged in these cases:
 /// - The profile is empty or malformed.
 /// - A sample has the value 0.
-/// - A location has no function, and `unsymbolised_policy` is [`UnsymbolisedLocations::RequireReencoding`].
+/// - A location has no function, and `unsymbolised_policy` is [`UnsymbolisedLocationPolicy::RequireReencoding`].
 pub fn try_append_pprof_metadata(
     encoded: &mut Vec<u8>,
-    unsymbolised_policy: UnsymbolisedLocations,
-    build_metadata: impl FnOnce(MergedProfileTiming) -> PprofMetadata,
+    unsymbolised_policy: UnsymbolisedLocationPolicy,
+    build_metadata: impl FnOnce(ProfileTimeMetadata) -> PprofMetadata,
 ) -> Result<(), ReencodingRequired> {
-    let needs_names = unsymbolised_policy == UnsymbolisedLocations::RequireReencoding;
+    let needs_names = unsymbolised_policy == UnsymbolisedLocationPolicy::RequireReencoding;
     let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, needs_names) else {
         return Err(ReencodingRequired);
     };
@@ -65,7 +65,7 @@ pub fn try_append_pprof_metadata(
 /// What [`try_append_pprof_metadata`] reads from an encoded pprof message before it appends the profile-level fields.
 #[derive(Default)]
 struct TopLevelFields {
-    coverage: MergedProfileTiming,
+    coverage: ProfileTimeMetadata,
     /// The byte range of the time, duration and period fields in the message. They must be adjacent, because a single splice replaces them.
     coverage_bytes: Range<usize>,
     /// The number of strings in the message's string table.
@@ -102,7 +102,7 @@ fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFi
             }
             (number @ (9 | 10 | 12), wire) if [0, start].contains(&top_level.coverage_bytes.end) => {
                 let TopLevelFields {
-                    coverage: MergedProfileTiming { time_nanos, duration_nanos, period },
+                    coverage: ProfileTimeMetadata { time_nanos, duration_nanos, period },
                     coverage_bytes: bytes,
                     ..
                 } = &mut top_level;
@@ -269,7 +269,7 @@ impl<'a> Writer<'a> {
     }
 
     fn coverage(&mut self) {
-        let MergedProfileTiming { time_nanos, duration_nanos, period } = self.builder.merged_timing();
+        let ProfileTimeMetadata { time_nanos, duration_nanos, period } = self.builder.merged_timing();
         put_int(&mut self.out, 9, time_nanos as u64);
         put_int(&mut self.out, 10, duration_nanos as u64);
         put_int(&mut self.out, 12, period as u64);

@@ -279,22 +279,22 @@ impl ServiceUsageCounters {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SenderList")]
-pub struct RefusedApiClientList {
-    pub senders: Vec<RefusedApiClient>,
+pub struct AccessDenialReport {
+    pub senders: Vec<AccessDenialTally>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "RefusedSender")]
-pub struct RefusedApiClient {
+pub struct AccessDenialTally {
     #[serde(flatten)]
-    pub sender: RefusedApiClientAndReason,
+    pub sender: AccessDenialKey,
     pub last_at_ms: i64,
     pub requests: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Sender")]
-pub struct RefusedApiClientAndReason {
+pub struct AccessDenialKey {
     pub token: String,
     pub address: String,
     pub tenant: String,

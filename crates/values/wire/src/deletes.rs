@@ -56,7 +56,7 @@ pub struct DeleteRequestStatus {
     /// Data that may match the delete request, but could not be removed. This field is not set before the request reaches the state
     /// `purging`.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub remaining: Option<DataRemainingAfterDeletion>,
+    pub remaining: Option<UndeletedDataNotice>,
     /// When an operator restored the deleted profiles from a backup. After that, the receipt no longer proves that they are deleted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undone_at_ms: Option<i64>,
@@ -106,13 +106,13 @@ pub struct DeletionReceipt {
     pub kept: Option<String>,
     /// Data that may match the delete request, but could not be removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub remaining: Option<DataRemainingAfterDeletion>,
+    pub remaining: Option<UndeletedDataNotice>,
 }
 
 /// Data that may match a delete request, but is still stored and returned by queries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Remaining")]
-pub struct DataRemainingAfterDeletion {
+pub struct UndeletedDataNotice {
     /// Sentences that say what was kept and why.
     pub reason: String,
     /// A second delete request that would remove the hourly sums which this request kept. An hourly sum combines an hour of profiles from

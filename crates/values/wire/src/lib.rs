@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 /// The JSON body of an error response from the HTTP API.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ServerError")]
-pub struct ServerError {
+pub struct ApiErrorBody {
     /// The code of the Connect protocol, such as `invalid_argument`.
     pub code: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]

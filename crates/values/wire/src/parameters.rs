@@ -133,7 +133,7 @@ pub struct FunctionSearchParameters {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "FindingParameters")]
-pub struct FindingParameters {
+pub struct FindingsApiParameters {
     /// Lists only findings in this state: `open` (the default), `resolved`, `dismissed` or `all`.
     pub state: String,
     /// Lists only findings of this kind: `regression`, `leak`, `outlier` or `advice`.

@@ -164,7 +164,7 @@ async fn a_damaged_newest_index_leaves_the_older_snapshots_usable() -> anyhow::R
 
 #[tokio::test]
 async fn one_run_with_a_wrong_clock_neither_removes_snapshots_nor_stops_their_removal() -> anyhow::Result<()> {
-    let Some(library) = tools::find_libfaketime("one_run_with_a_wrong_clock") else { return Ok(()) };
+    let Some(library) = tools::find_libfaketime_or_skip_test("one_run_with_a_wrong_clock") else { return Ok(()) };
     let server = Server::start(options()).await?;
     let to = tempfile::tempdir()?;
     push(&server, "t", "shop", 1).await?;

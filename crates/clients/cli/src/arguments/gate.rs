@@ -35,8 +35,8 @@ impl GateArgs {
     /// that carries the exit code.
     pub(crate) fn decide(&self, found: &Comparison) -> anyhow::Result<Vec<String>> {
         let Some(most) = self.fail_over else { return Ok(Vec::new()) };
-        let outcome = found.describe_cost_growth_check(most / 100.0, str::to_owned);
-        match found.check_cost_growth_limit(most / 100.0) {
+        let outcome = found.check_and_describe_regression(most / 100.0, str::to_owned);
+        match found.check_for_regression(most / 100.0) {
             RegressionCheckOutcome::Slower(ExcessiveCostGrowth { function, growth }) => {
                 let growth = growth * 100.0;
                 let same = if self.same_load { "load" } else { "work" };

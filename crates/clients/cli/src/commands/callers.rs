@@ -2,7 +2,7 @@
 
 use clap::Args;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 
 use crate::function_choice::FunctionArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
@@ -28,7 +28,7 @@ impl Callers {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
         let (function, others) = &self.function.find(view, queries).await?;
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             include: vec![ProfileReportSection::Callers],
             functions: vec![function.clone()],
             depth: Some(self.depth),

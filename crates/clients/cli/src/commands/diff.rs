@@ -4,15 +4,13 @@
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
-use flamelake_client::compare::ComparedProfiles;
-use flamelake_client::compare::compare_if_any_profiles;
+use flamelake_client::compare::{ComparedProfiles, compare_if_any_profiles};
 use flamelake_model::function_series::SelfOrTotal;
 
-use crate::arguments::SeriesArgs;
 use crate::arguments::against::BaselineArgs;
 use crate::arguments::gate::GateArgs;
-use crate::arguments::percent;
 use crate::arguments::stacks::StackArgs;
+use crate::arguments::{SeriesArgs, percent};
 use crate::exit::ErrorWithExitCode;
 use crate::hints::{explain_empty, open_baseline, open_queries, show_last_runs, show_warnings};
 use crate::output::comparison::{heading, rows, show_notes, summary, table};
@@ -190,7 +188,7 @@ impl Diff {
 mod tests {
     use clap::Parser;
     use flamelake_analysis::compare::{
-        FunctionCostChange, FunctionWithTooFewProfiles, LoadAdjustedChange, ProfileSetTotals,
+        ComparisonSideSummary, FunctionCostChange, FunctionWithTooFewProfiles, TrafficAdjustedCostChange,
     };
 
     use super::*;
@@ -216,7 +214,7 @@ mod tests {
             relative: Some(change * 10.0),
             p: 0.0001,
             p_adjusted: 0.001,
-            same_work: LoadAdjustedChange {
+            same_work: TrafficAdjustedCostChange {
                 change,
                 low: change - 0.001,
                 high: change + 0.001,
@@ -227,8 +225,11 @@ mod tests {
                 after: format!("{:.3} cores", 0.1 + change),
             },
         };
-        let side =
-            |profiles, text: &str| ProfileSetTotals { profiles, text: text.to_owned(), ..ProfileSetTotals::default() };
+        let side = |profiles, text: &str| ComparisonSideSummary {
+            profiles,
+            text: text.to_owned(),
+            ..ComparisonSideSummary::default()
+        };
         Comparison {
             confidence: 0.95,
             baseline: side(20, "1.00 cores"),

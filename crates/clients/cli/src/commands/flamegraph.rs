@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::Context as _;
 use clap::Args;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 
 use crate::arguments::SeriesArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
@@ -35,7 +35,7 @@ pub(crate) struct Flamegraph {
 impl Flamegraph {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             include: vec![ProfileReportSection::Callees],
             depth: Some(self.depth),
             ..queries.new_cost_report_request()

@@ -6,8 +6,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_analysis::compare::BlamedFunction;
-use flamelake_analysis::compare::Comparison;
+use flamelake_analysis::compare::{Comparison, RegressionCulprit};
 use flamelake_analysis::gate::BenchmarkCheckReport;
 use serde::Serialize;
 
@@ -94,7 +93,7 @@ impl Gate {
             report = Box::pin(self.judge(server)) => report?,
         };
         self.print(report.clone())?;
-        let Some(deciding) = report.find_worst_comparison() else {
+        let Some(deciding) = report.worst_benchmark_comparison() else {
             let outcome = report.describe_overall_outcome(str::to_owned);
             ensure!(!self.fail_undecided, ErrorWithExitCode::Empty(outcome));
             print_to_stderr(&outcome);
@@ -120,7 +119,7 @@ impl Gate {
                     .for_each(|fact| print_to_stderr(&escape_line_breaks(fact)));
                 let nothing = Comparison::default();
                 let document =
-                    GateDocument { deciding: report.find_worst_comparison().unwrap_or(&nothing), report: &report };
+                    GateDocument { deciding: report.worst_benchmark_comparison().unwrap_or(&nothing), report: &report };
                 print_to_stdout(&(serde_json::to_string_pretty(&document)? + "\n"))
             }
             GateFormat::Table => print_drawn(&draw_gate(&report, ROWS, &Screen::for_stdout())),
@@ -153,7 +152,7 @@ impl Gate {
         }
 
         let Some(worst) = report.benchmarks.first_mut() else { return Ok(report) };
-        if let Some(BlamedFunction { name: function, explanation }) = worst.comparison.blamed_function_mut() {
+        if let Some(RegressionCulprit { name: function, explanation }) = worst.comparison.regression_culprit_mut() {
             runs.find_place(&profile_type, function, explanation).await?;
             worst.comparison.summary = worst.comparison.summarise(str::to_owned);
         }

@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use clap::Args;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 use flamelake_model::stack_filter::FrameGranularity;
 
 use crate::arguments::against::BaselineArgs;
@@ -37,7 +37,7 @@ impl List {
             )
         );
         let (function, others) = &self.function.find(view, queries).await?;
-        let request = |of: &QueryClient| CostReportRequest {
+        let request = |of: &QueryClient| ProfileReportRequest {
             include: vec![ProfileReportSection::Functions, ProfileReportSection::Lines],
             functions: vec![function.clone()],
             ..of.new_cost_report_request()

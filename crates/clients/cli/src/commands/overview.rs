@@ -3,7 +3,7 @@
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_client::findings::evidence_link_parameters;
+use flamelake_client::findings::web_ui_url_parameters;
 use flamelake_client::selector::selected_service_names;
 use serde::Serialize;
 
@@ -86,8 +86,7 @@ impl Overview {
         if overview.findings.is_empty() && overview.kinds.iter().all(|kind| kind.total.profiles == 0) {
             bail!(ErrorWithExitCode::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
         }
-        let links =
-            Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &evidence_link_parameters(it))));
+        let links = Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &web_ui_url_parameters(it))));
         self.common.print(&overview, |screen| draw_overview(&overview, &links, Zone::local(), screen))
     }
 }

@@ -16,11 +16,10 @@ use clap::Args;
 use clap::builder::{PossibleValuesParser, TypedValueParser};
 use flamelake_api::google::v1::Profile;
 use flamelake_api::push::v1::PushRequest;
-use flamelake_client::push;
-use flamelake_client::{CallError, Client, retry_transient};
+use flamelake_client::{CallError, Client, push, retry_transient};
 use flamelake_formats::{
     FormatDetectionError, ProfileFileFormat, UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR, decompress,
-    derive_profile_name, detect_unsupported_compressed_profile, is_compressed,
+    detect_unsupported_compressed_profile, infer_name_label, is_compressed,
 };
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
@@ -584,7 +583,7 @@ fn is_plain_or_gzip(file: &[u8]) -> bool {
 /// Derives the label `__name__` of a pprof profile by the same rules as the server. Go's mutex and block profiles look the same, so `hint`
 /// decides between them. It is the value of `--kind`, or the file name.
 fn profile_name(plain: &[u8], hint: &str) -> anyhow::Result<String> {
-    let name = derive_profile_name(plain)?;
+    let name = infer_name_label(plain)?;
     let hint = hint.to_ascii_lowercase();
     Ok(match name.as_str() {
         "mutex" if hint.contains("block") && !hint.contains("mutex") => "block".to_owned(),

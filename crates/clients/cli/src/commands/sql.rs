@@ -5,8 +5,7 @@ mod arguments;
 mod cells;
 mod duckdb;
 
-pub use arguments::SqlCommandArguments;
-pub use arguments::SqlInvocation;
+pub use arguments::{SqlCommandArguments, SqlInvocation};
 pub use duckdb::DuckDbInstallation;
 
 /// The help text of `flamelake sql --help`.

@@ -4,7 +4,7 @@ use anyhow::ensure;
 use clap::Args;
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_model::function_series::SelfOrTotal;
 
 use crate::arguments::{SeriesArgs, canonical_label, rows};
@@ -67,8 +67,13 @@ fn for_table(view: &View, report: &AggregatedProfileReport) -> AggregatedProfile
     AggregatedProfileReport { prices: report.prices.clone().filter(|_| view.screen.is_terminal), ..report.clone() }
 }
 
-fn functions_request(view: &View, queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> CostReportRequest {
-    CostReportRequest {
+fn functions_request(
+    view: &View,
+    queries: &QueryClient,
+    rows: Option<usize>,
+    cumulative: bool,
+) -> ProfileReportRequest {
+    ProfileReportRequest {
         include: vec![ProfileReportSection::Functions],
         by: if cumulative { SelfOrTotal::Total } else { SelfOrTotal::Own },
         limit: limit(view, rows, FUNCTION_LINES),
@@ -101,7 +106,7 @@ async fn show_functions(
 
 async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Option<usize>) -> anyhow::Result<()> {
     let label = &canonical_label(label);
-    let request = CostReportRequest {
+    let request = ProfileReportRequest {
         group_by: vec![label.clone()],
         limit: limit(view, rows, GROUP_LINES),
         ..queries.new_cost_report_request()
@@ -122,7 +127,7 @@ async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Opti
 pub(crate) async fn draw_top(queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> anyhow::Result<String> {
     let view =
         View { screen: Screen::for_stdout(), format: CliOutputFormat::Table, fail_if_empty: false, has_heading: true };
-    let report = queries.fetch_cost_report(&functions_request(&view, queries, rows, cumulative)).await?;
+    let report = queries.fetch_profile_report(&functions_request(&view, queries, rows, cumulative)).await?;
     ensure!(report.total.profiles > 0, explain_empty(queries).await);
     let notes = note_lines(&report, false).into_iter().map(|line| format!("{}\n", view.screen.escape_name(&line)));
     Ok(draw_functions(&view, queries, &report, rows, cumulative) + &notes.collect::<String>())

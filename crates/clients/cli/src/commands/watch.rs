@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use clap::Args;
-use flamelake_client::UsageError;
+use flamelake_client::InvalidQueryError;
 use flamelake_runtime::clock::SystemClock;
 
 use super::top::draw_top;
@@ -68,7 +68,7 @@ impl Watch {
             let text = draw_top(&queries, self.rows, self.cumulative).await;
             let screen = Screen::for_stdout();
             let text = match text {
-                Err(error) if error.is::<UsageError>() => return Err(error),
+                Err(error) if error.is::<InvalidQueryError>() => return Err(error),
                 Err(error) => escape_controls(&format!("{error:#}\n")).into_owned(),
                 Ok(text) => text,
             };

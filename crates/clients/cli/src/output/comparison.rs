@@ -97,7 +97,7 @@ pub(crate) fn draw_gate(report: &BenchmarkCheckReport, rows: usize, screen: &Scr
         }
         out += &format!("\n{}", screen.paragraph(&report.describe_overall_outcome(quote), 0));
     }
-    out.extend(report.find_worst_comparison().map(|deciding| table(deciding, rows, screen)));
+    out.extend(report.worst_benchmark_comparison().map(|deciding| table(deciding, rows, screen)));
     out + &screen.paragraph(&report.describe_runs_and_uncompared_benchmarks(quote).join(" "), 0)
 }
 

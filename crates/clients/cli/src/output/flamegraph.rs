@@ -6,7 +6,7 @@ use std::fmt::Write as _;
 use flamelake_analysis::reading::AggregatedProfileValue;
 use flamelake_analysis::reading_text::value_in_sample_unit;
 use flamelake_analysis::report::CallerOrCalleeRow;
-use flamelake_client::readings::{prune_call_tree, total_share_of_root};
+use flamelake_client::readings::{fraction_of_tree_total, prune_call_tree};
 use serde_json::json;
 
 use super::canvas::{colour, value_text};
@@ -52,7 +52,7 @@ pub(crate) fn flamegraph(tree: &[CallerOrCalleeRow], cut: FrameLimits, screen: &
     let indent_max = columns.map_or(usize::MAX, |columns| columns.saturating_sub(before) / 2);
     let mut out = String::new();
     for frame in frames {
-        let share = total_share_of_root(frame, tree) * 100.0;
+        let share = fraction_of_tree_total(frame, tree) * 100.0;
         let bar = screen.paint(colour(share), &format!("{:bar_columns$}", bar(share, bar_columns, screen)));
         let indent = frame.depth.min(indent_max);
         let deep = if frame.depth > indent { format!("{}: ", frame.depth) } else { String::new() };

@@ -3,11 +3,11 @@
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::overview::topic::profile_kind_title;
 use flamelake_analysis::overview::{
-    EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, MissingProfileKind, ProfileTypeOverview,
+    EndpointOrPodCosts, FunctionWithHottestLine, PerformanceHint, ProfileTypeOverview, ProfilingSetupHint,
     ServiceOverviewResponse, TraceReport,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_client::overview::top_or_diff_command;
+use flamelake_client::overview::shell_command_for_query;
 
 use super::findings::{finding, release};
 use super::terminal::Screen;
@@ -43,7 +43,8 @@ pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
         let facts = [&part.to.service, &part.endpoint, &part.pod].map(String::as_str).into_iter();
         let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(", ");
         let title = heading(&format!("{facts}: {} {}", part.title, part.text), screen);
-        parts.push(title + &draw_functions(&part.functions, screen) + &line(&top_or_diff_command(&part.to), screen));
+        parts
+            .push(title + &draw_functions(&part.functions, screen) + &line(&shell_command_for_query(&part.to), screen));
     }
     parts.extend(report.waits.iter().map(|lead| draw_lead(lead, screen)));
     parts.push(draw_remarks(&report.missing, &report.notes, screen));
@@ -64,10 +65,10 @@ fn line(text: &str, screen: &Screen) -> String {
     format!("  {}\n", screen.escape_name(text))
 }
 
-fn draw_lead(lead: &InvestigationHint, screen: &Screen) -> String {
+fn draw_lead(lead: &PerformanceHint, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
     let title = heading(&format!("{}: {}", lead.to.service, lead.kind), screen);
-    title + &screen.paragraph(&lead.text, 2) + &place + &line(&top_or_diff_command(&lead.to), screen)
+    title + &screen.paragraph(&lead.text, 2) + &place + &line(&shell_command_for_query(&lead.to), screen)
 }
 
 fn draw_kind(kind: &ProfileTypeOverview, zone: Zone, screen: &Screen) -> String {
@@ -108,7 +109,7 @@ fn draw_costs(title: &str, rows: &[EndpointOrPodCosts], screen: &Screen) -> Stri
     if rows.is_empty() { String::new() } else { heading(title, screen) + &String::from_iter(rows.iter().map(draw)) }
 }
 
-fn draw_remarks(missing: &[MissingProfileKind], notes: &[QueryResultCaveat], screen: &Screen) -> String {
+fn draw_remarks(missing: &[ProfilingSetupHint], notes: &[QueryResultCaveat], screen: &Screen) -> String {
     let texts = missing.iter().map(|kind| &kind.text).chain(notes.iter().map(|note| &note.text));
     texts.map(|text| screen.paragraph(&format!("note: {text}"), 0)).collect()
 }

@@ -70,7 +70,7 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::compare::LoadAdjustedChange;
+    use flamelake_analysis::compare::TrafficAdjustedCostChange;
 
     use super::super::rows::CliOutputFormat;
     use super::*;
@@ -81,7 +81,7 @@ mod tests {
             function: function.to_owned(),
             own,
             total: own,
-            same_work: LoadAdjustedChange { change, ..LoadAdjustedChange::default() },
+            same_work: TrafficAdjustedCostChange { change, ..TrafficAdjustedCostChange::default() },
         };
         let functions =
             vec![shares("a", [0.5, 0.25], -0.375), shares("c", [0.0, 0.125], 0.0625), shares("b", [0.5, 0.625], 0.0)];

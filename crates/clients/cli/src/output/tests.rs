@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_analysis::report::{
-    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow,
+    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, GroupByResultRow,
 };
 use serde_json::{Value, json};
 
@@ -165,10 +165,10 @@ fn programs_get_sums_of_amounts_and_averages_of_states() {
     assert_eq!((&heap["self"], &heap["measure"]), (&json!(150), &json!("average")));
 }
 
-fn group(label: &str, value: &str, reading: AggregatedProfileValue, share: f64) -> LabelGroupRow {
+fn group(label: &str, value: &str, reading: AggregatedProfileValue, share: f64) -> GroupByResultRow {
     let labels: BTreeMap<String, String> =
         [(label.to_owned(), value.to_owned())].into_iter().filter(|_| !value.is_empty()).collect();
-    LabelGroupRow { labels, reading, share, series: Vec::new(), sums: Vec::new() }
+    GroupByResultRow { labels, reading, share, series: Vec::new(), sums: Vec::new() }
 }
 
 #[test]
@@ -195,7 +195,7 @@ fn a_series_is_a_line() {
         let mut found = report("count", whole.clone());
         let series = vec![Some(1.0), Some(8.0), None, Some(4.0)];
         let sums = vec![Some(2), Some(16), None, Some(8)];
-        found.groups = vec![LabelGroupRow { series, sums, ..group("pod", "a", whole, 1.0) }];
+        found.groups = vec![GroupByResultRow { series, sums, ..group("pod", "a", whole, 1.0) }];
         found.step_ms = 1000;
         found.timestamps = vec![0, 1000, 2000, 3000];
         found.from_ms = 500;

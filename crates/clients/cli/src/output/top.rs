@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use flamelake_analysis::money::YearlyCost;
 use flamelake_analysis::reading::AggregationMethod;
 use flamelake_analysis::reading_text::{format_aggregation_details, value_in_sample_unit};
-use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow, LabelGroupRow};
+use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow, GroupByResultRow};
 use flamelake_model::stack_filter::StackFilter;
 use serde_json::{Value, json};
 
@@ -132,7 +132,7 @@ pub(crate) fn top(report: &AggregatedProfileReport, rows: usize, cumulative: boo
 }
 
 /// Returns the label value of a group, in a report that is grouped by one label. It is empty for the group of profiles that lack the label.
-fn group_name(group: &LabelGroupRow) -> &str {
+fn group_name(group: &GroupByResultRow) -> &str {
     group.labels.values().next().map_or("", String::as_str)
 }
 

@@ -3,7 +3,7 @@
 use anyhow::Context as _;
 use bytes::Bytes;
 use flamelake_api::google::v1::{Profile, ValueType};
-use flamelake_pprof::{MergedProfileTiming, PprofBuilder, PprofMetadata};
+use flamelake_pprof::{PprofBuilder, PprofMetadata, ProfileTimeMetadata};
 use prost::Message as _;
 
 /// Adds up the profiles of the pieces of a range. A single profile is returned unchanged.
@@ -25,7 +25,7 @@ pub(super) fn merge_pieces(mut pieces: Vec<Bytes>) -> anyhow::Result<Bytes> {
     let names = |of: Option<&ValueType>| of.map(|of| (text(of.r#type), text(of.unit))).unwrap_or_default();
     let sample_type = names(first.sample_type.first());
     let period_type = names(first.period_type.as_ref());
-    let MergedProfileTiming { time_nanos, duration_nanos, period } = sum.merged_timing();
+    let ProfileTimeMetadata { time_nanos, duration_nanos, period } = sum.merged_timing();
     Ok(sum.encode(Some(&PprofMetadata { sample_type, period_type, period, time_nanos, duration_nanos })).into())
 }
 

@@ -1,7 +1,7 @@
 //! `callers_and_callees`: the lines and callers of one function, and the functions that it calls.
 
 use flamelake_analysis::report::{AggregatedProfileReport, SourceLineCost};
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -48,7 +48,7 @@ impl ToolCall for CallersAndCallees {
         let found = function_name::find(&self.function, &profiles, context).await?;
         let name = &found.name;
         let depth = limit(self.depth, DEPTH, DEPTH_MAX);
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             include: vec![
                 ProfileReportSection::Functions,
                 ProfileReportSection::Callers,
@@ -60,7 +60,7 @@ impl ToolCall for CallersAndCallees {
             ..profiles.request()
         };
         // Request the costs per source line separately. Older servers reject that request, and the rest of the answer is useful without it.
-        let of_lines = CostReportRequest { include: vec![ProfileReportSection::Lines], ..request.clone() };
+        let of_lines = ProfileReportRequest { include: vec![ProfileReportSection::Lines], ..request.clone() };
         let (report, lines, locations) =
             futures::join!(context.report(&request), context.report(&of_lines), context.locations(&profiles));
         let report = report?;

@@ -1,7 +1,7 @@
 //! `compare`: whether code became more expensive between two times, versions or other label values.
 
 use flamelake_analysis::compare::{
-    Comparison, FunctionCostChange, FunctionWithTooFewProfiles, LoadAdjustedChange, ProfileComparisonOptions,
+    Comparison, FunctionCostChange, FunctionWithTooFewProfiles, ProfileComparisonOptions, TrafficAdjustedCostChange,
 };
 use flamelake_analysis::moment::parse_time_to_unix_ms;
 use flamelake_client::compare::ComparisonSide;
@@ -168,7 +168,7 @@ fn write_untested(page: &mut Page, found: &Comparison, locations: &SourceLocatio
 }
 
 fn change_row(change: &FunctionCostChange, locations: &SourceLocations) -> Row {
-    let LoadAdjustedChange { low, high, .. } = change.same_work;
+    let TrafficAdjustedCostChange { low, high, .. } = change.same_work;
     let interval = format!(" ({:+.1} to {:+.1})", low * 100.0, high * 100.0);
     let mut row = row(&change.function, [change.baseline, change.candidate], &change.same_work, &interval, locations);
     row.json["p"] = json!(change.p_adjusted);
@@ -179,7 +179,13 @@ fn untested_row(one: &FunctionWithTooFewProfiles, locations: &SourceLocations) -
     row(&one.function, [one.baseline, one.candidate], &one.same_work, "", locations)
 }
 
-fn row(name: &str, shares: [f64; 2], change: &LoadAdjustedChange, interval: &str, locations: &SourceLocations) -> Row {
+fn row(
+    name: &str,
+    shares: [f64; 2],
+    change: &TrafficAdjustedCostChange,
+    interval: &str,
+    locations: &SourceLocations,
+) -> Row {
     let before = escape(&change.before);
     let after = escape(&change.after);
     let relative = change.format_relative_change();

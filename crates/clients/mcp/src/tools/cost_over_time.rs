@@ -2,8 +2,8 @@
 
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
-use flamelake_analysis::report::{AggregatedProfileReport, LabelGroupRow};
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
+use flamelake_analysis::report::{AggregatedProfileReport, GroupByResultRow};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -67,7 +67,7 @@ impl ToolCall for CostOverTime {
         let label = Some(self.group_by.trim()).filter(|label| !label.is_empty());
         let points = limit(self.points, POINTS, POINTS_MAX) as u64;
         let step_ms = (profiles.length_ms().unsigned_abs().div_ceil(points * 1000) as i64 * 1000).max(STEP_MIN_MS);
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             group_by: label.into_iter().map(str::to_owned).collect(),
             step_ms: Some(step_ms),
             limit: Some(if found.is_some() { GROUPS_SEARCHED_MAX } else { GROUPS }),
@@ -142,7 +142,7 @@ fn rows(columns: &[Column], report: &AggregatedProfileReport) -> Vec<Row> {
     report.timestamps.iter().enumerate().map(row).collect()
 }
 
-fn group_name(group: &LabelGroupRow) -> String {
+fn group_name(group: &GroupByResultRow) -> String {
     group.labels.values().next().cloned().unwrap_or_default()
 }
 
@@ -152,7 +152,7 @@ fn columns(report: &AggregatedProfileReport, label: Option<&str>) -> Vec<Column>
         let sums = report.sums.clone();
         return vec![Column { name: String::new(), whole: report.total.clone(), values, sums }];
     }
-    let column = |group: &LabelGroupRow| Column {
+    let column = |group: &GroupByResultRow| Column {
         name: group_name(group),
         whole: group.reading.clone(),
         values: group.series.clone(),
@@ -178,7 +178,7 @@ async fn function_columns(
             Some(label) => profiles.request_for(label, name)?,
             None => profiles.request(),
         };
-        requests.push(CostReportRequest {
+        requests.push(ProfileReportRequest {
             step_ms: Some(all.step_ms),
             include: vec![
                 ProfileReportSection::Functions,

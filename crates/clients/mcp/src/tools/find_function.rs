@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow};
 use flamelake_client::functions::{FunctionSearch, FunctionSearchResponse};
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_model::function_series::SelfOrTotal;
 use flamelake_model::label_name::SERVICE_NAME;
 use schemars::JsonSchema;
@@ -61,13 +61,13 @@ impl ToolCall for FindFunction {
         let selector = &profiles.selector;
         let range = profiles.range;
         let search = FunctionSearch { text: &pattern, is_regex: true, limit, selector, range };
-        let by_service = CostReportRequest {
+        let by_service = ProfileReportRequest {
             group_by: vec![SERVICE_NAME.to_owned()],
             limit: Some(TABLE_ROWS_MAX),
             ..profiles.request()
         };
         let index = context.client.search_functions(&search, &profiles.stored_types);
-        let (index, all) = futures::try_join!(index, context.client.fetch_aggregated_report(&by_service))?;
+        let (index, all) = futures::try_join!(index, context.client.fetch_profile_report(&by_service))?;
         let files = files(&index);
         // Query only the services in which the search found a matching function. If the search result was truncated, query all services,
         // because matches may be missing from it.
@@ -76,7 +76,7 @@ impl ToolCall for FindFunction {
         let services: Vec<&str> = services.filter(may_run).collect();
         let mut requests = Vec::new();
         for service in services.iter().take(SERVICES_MAX) {
-            requests.push(CostReportRequest {
+            requests.push(ProfileReportRequest {
                 include: vec![ProfileReportSection::Functions],
                 regex: Some(pattern.clone()),
                 by: SelfOrTotal::Total,

@@ -1,7 +1,7 @@
 //! `find_hotspots`: the functions that cost most, with their source locations.
 
 use flamelake_analysis::report::FunctionRow;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -41,7 +41,7 @@ impl ToolCall for FindHotspots {
 
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             include: vec![ProfileReportSection::Functions],
             by: self.sort_by.into(),
             limit: Some(limit(self.limit, FUNCTIONS, FUNCTIONS_MAX)),

@@ -2,7 +2,7 @@
 
 use flamelake_analysis::reading::AggregationMethod;
 use flamelake_analysis::report::CallerOrCalleeRow;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection, prune_call_tree, total_share_of_root};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, fraction_of_tree_total, prune_call_tree};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -53,7 +53,7 @@ impl ToolCall for ExploreFlameGraph {
         // 0. Otherwise it is 1, because the root of the whole graph is not a function.
         let first = usize::from(found.is_none());
         let levels = limit(self.depth, DEPTH, DEPTH_MAX);
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             include: vec![ProfileReportSection::Callees],
             functions: found.iter().map(|found| found.name.clone()).collect(),
             // Request one extra level, to detect whether deeper frames are omitted.
@@ -118,7 +118,7 @@ impl Listing {
             let depth = frame.depth - first;
             let total = &frame.total;
             let name = if frame.other { "smaller ones together".to_owned() } else { quote(&frame.function) };
-            let share = percent(total_share_of_root(frame, tree), 1.0);
+            let share = percent(fraction_of_tree_total(frame, tree), 1.0);
             let mut json = json!({
                 "depth": depth, "function": escape(&frame.function), "total": cost(measure, total.sum, total.value),
                 "reading": reading(total.value),

@@ -1,7 +1,7 @@
 //! Resolves the function that an assistant names: by its full name, by a name copied from an answer, or by a part of the name.
 
 use flamelake_analysis::function_name::ends_with_name_segment;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 use flamelake_model::function_series::SelfOrTotal;
 
 use crate::context::Context;
@@ -39,18 +39,18 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
         ));
     }
     let names = candidate_names(text);
-    let request = CostReportRequest {
+    let request = ProfileReportRequest {
         include: vec![ProfileReportSection::Functions],
         by: SelfOrTotal::Total,
         limit: Some(CANDIDATES),
         ..profiles.request()
     };
-    let exact = fetch_names(CostReportRequest { functions: names.clone(), ..request.clone() }, context).await?;
+    let exact = fetch_names(ProfileReportRequest { functions: names.clone(), ..request.clone() }, context).await?;
     if let Some(name) = exact.into_iter().next() {
         return Ok(FunctionMatch { name, others: Vec::new() });
     }
     let mut fitting =
-        fetch_names(CostReportRequest { regex: Some(substring_pattern(&names)), ..request }, context).await?;
+        fetch_names(ProfileReportRequest { regex: Some(substring_pattern(&names)), ..request }, context).await?;
     let ends = |name: &String| names.iter().any(|part| ends_with_name_segment(name, part.trim()));
     let at = fitting.iter().position(ends).unwrap_or(0);
     if fitting.is_empty() {
@@ -63,7 +63,7 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
     Ok(FunctionMatch { name: fitting.remove(at), others: fitting })
 }
 
-async fn fetch_names(request: CostReportRequest, context: &Context) -> Result<Vec<String>, ToolError> {
+async fn fetch_names(request: ProfileReportRequest, context: &Context) -> Result<Vec<String>, ToolError> {
     let rows = context.report(&request).await?.functions.into_iter();
     Ok(rows.filter(|row| row.total.sum != 0).map(|row| row.function).collect())
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
-use flamelake_client::readings::CostReportRequest;
+use flamelake_client::readings::ProfileReportRequest;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;
@@ -86,7 +86,7 @@ impl LabelValues {
     async fn values(&self, label: &str, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let request =
-            CostReportRequest { group_by: vec![label.to_owned()], limit: Some(VALUES_MAX), ..profiles.request() };
+            ProfileReportRequest { group_by: vec![label.to_owned()], limit: Some(VALUES_MAX), ..profiles.request() };
         let report = context.report(&request).await?;
         let link = Link::for_profiles("explore", &profiles).with("group", label);
         let mut page = Page::new(self.max_bytes, link.to_url(&context.site));

@@ -6,7 +6,7 @@ use flamelake_analysis::kind::group_equivalent_profile_types;
 use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::short_profile_type_name;
-use flamelake_client::readings::{CostReportRequest, TABLE_ROWS_MAX};
+use flamelake_client::readings::{ProfileReportRequest, TABLE_ROWS_MAX};
 use flamelake_model::label_name::{PROFILE_TYPE, SERVICE_NAME};
 use futures::future::try_join_all;
 use schemars::JsonSchema;
@@ -162,13 +162,13 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
 }
 
 async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, ToolError> {
-    let now = CostReportRequest {
+    let now = ProfileReportRequest {
         group_by: vec![SERVICE_NAME.to_owned()],
         limit: Some(TABLE_ROWS_MAX),
         ..profiles.request()
     };
     let start = profiles.range[0];
-    let before = CostReportRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
+    let before = ProfileReportRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
     let (now, before) = futures::join!(context.report(&now), context.report(&before));
     // If the server shortened the earlier time range because of a limit, treat the earlier costs as unknown. Otherwise, a service that ran
     // only in the part that was cut off would look new.

@@ -1,7 +1,7 @@
 //! `service_overview` and `find_trace`: summarise the profiles of one service or one traced request.
 
 use flamelake_analysis::overview::{
-    EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, MissingProfileKind, ProfileTypeOverview,
+    EndpointOrPodCosts, FunctionWithHottestLine, PerformanceHint, ProfileTypeOverview, ProfilingSetupHint,
     ServiceTraceSummary,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
@@ -124,11 +124,11 @@ fn text_row(text: String) -> Row {
     row(text, json)
 }
 
-fn missing_row(missing: &MissingProfileKind) -> Row {
+fn missing_row(missing: &ProfilingSetupHint) -> Row {
     text_row(format!("not sent by {}: {}", quote(&missing.service), write_advice(&missing.text)))
 }
 
-fn lead_row(lead: &InvestigationHint) -> Row {
+fn lead_row(lead: &PerformanceHint) -> Row {
     let place = lead.place.as_ref().map(ToString::to_string);
     let at = place.as_ref().map(|place| format!(" at {}", quote(place))).unwrap_or_default();
     let text = format!("{}: {}{at}\n  {}", escape(&lead.kind), quote(&lead.text), write_call(&lead.to));

@@ -7,14 +7,14 @@ use axum::body::Bytes;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
 use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::compare::{Comparison, FunctionCostChange, LoadAdjustedChange};
+use flamelake_analysis::compare::{Comparison, FunctionCostChange, TrafficAdjustedCostChange};
 use flamelake_analysis::overview::{
-    EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, InvestigationHint, ProfileQueryLink,
+    EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, PerformanceHint, ProfileQueryDescription,
     ServiceOverviewResponse, ServiceTraceSummary, TraceReport,
 };
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 use flamelake_analysis::report::{
-    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, LabelGroupRow, SourceFileLine,
+    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, GroupByResultRow, SourceFileLine,
 };
 use flamelake_api::querier::v1::{SeriesRequest, SeriesResponse};
 use flamelake_api::types::v1::{LabelPair, Labels};
@@ -188,7 +188,7 @@ fn report(form: &Form) -> AggregatedProfileReport {
             let labels = [(label.to_owned(), name.to_owned())].into();
             let series = report.series.clone();
             let sums = report.sums.clone();
-            report.groups.push(LabelGroupRow { labels, reading: whole.clone(), share: 0.5, series, sums });
+            report.groups.push(GroupByResultRow { labels, reading: whole.clone(), share: 0.5, series, sums });
         }
     }
     for (name, [own, total]) in form.costs() {
@@ -228,10 +228,10 @@ fn comparison() -> Comparison {
         relative: None,
         p: 1e-9,
         p_adjusted: 1e-7,
-        same_work: LoadAdjustedChange {
+        same_work: TrafficAdjustedCostChange {
             change: candidate - baseline,
             text: "+0.400 cores".to_owned(),
-            ..LoadAdjustedChange::default()
+            ..TrafficAdjustedCostChange::default()
         },
     };
     let changed = vec![change("json.Marshal", 0.1, 0.5), change(BAD, 0.0, 0.01)];
@@ -246,15 +246,15 @@ fn comparison() -> Comparison {
     }
 }
 
-fn lead() -> InvestigationHint {
+fn lead() -> PerformanceHint {
     let bad = || BAD.to_owned();
-    let to = ProfileQueryLink { service: bad(), labels: bad(), function: bad(), ..ProfileQueryLink::default() };
-    InvestigationHint {
-        kind: "spike".to_owned(),
-        text: bad(),
-        place: Some(SourceFileLine { file: bad(), line: 42 }),
-        to,
-    }
+    let to = ProfileQueryDescription {
+        service: bad(),
+        labels: bad(),
+        function: bad(),
+        ..ProfileQueryDescription::default()
+    };
+    PerformanceHint { kind: "spike".to_owned(), text: bad(), place: Some(SourceFileLine { file: bad(), line: 42 }), to }
 }
 
 fn overview() -> ServiceOverviewResponse {

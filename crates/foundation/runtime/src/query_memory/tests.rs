@@ -22,7 +22,7 @@ async fn grow(budget: &Arc<QueryMemoryBudget>, mebibytes: usize) -> Result<bool,
         }
         QueryMemoryAccount::current().should_minimise_memory_use()
     };
-    budget.run_query(query).await
+    budget.run_query_with_restarts(query).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -31,7 +31,7 @@ async fn queries_that_fit_alone_all_succeed() {
     let outcomes = join_all((0..8).map(|_| grow(&budget, 100))).await;
     assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
     assert_eq!(budget.reserved_bytes(), 0);
-    assert_eq!(budget.restarted_and_refused_query_counts(), MemoryShortageCounts { restarts: 7, refusals: 0 });
+    assert_eq!(budget.restarted_and_refused_query_counts(), QueryRestartAndRefusalCounts { restarts: 7, refusals: 0 });
 }
 
 #[tokio::test(start_paused = true)]
@@ -61,7 +61,7 @@ async fn a_query_that_never_fits_is_told_how_to_narrow_it() {
     let error = grow(&budget, 129).await.unwrap_err().to_string();
     assert!(error.contains("128 MiB") && error.contains("Select fewer services"), "{error}");
     assert_eq!(budget.reserved_bytes(), 0);
-    assert_eq!(budget.restarted_and_refused_query_counts(), MemoryShortageCounts { restarts: 1, refusals: 1 });
+    assert_eq!(budget.restarted_and_refused_query_counts(), QueryRestartAndRefusalCounts { restarts: 1, refusals: 1 });
 }
 
 #[tokio::test(start_paused = true)]
@@ -79,7 +79,10 @@ async fn a_thread_that_cannot_wait_gets_memory_only_if_it_fits() {
         let granted = [10, 11].map(|mebibytes| charge.try_reserve_more_bytes(mebibytes * MIB));
         (granted, budget.reserved_bytes())
     };
-    assert_eq!((budget.run_query(query).await, budget.reserved_bytes()), (Ok(([true, false], 10 << 20)), 0));
+    assert_eq!(
+        (budget.run_query_with_restarts(query).await, budget.reserved_bytes()),
+        (Ok(([true, false], 10 << 20)), 0)
+    );
 }
 
 #[tokio::test(start_paused = true)]
@@ -95,5 +98,5 @@ async fn a_query_within_a_query_is_a_part_of_it() {
         let _held = MemoryReservation::reserve(100 * MIB).await;
         grow(&budget, 30).await
     };
-    assert!(budget.run_query(outer).await.is_err());
+    assert!(budget.run_query_with_restarts(outer).await.is_err());
 }

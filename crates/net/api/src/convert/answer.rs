@@ -4,8 +4,8 @@
 use bytes::{Buf as _, Bytes};
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{
-    ExemplarCandidate, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, QueryStats, TimeSpan,
-    UnmergedTimeSeriesPoint,
+    ExemplarCandidate, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, PartialTimeSeriesPoint,
+    QueryStats, TimeSpan,
 };
 use flamelake_model::top_k::{CallTreeResponse, HeaviestNodesRequest};
 use flamelake_model::tree::Tree;
@@ -77,7 +77,7 @@ impl QueryAnswerChunkAssembler {
     /// encoded and 30 when decoded, and both forms are in memory at once.
     ///
     /// If the query accepts complete call trees, the estimate is three times the size, because that encoding grows less when decoded.
-    pub fn decoded_bytes_estimate(&self) -> usize {
+    pub fn estimate_memory_to_decode(&self) -> usize {
         self.data.len() * if self.demand.whole.is_some() { 3 } else { 6 }
     }
 
@@ -184,13 +184,13 @@ impl TryFrom<v1::TimeSeries> for PartialTimeSeries {
     fn try_from(series: v1::TimeSeries) -> Result<Self, StatusError> {
         Ok(Self {
             group: series.group.into_iter().map(|value| value.value).collect(),
-            points: series.points.into_iter().map(UnmergedTimeSeriesPoint::try_from).collect::<Result<_, _>>()?,
+            points: series.points.into_iter().map(PartialTimeSeriesPoint::try_from).collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl From<UnmergedTimeSeriesPoint> for v1::Point {
-    fn from(point: UnmergedTimeSeriesPoint) -> Self {
+impl From<PartialTimeSeriesPoint> for v1::Point {
+    fn from(point: PartialTimeSeriesPoint) -> Self {
         let exemplar = |exemplar: ExemplarCandidate| v1::Exemplar {
             timestamp_ms: exemplar.timestamp.0,
             profile_id: exemplar.profile_id.0.to_vec().into(),
@@ -207,7 +207,7 @@ impl From<UnmergedTimeSeriesPoint> for v1::Point {
     }
 }
 
-impl TryFrom<v1::Point> for UnmergedTimeSeriesPoint {
+impl TryFrom<v1::Point> for PartialTimeSeriesPoint {
     type Error = StatusError;
 
     fn try_from(point: v1::Point) -> Result<Self, StatusError> {

@@ -2,15 +2,16 @@
 //! It also converts the filters that select profiled processes.
 
 use flamelake_model::coverage::{
-    ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, SampleSumsOfLabelGroup,
+    ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup,
 };
-use flamelake_model::process::{ProcessFilter, SampleLabelNames};
+use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::{Labels, StatusError};
 
 use crate::flamelake::query::v1;
-use crate::flamelake::query::v1::{partial_result, process_coverage, process_filter, time_series::Value};
+use crate::flamelake::query::v1::time_series::Value;
+use crate::flamelake::query::v1::{partial_result, process_coverage, process_filter};
 
-pub(super) fn encode_sample_labels(labels: &SampleLabelNames) -> Vec<v1::SampleLabels> {
+pub(super) fn encode_sample_labels(labels: &SampleLabelNamesByService) -> Vec<v1::SampleLabels> {
     let services = labels.iter();
     services
         .map(|entry| v1::SampleLabels {
@@ -20,8 +21,8 @@ pub(super) fn encode_sample_labels(labels: &SampleLabelNames) -> Vec<v1::SampleL
         .collect()
 }
 
-pub(super) fn decode_sample_labels(services: &[v1::SampleLabels]) -> SampleLabelNames {
-    let mut labels = SampleLabelNames::default();
+pub(super) fn decode_sample_labels(services: &[v1::SampleLabels]) -> SampleLabelNamesByService {
+    let mut labels = SampleLabelNamesByService::default();
     for service in services {
         service.names.iter().for_each(|name| labels.insert(&service.service_name, name));
     }
@@ -47,8 +48,8 @@ impl From<v1::ProcessFilter> for ProcessFilter {
     }
 }
 
-impl From<PushSummaries> for partial_result::Coverage {
-    fn from(coverage: PushSummaries) -> Self {
+impl From<ProfilingActivity> for partial_result::Coverage {
+    fn from(coverage: ProfilingActivity) -> Self {
         Self {
             cell_ms: coverage.cell_ms,
             new_sample_labels: encode_sample_labels(&coverage.new_sample_labels),
@@ -58,7 +59,7 @@ impl From<PushSummaries> for partial_result::Coverage {
     }
 }
 
-impl TryFrom<partial_result::Coverage> for PushSummaries {
+impl TryFrom<partial_result::Coverage> for ProfilingActivity {
     type Error = StatusError;
 
     fn try_from(coverage: partial_result::Coverage) -> Result<Self, StatusError> {
@@ -69,14 +70,14 @@ impl TryFrom<partial_result::Coverage> for PushSummaries {
             processes: coverage
                 .processes
                 .into_iter()
-                .map(PushSummariesOfProcess::try_from)
+                .map(ProcessProfilingActivity::try_from)
                 .collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl From<PushSummariesOfProcess> for v1::ProcessCoverage {
-    fn from(process: PushSummariesOfProcess) -> Self {
+impl From<ProcessProfilingActivity> for v1::ProcessCoverage {
+    fn from(process: ProcessProfilingActivity) -> Self {
         let summary = |ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| {
             process_coverage::Burst {
                 first_ms,
@@ -99,7 +100,7 @@ impl From<PushSummariesOfProcess> for v1::ProcessCoverage {
     }
 }
 
-impl TryFrom<v1::ProcessCoverage> for PushSummariesOfProcess {
+impl TryFrom<v1::ProcessCoverage> for ProcessProfilingActivity {
     type Error = StatusError;
 
     fn try_from(process: v1::ProcessCoverage) -> Result<Self, StatusError> {

@@ -44,7 +44,7 @@ impl From<partial_result::Functions> for FunctionSearchResult {
                     first: TimestampNs(first_ns),
                     last: TimestampNs(last_ns),
                 };
-                index.add(&entry.name, &service_name, place);
+                index.record_function_in_service(&entry.name, &service_name, place);
             }
         }
         index

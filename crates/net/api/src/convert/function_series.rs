@@ -10,8 +10,10 @@ use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::{StatusError, TimestampMs};
 
 use crate::flamelake::query::v1;
-use crate::flamelake::query::v1::partial_query::{self, function_series::Functions, function_series::Names};
-use crate::flamelake::query::v1::{partial_result, time_series::Value};
+use crate::flamelake::query::v1::partial_query::function_series::{Functions, Names};
+use crate::flamelake::query::v1::partial_query::{self};
+use crate::flamelake::query::v1::partial_result;
+use crate::flamelake::query::v1::time_series::Value;
 
 impl From<&FunctionSeriesQuery> for partial_query::FunctionSeries {
     fn from(query: &FunctionSeriesQuery) -> Self {

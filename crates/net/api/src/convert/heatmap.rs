@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapProfileOrSpanKey};
 use flamelake_model::{Labels, ProfileId, StatusError, TimestampNs};
 
 use crate::flamelake::query::v1;
@@ -68,7 +68,7 @@ impl TryFrom<v1::HeatmapDots> for HeatmapDotGroup {
                 .ok_or_else(|| malformed_columns("an index of a label set that does not exist")),
         };
         let dot = |at: usize| {
-            let key = HeatmapDotKey {
+            let key = HeatmapProfileOrSpanKey {
                 time: TimestampNs(columns.times_ns[at]),
                 profile_id: ProfileId(id_at(&columns.profile_ids, at)),
                 span_id: columns.span_ids.get(at).copied().unwrap_or_default(),

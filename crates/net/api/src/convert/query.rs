@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::PushSummariesQuery;
+use flamelake_model::coverage::ProfilingActivityQuery;
 use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
@@ -49,7 +49,7 @@ impl From<&PartialQuery> for v1::PartialQuery {
                 let filter = filter.clone();
                 let functions = functions.clone();
                 let series = FunctionSeriesQuery { selection, filter, functions, group_by: Vec::new(), step_ms: 1 };
-                in_one_bucket = series.with_range_as_single_bucket();
+                in_one_bucket = series.with_one_step_covering_range();
                 sent_selection = &in_one_bucket.selection;
                 let details = kind::FunctionSeries { as_sums: true, ..(&in_one_bucket).into() };
                 (Some(&in_one_bucket.filter), Kind::FunctionSeries(details))
@@ -126,7 +126,7 @@ fn decode_filtered(filtered: kind::Filtered) -> Result<PartialQuery, StatusError
         stacks.granularity = FrameGranularity::Position;
     }
     for v1::Label { name, value } in filtered.corrections {
-        stacks.corrections.insert(name, StackFilter::parse_code_origin_overrides(&value)?);
+        stacks.corrections.insert(name, StackFilter::parse_own_code_setting(&value)?);
     }
     let mut query = PartialQuery::try_from(*filtered.query.ok_or_else(|| missing("query"))?)?;
     query.sample_filter_mut().ok_or_else(|| missing("stacks to filter"))?.stacks = Some(Arc::new(stacks));
@@ -193,7 +193,7 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                 check_step(cell_ms)?;
                 let profile_ids = filter.profile_ids;
                 let sample_labels = decode_sample_labels(&sample_labels);
-                Self::Coverage(PushSummariesQuery {
+                Self::Coverage(ProfilingActivityQuery {
                     selection,
                     profile_ids,
                     group_by,

@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use flamelake_model::top_k::{
-    CallTreeSet, CallTrie, CallTrieHash, CallTriesKnownToQuerier, FullTreeTransferOptions, HeaviestNodesRequest,
-    PartialCallTree,
+    CallTreeSet, CallTrie, CallTrieHash, CallTriesKnownToQuerier, DataSourceCallTree, HeaviestNodesRequest,
+    UnprunedResponseOptions,
 };
 use flamelake_model::{FastDivisorForMultiples, StatusError, greatest_common_divisor};
 
@@ -16,28 +16,27 @@ use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::trie_values::Trie;
 use crate::flamelake::query::v1::{partial_query, partial_result};
 
-impl From<&FullTreeTransferOptions> for partial_query::WholeTrees {
-    fn from(whole: &FullTreeTransferOptions) -> Self {
-        Self { bytes_max: whole.bytes_max as u64, known_tries: whole.known.ids().flat_map(|id| id.0).collect() }
+impl From<&UnprunedResponseOptions> for partial_query::WholeTrees {
+    fn from(whole: &UnprunedResponseOptions) -> Self {
+        Self { bytes_max: whole.bytes_max as u64, known_tries: whole.known.hashes().flat_map(|id| id.0).collect() }
     }
 }
 
-impl From<partial_query::WholeTrees> for FullTreeTransferOptions {
+impl From<partial_query::WholeTrees> for UnprunedResponseOptions {
     fn from(whole: partial_query::WholeTrees) -> Self {
-        let known = CallTriesKnownToQuerier::from_ids_without_tries(
-            whole.known_tries.as_chunks().0.iter().copied().map(CallTrieHash),
-        );
+        let known =
+            CallTriesKnownToQuerier::from_hashes(whole.known_tries.as_chunks().0.iter().copied().map(CallTrieHash));
         Self { bytes_max: usize::try_from(whole.bytes_max).unwrap_or(usize::MAX), known: Arc::new(known) }
     }
 }
 
 /// Encodes call trees for a querier. Each tree is sent as its call paths, called a call trie, and a list of costs. If the querier has
 /// cached a trie, only the trie's ID is sent.
-pub(super) fn encode_trees(trees: &[PartialCallTree], known: &CallTriesKnownToQuerier) -> partial_result::Trees {
+pub(super) fn encode_trees(trees: &[DataSourceCallTree], known: &CallTriesKnownToQuerier) -> partial_result::Trees {
     partial_result::Trees { trees: trees.iter().map(|tree| encode_tree(tree, known)).collect() }
 }
 
-fn encode_tree(tree: &PartialCallTree, known: &CallTriesKnownToQuerier) -> v1::TrieValues {
+fn encode_tree(tree: &DataSourceCallTree, known: &CallTriesKnownToQuerier) -> v1::TrieValues {
     let trie = match known.contains(tree.trie()) {
         true => Trie::Known(tree.trie().id().0.to_vec().into()),
         false => Trie::Encoded(tree.trie().encode().into()),
@@ -48,7 +47,7 @@ fn encode_tree(tree: &PartialCallTree, known: &CallTriesKnownToQuerier) -> v1::T
     let values = Vec::from_iter(tree.self_values().map(|value| unit.divide_exact(value)));
     let mut node_distances = Vec::with_capacity(values.len());
     let mut previous = 0;
-    tree.nodes_with_values().for_each(|node| {
+    tree.ids_of_nodes_with_values().for_each(|node| {
         node_distances.push(node - previous);
         previous = node;
     });
@@ -68,7 +67,7 @@ pub(super) fn decode_trees(
     Ok(trees)
 }
 
-fn decode_tree(sent: v1::TrieValues, known: &Arc<CallTriesKnownToQuerier>) -> Result<PartialCallTree, StatusError> {
+fn decode_tree(sent: v1::TrieValues, known: &Arc<CallTriesKnownToQuerier>) -> Result<DataSourceCallTree, StatusError> {
     let malformed =
         || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(Trie::Known(_)));
@@ -86,7 +85,7 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<CallTriesKnownToQuerier>) -> Re
     for value in &mut values {
         *value = value.checked_mul(sent.unit).ok_or_else(malformed)?;
     }
-    let tree = PartialCallTree::from_sorted_values(trie, &nodes, &values);
+    let tree = DataSourceCallTree::from_sorted_nodes(trie, &nodes, &values);
     Ok(if is_known { tree.with_trie_owned_by_cache(Arc::<CallTriesKnownToQuerier>::clone(known)) } else { tree })
 }
 

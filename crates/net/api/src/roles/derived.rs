@@ -9,7 +9,7 @@ use flamelake_model::{StatusError, TenantId, TimeRange};
 /// A stored block that may be about to lose some of its profiles. The cause is a delete request, the retention period, or the replacement
 /// of old profiles by one sum per hour.
 #[derive(Clone, Copy, Debug)]
-pub struct BlockPendingProfileRemoval {
+pub struct BlockThatMayLoseProfiles {
     /// The block's ULID.
     pub id: u128,
     /// The time of the block's earliest profile, in Unix nanoseconds.
@@ -24,10 +24,10 @@ pub struct BlockPendingProfileRemoval {
 pub trait ProfileRemovalListener: Debug + Send + Sync {
     /// Called before profiles are removed from these blocks, while the blocks can still be read. It can be called several times for the
     /// same block.
-    async fn before_removal(&self, _tenant: &TenantId, _blocks: &[BlockPendingProfileRemoval]) {}
+    async fn before_removal(&self, _tenant: &TenantId, _blocks: &[BlockThatMayLoseProfiles]) {}
 
     /// Called after an attempt to remove profiles from these blocks, whether or not the blocks have changed. A crash can prevent this call.
-    async fn after_removal(&self, _tenant: &TenantId, _blocks: &[BlockPendingProfileRemoval]) {}
+    async fn after_removal(&self, _tenant: &TenantId, _blocks: &[BlockThatMayLoseProfiles]) {}
 
     /// Removes all stored data that may be derived from the matching profiles. Queries already exclude these profiles when it is called.
     ///

@@ -11,7 +11,7 @@ use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
 
-use super::member::NamedMemberClient;
+use super::member::ClusterMemberClient;
 
 /// Asks an ingester to store profiles of one tenant durably. Each profile is sent in the server's internal encoding, called a profile
 /// frame, which is unrelated to stack frames.
@@ -129,7 +129,7 @@ pub trait PushRouter: Send + Sync {
         service_name: &str,
         tenant_shards: usize,
         count: usize,
-    ) -> Vec<NamedMemberClient<dyn IngesterAppendApi>>;
+    ) -> Vec<ClusterMemberClient<dyn IngesterAppendApi>>;
     /// Returns the number of ingesters over which to spread the profiles of `service`, or of the whole tenant if `service` is `None`.
     /// `needed` is the number that this distributor proposes, based on the pushes that it receives. The result is the same on all
     /// distributors for profiles with the timestamp `time_ns`.
@@ -148,7 +148,7 @@ pub struct IngesterMembershipSnapshot {
     pub epoch: u64,
     /// The ingesters of the set. A complete query result requires a response from each of them. An ingester can be skipped only if it is
     /// listed in `marking` and the tenant's catalog shows that it holds no rows of the tenant.
-    pub members: Vec<NamedMemberClient<dyn IngesterQueryApi>>,
+    pub members: Vec<ClusterMemberClient<dyn IngesterQueryApi>>,
     /// The names of the ingesters that a query may be able to skip. While such an ingester holds rows of a tenant, it keeps an entry,
     /// called an open mark, in the tenant's catalog. If the catalog has no such entry, the query need not ask that ingester.
     pub marking: BTreeSet<String>,
@@ -168,7 +168,7 @@ pub trait QueryIngesterLocator: Send + Sync {
     }
     /// Returns the ingesters that can answer queries in place of an unresponsive ingester, in order of preference. Empty if no other
     /// ingester can read the write-ahead log of the unresponsive one.
-    fn stand_ins(&self, _missing: &str) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, _missing: &str) -> Vec<ClusterMemberClient<dyn IngesterQueryApi>> {
         Vec::new()
     }
     /// Checks whether an ingester is reachable, however busy it is. Returns within about a second.
@@ -192,12 +192,12 @@ pub trait IngesterDiscoveryForDeletes: Send + Sync {
         Ok(())
     }
     /// Every ingester that may hold rows outside of blocks, whether it is alive or not.
-    fn all_ingesters(&self) -> Vec<NamedMemberClient<dyn IngesterAdminApi>>;
+    fn all_ingesters(&self) -> Vec<ClusterMemberClient<dyn IngesterAdminApi>>;
 }
 
 /// The only ingester of a server that runs without a ring.
 #[derive(Debug)]
-pub struct StandaloneIngester<Api: ?Sized>(pub NamedMemberClient<Api>);
+pub struct StandaloneIngester<Api: ?Sized>(pub ClusterMemberClient<Api>);
 
 #[async_trait]
 impl QueryIngesterLocator for StandaloneIngester<dyn IngesterQueryApi> {
@@ -211,7 +211,7 @@ impl QueryIngesterLocator for StandaloneIngester<dyn IngesterQueryApi> {
 }
 
 impl IngesterDiscoveryForDeletes for StandaloneIngester<dyn IngesterAdminApi> {
-    fn all_ingesters(&self) -> Vec<NamedMemberClient<dyn IngesterAdminApi>> {
+    fn all_ingesters(&self) -> Vec<ClusterMemberClient<dyn IngesterAdminApi>> {
         vec![self.0.clone()]
     }
 }

@@ -28,14 +28,14 @@ pub struct MemberResponse<Body> {
 
 /// Answers the requests of one topic.
 #[async_trait]
-pub trait BroadcastHandler: Send + Sync {
+pub trait ClusterBroadcastHandler: Send + Sync {
     /// Handles a JSON-encoded request and returns the JSON-encoded response.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError>;
 }
 
 /// Broadcasts a request to all healthy processes of the cluster, including this one.
 #[async_trait]
-pub trait Broadcaster: Send + Sync {
+pub trait ClusterBroadcaster: Send + Sync {
     /// Sends a JSON request and returns each member's name and response. A member that runs an older release fails with `unimplemented`.
     async fn ask_in_json(
         &self,
@@ -44,8 +44,8 @@ pub trait Broadcaster: Send + Sync {
     ) -> Vec<(String, Result<Vec<u8>, StatusError>)>;
 }
 
-impl dyn Broadcaster {
-    /// Like [`Broadcaster::ask_in_json`], but serialises the request and deserialises the responses.
+impl dyn ClusterBroadcaster {
+    /// Like [`ClusterBroadcaster::ask_in_json`], but serialises the request and deserialises the responses.
     pub async fn broadcast<Body: DeserializeOwned>(
         &self,
         topic: ClusterBroadcastTopic,
@@ -56,7 +56,7 @@ impl dyn Broadcaster {
             .into_iter()
             .map(|(member, answer)| MemberResponse {
                 member,
-                result: answer.and_then(|json| decode_broadcast_json(&json)),
+                result: answer.and_then(|json| decode_cluster_message_from_json(&json)),
             })
             .collect()
     }
@@ -68,7 +68,7 @@ pub fn encode_cluster_message_as_json(value: &impl Serialize) -> Vec<u8> {
 }
 
 /// Decodes a broadcast request, or a response to one, from JSON.
-pub fn decode_broadcast_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, StatusError> {
+pub fn decode_cluster_message_from_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, StatusError> {
     serde_json::from_slice(json).map_err(|error| {
         StatusError::unimplemented(format!(
             "cannot decode a message from another cluster member, which probably runs a different release: {error}"

@@ -8,15 +8,15 @@ use flamelake_wire::admin::ServiceUsageCounters;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-/// The maximum number of services per tenant that are counted by name. Further services are counted as [`OTHER_SERVICES_USAGE_NAME`].
+/// The maximum number of services per tenant that are counted by name. Further services are counted as [`OVERFLOW_SERVICE_NAME`].
 pub const USAGE_SERVICES_PER_TENANT_MAX: usize = 10_000;
 /// The service name under which a tenant's services beyond [`USAGE_SERVICES_PER_TENANT_MAX`] are counted.
-pub const OTHER_SERVICES_USAGE_NAME: &str = "other";
+pub const OVERFLOW_SERVICE_NAME: &str = "other";
 /// Limits the memory that one day's usage counters take. An entry holds the counters of one pair of tenant and service. As the number of
 /// entries grows, less detail is recorded:
 ///
 /// - At 50,000 entries, only [`SERVICES_RESERVED`] services per tenant are still counted by name.
-/// - At 75,000 entries, all new services are counted as [`OTHER_SERVICES_USAGE_NAME`].
+/// - At 75,000 entries, all new services are counted as [`OVERFLOW_SERVICE_NAME`].
 /// - At 100,000 entries, new tenants are not counted.
 const ENTRIES_MAX: usize = 50_000;
 /// The number of services per tenant that are still counted by name after the day has reached [`ENTRIES_MAX`] entries.
@@ -85,8 +85,7 @@ impl UsageMeter {
         }
         if *entries < 2 * ENTRIES_MAX || tenants.contains_key(&life) {
             let services = tenants.entry(life).or_default();
-            let name =
-                if services.len() < count_named_services(*entries) { service } else { OTHER_SERVICES_USAGE_NAME };
+            let name = if services.len() < count_named_services(*entries) { service } else { OVERFLOW_SERVICE_NAME };
             *entries += usize::from(!services.contains_key(name));
             update_counters(services.entry(name.to_owned()).or_default());
         }
@@ -98,7 +97,7 @@ impl UsageMeter {
     }
 
     /// Adds these usage counters to `destination`, for one tenant or, if `only_tenant` is `None`, for all.
-    pub fn add_to_daily_usage(&self, destination: &mut BTreeMap<UnixDay, DailyUsage>, only_tenant: Option<&str>) {
+    pub fn add_daily_usage_into(&self, destination: &mut BTreeMap<UnixDay, DailyUsage>, only_tenant: Option<&str>) {
         self.days
             .lock()
             .iter()
@@ -142,7 +141,7 @@ mod tests {
         }
         meter.record_usage(0, &TenantId::parse("quiet").unwrap(), "shop", |_| {});
         let mut days = BTreeMap::new();
-        meter.add_to_daily_usage(&mut days, Some("quiet"));
+        meter.add_daily_usage_into(&mut days, Some("quiet"));
         assert_eq!(days[&0].0["quiet"].keys().collect::<Vec<_>>(), ["shop"]);
     }
 }

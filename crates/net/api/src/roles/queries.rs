@@ -4,12 +4,12 @@
 //! The querier treats them like all other queries. They wait in the same queue, and the limits of their tenants apply.
 
 use async_trait::async_trait;
-use flamelake_model::coverage::PushSummaries;
-use flamelake_model::process::SampleLabelNames;
+use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::recording_rule::RecordingRuleAggregation;
 use flamelake_model::selector::Selector;
-use flamelake_model::{AnswerWithMissingData, ProfileType, StatusError, TenantId};
+use flamelake_model::{PossiblyIncompleteAnswer, ProfileType, StatusError, TenantId};
 
 use crate::querier::v1::{SelectMergeStacktracesRequest, SelectMergeStacktracesResponse};
 
@@ -21,7 +21,7 @@ pub trait StacktraceMerger: Send + Sync {
         &self,
         tenants: &[TenantId],
         request: SelectMergeStacktracesRequest,
-    ) -> Result<AnswerWithMissingData<SelectMergeStacktracesResponse>, StatusError>;
+    ) -> Result<PossiblyIncompleteAnswer<SelectMergeStacktracesResponse>, StatusError>;
 }
 
 /// A query for the sum or the average of all profile values in one time window.
@@ -48,7 +48,7 @@ pub struct ProfileTotalsQuery {
 /// The sum of the profile values in one group of series, or their average rounded to a whole number. A group consists of the series with
 /// equal values of the query's `group_by` labels.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LabelGroupTotal {
+pub struct SeriesGroupAggregate {
     /// Values of the `group_by` labels, in the same order; `None` if the series lack the label.
     pub group: Vec<Option<String>>,
     /// The sum or average, in the unit of the profile type.
@@ -76,7 +76,7 @@ pub trait ProfileTotalsReader: Send + Sync {
     async fn window_totals(
         &self,
         query: ProfileTotalsQuery,
-    ) -> Result<AnswerWithMissingData<Vec<LabelGroupTotal>>, StatusError>;
+    ) -> Result<PossiblyIncompleteAnswer<Vec<SeriesGroupAggregate>>, StatusError>;
 
     /// Whether the range is known to have no profiles. It is always safe to return false, which is also the answer after any failure.
     async fn is_silent(&self, _query: ProfileAbsenceQuery) -> bool {
@@ -113,5 +113,5 @@ pub trait ProfileQueryRunner: ProfileTotalsReader {
         selection: ProfileSelectionCriteria,
         cell_ms: i64,
         urgency: QueryPriority,
-    ) -> Result<(PushSummaries, SampleLabelNames), StatusError>;
+    ) -> Result<(ProfilingActivity, SampleLabelNamesByService), StatusError>;
 }

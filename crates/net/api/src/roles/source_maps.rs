@@ -6,7 +6,7 @@ use flamelake_model::source_map::JavaScriptStackFrame;
 
 /// The result of looking up the stack frames of one profile in source maps.
 #[derive(Clone, Debug, Default)]
-pub struct SourceMapLookup {
+pub struct SourceMapLookupResult {
     /// The original source position of each frame, or `None` if no map covers the frame. Empty if the maps could not be read.
     pub frames: Vec<Option<JavaScriptStackFrame>>,
     /// An explanation for the user if a source map of one of the scripts could not be applied.
@@ -24,5 +24,5 @@ pub trait SourceMaps: std::fmt::Debug + Send + Sync {
         service: &str,
         version: &str,
         frames: &[JavaScriptStackFrame],
-    ) -> SourceMapLookup;
+    ) -> SourceMapLookupResult;
 }

@@ -4,7 +4,7 @@ use async_trait::async_trait;
 use flamelake_model::query::{PartialQuery, PartialResultWithStats};
 use flamelake_model::{StatusError, TenantId};
 
-use super::member::NamedMemberClient;
+use super::member::ClusterMemberClient;
 
 /// A query to a store-gateway, which either answers it from exactly the given blocks or fails.
 #[derive(Clone, Debug)]
@@ -35,7 +35,7 @@ pub trait StoreGatewayApi: Send + Sync {
 pub trait StoreGatewayLocator: Send + Sync {
     /// Returns the store-gateways that can serve a block, starting with the one to which the block is assigned. Empty if the cluster has no
     /// store-gateway.
-    fn for_block(&self, block: &str) -> Vec<NamedMemberClient<dyn StoreGatewayApi>>;
+    fn for_block(&self, block: &str) -> Vec<ClusterMemberClient<dyn StoreGatewayApi>>;
     /// Returns once some store-gateway is available, or after a few seconds without one.
     async fn wait_until_readable(&self) {}
     /// Sends a trivial request to a store-gateway, and returns when that request has ended in any way. The caller applies a timeout.

@@ -6,7 +6,8 @@ use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, WalFlushWatermark};
 use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_model::coverage::{
-    ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, PushSummariesQuery, SampleSumsOfLabelGroup,
+    ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, ProfilingActivityQuery,
+    SampleSumsOfLabelGroup,
 };
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
 use flamelake_model::function_series::{
@@ -14,18 +15,18 @@ use flamelake_model::function_series::{
     FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery};
-use flamelake_model::process::{ProcessFilter, SampleLabelNames};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey, HeatmapQuery};
+use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::{
     ExemplarCandidate, ExemplarKind, GoPgoOptions, PartialQuery, PartialResult, PartialResultWithStats,
-    PartialTimeSeries, ProfileSelectionCriteria, QueryStats, SampleFilter, TimeSeriesQuery, TimeSpan,
-    UnmergedTimeSeriesPoint,
+    PartialTimeSeries, PartialTimeSeriesPoint, ProfileSelectionCriteria, QueryStats, SampleFilter, TimeSeriesQuery,
+    TimeSpan,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::top_k::{
-    CallTreeSet, CallTrieHash, CallTriesKnownToQuerier, FullTreeTransferOptions, HeaviestNodesRequest, PartialCallTree,
-    PrunedCallTree, PrunedCallTreeNode,
+    CallTreeSet, CallTrieHash, CallTriesKnownToQuerier, DataSourceCallTree, HeaviestNodesRequest, PrunedCallTree,
+    PrunedCallTreeNode, UnprunedResponseOptions,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
@@ -60,19 +61,19 @@ fn filter() -> SampleFilter {
     }
 }
 
-fn sample_labels() -> SampleLabelNames {
-    let mut labels = SampleLabelNames::default();
+fn sample_labels() -> SampleLabelNamesByService {
+    let mut labels = SampleLabelNamesByService::default();
     labels.insert("shop", "handler");
     labels
 }
 
-fn coverage() -> PushSummaries {
+fn coverage() -> ProfilingActivity {
     let summary =
         ConsecutivePushesSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
     let groups = vec![SampleSumsOfLabelGroup { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
     let processes =
-        vec![PushSummariesOfProcess { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
-    PushSummaries { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
+        vec![ProcessProfilingActivity { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
+    ProfilingActivity { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
 
 fn functions(functions: FunctionSelector) -> PartialQuery {
@@ -91,10 +92,10 @@ fn local_top_k() -> PrunedCallTree {
     PrunedCallTree::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
-fn whole_trees() -> FullTreeTransferOptions {
-    FullTreeTransferOptions {
+fn whole_trees() -> UnprunedResponseOptions {
+    UnprunedResponseOptions {
         bytes_max: 1 << 20,
-        known: CallTriesKnownToQuerier::from_ids_without_tries([CallTrieHash([1; 16]), CallTrieHash([2; 16])]).into(),
+        known: CallTriesKnownToQuerier::from_hashes([CallTrieHash([1; 16]), CallTrieHash([2; 16])]).into(),
     }
 }
 
@@ -161,7 +162,7 @@ fn queries() -> Vec<PartialQuery> {
             kind: HeatmapDotKind::Span,
             labels: true,
         }),
-        PartialQuery::Coverage(PushSummariesQuery {
+        PartialQuery::Coverage(ProfilingActivityQuery {
             may_pool: true,
             selection: selection(),
             profile_ids: vec![ProfileId([7; 16])],
@@ -192,7 +193,7 @@ fn results() -> Vec<PartialResult> {
     let labels = Labels::from_pairs([("a", "1"), ("b", "2")]);
     let mut tree = Tree::default();
     tree.add(["main", "work"], -3);
-    let point = UnmergedTimeSeriesPoint {
+    let point = PartialTimeSeriesPoint {
         timestamp: TimestampMs(1),
         sum: -4,
         profiles: 2,
@@ -235,7 +236,7 @@ fn function_index() -> FunctionSearchResult {
             first: TimestampNs(at),
             last: TimestampNs(at + 1),
         };
-        index.add(name, service, place);
+        index.record_function_in_service(name, service, place);
     }
     index
 }
@@ -272,7 +273,7 @@ fn columns_of_functions_must_fit_each_other() {
 
 fn dots(profiles: bool) -> HeatmapDotGroup {
     let dot = |number: u8| HeatmapDot {
-        key: HeatmapDotKey {
+        key: HeatmapProfileOrSpanKey {
             time: TimestampNs(number.into()),
             profile_id: ProfileId([if profiles { number } else { 0 }; 16]),
             span_id: if profiles { 0 } else { number.into() },
@@ -334,10 +335,10 @@ fn answers_survive_in_pieces() {
 fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let mut tree = Tree::default();
     (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
-    let source = PartialCallTree::from(&tree);
+    let source = DataSourceCallTree::from(&tree);
     let asking = |known: CallTriesKnownToQuerier| {
         let demand = HeaviestNodesRequest {
-            whole: Some(FullTreeTransferOptions { known: known.into(), ..whole_trees() }),
+            whole: Some(UnprunedResponseOptions { known: known.into(), ..whole_trees() }),
             ..HeaviestNodesRequest::for_first_round(50)
         };
         PartialQuery::TreeSet { selection: selection(), filter: filter(), demand }
@@ -358,7 +359,7 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let second = asking(CallTriesKnownToQuerier::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
     let (value_bytes, again) = send(&second, &second);
     assert!(whole_bytes > 3000 && value_bytes < 300, "{whole_bytes} and {value_bytes} bytes");
-    assert_eq!([trees, again].map(|trees| trees.unwrap().into_tree()), [tree.clone(), tree]);
+    assert_eq!([trees, again].map(|trees| trees.unwrap().into_merged_tree()), [tree.clone(), tree]);
     assert_eq!(send(&second, &first).1.unwrap_err().code, ErrorCode::Internal);
 }
 

@@ -20,12 +20,12 @@ pub type WinningClaimant = String;
 
 /// Lets processes claim unique names in etcd. The first claim of a name wins. Connects on the first call.
 #[derive(Debug)]
-pub struct EtcdNameClaims {
+pub struct EtcdUniqueNameRegistry {
     store: EtcdMemberStore,
     root: String,
 }
 
-impl EtcdNameClaims {
+impl EtcdUniqueNameRegistry {
     /// Creates a registry in the etcd that the ring uses, without connecting yet. If the configuration is invalid, the error states which
     /// key is wrong.
     pub fn new(config: &RingConfig, clock: SharedClock) -> Result<Self, MemberStoreError> {

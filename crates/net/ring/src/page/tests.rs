@@ -32,7 +32,7 @@ async fn members_are_shown_and_forgotten() {
     evil.zone = "<script>".to_owned();
     let other = cluster.ring.join(evil, MemberState::Active).await.unwrap();
     let ring = cluster.ring.handle();
-    ring.wait_for_snapshot(|snapshot| snapshot.count_usable_members(ClusterRole::Ingester) == 2).await;
+    ring.wait_for_snapshot(|snapshot| snapshot.count_members_accepting_work(ClusterRole::Ingester) == 2).await;
 
     let (status, page) = send(&ring, get_request("/ring")).await;
     assert_eq!(status, 200);
@@ -49,7 +49,7 @@ async fn members_are_shown_and_forgotten() {
     assert_eq!(send(&ring, forget_request("a%2Fb")).await.0, 400);
     assert_eq!(send(&ring, get_request("/ring/forget?id=b")).await.0, 405);
     other.pause_for_restart().await.unwrap();
-    ring.wait_for_snapshot(|snapshot| snapshot.count_usable_members(ClusterRole::Ingester) == 1).await;
+    ring.wait_for_snapshot(|snapshot| snapshot.count_members_accepting_work(ClusterRole::Ingester) == 1).await;
     assert_eq!(send(&ring, forget_request("b")).await.0, 202);
     ring.wait_for_snapshot(|snapshot| snapshot.members()[1].forget).await;
     assert_eq!(ring.members_due_for_recovery_or_removal().len(), 1);

@@ -77,16 +77,16 @@ async fn members_join_change_and_leave() {
     let b = other.join(instance("b", None), MemberLifecycleState::Active).await.unwrap();
     let two = cluster.until(|snapshot| healthy(snapshot) == 2).await;
     assert_eq!(
-        (ids(&two), two.count_usable_members(ClusterRole::Ingester), two.member_list_version()),
+        (ids(&two), two.count_members_accepting_work(ClusterRole::Ingester), two.member_list_version()),
         (vec!["a", "b"], 1, 2)
     );
     a.set_state(MemberLifecycleState::Active).await.unwrap();
-    cluster.until(|snapshot| snapshot.count_usable_members(ClusterRole::Ingester) == 2).await;
+    cluster.until(|snapshot| snapshot.count_members_accepting_work(ClusterRole::Ingester) == 2).await;
     let status = b.set_read_only(true).await.unwrap();
     assert!(status.since_ms.is_some() && b.set_read_only(true).await.unwrap() == status);
     let one =
         cluster.until(|snapshot| snapshot.ingesters_for_ring_position(crate::HashRingPosition(1), 9).len() == 1).await;
-    assert_eq!((one.member_list_version(), one.count_usable_members(ClusterRole::StoreGateway)), (2, 2));
+    assert_eq!((one.member_list_version(), one.count_members_accepting_work(ClusterRole::StoreGateway)), (2, 2));
     b.set_state(MemberLifecycleState::Leaving).await.unwrap();
     b.leave().await.unwrap();
     let last = cluster.until(|snapshot| snapshot.members().len() == 1).await;
@@ -240,7 +240,7 @@ async fn many_join_at_once_with_different_tokens() {
     let cluster = Cluster::new().await;
     let joins =
         (0..16).map(|index| cluster.ring.join(instance(&format!("m-{index}"), None), MemberLifecycleState::Active));
-    let members: Vec<Membership> = futures::future::try_join_all(joins).await.unwrap();
+    let members: Vec<LocalMemberRegistration> = futures::future::try_join_all(joins).await.unwrap();
     let snapshot = cluster.until(|snapshot| healthy(snapshot) == 16).await;
     assert_eq!(snapshot.member_list_version(), 16);
     let mut tokens: Vec<u32> = snapshot.members().iter().flat_map(|seen| seen.member.tokens.clone()).collect();

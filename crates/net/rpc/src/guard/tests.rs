@@ -1,6 +1,6 @@
 //! Tests of the responses to refused requests, and of who may operate a server that requires no tokens.
 
-use flamelake_auth::{AccessRight, OperatorAccessPolicy, RequiredAccess, VisibleTenants};
+use flamelake_auth::{AccessRight, RequiredAccess, TokenlessAdminAccess, VisibleTenants};
 use prometheus::Registry;
 
 use super::*;
@@ -66,8 +66,8 @@ async fn without_tokens(
 #[tokio::test]
 async fn without_tokens_only_this_machine_operates() {
     let guard = |operators| AccessGuard::without_authentication(operators, access, &Registry::new());
-    let local = guard(OperatorAccessPolicy::Local);
-    let open = guard(OperatorAccessPolicy::Everybody);
+    let local = guard(TokenlessAdminAccess::Local);
+    let open = guard(TokenlessAdminAccess::Everybody);
     let here = "127.0.0.1:5";
     let there = "192.0.2.1:5";
     for path in ["/open", "/push", "/query", "/settings"] {

@@ -10,11 +10,10 @@ use axum::Router;
 use axum::routing::{get, post};
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError};
-use flamelake_rpc::MethodDeclaration;
 use flamelake_rpc::tls::ListenerTlsAcceptor;
 use flamelake_rpc::{
-    HttpError, MethodIdempotence, RequestContext, ResponseWithHeaders, RouterBuilder, RpcRouter, Server, ServerConfig,
-    ServerMetrics, ServiceHealth, TenancyMode,
+    HttpError, MethodDeclaration, MethodIdempotence, RequestContext, ResponseWithHeaders, RouterBuilder, RpcRouter,
+    Server, ServerConfig, ServerMetrics, ServiceHealth, TenancyMode,
 };
 use flamelake_runtime::clock::SystemClock;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Version};
@@ -59,7 +58,7 @@ fn echo_service() -> RpcRouter {
         .with_unary_method(WRITE, MethodIdempotence::No, echo)
         .with_unary_method(SMALL, MethodIdempotence::No, echo)
         .with_unary_method(WHO, MethodIdempotence::Yes, |context, _: Echo| ready(Ok(who(&context))))
-        .with_unary_method_without_tenant(OPEN, MethodIdempotence::Yes, |context, _: Echo| ready(Ok(who(&context))))
+        .with_tenantless_method(OPEN, MethodIdempotence::Yes, |context, _: Echo| ready(Ok(who(&context))))
         .with_unary_method(FAIL, MethodIdempotence::Yes, |_, request: Echo| ready(Err::<Echo, _>(fail(&request))))
         .with_unary_method(PANIC, MethodIdempotence::Yes, |_, request: Echo| async move {
             assert!(request.text != "panic", "the test asked for it");

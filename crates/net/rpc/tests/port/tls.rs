@@ -213,7 +213,7 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
     for config in
         [files(&other, &good), PeerTlsConfig { server_name: "another".to_owned(), ..files(&authority, &good) }]
     {
-        assert!(flamelake_rpc::peer::was_never_sent(&check(config).await.unwrap_err()));
+        assert!(flamelake_rpc::peer::is_connect_error(&check(config).await.unwrap_err()));
     }
     assert!(
         PeerTlsConnector::open(&PeerTlsConfig::load(&mut ConfiguredValues::new(PeerTlsConfig::keys())).unwrap())

@@ -12,7 +12,7 @@ use futures::future::BoxFuture;
 use super::objects::{DeleteFolder, RemovedRows};
 use crate::error::{MergeError, ProfileDeletionError};
 use crate::merge::{KeptRows, MergeCounts, MergeJob, MergeOutput, ProfileIdsBySeries, merge};
-use crate::plan::{BlocksToMerge, MergeTask};
+use crate::plan::{MergeInputs, MergeTask};
 
 /// The parameters for rewriting one block with a subset of its rows. The rewrite does not change the catalog.
 #[derive(Debug)]
@@ -82,7 +82,7 @@ impl<'a> BlockRewrite<'a> {
     async fn write(&self, kept: KeptRows<'_>) -> Result<(Option<Arc<BlockMeta>>, MergeCounts), MergeError> {
         let job = MergeJob {
             ulids: &[self.result],
-            task: &MergeTask::from(BlocksToMerge { level: self.source.level, blocks: vec![self.source.ulid] }),
+            task: &MergeTask::from(MergeInputs { level: self.source.level, blocks: vec![self.source.ulid] }),
             is_format_2: self.is_format_2,
             rows_bytes_max: self.rows_bytes_max,
             kept,

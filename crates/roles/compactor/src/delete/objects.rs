@@ -8,12 +8,12 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::delete_objects::{
     self, BlockEmptiedByDelete, DELETE_UNDO_RECORD_FILE_NAME, DELETION_RECORD_FORMAT_VERSION, DeleteUndoRecord,
     EMPTIED_BLOCK_RECORD_PREFIX, LogPositionsAtDeleteStart, REMOVED_BLOCK_RECORD_PREFIX, StoredDeleteRequest,
-    decode_delete_record,
+    verify_and_decode_record,
 };
 use flamelake_catalog::{CatalogState, DeletePredicate};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, StorageError};
-use flamelake_wire::deletes::{DataRemainingAfterDeletion, DeleteRequestState, DeleteRequestStatus, DeletionReceipt};
+use flamelake_wire::deletes::{DeleteRequestState, DeleteRequestStatus, DeletionReceipt, UndeletedDataNotice};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -38,7 +38,7 @@ pub(super) struct Rewritten {
     #[serde(default)]
     pub(super) knows_remaining: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub(super) remaining: Option<DataRemainingAfterDeletion>,
+    pub(super) remaining: Option<UndeletedDataNotice>,
 }
 
 /// Counts of the rows and bytes that the rewrite of one block removed.
@@ -63,7 +63,7 @@ impl DeleteObject for LogPositionsAtDeleteStart {
 }
 
 impl DeleteObject for Rewritten {
-    const NAME: &'static str = delete_objects::DELETE_REWRITE_FINISHED_FILE_NAME;
+    const NAME: &'static str = delete_objects::DELETION_APPLIED_FILE_NAME;
 }
 
 impl DeleteObject for DeletionReceipt {
@@ -75,7 +75,7 @@ impl Rewritten {
         at_ms: i64,
         version: u64,
         waiting: BTreeSet<Ulid>,
-        remaining: Option<DataRemainingAfterDeletion>,
+        remaining: Option<UndeletedDataNotice>,
     ) -> Self {
         Self { format: DELETION_RECORD_FORMAT_VERSION, at_ms, version, waiting, knows_remaining: true, remaining }
     }
@@ -206,9 +206,9 @@ impl DeleteFolder {
     async fn read<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>, ProfileDeletionError> {
         let key = format!("{}{name}", self.prefix);
         match self.bucket.get(&key).await {
-            Ok(bytes) => {
-                decode_delete_record(&bytes).map(Some).map_err(|reason| ProfileDeletionError::Damaged { key, reason })
-            }
+            Ok(bytes) => verify_and_decode_record(&bytes)
+                .map(Some)
+                .map_err(|reason| ProfileDeletionError::Damaged { key, reason }),
             Err(StorageError::NotFound { .. }) => Ok(None),
             Err(source) => Err(ProfileDeletionError::Storage { key, source }),
         }

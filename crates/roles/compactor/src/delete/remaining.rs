@@ -5,14 +5,13 @@ use std::collections::BTreeSet;
 
 use flamelake_block::meta::Ulid;
 use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadError};
-use flamelake_catalog::DeleteMatch;
 use flamelake_catalog::delete_objects::LogPositionsAtDeleteStart;
-use flamelake_catalog::{CatalogState, DeletePredicate, ServiceNamesInSelector};
+use flamelake_catalog::{CatalogState, DeletePredicate, SeriesMatchOutcome, ServiceNamesInSelector};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, TenantId, TimestampMs, TimestampNs, hourly, label_name};
-use flamelake_wire::deletes::{DataRemainingAfterDeletion, HourlySumsDeleteRequest};
+use flamelake_wire::deletes::{HourlySumsDeleteRequest, UndeletedDataNotice};
 
 use crate::Compactor;
 use crate::error::MergeError;
@@ -47,7 +46,7 @@ impl Compactor {
         state: &CatalogState,
         fence: &LogPositionsAtDeleteStart,
         predicate: &DeletePredicate,
-    ) -> Result<Option<DataRemainingAfterDeletion>, MergeError> {
+    ) -> Result<Option<UndeletedDataNotice>, MergeError> {
         let mut kept = KeptSums::default();
         let services = ServiceNamesInSelector::from_selector(&predicate.selector);
         let sums = Vec::from_iter(
@@ -68,8 +67,7 @@ impl Compactor {
             )
         });
         let reason = kept.describe().into_iter().chain(by_id).reduce(|sums, ids| format!("{sums} {ids}"));
-        Ok(reason
-            .map(|reason| DataRemainingAfterDeletion { reason, whole_hours: kept.whole_hours(&predicate.selector) }))
+        Ok(reason.map(|reason| UndeletedDataNotice { reason, whole_hours: kept.whole_hours(&predicate.selector) }))
     }
 
     async fn read_kept_sums(
@@ -95,10 +93,11 @@ impl Compactor {
                 let entries = reader.read_partition_series(part).await?;
                 let matches =
                     Vec::from_iter(entries.iter().map(|entry| predicate.match_series(reader.meta(), &entry.labels)));
-                let series =
-                    Vec::from_iter((0..entries.len() as u32).filter(|at| matches[*at as usize] != DeleteMatch::No));
+                let series = Vec::from_iter(
+                    (0..entries.len() as u32).filter(|at| matches[*at as usize] != SeriesMatchOutcome::No),
+                );
                 let mut add = |at: u32, rows: &[ProfileRow]| {
-                    for sum in rows.iter().map(|row| hourly::row_to_push_summary(row, true)) {
+                    for sum in rows.iter().map(|row| hourly::summarise_pushes_in_row(row, true)) {
                         // Skip hourly sums that end before the delete's time range. If the summed profiles had no duration, the end of the
                         // sum is unknown, so the sum is not skipped.
                         if sum.end_ms > sum.first_ms && sum.end_ms <= start {
@@ -109,7 +108,7 @@ impl Compactor {
                         kept.hours = Some((first.min(hour), last.max(hour)));
                         kept.profiles += sum.pushes;
                         kept.is_hour_cut |= hour < start || end < hour + HOUR_MS - 1;
-                        if let DeleteMatch::Unknown { lost_labels } = &matches[at as usize] {
+                        if let SeriesMatchOutcome::Unknown { lost_labels } = &matches[at as usize] {
                             kept.lost_labels.extend(lost_labels.iter().map(|name| (*name).to_owned()));
                         }
                         kept.services
@@ -159,7 +158,7 @@ impl KeptSums {
                 .filter(|pattern| pattern.len() <= SERVICE_BYTES_MAX)
                 .and_then(|pattern| Matcher::new(label_name::SERVICE_NAME, MatchOp::Matches, &pattern).ok()),
         };
-        let only_sums = Matcher::new(label_name::LABEL_MARKING_HOURLY_SUMS, MatchOp::NotEqual, "").ok();
+        let only_sums = Matcher::new(label_name::HOURLY_SUM_WEIGHT_LABEL, MatchOp::NotEqual, "").ok();
         let added = Selector::from_matchers(services.into_iter().chain(only_sums).collect());
         let selector = Selector::from_matchers(known.cloned().collect()).and(added).to_string();
         Some(HourlySumsDeleteRequest { selector, start, end: last + HOUR_MS - 1 })

@@ -126,7 +126,7 @@ impl Compactor {
             bucket: &self.deps.bucket,
             tenant,
             source,
-            result: self.deps.catalog.next_replacement_block_id(state, &[source.ulid]),
+            result: self.deps.catalog.generate_replacement_block_id(state, &[source.ulid]),
             is_format_2: state.supports_sharded_blocks(),
             rows_bytes_max: self.config.rows_bytes_max(),
         };

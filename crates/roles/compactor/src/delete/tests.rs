@@ -1,7 +1,7 @@
 //! Tests of parsing delete requests, the predicate, the fence and the stored objects.
 
 use flamelake_block::meta::{WriteAheadLogRange, add_checksum_to_json};
-use flamelake_catalog::delete_objects::{LogPositionsAtDeleteStart, decode_delete_record};
+use flamelake_catalog::delete_objects::{LogPositionsAtDeleteStart, verify_and_decode_record};
 use flamelake_model::{ErrorCode, Labels, TimestampMs};
 use flamelake_testkit::fuzz;
 use flamelake_wire::deletes::DeletionReceipt;
@@ -61,20 +61,20 @@ fn a_fence_separates_older_from_newer_blocks() {
 fn fuzz_objects_of_deletes() {
     let stored = add_checksum_to_json(br#"{"format":1,"at_ms":5,"version":3,"logs":{"a/1":7},"waiting":[]}"#);
     assert!(
-        decode_delete_record::<LogPositionsAtDeleteStart>(&stored).is_ok()
-            && decode_delete_record::<Rewritten>(&stored).is_ok()
+        verify_and_decode_record::<LogPositionsAtDeleteStart>(&stored).is_ok()
+            && verify_and_decode_record::<Rewritten>(&stored).is_ok()
     );
     let body = br#"{"selector": "{a=\"b\"}", "start": 5, "end": 7}"#.to_vec();
     fuzz::fuzz_with_mutations("objects_of_deletes", &[stored, body], |bytes| {
         // Decode the raw bytes, and then the same bytes with a valid checksum.
-        let _ = decode_delete_record::<LogPositionsAtDeleteStart>(bytes);
+        let _ = verify_and_decode_record::<LogPositionsAtDeleteStart>(bytes);
         let bytes = &add_checksum_to_json(bytes)[..];
         let _ = (
-            decode_delete_record::<LogPositionsAtDeleteStart>(bytes),
-            decode_delete_record::<Rewritten>(bytes),
-            decode_delete_record::<DeletionReceipt>(bytes),
+            verify_and_decode_record::<LogPositionsAtDeleteStart>(bytes),
+            verify_and_decode_record::<Rewritten>(bytes),
+            verify_and_decode_record::<DeletionReceipt>(bytes),
         );
-        if let Ok(request) = decode_delete_record::<StoredDeleteRequest>(bytes) {
+        if let Ok(request) = verify_and_decode_record::<StoredDeleteRequest>(bytes) {
             let _ = request.predicate();
         }
         let _ = parse(&bytes.to_vec().into());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::reader::{BlockReader, PartitionDataToRead, PrefetchedBuffers, SampleReadMode};
+use flamelake_block::reader::{BlockReader, PartitionDataToRead, PrefetchedBuffers, SampleGranularity};
 use flamelake_model::rows::OptionalSampleColumns;
 use flamelake_symbols::SymbolDetailLevel;
 use futures::future::try_join_all;
@@ -17,7 +17,7 @@ const NEEDS: PartitionDataToRead = PartitionDataToRead {
     profiles: true,
     symbols: Some(SymbolDetailLevel::Locations),
     functions: false,
-    samples: Some(SampleReadMode::Each(OptionalSampleColumns { spans: false, traces: false })),
+    samples: Some(SampleGranularity::Each(OptionalSampleColumns { spans: false, traces: false })),
 };
 
 /// Consecutive services that are prefetched together, with their partitions in the source blocks.

@@ -7,12 +7,11 @@
 use std::collections::BTreeSet;
 
 use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION, RowTimeBounds, Ulid, WriteAheadLogRange};
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::shard::Shard;
-use flamelake_block::writer::UploadPart;
 use flamelake_block::writer::{
-    BlockProvenance, BlockWriter, FinishedBlock, PartitionInProgress, ShardMetadata, WriteError,
+    BlockProvenance, BlockWriter, FinishedBlock, PartitionInProgress, ShardMetadata, UploadPart, WriteError,
 };
 use flamelake_model::TenantId;
 use flamelake_runtime::spawn_blocking;
@@ -61,7 +60,7 @@ impl ResultBlocks {
         let mut parts = Vec::new();
         for ((shard, period), &ulid) in places.into_iter().zip(ulids) {
             let writer = BlockWriter::new(ulid)?.with_rollups()?;
-            let writer = if is_version_2 { writer.with_long_rollups() } else { writer };
+            let writer = if is_version_2 { writer.with_daily_and_service_rollups() } else { writer };
             let level = if period.last_ns == i64::MAX && task.ends_in_open_day { 1 } else { task.job.level };
             parts.push(Part { ulid, level, shard, period, writer, open: None });
         }
@@ -93,7 +92,7 @@ impl ResultBlocks {
     pub(super) async fn write(
         &mut self,
         at: usize,
-        rows: PartitionRows,
+        rows: InMemoryPartition,
         used: Option<UsedStacks>,
     ) -> Result<Vec<UploadPart>, MergeError> {
         self.encode(at, |Part { writer, open, .. }| {
@@ -153,7 +152,7 @@ impl ResultBlocks {
                 empty_time_ns,
             });
             blocks.push(
-                spawn_blocking(move || writer.finish_with_shard(identity, shard))
+                spawn_blocking(move || writer.finish_with_optional_shard(identity, shard))
                     .await
                     .map_err(|_| MergeError::WriterDied)??,
             );

@@ -6,7 +6,7 @@ use flamelake_block::meta::RowTimeBounds;
 use flamelake_block::partition::cleared_stack_usage_mask;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::WriteError;
-use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, ProfilesOfOneSeries, SampleBatch};
 use flamelake_model::{ProfileId, TimestampNs, hourly};
 use flamelake_symbols::SymbolSource;
 
@@ -36,7 +36,7 @@ pub(super) struct UsedStacks {
 /// Accumulates the rows of one merged series.
 #[derive(Debug)]
 struct SeriesBuilder<'a> {
-    rows: RowsOfOneSeries,
+    rows: ProfilesOfOneSeries,
     /// The index of the source block that is being read.
     source: usize,
     /// The ids of the profiles from the source blocks that were already read.
@@ -68,7 +68,7 @@ impl<'a> RowsMerger<'a> {
         slice: &Slice,
         period: RowTimeBounds,
         counts: &mut MergeCounts,
-    ) -> Result<Vec<RowsOfOneSeries>, MergeError> {
+    ) -> Result<Vec<ProfilesOfOneSeries>, MergeError> {
         let mut builders: Vec<SeriesBuilder<'_>> =
             slice.series.iter().map(|one| SeriesBuilder::new(one, &slice.repeated, self.bytes_max)).collect();
         for (at, input) in self.inputs.iter().enumerate() {
@@ -170,7 +170,8 @@ impl<'a> SeriesBuilder<'a> {
             stacks.reserve(series.samples as usize);
             values.reserve(series.samples as usize);
         }
-        let rows = RowsOfOneSeries { labels: series.labels.clone(), stacks, values, ..RowsOfOneSeries::default() };
+        let rows =
+            ProfilesOfOneSeries { labels: series.labels.clone(), stacks, values, ..ProfilesOfOneSeries::default() };
         Self { rows, source: 0, seen: HashSet::new(), repeated, filter: series.filter.clone(), is_too_large: false }
     }
 
@@ -203,7 +204,7 @@ impl<'a> SeriesBuilder<'a> {
                 RowOutcome::Deleted => {
                     let is_hourly = hourly::is_series_of_hourly_sums(&rows.labels);
                     counts.deleted_profiles +=
-                        run.iter().map(|row| hourly::row_to_push_summary(row, is_hourly).pushes).sum::<u64>();
+                        run.iter().map(|row| hourly::summarise_pushes_in_row(row, is_hourly).pushes).sum::<u64>();
                     counts.deleted_samples +=
                         run.iter().map(|row| u64::from(row.samples_end - row.samples_start)).sum::<u64>();
                 }
@@ -214,7 +215,12 @@ impl<'a> SeriesBuilder<'a> {
 }
 
 /// Appends consecutive profiles of a batch. Returns `None` if the sample offsets would overflow 32 bits.
-fn copy(rows: &mut RowsOfOneSeries, batch: &SampleBatch<'_>, run: &[ProfileRow], stacks: Option<&[u32]>) -> Option<()> {
+fn copy(
+    rows: &mut ProfilesOfOneSeries,
+    batch: &SampleBatch<'_>,
+    run: &[ProfileRow],
+    stacks: Option<&[u32]>,
+) -> Option<()> {
     let first = run.first()?;
     let last = run.last()?;
     let range = first.samples_start as usize..last.samples_end as usize;

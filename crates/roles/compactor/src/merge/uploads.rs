@@ -2,8 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::writer::FinishedBlock;
-use flamelake_block::writer::UploadPart;
+use flamelake_block::writer::{FinishedBlock, UploadPart};
 use flamelake_model::{ErrorCode, HasErrorCode as _};
 use flamelake_object_storage::{Bucket, ObjectUpload, StorageError};
 use tracing::warn;

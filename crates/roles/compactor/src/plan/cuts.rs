@@ -11,7 +11,7 @@ use std::ops::RangeInclusive;
 
 use flamelake_block::meta::BlockMeta;
 
-use super::{BlocksToMerge, MergePlanLimits, MergeTask, RESTING_SHARE, groups, rest_ends_ns};
+use super::{MergeInputs, MergePlanLimits, MergeTask, RESTING_SHARE, groups, rest_ends_ns};
 
 /// Maximum number of points in time at which one job divides its rows. With 15 such points, a job writes at most 16 blocks, as many as when
 /// it divides rows by service.
@@ -96,7 +96,7 @@ pub(super) fn take_across_windows(
 pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &MergePlanLimits, now_ns: i64) -> Vec<MergeTask> {
     let merges = |blocks: &[&BlockMeta]| {
         let groups = groups(blocks, limits).into_iter().filter(|group| group.len() > 1);
-        groups.map(|blocks| MergeTask::from(BlocksToMerge { level, blocks })).collect::<Vec<_>>()
+        groups.map(|blocks| MergeTask::from(MergeInputs { level, blocks })).collect::<Vec<_>>()
     };
     let is_resting = |block: &&BlockMeta| rest_ends_ns(block, limits).is_some_and(|end_ns| end_ns > now_ns);
     let mut tasks = Vec::new();
@@ -145,7 +145,7 @@ fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &MergePlanLimits) -> Vec
 }
 
 fn cut(block: &BlockMeta, level: u32, cuts: Vec<i64>) -> MergeTask {
-    MergeTask { cuts, lane: block.ulid.random() as usize, ..BlocksToMerge { level, blocks: vec![block.ulid] }.into() }
+    MergeTask { cuts, lane: block.ulid.random() as usize, ..MergeInputs { level, blocks: vec![block.ulid] }.into() }
 }
 
 /// Returns the times at which to divide a block: the multiples of `step_ns` within its time range. If there are more than `CUTS_MAX`, some

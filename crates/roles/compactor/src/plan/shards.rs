@@ -13,7 +13,7 @@ use flamelake_block::shard::Shard;
 use flamelake_block::sums::PROFILES_MIN_FOR_PRECOMPUTED_SUMS;
 use flamelake_catalog::is_non_final_block_of_flush;
 
-use super::{BlocksToMerge, MergePlanLimits, MergeTask, cuts, groups, rest_ends_ns, weeks};
+use super::{MergeInputs, MergePlanLimits, MergeTask, cuts, groups, rest_ends_ns, weeks};
 
 /// Maximum number of hash bits that one job adds when it divides blocks by service. With 4 bits, a job writes at most 16 blocks. Writing
 /// more and smaller blocks would cost more in bucket requests than dividing in two steps.
@@ -78,7 +78,7 @@ pub fn plan_sharded_merges<'a>(
     // a time, so that merges of new blocks are not delayed.
     let rewrite = |block: &BlockMeta| MergeTask {
         lane: block.ulid.random() as usize,
-        ..BlocksToMerge { level: 2, blocks: vec![block.ulid] }.into()
+        ..MergeInputs { level: 2, blocks: vec![block.ulid] }.into()
     };
     tasks.extend(unsummed.into_iter().rev().take(REWRITES_MAX).map(rewrite));
     tasks
@@ -135,16 +135,16 @@ impl Window<'_> {
         let mut tasks = Vec::new();
         for (shard, blocks) in &self.shards {
             // Spread the tasks: consecutive time windows, and consecutive shards, go to different compactors.
-            let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.prefix_of_service_hash() as usize);
+            let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.hash_prefix_value() as usize);
             let task = |blocks, split_bits, lane| MergeTask {
                 split_bits,
                 lane,
-                ..BlocksToMerge { level: self.level, blocks }.into()
+                ..MergeInputs { level: self.level, blocks }.into()
             };
             // A shard is a subset of the tenant's services. If this shard is too large, split it into smaller shards. Otherwise merge its
             // blocks, unless a larger shard that contains it still has blocks. Splitting those will add blocks here, so the merge waits.
-            if shard.prefix_bits() < bits {
-                let split_bits = (bits - shard.prefix_bits()).min(SPLIT_BITS_MAX);
+            if shard.hash_prefix_length() < bits {
+                let split_bits = (bits - shard.hash_prefix_length()).min(SPLIT_BITS_MAX);
                 for seat in 0..compactors {
                     let is_own = |block: &&BlockMeta| block.ulid.random() % compactors as u128 == seat as u128;
                     let own: Vec<&BlockMeta> = blocks.iter().copied().filter(is_own).collect();
@@ -204,14 +204,14 @@ impl Window<'_> {
         let wanted = needed(bytes, limits.bytes_max, 2).max(needed(services, services_max, 4));
         // Each service belongs to exactly one shard, so too many shards would leave some empty. Allow at most one shard per two services.
         let useful = (services / 2).checked_ilog2().unwrap_or(0).min(Shard::PREFIX_BITS_MAX.into());
-        self.shards.keys().map(|shard| shard.prefix_bits()).fold(wanted.min(useful) as u8, u8::max)
+        self.shards.keys().map(|shard| shard.hash_prefix_length()).fold(wanted.min(useful) as u8, u8::max)
     }
 
     /// Returns a lower bound for the number of services in this time window. The bound becomes exact as the blocks are merged.
     fn services(&self) -> usize {
         let mut by_bits = [0; Shard::PREFIX_BITS_MAX as usize + 1];
         for (shard, blocks) in &self.shards {
-            by_bits[usize::from(shard.prefix_bits())] +=
+            by_bits[usize::from(shard.hash_prefix_length())] +=
                 blocks.iter().map(|block| block.service_count()).max().unwrap_or(0);
         }
         by_bits.into_iter().max().unwrap_or(0)

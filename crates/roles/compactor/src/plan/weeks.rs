@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use flamelake_block::meta::BlockMeta;
 
-use super::{BlocksToMerge, MergePlanLimits, MergeTask, cuts, groups, rest_ends_ns};
+use super::{MergeInputs, MergePlanLimits, MergeTask, cuts, groups, rest_ends_ns};
 
 const LEVEL: u32 = 3;
 const DAYS: i64 = 7;
@@ -54,9 +54,9 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &MergePlanLimits, now_n
                 Some(merged) => rest_ends_ns(merged, limits).is_none_or(|end_ns| end_ns <= now_ns),
                 None => now_ns.saturating_add(days_ns(STAY_DAYS_MIN, limits)) < cut_ns(week, limits),
             };
-            let job = BlocksToMerge { level: LEVEL, blocks: own.iter().map(|block| block.ulid).collect() };
+            let job = MergeInputs { level: LEVEL, blocks: own.iter().map(|block| block.ulid).collect() };
             tasks.extend(is_due.then(|| MergeTask {
-                lane: week.unsigned_abs() as usize + shard.prefix_of_service_hash() as usize,
+                lane: week.unsigned_abs() as usize + shard.hash_prefix_value() as usize,
                 ..job.into()
             }));
         }

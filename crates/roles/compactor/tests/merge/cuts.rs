@@ -1,6 +1,6 @@
 //! Tests blocks that are cut by time: query results, deletes and catalog repairs.
 
-use flamelake_compactor::{BlocksToMerge, DeleteRequest, MergeTask};
+use flamelake_compactor::{DeleteRequest, MergeInputs, MergeTask};
 use flamelake_model::TimestampMs;
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 
@@ -12,7 +12,7 @@ use crate::world::{START_MS, World};
 async fn cut(world: &World) -> bool {
     let state = world.state().await;
     let cuts = [-5, 20, 40, 70].map(|second| (START_MS + second * 1000) * 1_000_000).to_vec();
-    let task = MergeTask { cuts, ..BlocksToMerge { level: 1, blocks: state.blocks.keys().copied().collect() }.into() };
+    let task = MergeTask { cuts, ..MergeInputs { level: 1, blocks: state.blocks.keys().copied().collect() }.into() };
     world.compactor.try_run_merge_task(&world.tenant, &state, &task).await.is_ok()
 }
 

@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::Ulid;
-use flamelake_compactor::DeleteRequest;
-use flamelake_compactor::MergeOutcome;
+use flamelake_compactor::{DeleteRequest, MergeOutcome};
 use flamelake_model::{TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
@@ -226,7 +225,7 @@ async fn a_merge_under_the_rewrite_hides_nothing() {
     // This merge was planned before the delete, and commits after its fence.
     let before = world.state().await;
     let status = world.compactor.create_delete_request(&world.tenant, &request()).await.unwrap();
-    let job = flamelake_compactor::BlocksToMerge { level: 1, blocks: before.blocks.keys().copied().take(2).collect() };
+    let job = flamelake_compactor::MergeInputs { level: 1, blocks: before.blocks.keys().copied().take(2).collect() };
     assert_eq!(
         world.compactor.try_merge_into_one_block(&world.tenant, &before, &job).await.unwrap(),
         MergeOutcome::Committed

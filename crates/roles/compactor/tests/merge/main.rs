@@ -11,8 +11,7 @@ mod world;
 
 use std::time::Duration;
 
-use flamelake_compactor::BlocksToMerge;
-use flamelake_compactor::MergeOutcome;
+use flamelake_compactor::{MergeInputs, MergeOutcome};
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
 use rand::Rng;
@@ -53,7 +52,7 @@ async fn any_merges_give_the_same_answers() {
             assert_eq!(
                 world
                     .compactor
-                    .try_merge_into_one_block(&world.tenant, &state, &BlocksToMerge { level, blocks })
+                    .try_merge_into_one_block(&world.tenant, &state, &MergeInputs { level, blocks })
                     .await
                     .unwrap(),
                 MergeOutcome::Committed
@@ -92,7 +91,7 @@ async fn a_service_with_more_rows_than_fit_into_memory_is_still_one_partition() 
     assert_eq!(
         world
             .compactor
-            .try_merge_into_one_block(&world.tenant, &state, &BlocksToMerge { level: 1, blocks })
+            .try_merge_into_one_block(&world.tenant, &state, &MergeInputs { level: 1, blocks })
             .await
             .unwrap(),
         MergeOutcome::Committed
@@ -205,7 +204,7 @@ async fn a_lost_race_deletes_nothing() {
     let before = world.answers().await;
     let old = world.state().await;
     let ids: Vec<_> = old.blocks.keys().copied().collect();
-    let job = |blocks: &[flamelake_catalog::Ulid]| BlocksToMerge { level: 1, blocks: blocks.to_vec() };
+    let job = |blocks: &[flamelake_catalog::Ulid]| MergeInputs { level: 1, blocks: blocks.to_vec() };
     assert_eq!(
         world.compactor.try_merge_into_one_block(&world.tenant, &old, &job(&ids[..2])).await.unwrap(),
         MergeOutcome::Committed

@@ -4,8 +4,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use flamelake_block::meta::{BlockMeta, WriteAheadLogRange, add_checksum_to_json};
-use flamelake_catalog::IngestersToQuery;
-use flamelake_catalog::{CatalogConfig, CatalogStore, Commit, Ulid, delete_objects};
+use flamelake_catalog::{CatalogConfig, CatalogStore, Commit, IngestersToQuery, Ulid, delete_objects};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::seeded_rng;
 use prometheus::Registry;
@@ -65,7 +64,7 @@ async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
         .unwrap();
     world
         .catalog
-        .prune_departed_ingester_watermarks(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
+        .prune_obsolete_watermarks(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
         .await
         .unwrap();
     assert_eq!(world.state().await.last_flushed_segment("gone/A"), 5);
@@ -79,7 +78,7 @@ async fn a_restore_can_continue_its_log_after_all_its_blocks_have_expired() {
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
     world
         .catalog
-        .prune_departed_ingester_watermarks(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
+        .prune_obsolete_watermarks(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX)
         .await
         .unwrap();
     let state = world.state().await;
@@ -105,11 +104,7 @@ async fn the_watermark_of_an_emptied_block_stays_until_its_rows_would_have_expir
         .unwrap();
     for (expired_ms, watermark) in [(1000, 5), (1001, 0)] {
         let state = world.state().await;
-        world
-            .catalog
-            .prune_departed_ingester_watermarks(&world.tenant, &state, &["one"].into(), expired_ms)
-            .await
-            .unwrap();
+        world.catalog.prune_obsolete_watermarks(&world.tenant, &state, &["one"].into(), expired_ms).await.unwrap();
         assert_eq!(world.state().await.last_flushed_segment("gone/A"), watermark);
     }
 }

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flamelake_compactor::DeleteRoundScope;
-use flamelake_compactor::{Compactor, CompactorConfig, DeleteRequest, TenantOwnership};
+use flamelake_compactor::{Compactor, CompactorConfig, DeleteRequest, DeleteRequestFilter, TenantOwnership};
 use flamelake_config::{Limits, LimitsSource};
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
@@ -79,7 +78,7 @@ impl Owner {
         for minute in 0..minutes {
             if minute % 15 == 0 {
                 self.compactor.clean_up_all_tenants().await;
-                self.compactor.process_delete_requests(DeleteRoundScope::AllOwnedTenants).await;
+                self.compactor.process_delete_requests(DeleteRequestFilter::AllOwnedTenants).await;
             }
             self.compactor.compact_all_owned_tenants().await;
             self.world.advance(Duration::from_secs(60));

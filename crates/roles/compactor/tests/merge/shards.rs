@@ -7,9 +7,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, Shard, Ulid};
-use flamelake_compactor::MergeOutcome;
 use flamelake_compactor::{
-    BlocksToMerge, Compactor, CompactorConfig, CompactorIndexAndCount, DeleteRequest, MergeTask,
+    Compactor, CompactorConfig, CompactorIndexAndCount, DeleteRequest, MergeInputs, MergeOutcome, MergeTask,
     SingleCompactorOwnership, TenantOwnership,
 };
 use flamelake_config::Limits;
@@ -49,7 +48,7 @@ fn compactor(world: &World, ownership: impl TenantOwnership + 'static) -> Compac
 }
 
 fn split(state: &CatalogState, split_bits: u8) -> MergeTask {
-    MergeTask { split_bits, ..BlocksToMerge { level: 1, blocks: state.blocks.keys().copied().collect() }.into() }
+    MergeTask { split_bits, ..MergeInputs { level: 1, blocks: state.blocks.keys().copied().collect() }.into() }
 }
 
 fn shards(state: &CatalogState) -> Vec<Shard> {

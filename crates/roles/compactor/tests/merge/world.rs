@@ -6,24 +6,23 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterAdminApi, NamedMemberClient, StandaloneIngester};
+use flamelake_api::roles::{ClusterMemberClient, IngesterAdminApi, StandaloneIngester};
 use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit};
-use flamelake_compactor::MergeOutcome;
 use flamelake_compactor::{
-    BlocksToMerge, Compactor, CompactorConfig, CompactorDeps, SingleCompactorOwnership, TenantOwnership,
+    Compactor, CompactorConfig, CompactorDeps, MergeInputs, MergeOutcome, SingleCompactorOwnership, TenantOwnership,
 };
 use flamelake_config::{ByteSize, Limits, LimitsSource};
 use flamelake_model::query::{
     ExemplarKind, FunctionSelector, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult,
     ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
 };
-use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_model::top_k::{HeaviestCallTreeNodes, HeaviestNodesRequest, TopKSearchOutcome};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
@@ -163,7 +162,7 @@ impl World {
             bucket: bucket.clone(),
             catalog: Arc::clone(&catalog),
             ownership: Arc::new(SingleCompactorOwnership),
-            ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(NamedMemberClient {
+            ingesters: Arc::new(StandaloneIngester::<dyn IngesterAdminApi>(ClusterMemberClient {
                 name: "one".to_owned(),
                 api: Arc::clone(&ingester) as _,
             })),
@@ -189,7 +188,7 @@ impl World {
     pub(crate) fn compactor_with_cluster_format(&self, format: &Arc<AtomicU32>) -> Compactor {
         let format = Arc::clone(format);
         let catalog = catalog(&self.bucket, &self.clock)
-            .with_format_negotiation(move || Some(format.load(Ordering::Relaxed)), drop);
+            .with_automatic_format_upgrades(move || Some(format.load(Ordering::Relaxed)), drop);
         self.compactor_on(
             catalog,
             CompactorConfig::default(),
@@ -215,7 +214,7 @@ impl World {
         ownership: Arc<dyn TenantOwnership>,
         limits: Arc<dyn LimitsSource>,
     ) -> Compactor {
-        let ingester = NamedMemberClient { name: "one".to_owned(), api: Arc::clone(&self.ingester) as _ };
+        let ingester = ClusterMemberClient { name: "one".to_owned(), api: Arc::clone(&self.ingester) as _ };
         let deps = CompactorDeps {
             bucket: self.bucket.clone(),
             catalog: Arc::new(catalog),
@@ -271,7 +270,7 @@ impl World {
     /// Uploads a block of these rows without committing it. The block covers the ten log positions after `from`.
     pub(crate) async fn upload(&self, rows: &[Rows], level: u32, from: u64) -> BlockMeta {
         let identity = BlockProvenance {
-            ulid: self.catalog.next_block_id(&*self.state().await),
+            ulid: self.catalog.generate_block_id(&*self.state().await),
             tenant: self.tenant.clone(),
             level,
             log_ranges: vec![WriteAheadLogRange::new("one/01ARZ3NDEKTSV4RRFFQ69G5FAV", from, from + 10)],
@@ -322,7 +321,7 @@ impl World {
     pub(crate) async fn merge_all(&self) {
         let state = self.state().await;
         let level = state.blocks.values().map(|block| block.level).max().unwrap() + 1;
-        let job = BlocksToMerge { level, blocks: state.blocks.keys().copied().collect() };
+        let job = MergeInputs { level, blocks: state.blocks.keys().copied().collect() };
         assert_eq!(
             self.compactor.try_merge_into_one_block(&self.tenant, &state, &job).await.unwrap(),
             MergeOutcome::Committed
@@ -399,7 +398,7 @@ fn random_profiles(service: &str, rng: &mut StdRng) -> Vec<Profile> {
     profiles
 }
 
-fn partition(rows: &Rows) -> PartitionRows {
+fn partition(rows: &Rows) -> InMemoryPartition {
     let stacks = rows.profiles.iter().flat_map(|profile| &profile.samples).map(|(stack, _, _)| stack.as_str());
     let distinct: std::collections::BTreeSet<&str> = stacks.collect();
     let mut frame = ProfileFrameBuilder::cpu(rows.service).start_series(&[]);
@@ -416,7 +415,7 @@ fn partition(rows: &Rows) -> PartitionRows {
         lines.map(|line| frame.strings.get(frame.functions[line.function as usize].name)).collect::<Vec<_>>().join(";")
     };
     let by_name: BTreeMap<String, u32> = (0..).zip(&ids).map(|(stack, id)| (stack_names(stack), *id)).collect();
-    let mut series: BTreeMap<&Labels, RowsOfOneSeries> = BTreeMap::new();
+    let mut series: BTreeMap<&Labels, ProfilesOfOneSeries> = BTreeMap::new();
     for profile in &rows.profiles {
         let to = series.entry(&profile.labels).or_default();
         to.labels = profile.labels.clone();
@@ -437,7 +436,7 @@ fn partition(rows: &Rows) -> PartitionRows {
             samples_end: to.stacks.len() as u32,
         });
     }
-    PartitionRows {
+    InMemoryPartition {
         service_name: rows.service.to_owned(),
         symbols: Arc::new(table.snapshot()),
         series: series.into_values().collect(),
@@ -515,7 +514,7 @@ fn text(result: PartialResult) -> Vec<String> {
     match result {
         PartialResult::Tree(tree) => tree.folded_stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
         result @ (PartialResult::TreeSet(_) | PartialResult::LocalTopK(_)) => {
-            let verdict = GlobalTopKTree::from_server_results(
+            let verdict = HeaviestCallTreeNodes::search_server_results(
                 [result.into_tree_set().unwrap()],
                 3,
                 &HeaviestNodesRequest::default(),

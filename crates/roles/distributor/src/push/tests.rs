@@ -188,7 +188,7 @@ async fn samples_are_split_by_their_labels() {
             s.label("pod", "x").numeric_label("bytes", 7);
         })
         .add_sample_with_labels("main;b", &[2], |s| {
-            s.label("service_name", "loses").span(0x0102);
+            s.label("service_name", "loses").span_id_label(0x0102);
         });
     harness.push_one(profile.gzip()).await.unwrap();
     let [frame] = harness.frames().try_into().unwrap();

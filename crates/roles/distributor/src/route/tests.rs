@@ -1,6 +1,6 @@
 //! Tests where a frame goes when ingesters refuse it, are unreachable, or their responses are lost.
 
-use flamelake_api::roles::{AppendRequest, IngesterAppendApi, NamedMemberClient, ProfileToAppend, PushRouter};
+use flamelake_api::roles::{AppendRequest, ClusterMemberClient, IngesterAppendApi, ProfileToAppend, PushRouter};
 use flamelake_config::ByteSize;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
 use parking_lot::Mutex;
@@ -64,8 +64,8 @@ impl PushRouter for ThreeIngesters {
         service_name: &str,
         _: usize,
         count: usize,
-    ) -> Vec<NamedMemberClient<dyn IngesterAppendApi>> {
-        let member = |at: usize| NamedMemberClient {
+    ) -> Vec<ClusterMemberClient<dyn IngesterAppendApi>> {
+        let member = |at: usize| ClusterMemberClient {
             name: at.to_string(),
             api: Arc::clone(&self.0[at]) as Arc<dyn IngesterAppendApi>,
         };

@@ -10,7 +10,7 @@ use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, empty_profile, label_name};
 use flamelake_pprof::frame::{ProfileFrame, SameLabelSampleRange};
 use flamelake_pprof::{series_fingerprint, series_labels};
-use flamelake_symbols::{SymbolSnapshot, SymbolTable};
+use flamelake_symbols::{SymbolTable, SymbolTableSnapshot};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 
@@ -44,7 +44,7 @@ impl PartitionSymbols {
         Arc::new(Self { table: Mutex::default(), counted_bytes: AtomicU64::new(0), account: Arc::clone(account) })
     }
 
-    pub(crate) fn snapshot(&self) -> SymbolSnapshot {
+    pub(crate) fn snapshot(&self) -> SymbolTableSnapshot {
         self.table.lock().snapshot()
     }
 
@@ -167,7 +167,7 @@ impl PartitionHead {
             let fingerprint = !series_fingerprint(frame, &shared, column);
             let at = self.find_or_add_series(
                 fingerprint,
-                || empty_profile::labels_for_empty_profiles(&series_labels(frame, &shared, column)),
+                || empty_profile::with_empty_profile_marker(&series_labels(frame, &shared, column)),
                 growth,
             );
             *growth += self.series[at as usize].append(seq, &scratch.new) as u64;

@@ -37,7 +37,7 @@ impl RemoteIngester {
 
     /// Limits the size of the complete call trees that the query may return, so that the answer fits into the maximum gRPC message size.
     fn limit(&self, mut request: IngesterQuery) -> IngesterQuery {
-        request.query.lower_pruning_threshold_bytes(self.peers.config().message_bytes_max.as_usize() / 8 * 7);
+        request.query.cap_tree_size_limit(self.peers.config().message_bytes_max.as_usize() / 8 * 7);
         request
     }
 
@@ -48,9 +48,9 @@ impl RemoteIngester {
         let mut charge = MemoryReservation::empty();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
             assembler.add_chunk(piece)?;
-            charge.resize_to_bytes(assembler.decoded_bytes_estimate()).await;
+            charge.resize_to_bytes(assembler.estimate_memory_to_decode()).await;
         }
-        large_answers::offload_to_thread_if_large(assembler.decoded_bytes_estimate(), move || assembler.finish())
+        large_answers::offload_to_thread_if_large(assembler.estimate_memory_to_decode(), move || assembler.finish())
             .await?
     }
 
@@ -77,7 +77,7 @@ impl IngesterAppendApi for RemoteIngester {
         let answer = self.client()?.append(request).await.map_err(|status| {
             let error = self.error(&status);
             // The request was never sent, so the distributor can safely try another ingester.
-            if peer::was_never_sent(&status) {
+            if peer::is_connect_error(&status) {
                 StatusError::new(ErrorCode::FailedPrecondition, error.message)
             } else {
                 error

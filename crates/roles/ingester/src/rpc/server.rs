@@ -10,8 +10,7 @@ use flamelake_api::roles::{AppendRequest, IngesterApi, IngesterQuery};
 use flamelake_api::{encode_answer_as_chunks, parse_tenant_id};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::code::to_grpc_status;
-use flamelake_rpc::large_answers;
-use flamelake_rpc::peer;
+use flamelake_rpc::{large_answers, peer};
 use futures::{Stream, stream};
 use tonic::{Request, Response, Status};
 

@@ -189,8 +189,8 @@ async fn check(world: &World, pushed: &[ProfileFrame]) {
         want.add(stack.split(';'), value);
     }
     assert_eq!(
-        flamelake_model::flamegraph::FlameGraph::new(&tree.view(None)),
-        flamelake_model::flamegraph::FlameGraph::new(&want.view(None))
+        flamelake_model::flamegraph::FlameGraph::new(&tree.truncated_view(None)),
+        flamelake_model::flamegraph::FlameGraph::new(&want.truncated_view(None))
     );
     let query = PartialQuery::TimeSeries(TimeSeriesQuery {
         selection: selection(),

@@ -77,7 +77,7 @@ pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError
             Some(label @ CorrelationIdLabel::Trace) => (label, 32, "trace_id_selector"),
             _ => continue,
         };
-        if !value.is_empty() && label.parse(value.as_bytes()).is_none() {
+        if !value.is_empty() && label.parse_value(value.as_bytes()).is_none() {
             return Err(StatusError::invalid_argument(format!(
                 "invalid {name} {value:?} in the selector: the id must be {digits} hex characters and not zero, like the ids in the request field {field}"
             )));

@@ -9,7 +9,7 @@ use flamelake_analysis::compare::{
 };
 use flamelake_analysis::joined_report::join_consecutive_reports;
 use flamelake_analysis::reading::{
-    AggregatedProfileValue, AggregatedProfileValues, AggregationMethod, ConsecutivePushes, QueryResultCaveat,
+    AggregatedProfileValue, AggregationMethod, ProfileAggregator, ProfilingPeriod, QueryResultCaveat,
 };
 use flamelake_analysis::report::{AggregatedProfileReport, SourceLineCost};
 use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
@@ -27,8 +27,7 @@ use super::slices::cut_slices;
 use crate::Querier;
 use crate::check::FunctionSeriesInput;
 use crate::merge::run_blocking;
-use crate::selection::missing_data_notes;
-use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections};
+use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data_notes};
 use crate::service::Caller;
 
 /// The number of time slices or processes that are read concurrently, so that their bucket requests overlap. A query that is short of
@@ -154,15 +153,15 @@ impl<'a> SideReader<'a> {
         Ok(Some(report))
     }
 
-    fn add_processes(&mut self, readings: &AggregatedProfileValues, total: &AggregatedProfileValue) {
+    fn add_processes(&mut self, readings: &ProfileAggregator, total: &AggregatedProfileValue) {
         let is_rate = total.measure == AggregationMethod::Rate;
         let cost =
-            |period: &ConsecutivePushes| if is_rate { period.sum_extrapolated_over_gaps() } else { period.sum as f64 };
-        let level = |period: &ConsecutivePushes| match is_rate {
+            |period: &ProfilingPeriod| if is_rate { period.sum_extrapolated_over_gaps() } else { period.sum as f64 };
+        let level = |period: &ProfilingPeriod| match is_rate {
             true => (period.duration_ns > 0).then(|| period.sum as f64 / period.duration_ns as f64),
             false => Some(period.sum as f64 / period.pushes.max(1) as f64),
         };
-        for process in readings.push_histories() {
+        for process in readings.profiled_processes() {
             let fingerprint = fingerprint_process(&process.labels);
             let new = || ProcessCost { fingerprint, ..ProcessCost::default() };
             let known = self.processes.entry(fingerprint).or_insert_with(new);
@@ -195,7 +194,8 @@ impl<'a> SideReader<'a> {
         self.charge = charge;
         self.charge.resize_to_bytes(trees.iter().map(|(trees, _)| trees.memory_bytes()).sum()).await;
         if let Some(reading) = side.reading.as_mut().filter(|_| self.is_part && self.value > 0.0) {
-            let kept = trees.iter().map(|(trees, weight)| trees.total() as f64 * weight).sum::<f64>() / self.value;
+            let kept = trees.iter().map(|(trees, weight)| trees.total_sample_value() as f64 * weight).sum::<f64>()
+                / self.value;
             scale(reading, kept);
             if self.drops_stacks {
                 side.filtered_out = (1.0 - kept).max(0.0);

@@ -4,7 +4,7 @@ use std::pin::Pin;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, NamedMemberClient, QueryIngesterLocator,
+    ClusterMemberClient, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, QueryIngesterLocator,
 };
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
 use flamelake_model::selector::Selector;
@@ -84,8 +84,8 @@ struct Fakes {
 }
 
 impl Fakes {
-    fn member(fake: &Arc<Fake>) -> NamedMemberClient<dyn IngesterQueryApi> {
-        NamedMemberClient { name: fake.name.to_owned(), api: Arc::clone(fake) as Arc<dyn IngesterQueryApi> }
+    fn member(fake: &Arc<Fake>) -> ClusterMemberClient<dyn IngesterQueryApi> {
+        ClusterMemberClient { name: fake.name.to_owned(), api: Arc::clone(fake) as Arc<dyn IngesterQueryApi> }
     }
 }
 
@@ -103,7 +103,7 @@ impl QueryIngesterLocator for Fakes {
         Ok(())
     }
 
-    fn stand_ins(&self, _: &str) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
+    fn stand_ins(&self, _: &str) -> Vec<ClusterMemberClient<dyn IngesterQueryApi>> {
         self.ingesters.iter().skip(1).map(Self::member).collect()
     }
 

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, NamedMemberClient, QueryIngesterLocator,
+    ClusterMemberClient, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, QueryIngesterLocator,
     StandaloneIngester, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, Ulid};
@@ -160,7 +160,7 @@ async fn ask_on(
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
         catalog: Arc::new(catalog),
-        ingesters: Arc::new(StandaloneIngester(NamedMemberClient {
+        ingesters: Arc::new(StandaloneIngester(ClusterMemberClient {
             name: "one".to_owned(),
             api: Arc::clone(ingesters) as Arc<dyn IngesterQueryApi>,
         })),
@@ -310,7 +310,7 @@ impl IngesterQueryApi for EpochReporter {
 impl QueryIngesterLocator for AdvancingRing {
     fn all(&self) -> IngesterMembershipSnapshot {
         let api: Arc<dyn IngesterQueryApi> = Arc::new(EpochReporter(Arc::clone(&self.side), self.noted));
-        let members = vec![NamedMemberClient { name: "one".to_owned(), api }];
+        let members = vec![ClusterMemberClient { name: "one".to_owned(), api }];
         IngesterMembershipSnapshot {
             epoch: self.known.load(Ordering::Relaxed) as u64,
             members,
@@ -368,7 +368,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
     let gateways = FakeSource::steady("block");
     let fan_out = FanOut {
         catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-        ingesters: Arc::new(StandaloneIngester(NamedMemberClient {
+        ingesters: Arc::new(StandaloneIngester(ClusterMemberClient {
             name: "one".to_owned(),
             api: Arc::new(Head) as Arc<dyn IngesterQueryApi>,
         })),
@@ -405,7 +405,9 @@ impl Services {
         let at = TimestampNs(0);
         let place = FunctionOccurrence { profile_types: no_files.clone(), files: no_files, first: at, last: at };
         let mut index = FunctionSearchResult::new(10);
-        self.0.clone().for_each(|service| index.add("main", &service.to_string(), place.clone()));
+        self.0
+            .clone()
+            .for_each(|service| index.record_function_in_service("main", &service.to_string(), place.clone()));
         PartialResultWithStats { result: PartialResult::Functions(index), stats: QueryStats::default() }
     }
 }
@@ -438,7 +440,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
         let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
             catalog: Arc::new(AdvancingCatalog { given: AtomicUsize::new(0), last: 1 }),
-            ingesters: Arc::new(StandaloneIngester(NamedMemberClient { name: "one".to_owned(), api: ingester })),
+            ingesters: Arc::new(StandaloneIngester(ClusterMemberClient { name: "one".to_owned(), api: ingester })),
             gateways: Arc::new(Services(committed)),
             partial: false,
             clock: SystemClock::shared(),
@@ -452,7 +454,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
             match ask(0..recent, recent..services).await {
                 Ok(answer) => {
                     let PartialResult::Functions(index) = answer.result else { panic!("not about functions") };
-                    assert!(fits && index.count_occurrences() == services);
+                    assert!(fits && index.count_function_service_pairs() == services);
                 }
                 Err(error) => {
                     assert!(!fits);

@@ -49,7 +49,7 @@ impl Querier {
         let query = query.clipped_to_time_range();
         let grid = Grid::for_query(&query)?;
         let sums =
-            self.read_unweighted_series(caller, query.with_time_steps_merged(), SelfValueOwner::Innermost).await?;
+            self.read_unweighted_series(caller, query.with_steps_merged_into_one(), SelfValueOwner::Innermost).await?;
         let found = sums.functions.len();
         let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;

@@ -49,8 +49,8 @@ struct Fakes(Vec<Arc<Fake>>);
 
 #[async_trait]
 impl StoreGatewayLocator for Fakes {
-    fn for_block(&self, block: &str) -> Vec<NamedMemberClient<dyn StoreGatewayApi>> {
-        let member = |fake: &Arc<Fake>| NamedMemberClient {
+    fn for_block(&self, block: &str) -> Vec<ClusterMemberClient<dyn StoreGatewayApi>> {
+        let member = |fake: &Arc<Fake>| ClusterMemberClient {
             name: fake.name.clone(),
             api: Arc::clone(fake) as Arc<dyn StoreGatewayApi>,
         };

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flamelake_api::roles::NamedMemberClient;
+use flamelake_api::roles::ClusterMemberClient;
 use flamelake_model::query::QueryStats;
 
 /// How often the recorded numbers of queries and of rows read are halved, so that old queries stop affecting the choice of store-gateway.
@@ -60,16 +60,16 @@ impl Traffic {
     pub(super) fn assign<T: ?Sized>(
         &mut self,
         block: &str,
-        mut candidates: Vec<NamedMemberClient<T>>,
+        mut candidates: Vec<ClusterMemberClient<T>>,
         now: Duration,
-    ) -> Option<(NamedMemberClient<T>, u64)> {
+    ) -> Option<(ClusterMemberClient<T>, u64)> {
         self.age(now);
         let is_responsive =
-            |member: &NamedMemberClient<T>| self.silent_until.get(&member.name).is_none_or(|until| now >= *until);
+            |member: &ClusterMemberClient<T>| self.silent_until.get(&member.name).is_none_or(|until| now >= *until);
         if candidates.iter().any(is_responsive) {
             candidates.retain(is_responsive);
         }
-        let work_of = |member: &&NamedMemberClient<T>| self.work_by_gateway.get(&member.name).copied().unwrap_or(0);
+        let work_of = |member: &&ClusterMemberClient<T>| self.work_by_gateway.get(&member.name).copied().unwrap_or(0);
         let owner = candidates.first()?;
         let idlest = candidates.iter().min_by_key(work_of)?;
         let used = self.blocks.entry(block.to_owned()).or_insert(BlockUse { queries: 0, work: BLOCK_WORK });
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     fn assign(traffic: &mut Traffic, block: &str, now: Duration) -> String {
-        let candidates = ["a", "b"].map(|name| NamedMemberClient { name: name.to_owned(), api: Arc::new(()) });
+        let candidates = ["a", "b"].map(|name| ClusterMemberClient { name: name.to_owned(), api: Arc::new(()) });
         traffic.assign(block, candidates.into(), now).unwrap().0.name
     }
 

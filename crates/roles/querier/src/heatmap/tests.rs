@@ -1,6 +1,6 @@
 //! Tests how dots are counted into cells. The expected cells are written as compact text.
 
-use flamelake_model::heatmap::HeatmapDotKey;
+use flamelake_model::heatmap::HeatmapProfileOrSpanKey;
 use flamelake_model::query::ProfileSelectionCriteria;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs};
@@ -18,7 +18,12 @@ fn checked(start: i64, end: i64, step_ms: i64, limit: Option<usize>) -> CheckedH
 /// Builds a group from dots given as (time in nanoseconds, profile id, value).
 fn group(pod: Option<&str>, dots: &[(i64, u8, i64)]) -> HeatmapDotGroup {
     let dot = |&(at, id, value): &(i64, u8, i64)| HeatmapDot {
-        key: HeatmapDotKey { time: TimestampNs(at), profile_id: ProfileId([id; 16]), span_id: 0, trace_id: [0; 16] },
+        key: HeatmapProfileOrSpanKey {
+            time: TimestampNs(at),
+            profile_id: ProfileId([id; 16]),
+            span_id: 0,
+            trace_id: [0; 16],
+        },
         value,
         labels: Labels::from_pairs([("zone", "z")]),
     };

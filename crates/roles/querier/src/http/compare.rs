@@ -11,8 +11,7 @@ use flamelake_rpc::HttpError;
 use flamelake_wire::compare::{CompareRequest, ComparisonSideRequest, TimestampOrTimeExpression};
 use http::{HeaderMap, header};
 
-use super::time;
-use super::{Params, Routes, answer, json};
+use super::{Params, Routes, answer, json, time};
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
 
 /// The maximum size of the request body.

@@ -127,7 +127,7 @@ async fn shares(
     let Some(query) = querier.check_functions(caller, &asked).await? else { return Ok(Default::default()) };
     let query = query.clipped_to_time_range();
     let grid = Grid::for_query(&query)?;
-    grid.check(index.count_occurrences())?;
+    grid.check(index.count_function_service_pairs())?;
     let series = querier.read_unweighted_series(caller, query, SelfValueOwner::Innermost).await?;
     Ok(Some(Shares::of(grid, series)))
 }

@@ -72,7 +72,7 @@ pub(super) async fn go(
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_DISPOSITION, r#"attachment; filename="default.pgo""#),
     ];
-    Ok(answer(crate::service::AnswerWithMissingData { value: packed, excluded }, |packed| {
+    Ok(answer(crate::service::PossiblyIncompleteAnswer { value: packed, excluded }, |packed| {
         (headers, packed).into_response()
     }))
 }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use axum::body::Body;
 use flamelake_api::roles::{
-    IngesterQuery, IngesterQueryApi, NamedMemberClient, StandaloneIngester, StoreGatewayApi, StoreGatewayQuery,
+    ClusterMemberClient, IngesterQuery, IngesterQueryApi, StandaloneIngester, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
 use flamelake_model::query::{
-    PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, QueryStats, TimeSpan,
-    UnmergedTimeSeriesPoint,
+    PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, PartialTimeSeriesPoint, QueryStats,
+    TimeSpan,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{TenantId, TimestampNs};
@@ -58,7 +58,7 @@ fn result(query: &PartialQuery) -> PartialResult {
         }
         PartialQuery::TimeSeries(series) => {
             let timestamp = TimestampMs(1_015_000);
-            let point = UnmergedTimeSeriesPoint {
+            let point = PartialTimeSeriesPoint {
                 timestamp,
                 sum: 7,
                 profiles: 2,
@@ -108,7 +108,7 @@ fn querier() -> Querier {
     };
     Querier::with_catalog(
         QuerierConfig::default(),
-        Arc::new(StandaloneIngester(NamedMemberClient {
+        Arc::new(StandaloneIngester(ClusterMemberClient {
             name: "one".to_owned(),
             api: Arc::new(Fixed) as Arc<dyn IngesterQueryApi>,
         })),

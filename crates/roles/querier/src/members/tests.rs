@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    IngesterQuery, IngesterQueryApi, NamedMemberClient, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery,
+    ClusterMemberClient, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery,
 };
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
 use flamelake_model::selector::Selector;
@@ -55,8 +55,8 @@ impl StoreGatewayApi for Fake {
 struct Members(Vec<Arc<Fake>>);
 
 impl Members {
-    fn ingesters(&self) -> Vec<NamedMemberClient<dyn IngesterQueryApi>> {
-        let member = |fake: &Arc<Fake>| NamedMemberClient {
+    fn ingesters(&self) -> Vec<ClusterMemberClient<dyn IngesterQueryApi>> {
+        let member = |fake: &Arc<Fake>| ClusterMemberClient {
             name: fake.name.to_owned(),
             api: Arc::clone(fake) as Arc<dyn IngesterQueryApi>,
         };
@@ -66,8 +66,8 @@ impl Members {
 
 /// Store-gateway `n` owns block `n`, and the following ones are its fallbacks.
 impl StoreGatewayLocator for Members {
-    fn for_block(&self, block: &str) -> Vec<NamedMemberClient<dyn StoreGatewayApi>> {
-        let member = |fake: &Arc<Fake>| NamedMemberClient {
+    fn for_block(&self, block: &str) -> Vec<ClusterMemberClient<dyn StoreGatewayApi>> {
+        let member = |fake: &Arc<Fake>| ClusterMemberClient {
             name: fake.name.to_owned(),
             api: Arc::clone(fake) as Arc<dyn StoreGatewayApi>,
         };
@@ -180,7 +180,7 @@ struct LateGateways(std::sync::OnceLock<Arc<Members>>);
 
 #[async_trait]
 impl StoreGatewayLocator for LateGateways {
-    fn for_block(&self, block: &str) -> Vec<NamedMemberClient<dyn StoreGatewayApi>> {
+    fn for_block(&self, block: &str) -> Vec<ClusterMemberClient<dyn StoreGatewayApi>> {
         self.0.get().map_or_else(Vec::new, |members| members.for_block(block))
     }
 

@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use flamelake_analysis::kind::{
-    ProfileTypeGroup, group_equivalent_profile_types, most_common_profile_type, resolve_profile_types,
+    EquivalentProfileTypes, conventional_profile_type_id, group_equivalent_profile_types, resolve_profile_types,
 };
 use flamelake_analysis::overview::request_id::TraceOrSpanId;
 use flamelake_analysis::overview::topic::{ProfileCategory, group_types_for_overview, profile_kind_title};
-use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryLink, SuggestedQuery};
+use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryDescription, SuggestedQuery};
 use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_config::find_most_similar;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
@@ -27,13 +27,13 @@ fn id_of(matcher: &Matcher) -> Option<TraceOrSpanId> {
 }
 
 fn offer(text: String, kind: &str, selection: &ProfileSelectionCriteria) -> SuggestedQuery {
-    let to = ProfileQueryLink {
+    let to = ProfileQueryDescription {
         service: service_of(&selection.selector).unwrap_or_default(),
         kind: kind.to_owned(),
         labels: write_labels(selection),
         from_ms: selection.range.start().0,
         until_ms: selection.range.end().0,
-        ..ProfileQueryLink::default()
+        ..ProfileQueryDescription::default()
     };
     SuggestedQuery { text, to }
 }
@@ -97,9 +97,9 @@ impl Querier {
         selection: &ProfileSelectionCriteria,
     ) -> Result<EmptyResultReason, StatusError> {
         let (sources, missing) = self.list_sources(caller, selection).await?;
-        let id = if is_full_profile_type_id(name) { name } else { most_common_profile_type(name) };
+        let id = if is_full_profile_type_id(name) { name } else { conventional_profile_type_id(name) };
         let wanted = group_equivalent_profile_types(&[id.to_owned()]).remove(0);
-        // Check whether `name` is a known profile type. `wanted` comes from `most_common_profile_type`, which returns the CPU type for any
+        // Check whether `name` is a known profile type. `wanted` comes from `conventional_profile_type_id`, which returns the CPU type for any
         // unknown name. So if `wanted` is the CPU type, `name` is known only if it is `cpu` or a full profile type id.
         let is_known = is_full_profile_type_id(name) || wanted.name != "cpu" || name == "cpu";
         let mut text = format!(
@@ -107,7 +107,7 @@ impl Querier {
             profile_kind_title(if is_known { &wanted.name } else { name })
         );
         if let Some(advice) =
-            missing.iter().find(|kind| is_known && kind.topic == ProfileCategory::from_type_group(&wanted))
+            missing.iter().find(|kind| is_known && kind.topic == ProfileCategory::from_profile_types(&wanted))
         {
             text.clone_from(&advice.text);
         }
@@ -156,7 +156,7 @@ impl Querier {
                 break;
             }
         }
-        let with_filter = |other: &ProfileTypeGroup| {
+        let with_filter = |other: &EquivalentProfileTypes| {
             offer(format!("Show {} with this filter", profile_kind_title(&other.name)), &other.name, selection)
         };
         found.steps.extend(group_types_for_overview(matching).iter().take(OFFERS_MAX).map(with_filter));
@@ -169,7 +169,7 @@ impl Querier {
         &self,
         caller: &Caller,
         id: &TraceOrSpanId,
-        kind: &ProfileTypeGroup,
+        kind: &EquivalentProfileTypes,
         selection: &ProfileSelectionCriteria,
     ) -> Result<EmptyResultReason, StatusError> {
         let range = (selection.range.start().0, selection.range.end().0);

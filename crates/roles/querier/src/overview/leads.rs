@@ -1,10 +1,11 @@
 //! Builds the leads of an overview: sentences that describe something unusual in a service, and name the function and line behind it.
 
 use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::overview::level::SteadyGrowth;
-use flamelake_analysis::overview::level::{detect_steady_growth, min_reportable_absolute_change};
+use flamelake_analysis::overview::level::{SteadyGrowth, detect_steady_growth, min_reportable_absolute_change};
 use flamelake_analysis::overview::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
-use flamelake_analysis::overview::{FunctionWithHottestLine, InvestigationHint, ProfileQueryLink, ProfileTypeOverview};
+use flamelake_analysis::overview::{
+    FunctionWithHottestLine, PerformanceHint, ProfileQueryDescription, ProfileTypeOverview,
+};
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{MINUTE_MS, StatusError};
@@ -40,13 +41,13 @@ fn lead(
     kind: &str,
     text: &str,
     function: Option<&FunctionWithHottestLine>,
-    mut to: ProfileQueryLink,
-) -> InvestigationHint {
+    mut to: ProfileQueryDescription,
+) -> PerformanceHint {
     let Some(FunctionWithHottestLine { function, place, .. }) = function else {
-        return InvestigationHint { kind: kind.to_owned(), text: format!("{text}."), place: None, to };
+        return PerformanceHint { kind: kind.to_owned(), text: format!("{text}."), place: None, to };
     };
     to.function.clone_from(function);
-    InvestigationHint {
+    PerformanceHint {
         kind: kind.to_owned(),
         text: format!("{text}, most of all in {function}."),
         place: place.clone(),
@@ -63,7 +64,7 @@ pub(super) async fn explain_change(
     overview: &ProfileTypeOverview,
     points: &[(i64, f64)],
     pod_label: Option<&str>,
-) -> Result<Option<InvestigationHint>, StatusError> {
+) -> Result<Option<PerformanceHint>, StatusError> {
     let ProfileTypeOverview { title, total, deviations, .. } = overview;
     let format = |value: f64| format_aggregated_value(value, &total.value_unit);
     let values = Vec::from_iter(points.iter().map(|point| point.1));
@@ -97,7 +98,7 @@ pub(super) async fn explain_change(
 }
 
 /// Names the functions in which much time is spent waiting for a lock, or waiting within a request.
-pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<InvestigationHint> {
+pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<PerformanceHint> {
     let cost_in = |is_kind: fn(&str) -> bool, name: &str| {
         let (_, measured) = kinds.iter().find(|(source, _)| is_kind(&source.kind.name))?;
         Some(measured.functions.iter().find(|it| it.function == name).map_or(0.0, |it| it.value))
@@ -105,7 +106,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
     let least = min_reportable_absolute_change("seconds/s");
     let mut waits = Vec::new();
     for (source, measured) in
-        kinds.iter().filter(|(source, _)| ProfileCategory::from_type_group(&source.kind) == ProfileCategory::Waiting)
+        kinds.iter().filter(|(source, _)| ProfileCategory::from_profile_types(&source.kind) == ProfileCategory::Waiting)
     {
         let is_in_requests = measured.stacks == OWN_CODE_IN_HANDLERS_FILTER;
         if !is_in_requests && !is_lock_wait_measurement(&source.kind.name)
@@ -124,12 +125,14 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
                 format_aggregated_value(waiting, "seconds/s"),
                 if is_for_lock { " for a lock" } else { "" }
             );
-            let to =
-                ProfileQueryLink { function: function.clone(), ..source.with_stacks(&measured.stacks).destination() };
+            let to = ProfileQueryDescription {
+                function: function.clone(),
+                ..source.with_stacks(&measured.stacks).destination()
+            };
             waits.push((
                 is_in_requests,
                 waiting,
-                InvestigationHint { kind: "waiting".to_owned(), text, place: place.clone(), to },
+                PerformanceHint { kind: "waiting".to_owned(), text, place: place.clone(), to },
             ));
         }
     }
@@ -137,7 +140,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
     // which shows the line that waits. Contention comes from the mutex profile, which is less useful because it shows only the line that
     // unlocks.
     waits.sort_by(|one, other| other.0.cmp(&one.0).then(other.1.total_cmp(&one.1)));
-    let mut leads = Vec::<InvestigationHint>::new();
+    let mut leads = Vec::<PerformanceHint>::new();
     for (_, _, lead) in waits {
         if leads.len() < WAITS_MAX && leads.iter().all(|known| known.to.function != lead.to.function) {
             leads.push(lead);
@@ -148,7 +151,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Inv
 
 /// Returns a sentence for the overview if the newest version of the service began within the range, and costs clearly more per process than
 /// the previous version.
-pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<InvestigationHint>, StatusError> {
+pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<PerformanceHint>, StatusError> {
     let Some(label) = source.find_label(WellKnownLabelKind::list_label_names(&[WellKnownLabelKind::Version])) else {
         return Ok(None);
     };
@@ -168,6 +171,6 @@ pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<Inv
     let text =
         format!("{}: {new_name} uses {:.0} % more per process than {old_name}", source.title(), (factor - 1.0) * 100.0);
     let grown = find_grown([&before, &after], |total| total.per_process / total.value);
-    let to = ProfileQueryLink { baseline: baseline.destination().labels, ..candidate.destination() };
+    let to = ProfileQueryDescription { baseline: baseline.destination().labels, ..candidate.destination() };
     Ok(Some(lead("release", &text, grown, to)))
 }

@@ -3,16 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_analysis::kind::ProfileTypeGroup;
-use flamelake_analysis::overview::sdk::{SDK_LABELS, list_missing_profile_kinds};
+use flamelake_analysis::kind::EquivalentProfileTypes;
+use flamelake_analysis::overview::sdk::{SDK_LABELS, hints_for_missing_profiles};
 use flamelake_analysis::overview::topic::{
     OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
     profile_kind_title,
 };
-use flamelake_analysis::overview::{FunctionWithHottestLine, MissingProfileKind, ProfileQueryLink};
+use flamelake_analysis::overview::{FunctionWithHottestLine, ProfileQueryDescription, ProfilingSetupHint};
 use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
-use flamelake_analysis::report::LabelGroupRow;
-use flamelake_analysis::totals::{FilteredProfileAggregates, IncludedSamples};
+use flamelake_analysis::report::GroupByResultRow;
+use flamelake_analysis::totals::{FilteredProfileAggregates, SampleFilterOutcome};
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
@@ -37,7 +37,7 @@ const FUNCTIONS_MAX: usize = 500;
 pub(super) struct KindProfiles<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
-    pub(super) kind: ProfileTypeGroup,
+    pub(super) kind: EquivalentProfileTypes,
     /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] combines each with the
     /// request's matchers and time range, which are in the field `selection`.
     typed: Vec<ProfileSelectionCriteria>,
@@ -66,7 +66,7 @@ impl Measurement {
         points_of(&self.totals)
     }
 
-    pub(super) fn groups(&self, label: &str) -> Vec<LabelGroupRow> {
+    pub(super) fn groups(&self, label: &str) -> Vec<GroupByResultRow> {
         groups_of(&self.totals, label)
     }
 }
@@ -76,7 +76,7 @@ fn points_of(totals: &FilteredProfileAggregates) -> Vec<(i64, f64)> {
     steps.filter_map(|(at_ms, value)| Some((at_ms, value?))).collect()
 }
 
-fn groups_of(totals: &FilteredProfileAggregates, label: &str) -> Vec<LabelGroupRow> {
+fn groups_of(totals: &FilteredProfileAggregates, label: &str) -> Vec<GroupByResultRow> {
     totals.rows_by_label_group(&[label.to_owned()]).into_iter().map(|group| group.row).collect()
 }
 
@@ -101,7 +101,7 @@ pub(super) fn widen_to_service(selection: &ProfileSelectionCriteria) -> ProfileS
     keep_matchers(selection, |matcher| [label_name::SERVICE_NAME, label_name::TENANT_ID].contains(&matcher.name()))
 }
 
-/// Formats the matchers of a selection for [`ProfileQueryLink::labels`]: without braces, and without the matcher on the service name.
+/// Formats the matchers of a selection for [`ProfileQueryDescription::labels`]: without braces, and without the matcher on the service name.
 pub(super) fn write_labels(selection: &ProfileSelectionCriteria) -> String {
     let text = keep_matchers(selection, |matcher| !names_service(matcher)).selector.to_string();
     text[1..text.len() - 1].to_owned()
@@ -125,7 +125,7 @@ impl Querier {
         &'a self,
         caller: &'a Caller,
         selection: &ProfileSelectionCriteria,
-    ) -> Result<(Vec<KindProfiles<'a>>, Vec<MissingProfileKind>), StatusError> {
+    ) -> Result<(Vec<KindProfiles<'a>>, Vec<ProfilingSetupHint>), StatusError> {
         let whole = widen_to_service(selection);
         let label_names = SDK_LABELS.iter().chain([&label_name::PROFILE_TYPE]).map(|name| (*name).to_owned()).collect();
         let query = PartialQuery::Series { selection: whole, label_names };
@@ -133,9 +133,9 @@ impl Querier {
         let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
         let kinds = group_types_for_overview(&Vec::from_iter(types.into_iter().map(str::to_owned)));
         let marks = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
-        let topics = Vec::from_iter(kinds.iter().map(ProfileCategory::from_type_group));
+        let topics = Vec::from_iter(kinds.iter().map(ProfileCategory::from_profile_types));
         let service = service_of(&selection.selector).filter(|_| !kinds.is_empty());
-        let missing = service.map(|service| list_missing_profile_kinds(&service, &marks, &topics)).unwrap_or_default();
+        let missing = service.map(|service| hints_for_missing_profiles(&service, &marks, &topics)).unwrap_or_default();
         let mut sources = Vec::new();
         for kind in kinds {
             sources.push(Box::pin(self.open_source(caller, kind, selection)).await?);
@@ -148,7 +148,7 @@ impl Querier {
     pub(super) async fn open_source<'a>(
         &'a self,
         caller: &'a Caller,
-        kind: ProfileTypeGroup,
+        kind: EquivalentProfileTypes,
         selection: &ProfileSelectionCriteria,
     ) -> Result<KindProfiles<'a>, StatusError> {
         let whole = widen_to_service(selection);
@@ -219,16 +219,16 @@ impl<'a> KindProfiles<'a> {
         }
     }
 
-    pub(super) fn destination(&self) -> ProfileQueryLink {
+    pub(super) fn destination(&self) -> ProfileQueryDescription {
         let (from_ms, until_ms) = self.range();
-        ProfileQueryLink {
+        ProfileQueryDescription {
             service: service_of(&self.selection.selector).unwrap_or_default(),
             kind: self.kind.name.clone(),
             labels: write_labels(&self.selection),
             stacks: self.stacks.clone(),
             from_ms,
             until_ms,
-            ..ProfileQueryLink::default()
+            ..ProfileQueryDescription::default()
         }
     }
 
@@ -286,7 +286,7 @@ impl<'a> KindProfiles<'a> {
     }
 
     /// Reads the cost of each value of a label, the largest first.
-    pub(super) async fn read_groups(&self, label: &str) -> Result<Vec<LabelGroupRow>, StatusError> {
+    pub(super) async fn read_groups(&self, label: &str) -> Result<Vec<GroupByResultRow>, StatusError> {
         let (_, totals, _charges) = in_budget(|| Box::pin(self.read_totals(Some(label), Detail::Totals))).await?;
         Ok(groups_of(&totals, label))
     }
@@ -311,7 +311,7 @@ impl<'a> KindProfiles<'a> {
         let (samples, charges) = if query.filter.may_drop_stacks() && readings.total().profiles > 0 {
             weighted.read_filtered_stacks(None, &query.group_by, Some(readings.time_steps())).await?
         } else {
-            (IncludedSamples::All, Vec::new())
+            (SampleFilterOutcome::All, Vec::new())
         };
         Ok((weighted, FilteredProfileAggregates { readings, samples }, charges))
     }

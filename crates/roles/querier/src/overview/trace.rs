@@ -73,7 +73,7 @@ impl Querier {
         let mut found = Vec::new();
         for source in sources.iter().filter(|it| {
             matches!(
-                ProfileCategory::from_type_group(&it.kind),
+                ProfileCategory::from_profile_types(&it.kind),
                 ProfileCategory::Cpu | ProfileCategory::Waiting | ProfileCategory::Goroutines
             )
         }) {
@@ -85,7 +85,9 @@ impl Querier {
             found.extend(by_service.into_iter().map(|(service, dots)| (source.clone(), service, dots)));
         }
         let sum_of = |dots: &[HeatmapDot]| dots.iter().fold(0_i64, |sum, dot| sum.wrapping_add(dot.value));
-        found.sort_by_key(|(source, _, dots)| (ProfileCategory::from_type_group(&source.kind), Reverse(sum_of(dots))));
+        found.sort_by_key(|(source, _, dots)| {
+            (ProfileCategory::from_profile_types(&source.kind), Reverse(sum_of(dots)))
+        });
         if found.len() > PARTS_MAX {
             report.notes.push(QueryResultCaveat::new(
                 "parts_left_out",
@@ -94,7 +96,7 @@ impl Querier {
         }
         let services = BTreeSet::from_iter(found.iter().map(|(_, service, _)| service));
         if let Some((first, ..)) = found.first() {
-            let mostly = if ProfileCategory::from_type_group(&first.kind) == ProfileCategory::Cpu {
+            let mostly = if ProfileCategory::from_profile_types(&first.kind) == ProfileCategory::Cpu {
                 ""
             } else {
                 ", but no CPU time"
@@ -184,7 +186,7 @@ impl Querier {
             let waiting = Vec::from_iter(
                 sources
                     .iter()
-                    .filter(|source| ProfileCategory::from_type_group(&source.kind) == ProfileCategory::Waiting),
+                    .filter(|source| ProfileCategory::from_profile_types(&source.kind) == ProfileCategory::Waiting),
             );
             for source in &waiting {
                 let groups = source.read_groups(label_name::SERVICE_NAME).await?;
@@ -210,7 +212,7 @@ impl Querier {
         report.missing.extend(missing.into_iter().filter(|kind| kind.topic == ProfileCategory::Waiting));
         let has_wall = sources.iter().any(|source| source.kind.name == "wall");
         sources.retain(|source| {
-            ProfileCategory::from_type_group(&source.kind) == ProfileCategory::Waiting
+            ProfileCategory::from_profile_types(&source.kind) == ProfileCategory::Waiting
                 || has_wall && source.kind.name == "cpu"
         });
         let mut measured = Vec::new();

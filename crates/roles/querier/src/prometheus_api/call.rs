@@ -14,7 +14,7 @@ use http::{HeaderMap, StatusCode, header};
 
 use super::params::Params;
 use crate::Querier;
-use crate::service::{AnswerWithMissingData, Caller};
+use crate::service::{Caller, PossiblyIncompleteAnswer};
 
 /// The state that all routes of the Prometheus API share.
 #[derive(Clone, Debug)]
@@ -58,7 +58,7 @@ impl Prometheus {
         call: &ApiRequest,
         method: &'static str,
         work: BoxFuture<'_, Result<T, StatusError>>,
-    ) -> Result<AnswerWithMissingData<T>, ApiError> {
+    ) -> Result<PossiblyIncompleteAnswer<T>, ApiError> {
         let timeout = call.params.duration("timeout")?;
         let mut begun = false;
         let begin = async {

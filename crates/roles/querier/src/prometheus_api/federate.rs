@@ -19,7 +19,7 @@ use super::params::invalid;
 use super::source::ProfileSource;
 use crate::merge::run_blocking;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::AnswerWithMissingData;
+use crate::service::PossiblyIncompleteAnswer;
 
 /// The value of a sample, and its timestamp if it has one.
 type Sample = (f64, Option<i64>);
@@ -53,7 +53,7 @@ pub(super) async fn federate(
         }
         Ok(samples)
     };
-    let AnswerWithMissingData { value: samples, excluded } =
+    let PossiblyIncompleteAnswer { value: samples, excluded } =
         state.run(&call, "promql-federate", Box::pin(work)).await?;
     let accepted = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let utf8 = accepted.replace(' ', "").contains("escaping=allow-utf-8");

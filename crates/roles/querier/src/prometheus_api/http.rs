@@ -20,11 +20,10 @@ use super::labels::{self, MetadataQuery};
 use super::metrics::Metric;
 use super::params::invalid;
 use super::source::ProfileSource;
-use crate::Querier;
 use crate::merge::run_blocking;
-use crate::range_cut;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::AnswerWithMissingData;
+use crate::service::PossiblyIncompleteAnswer;
+use crate::{Querier, range_cut};
 
 /// The maximum size of a form body.
 const FORM_BYTES_MAX: usize = 1 << 20;
@@ -125,7 +124,7 @@ async fn evaluate(
     let request = state.build_request(call, query, steps, instant)?;
     let source = ProfileSource::new(&state.querier, &call.caller);
     let work = promql::evaluate_to_json(&source, request, limit);
-    let AnswerWithMissingData { value: PrometheusResponseData { data, is_cut }, excluded } =
+    let PossiblyIncompleteAnswer { value: PrometheusResponseData { data, is_cut }, excluded } =
         state.run(call, method, Box::pin(work)).await?;
     Ok(answer(&data, &excluded, is_cut, source.warnings()))
 }
@@ -181,11 +180,11 @@ async fn series(
 
 async fn list_response(
     call: &ApiRequest,
-    strings: AnswerWithMissingData<Vec<String>>,
+    strings: PossiblyIncompleteAnswer<Vec<String>>,
     write: fn(&str) -> String,
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
-    let AnswerWithMissingData { value: strings, excluded } = strings;
+    let PossiblyIncompleteAnswer { value: strings, excluded } = strings;
     let is_cut = strings.len() > limit;
     let encode = move || {
         let entries: Vec<String> = strings.iter().take(limit).map(|text| write(text)).collect();

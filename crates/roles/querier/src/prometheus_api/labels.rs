@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{EvaluationTimes, LabelsToKeep, SampleLoadRequest, SelectorHints, SeriesWithSamples, document};
+use flamelake_promql::{EvaluationTimes, LabelsToKeep, SampleLoadRequest, SelectorUsage, SeriesWithSamples, document};
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
@@ -164,7 +164,7 @@ async fn load_function_series(
         until: end,
         bucket_ms,
         ends: EvaluationTimes::single(end),
-        usage: SelectorHints::default(),
+        usage: SelectorUsage::default(),
     };
     ProfileSource::new(querier, caller).load_metric(&selected, &load).await
 }

@@ -15,7 +15,7 @@ use flamelake_model::query::{
 };
 use flamelake_model::{HOUR_MS, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{
-    LabelsToKeep, SampleLoadRequest, SampleSemantics, SeriesSource, SeriesWithSamples, WindowSemantics,
+    AmountOrState, LabelsToKeep, PointRepresentation, SampleLoadRequest, SeriesSource, SeriesWithSamples,
     check_sample_limit,
 };
 use parking_lot::Mutex;
@@ -92,7 +92,7 @@ impl<'a> ProfileSource<'a> {
             Some(demand) => {
                 value_kinds::apply_demand(&mut value_kinds, demand)?.into_iter().for_each(|warning| self.warn(warning))
             }
-            None if value_kinds.values().all(|value_kind| *value_kind == SampleSemantics::Amount) => {
+            None if value_kinds.values().all(|value_kind| *value_kind == AmountOrState::Amount) => {
                 return self.add(all, self.load_metric(selected, load).await?);
             }
             None => {}
@@ -101,16 +101,16 @@ impl<'a> ProfileSource<'a> {
             let selector = selected.selector.clone().with_equal(label_name::PROFILE_TYPE, &id);
             let selected = SelectedMetric { selector, ..selected.clone() };
             let part = match (ProfileType::parse(&id), value_kind) {
-                (_, SampleSemantics::State)
-                    if load.usage.demand.is_some_and(|demand| demand.value_kind == SampleSemantics::Amount) =>
+                (_, AmountOrState::State)
+                    if load.usage.demand.is_some_and(|demand| demand.value_kind == AmountOrState::Amount) =>
                 {
                     self.load_metric(&selected, load).await?
                 }
-                (Ok(kind), SampleSemantics::State) => Box::pin(self.states(&selected, &kind, load)).await?,
-                (Ok(kind), SampleSemantics::Amount) if load.usage.is_rate => {
+                (Ok(kind), AmountOrState::State) => Box::pin(self.states(&selected, &kind, load)).await?,
+                (Ok(kind), AmountOrState::Amount) if load.usage.is_rate => {
                     Box::pin(self.rates(&selected, &kind, load)).await?
                 }
-                (Ok(kind), SampleSemantics::Amount) if load.usage.demand.is_some() => {
+                (Ok(kind), AmountOrState::Amount) if load.usage.demand.is_some() => {
                     self.check_increase(&selected, &kind, load).await?;
                     self.load_metric(&selected, load).await?
                 }
@@ -258,6 +258,6 @@ fn series(
         name: Some(metric.name().into()),
         labels: Labels::from_pairs(labels),
         points: points.map(|point| (point.timestamp.0, point.sum as f64)).collect(),
-        layout: WindowSemantics::Samples,
+        layout: PointRepresentation::Samples,
     }
 }

@@ -6,12 +6,9 @@ use std::sync::Arc;
 use flamelake_analysis::function_table::{FunctionCostTable, add_service_counts_to_rows};
 use flamelake_analysis::reading::{QueryResultCaveat, TimeSteps};
 use flamelake_analysis::report::AggregatedProfileReport;
-use flamelake_analysis::step_costs::CostsByTimeStep;
-use flamelake_analysis::step_costs::FunctionChartOptions;
-use flamelake_analysis::totals::IncludedSamples;
-use flamelake_analysis::weighted_tree::CallTreeStart;
-use flamelake_analysis::weighted_tree::IntegerCallTree;
-use flamelake_analysis::weighted_tree::tree_to_flame_graph;
+use flamelake_analysis::step_costs::{CostsByTimeStep, FunctionChartOptions};
+use flamelake_analysis::totals::SampleFilterOutcome;
+use flamelake_analysis::weighted_tree::{CallTreeStart, IntegerCallTree, tree_to_flame_graph};
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::query::SampleFilter;
 use flamelake_model::sample_ids::CorrelationIdMatcher;
@@ -77,10 +74,10 @@ impl<'a> TableReader<'a> {
     pub(super) async fn read_kept_samples(
         &mut self,
         unit: &str,
-    ) -> Result<(IncludedSamples, Vec<MemoryReservation>), StatusError> {
+    ) -> Result<(SampleFilterOutcome, Vec<MemoryReservation>), StatusError> {
         let CheckedReadings { input, query, .. } = self.checked;
         if !self.is_of_spans && !query.filter.may_drop_stacks() {
-            return Ok((IncludedSamples::All, Vec::new()));
+            return Ok((SampleFilterOutcome::All, Vec::new()));
         }
         // If the report needs a table of all functions anyway, read it now. Its sum is the cost of the matching samples, which saves a
         // separate query.
@@ -91,7 +88,7 @@ impl<'a> TableReader<'a> {
         let mut known = None;
         if let Some(rows) = complete.filter(|_| self.steps.is_none() && query.group_by.is_empty()) {
             let (table, charge) = self.read_table(rows, &FunctionSelector::All).await?;
-            known = Some(CostsByTimeStep::from_total(table.sum_self_costs()));
+            known = Some(CostsByTimeStep::with_single_step(table.sum_self_costs()));
             self.table = Some((rows, (table, charge)));
         }
         if !self.is_of_spans {
@@ -101,7 +98,7 @@ impl<'a> TableReader<'a> {
             Some(kept) => (kept, MemoryReservation::empty()),
             None => self.selection.step_costs(BTreeSet::new(), &query.group_by, self.steps).await?,
         };
-        Ok((IncludedSamples::Spans { kept, unit: unit.to_owned() }, vec![charge]))
+        Ok((SampleFilterOutcome::Spans { kept, unit: unit.to_owned() }, vec![charge]))
     }
 
     async fn read_table(
@@ -143,7 +140,8 @@ impl<'a> TableReader<'a> {
         let rank = move || {
             let functions =
                 if with_functions { table.rank_functions(&which, by, limit, &total) } else { Default::default() };
-            let packages = if with_packages { table.rank_packages(limit, &total) } else { Default::default() };
+            let packages =
+                if with_packages { table.rank_packages_by_self_cost(limit, &total) } else { Default::default() };
             let in_packages =
                 if with_packages { table.list_functions_in_packages(&packages.rows) } else { BTreeSet::new() };
             (functions, packages, in_packages, table.rank_binaries_without_symbols(&total))
@@ -233,11 +231,7 @@ impl<'a> TableReader<'a> {
                 focus.as_deref().filter(|_| with_callers).map(|function| tree.callers(function, limits, &total));
             let start = focus.as_deref().map_or(CallTreeStart::Root, CallTreeStart::Function);
             let callees = with_callees.then(|| tree.callees(start, limits, &total));
-            (
-                callers.unwrap_or_default(),
-                callees.unwrap_or_default(),
-                with_tree.then(|| tree.into_integer_tree_and_scale()),
-            )
+            (callers.unwrap_or_default(), callees.unwrap_or_default(), with_tree.then(|| tree.into_integer_tree()))
         };
         let scaled;
         (report.callers, report.callees, scaled) = run_blocking(list).await?;

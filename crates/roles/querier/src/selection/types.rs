@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use flamelake_analysis::kind::{
-    ProfileTypeGroup, allocation_fallback_warning, default_profile_type_if_absent, group_equivalent_profile_types,
-    is_same_measurement, is_same_or_similar_measurement, most_common_profile_type, resolve_profile_types,
-    supersedes_profile_type,
+    EquivalentProfileTypes, allocation_fallback_warning, are_equivalent_profile_types, are_related_profile_types,
+    conventional_profile_type_id, default_profile_type_if_absent, group_equivalent_profile_types,
+    is_preferred_over_duplicate, resolve_profile_types,
 };
-use flamelake_analysis::reading::{AggregatedProfileValues, AggregationMethod, QueryResultCaveat};
-use flamelake_analysis::report::{MeasurementKindList, ProfileTypeGroupRow};
+use flamelake_analysis::reading::{AggregationMethod, ProfileAggregator, QueryResultCaveat};
+use flamelake_analysis::report::{ProfileTypeListEntry, ProfileTypeListResponse};
 use flamelake_analysis::type_name::sample_unit_of;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -59,7 +59,8 @@ impl StoredTypes {
         let is_missed = |(id, services): &(&String, &BTreeSet<String>)| {
             let has_others = || services.iter().any(|service| !covered.contains(service));
             !read.contains(id)
-                && (is_same_measurement(&read[0], id) || is_same_or_similar_measurement(&read[0], id) && has_others())
+                && (are_equivalent_profile_types(&read[0], id)
+                    || are_related_profile_types(&read[0], id) && has_others())
         };
         let missed: Vec<&String> = self.services.iter().filter(is_missed).map(|(id, _)| id).collect();
         let text = || {
@@ -104,13 +105,11 @@ impl Querier {
         let mut selections = Vec::new();
         let mut notes = Vec::from_iter(stored.left_out(&ids));
         notes.extend(allocation_fallback_warning(&name, &ids).map(|text| QueryResultCaveat::new("other_types", text)));
-        notes.extend(
-            ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_stacks_inferred_from_calls),
-        );
+        notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_estimated_stacks));
         for id in &ids {
             let whole = typed(presumed_type(id)?);
             let mut repeated = BTreeSet::new();
-            for preferred in ids.iter().filter(|preferred| supersedes_profile_type(preferred, id)) {
+            for preferred in ids.iter().filter(|preferred| is_preferred_over_duplicate(preferred, id)) {
                 let has_both = |service: &&String| stored.services[preferred].contains(*service);
                 let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
                 let both = [&typed(presumed_type(preferred)?), &whole];
@@ -140,7 +139,7 @@ impl Querier {
         selector: &str,
         start: i64,
         end: i64,
-    ) -> Result<MeasurementKindList, StatusError> {
+    ) -> Result<ProfileTypeListResponse, StatusError> {
         let selection =
             self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await?;
         let (stored, declared) = match &selection {
@@ -149,14 +148,14 @@ impl Querier {
             }
             None => Default::default(),
         };
-        let row = |ProfileTypeGroup { name, types }: ProfileTypeGroup| {
+        let row = |EquivalentProfileTypes { name, types }: EquivalentProfileTypes| {
             let are_states = types.iter().any(|id| is_gauge_profile_type(id) || declared.contains(id));
             let measure = if are_states { AggregationMethod::Average } else { AggregationMethod::Rate };
-            ProfileTypeGroupRow { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
+            ProfileTypeListEntry { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
         };
         let kinds = group_equivalent_profile_types(&stored.ids()).into_iter().map(row).collect();
         let notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &caller.list_excluded());
-        Ok(MeasurementKindList { kinds, notes })
+        Ok(ProfileTypeListResponse { kinds, notes })
     }
 
     /// Lists the custom profile types that their clients have declared to be gauges, like memory in use. Label queries do not return that
@@ -167,7 +166,7 @@ impl Querier {
         selection: &ProfileSelectionCriteria,
     ) -> Result<Vec<String>, StatusError> {
         let declares =
-            Selector::from_matchers(vec![Matcher::new(label_name::LABEL_LISTING_GAUGE_TYPES, MatchOp::NotEqual, "")?]);
+            Selector::from_matchers(vec![Matcher::new(label_name::GAUGE_SAMPLE_TYPES_LABEL, MatchOp::NotEqual, "")?]);
         let selection =
             ProfileSelectionCriteria { selector: selection.selector.clone().and(declares), ..selection.clone() };
         let candidates = self.stored_types(caller, &selection).await?;
@@ -185,7 +184,7 @@ impl Querier {
         &self,
         caller: &Caller,
         selection: ProfileSelectionCriteria,
-    ) -> Result<AggregatedProfileValues, StatusError> {
+    ) -> Result<ProfileAggregator, StatusError> {
         Box::pin(self.read_coverage(caller, &CoverageInput::per_process(selection, None))).await
     }
 
@@ -195,18 +194,17 @@ impl Querier {
         selection: &ProfileSelectionCriteria,
     ) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
-        // The label `LABEL_MARKING_ESTIMATED_STACKS` marks series whose stacks were estimated rather than recorded. The catalog does not store it, so
+        // The label `HAS_ESTIMATED_STACKS_LABEL` marks series whose stacks were estimated rather than recorded. The catalog does not store it, so
         // asking for it forces the query to read series. Omit it if there is no selector, because the catalog alone can then answer the
         // query.
-        label_names
-            .extend((!selection.selector.is_empty()).then(|| label_name::LABEL_MARKING_ESTIMATED_STACKS.to_owned()));
+        label_names.extend((!selection.selector.is_empty()).then(|| label_name::HAS_ESTIMATED_STACKS_LABEL.to_owned()));
         let selection = ProfileSelectionCriteria { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
         let mut stored = StoredTypes::default();
         for (id, labels) in sets.iter().filter_map(|labels| Some((labels.get(label_name::PROFILE_TYPE)?, labels))) {
             let service = labels.value_or_empty(label_name::SERVICE_NAME);
             stored.services.entry(id.to_owned()).or_default().insert(service.to_owned());
-            stored.estimated.extend(labels.get(label_name::LABEL_MARKING_ESTIMATED_STACKS).map(|_| id.to_owned()));
+            stored.estimated.extend(labels.get(label_name::HAS_ESTIMATED_STACKS_LABEL).map(|_| id.to_owned()));
         }
         Ok(stored)
     }
@@ -227,7 +225,7 @@ impl Querier {
         for (side, selection) in both.into_iter().enumerate() {
             let weighted =
                 self.read_coverage_of(caller, restrict_to_services(selection, MatchOp::Matches, services)?).await?;
-            for process in weighted.push_histories() {
+            for process in weighted.profiled_processes() {
                 let (Some(first), Some(last)) = (process.periods.first(), process.periods.last()) else { continue };
                 let first_ms = first.first_ms;
                 let last_ms = last.last_ms;
@@ -245,7 +243,7 @@ impl Querier {
 
 /// Parses a full profile type ID. For a short name such as `cpu`, it returns the type that this name most commonly stands for.
 pub(crate) fn presumed_type(name: &str) -> Result<ProfileType, StatusError> {
-    let parsed = ProfileType::parse(name).or_else(|_| ProfileType::parse(most_common_profile_type(name)));
+    let parsed = ProfileType::parse(name).or_else(|_| ProfileType::parse(conventional_profile_type_id(name)));
     parsed.map_err(|error| StatusError::from_error_with_code(&error))
 }
 
@@ -257,7 +255,7 @@ pub(crate) fn missing_data_notes(cut: Option<String>, excluded: &[String]) -> Ve
     cut.into_iter().chain((!excluded.is_empty()).then(|| QueryResultCaveat::new("data_left_out", text()))).collect()
 }
 
-fn ambiguous(name: &str, kinds: &[ProfileTypeGroup]) -> StatusError {
+fn ambiguous(name: &str, kinds: &[EquivalentProfileTypes]) -> StatusError {
     StatusError::invalid_argument(match name {
         "" => format!("the selection has no CPU profiles: choose one of {}", choices(kinds)),
         _ => format!("{name:?} matches several profile types: choose one of {}", choices(kinds)),
@@ -265,7 +263,7 @@ fn ambiguous(name: &str, kinds: &[ProfileTypeGroup]) -> StatusError {
 }
 
 /// Formats kinds of measurement for a message. Each is written as its name, followed by its profile types in parentheses.
-fn choices(kinds: &[ProfileTypeGroup]) -> String {
+fn choices(kinds: &[EquivalentProfileTypes]) -> String {
     join_first_names(&kinds.iter().map(|kind| format!("{} ({})", kind.name, kind.types.join(", "))).collect::<Vec<_>>())
 }
 

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
-use flamelake_model::coverage::PushSummaries;
+use flamelake_model::coverage::ProfilingActivity;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::function_index::FunctionSearchResult;
 use flamelake_model::function_series::FunctionSeriesResult;
@@ -14,8 +14,7 @@ use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, ProfileSelectionCriteria, TimeSpan};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::FlameGraphTopK;
-use flamelake_model::top_k::{CallTreeSet, GlobalTopKTree};
+use flamelake_model::top_k::{CallTreeSet, HeaviestCallTreeNodes, HeaviestFlameGraphNodes};
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
 
@@ -55,7 +54,7 @@ result_payloads! {
     TimeSpan(Option<TimeSpan>),
     FunctionSeries(FunctionSeriesResult),
     Functions(FunctionSearchResult),
-    Coverage(PushSummaries),
+    Coverage(ProfilingActivity),
 }
 
 impl ResultPayload for CallTreeSet {
@@ -136,7 +135,7 @@ impl Querier {
         caller: &Caller,
         input: &StacktracesInput,
     ) -> Result<v1::FlameGraph, StatusError> {
-        Ok(self.draw(caller, input, GlobalTopKTree::flame_graph, FlameGraph::new).await?.into())
+        Ok(self.draw(caller, input, HeaviestCallTreeNodes::flame_graph, FlameGraph::new).await?.into())
     }
 
     /// Like [`Self::flamegraph`], but returns the tree in its binary encoding.
@@ -153,7 +152,7 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &StacktracesInput,
-        of_top_k: fn(&FlameGraphTopK) -> T,
+        of_top_k: fn(&HeaviestFlameGraphNodes) -> T,
         of_whole: fn(&TreeView<'_>) -> T,
     ) -> Result<T, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.tree(input)).await?;
@@ -163,7 +162,7 @@ impl Querier {
                 return Ok(drawn);
             }
             let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
-            run_blocking(move || of_whole(&tree.view(max_nodes))).await
+            run_blocking(move || of_whole(&tree.truncated_view(max_nodes))).await
         })
         .await
     }

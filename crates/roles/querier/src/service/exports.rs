@@ -7,7 +7,7 @@ use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::PartialQuery;
 use flamelake_model::top_k::PrunedCallTree;
 use flamelake_model::{StatusError, TimestampMs};
-use flamelake_pprof::{DOT_NODES_DEFAULT, FlameGraphTruncationSummary, MIN_NODE_BUDGET_FOR_DOT, PprofBuilder};
+use flamelake_pprof::{DOT_NODES_DEFAULT, FlameGraphCutoff, MIN_NODE_BUDGET_FOR_DOT, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{Caller, Querier};
@@ -82,10 +82,10 @@ impl Querier {
         let can_cut = checked.go_pgo.is_none() && checked.filter.stacks.is_none();
         let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
-        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.visible_nodes_if_sendable()?, top_k))) {
-            let expected = FlameGraphTruncationSummary {
+        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.visible_paths_within_size_limit()?, top_k))) {
+            let expected = FlameGraphCutoff {
                 total: top_k.root_total(),
-                threshold: top_k.smallest_total_in_flame_graph(),
+                threshold: top_k.smallest_visible_node_total(),
                 nodes: top_k.node_count(),
             };
             let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;

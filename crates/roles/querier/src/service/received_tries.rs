@@ -61,7 +61,7 @@ impl ReceivedTries {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::top_k::PartialCallTree;
+    use flamelake_model::top_k::DataSourceCallTree;
     use flamelake_model::tree::Tree;
 
     use super::*;
@@ -70,9 +70,13 @@ mod tests {
         let mut tree = Tree::new();
         let mut trees = CallTreeSet::default();
         tree.add(std::iter::repeat_n(name, 2000), 1);
-        let own = PartialCallTree::from(&tree);
+        let own = DataSourceCallTree::from(&tree);
         let received = Arc::new(CallTrie::decode(&own.trie().encode()).unwrap());
-        trees.add(if is_received { PartialCallTree::from_values(received, own.node_values().collect()) } else { own });
+        trees.add(if is_received {
+            DataSourceCallTree::from_self_values(received, own.node_values().collect())
+        } else {
+            own
+        });
         trees
     }
 

@@ -25,7 +25,7 @@ impl Querier {
         caller: &Caller,
         query: &PartialQuery,
     ) -> Result<CorrectionsByTenant, StatusError> {
-        let needs_origins = query.stack_filter().is_some_and(|stacks| stacks.needs_own_vs_library_classification());
+        let needs_origins = query.stack_filter().is_some_and(|stacks| stacks.depends_on_code_origin());
         let mut corrections = CorrectionsByTenant::new();
         let Some(stored) = self.own_code.as_ref().filter(|_| needs_origins) else { return Ok(corrections) };
         let selector = &query.selection().selector;

@@ -26,7 +26,7 @@ impl Querier {
                 None => start < now.0.0 - 2 * HOUR_MS,
             };
             let is_due =
-                self.tenant_limits(tenant).age_when_summed_per_hour().is_some_and(|age| start < now.before(age).0);
+                self.tenant_limits(tenant).profile_age_for_hourly_sums().is_some_and(|age| start < now.before(age).0);
             // Do not load the catalog if the range's start is 0, which means "not set". Such a request is either rejected, or covers only
             // the last hour.
             if start != 0 && (can_have_sums || is_due) { catalog.load(tenant).await.map(Some) } else { Ok(known) }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::top_k::{
-    CallTreeSet, FullTreeTransferOptions, GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome,
+    CallTreeSet, HeaviestCallTreeNodes, HeaviestNodesRequest, TopKSearchOutcome, UnprunedResponseOptions,
 };
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::future::try_join_all;
@@ -39,7 +39,7 @@ impl Querier {
         caller: &Caller,
         sides: [WeightedSelections; SIDES],
         max_nodes: Option<usize>,
-        draw: impl Fn(GlobalTopKTree<SIDES>) -> T + Copy + Send + 'static,
+        draw: impl Fn(HeaviestCallTreeNodes<SIDES>) -> T + Copy + Send + 'static,
     ) -> Result<Option<T>, StatusError> {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
         // Skip the search for the largest nodes if the query is short of memory, and let the caller use the whole tree. Such a query merges
@@ -61,7 +61,7 @@ impl Querier {
             let find = move || {
                 let mut sums: [CallTreeSet; SIDES] = std::array::from_fn(|_| CallTreeSet::default());
                 tree_sets.into_iter().for_each(|(side, trees, weight)| sums[side].append_weighted(trees, weight));
-                let verdict = GlobalTopKTree::from_server_results(sums, max_nodes, &demand);
+                let verdict = HeaviestCallTreeNodes::search_server_results(sums, max_nodes, &demand);
                 drop(charges);
                 match verdict {
                     // Render on this thread at once. That saves a thread switch, and the selected nodes are still in the CPU's cache.
@@ -125,7 +125,7 @@ impl Querier {
         // may fill half of the cache, and the store-gateways the other half.
         let bytes_max = self.shared.config.cache_bytes_max.as_usize() / 2 / caller.tenants.len().max(1);
         let known = Arc::new(self.shared.tries.known_tries(&caller.tenants));
-        let demand = HeaviestNodesRequest { whole: Some(FullTreeTransferOptions { bytes_max, known }), ..demand };
+        let demand = HeaviestNodesRequest { whole: Some(UnprunedResponseOptions { bytes_max, known }), ..demand };
         let answer: CallTreeSet = self.execute(caller, PartialQuery::TreeSet { selection, filter, demand }).await?;
         self.shared.tries.insert_from(&caller.tenants, &answer);
         Ok(answer)

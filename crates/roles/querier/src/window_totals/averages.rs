@@ -4,13 +4,12 @@
 use std::collections::BTreeMap;
 
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
-use flamelake_api::roles::{LabelGroupTotal, ProfileTotalsQuery};
+use flamelake_api::roles::{ProfileTotalsQuery, SeriesGroupAggregate};
 use flamelake_model::StatusError;
 use flamelake_model::coverage::GroupByValues;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
 use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
-use flamelake_model::recording_rule::RecordingRuleAggregation;
-use flamelake_model::recording_rule::RecordingRuleError;
+use flamelake_model::recording_rule::{RecordingRuleAggregation, RecordingRuleError};
 
 use crate::Querier;
 use crate::selection::{Detail, ResolvedSelection};
@@ -22,7 +21,7 @@ impl Querier {
         &self,
         caller: &Caller,
         query: &ProfileTotalsQuery,
-    ) -> Result<Vec<LabelGroupTotal>, StatusError> {
+    ) -> Result<Vec<SeriesGroupAggregate>, StatusError> {
         let Some(range) = self.checked_range(caller, query.start_ms + 1, query.end_ms).await? else {
             return Ok(Default::default());
         };
@@ -59,7 +58,7 @@ impl Querier {
             let whole =
                 if query.value == RecordingRuleAggregation::Together { reading.together } else { reading.per_process };
             let share = sums.as_ref().map_or(1.0, |sums| sums.get(&group).map_or(0.0, |[own, all]| own / all));
-            LabelGroupTotal { group, total: (whole * share).round() as i64 }
+            SeriesGroupAggregate { group, total: (whole * share).round() as i64 }
         };
         Ok(groups.into_iter().map(average).collect())
     }

@@ -2,13 +2,11 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::{IngesterQuery, IngesterQueryApi, NamedMemberClient, StoreGatewayApi, StoreGatewayQuery};
+use flamelake_api::roles::{ClusterMemberClient, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayQuery};
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
-use flamelake_model::query::{
-    PartialQuery, PartialResult, PartialResultWithStats, QueryStats, UnmergedTimeSeriesPoint,
-};
+use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeriesPoint, QueryStats};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ProfileType, TenantId};
 use flamelake_runtime::clock::SystemClock;
@@ -42,7 +40,7 @@ impl IngesterQueryApi for Profiles {
         let result = match &request.query {
             PartialQuery::TimeSeries(query) => {
                 assert_eq!(query.step_ms, range.end().0 - range.start().0);
-                let point = |(timestamp, sum)| UnmergedTimeSeriesPoint {
+                let point = |(timestamp, sum)| PartialTimeSeriesPoint {
                     timestamp,
                     sum,
                     profiles: 1,
@@ -84,7 +82,7 @@ impl StoreGatewayApi for Profiles {
 }
 
 async fn check(function: Option<&str>, group: &str, total: i64) {
-    let member = NamedMemberClient { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterQueryApi> };
+    let member = ClusterMemberClient { name: "one".to_owned(), api: Arc::new(Profiles) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
         Arc::new(flamelake_api::roles::StandaloneIngester(member)),
@@ -105,9 +103,9 @@ async fn check(function: Option<&str>, group: &str, total: i64) {
         start_ms: now_ms - 60_000,
         end_ms: now_ms,
     };
-    let expected = LabelGroupTotal { group: vec![Some(group.to_owned())], total };
+    let expected = SeriesGroupAggregate { group: vec![Some(group.to_owned())], total };
     let answer = querier.window_totals(query).await.unwrap();
-    assert_eq!(answer, AnswerWithMissingData { value: vec![expected], excluded: vec!["block X: cut".to_owned()] });
+    assert_eq!(answer, PossiblyIncompleteAnswer { value: vec![expected], excluded: vec!["block X: cut".to_owned()] });
 }
 
 #[tokio::test]
@@ -157,7 +155,7 @@ impl IngesterQueryApi for Returned {
 
 #[tokio::test]
 async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in_it() {
-    let member = NamedMemberClient { name: "one".to_owned(), api: Arc::new(Returned) as Arc<dyn IngesterQueryApi> };
+    let member = ClusterMemberClient { name: "one".to_owned(), api: Arc::new(Returned) as Arc<dyn IngesterQueryApi> };
     let querier = Querier::with_catalog(
         QuerierConfig::default(),
         Arc::new(flamelake_api::roles::StandaloneIngester(member)),

@@ -8,14 +8,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::writer::{BlockProvenance, FinishedBlock, block_folder, write_block};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::query::{
     PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
 };
-use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
@@ -139,15 +139,18 @@ fn block_of_frame(owner: &TenantId, number: u64, frame: &ProfileFrame, level: u3
         samples_start: 0,
         samples_end: samples.len() as u32,
     };
-    let series = RowsOfOneSeries {
+    let series = ProfilesOfOneSeries {
         labels: Labels::from_pairs([("service_name", "shop"), ("__profile_type__", CPU)]),
         profiles: vec![profile],
         stacks: samples.iter().map(|(stack, _)| *stack).collect(),
         values: samples.iter().map(|(_, value)| *value).collect(),
-        ..RowsOfOneSeries::default()
+        ..ProfilesOfOneSeries::default()
     };
-    let rows =
-        PartitionRows { service_name: "shop".to_owned(), symbols: Arc::new(table.snapshot()), series: vec![series] };
+    let rows = InMemoryPartition {
+        service_name: "shop".to_owned(),
+        symbols: Arc::new(table.snapshot()),
+        series: vec![series],
+    };
     let log_ranges = Vec::new();
     let sources = Vec::new();
     let identity = BlockProvenance { ulid: ulid(number), tenant: owner.clone(), level, log_ranges, sources };
@@ -364,7 +367,7 @@ fn readings(stacks: &str) -> [PartialQuery; 3] {
     [
         PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() },
         PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All },
-        PartialQuery::FunctionSeries(total.with_range_as_single_bucket()),
+        PartialQuery::FunctionSeries(total.with_one_step_covering_range()),
     ]
 }
 

@@ -7,19 +7,20 @@ use flamelake_api::flamelake::query::v1;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_block::meta::Ulid;
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_config::ByteSize;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery};
-use flamelake_model::process::{ProcessFilter, SampleLabelNames, fingerprint_process};
+use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
-use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::{
-    CallTrie, CallTriesKnownToQuerier, FullTreeTransferOptions, GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome,
+    CallTrie, CallTriesKnownToQuerier, HeaviestCallTreeNodes, HeaviestNodesRequest, TopKSearchOutcome,
+    UnprunedResponseOptions,
 };
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
@@ -59,7 +60,7 @@ fn labels(service: usize, pod: usize) -> Labels {
     Labels::from_pairs(["service_name", "pod", "__profile_type__"].into_iter().zip(names))
 }
 
-fn partition(service: usize, hour: usize, stacks: usize) -> PartitionRows {
+fn partition(service: usize, hour: usize, stacks: usize) -> InMemoryPartition {
     let service_name = format!("s{service}");
     let line = |stack: usize| {
         format!("main;lib.f{};s{service}.f{};s{service}.g{stack};lib.a;lib.b 1\n", stack % 3, stack % 17)
@@ -72,7 +73,7 @@ fn partition(service: usize, hour: usize, stacks: usize) -> PartitionRows {
     let mut ids = Vec::from_iter(frame.sample_stacks.iter().map(|stack| ids[*stack as usize]));
     ids.sort_unstable();
     let series = |pod: usize| {
-        let mut rows = RowsOfOneSeries { labels: labels(service, pod), ..RowsOfOneSeries::default() };
+        let mut rows = ProfilesOfOneSeries { labels: labels(service, pod), ..ProfilesOfOneSeries::default() };
         for minute in MINUTES {
             let start = rows.stacks.len();
             let salt = 7 * service + 13 * hour + 29 * pod + minute as usize;
@@ -90,7 +91,7 @@ fn partition(service: usize, hour: usize, stacks: usize) -> PartitionRows {
         }
         rows
     };
-    PartitionRows { service_name, symbols: Arc::new(table.snapshot()), series: (0..PODS).map(series).collect() }
+    InMemoryPartition { service_name, symbols: Arc::new(table.snapshot()), series: (0..PODS).map(series).collect() }
 }
 
 /// A store-gateway, together with the state that a querier in another process keeps for it.
@@ -181,16 +182,16 @@ impl World {
         let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
         for _ in 0..3 {
             let known = Arc::new(CallTriesKnownToQuerier::from_tries(self.known_tries.clone()));
-            demand.whole = Some(FullTreeTransferOptions { bytes_max: self.fleet.offer_bytes, known });
+            demand.whole = Some(UnprunedResponseOptions { bytes_max: self.fleet.offer_bytes, known });
             let query =
                 PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
             let trees = self.query(&query).await.into_tree_set().unwrap();
             self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_received_from_peer()).cloned());
-            match GlobalTopKTree::from_server_results([trees], MAX_NODES, &demand) {
+            match HeaviestCallTreeNodes::search_server_results([trees], MAX_NODES, &demand) {
                 TopKSearchOutcome::Exact(top_k) => {
                     return assert_eq!(
                         top_k.flame_graph(),
-                        FlameGraph::new(&expected.view(Some(MAX_NODES))),
+                        FlameGraph::new(&expected.truncated_view(Some(MAX_NODES))),
                         "{whole:?}"
                     );
                 }
@@ -235,7 +236,7 @@ async fn a_whole_block_is_summed_once_for_flame_graphs_tables_and_totals() {
     let before = world.computed_sums();
     let selection = select("{}", 16, 999);
     let filter = SampleFilter::default();
-    let totals = by_service(selection.clone(), filter.clone(), FunctionSelector::All).with_range_as_single_bucket();
+    let totals = by_service(selection.clone(), filter.clone(), FunctionSelector::All).with_one_step_covering_range();
     let table = PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All };
     for query in [table, PartialQuery::FunctionSeries(totals)] {
         world.query(&query).await;
@@ -341,7 +342,7 @@ fn random_filter(random: &mut impl Rng) -> SampleFilter {
             filter.stacks = Some(Arc::new(stacks));
         }
         5 | 6 => {
-            let sample_labels = SampleLabelNames::default();
+            let sample_labels = SampleLabelNamesByService::default();
             let process = fingerprint_process(&sample_labels.process_labels(&labels(1, random.random_range(0..PODS))));
             let ranges = [(process, vec![(random.random_range(0..6) * 20 * MINUTE_MS, i64::MAX)])].into();
             filter.processes = Some(Arc::new(ProcessFilter { sample_labels, ranges }));
@@ -373,7 +374,7 @@ async fn no_query_gets_the_sums_of_another() {
             let names =
                 Vec::from_iter(["lib.a", "s1.f1"].map(str::to_owned).into_iter().take(random.random_range(0..3)));
             let totals = by_service(selection, filter, FunctionSelector::Names(names.into_iter().collect()));
-            for query in [table, PartialQuery::FunctionSeries(totals.with_range_as_single_bucket())] {
+            for query in [table, PartialQuery::FunctionSeries(totals.with_one_step_covering_range())] {
                 let expected = format!("{:?}", world.query_without_cache(&query).await);
                 assert_eq!(format!("{:?}", world.query(&query).await), expected, "{query:?}");
             }

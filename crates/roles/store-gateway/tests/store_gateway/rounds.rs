@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock, block_folder};
 use flamelake_config::ByteSize;
@@ -18,7 +18,7 @@ use flamelake_model::query::{
     ExemplarKind, PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
     TimeSeriesQuery,
 };
-use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -57,7 +57,7 @@ const SMALL: Shape = Shape { services: 100, profiles: 20, samples: 5 };
 /// A block whose profile and sample tables are too large to be fetched whole.
 const LARGE: Shape = Shape { services: 30, profiles: 2_000, samples: 6 };
 
-fn partition(service: usize, shape: Shape) -> PartitionRows {
+fn partition(service: usize, shape: Shape) -> InMemoryPartition {
     let service_name = format!("service-{service:03}");
     let mut random = seeded_rng(&service_name);
     let stacks: String = (0..48).map(|leaf| format!("main;{service_name}.step{};leaf{leaf} 1\n", leaf % 5)).collect();
@@ -68,7 +68,7 @@ fn partition(service: usize, shape: Shape) -> PartitionRows {
         &mut stacks_of,
     );
     let labels = [("service_name", &*service_name), ("__profile_type__", CPU), ("pod", &format!("pod-{service}"))];
-    let mut series = RowsOfOneSeries { labels: Labels::from_pairs(labels), ..RowsOfOneSeries::default() };
+    let mut series = ProfilesOfOneSeries { labels: Labels::from_pairs(labels), ..ProfilesOfOneSeries::default() };
     for profile in 0..shape.profiles as i64 {
         let start = series.stacks.len();
         let mut used: Vec<u32> =
@@ -90,7 +90,7 @@ fn partition(service: usize, shape: Shape) -> PartitionRows {
             samples_end: series.stacks.len() as u32,
         });
     }
-    PartitionRows { service_name, symbols: Arc::new(table.snapshot()), series: vec![series] }
+    InMemoryPartition { service_name, symbols: Arc::new(table.snapshot()), series: vec![series] }
 }
 
 fn block(number: u64, shape: Shape, has_rollups: bool) -> FinishedBlock {

@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context as _, ensure};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::CatalogState;
-use flamelake_catalog::delete_objects::{DELETE_RECEIPT_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME};
+use flamelake_catalog::delete_objects::{DELETE_RECEIPT_FILE_NAME, DELETION_APPLIED_FILE_NAME};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
@@ -111,8 +111,7 @@ impl Run<'_> {
         // Copy the catalog first, and the objects that mark a delete request as finished afterwards. Otherwise the backup could show a
         // delete as finished while its catalog still lists blocks with the deleted rows.
         let is_end_of_delete = |document: &IndexEntry| {
-            document.key.ends_with(DELETE_REWRITE_FINISHED_FILE_NAME)
-                || document.key.ends_with(DELETE_RECEIPT_FILE_NAME)
+            document.key.ends_with(DELETION_APPLIED_FILE_NAME) || document.key.ends_with(DELETE_RECEIPT_FILE_NAME)
         };
         let (ends_of_deletes, documents): (Vec<_>, Vec<_>) = documents.into_iter().partition(is_end_of_delete);
         let mut objects = copies.store_documents(&documents).await?;

@@ -11,11 +11,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{anyhow, bail, ensure};
-use flamelake_admin::RestoredProfilesRecorder;
+use flamelake_admin::RestoreBillingExempter;
 use flamelake_block::meta::{Ulid, WriteAheadLogRange};
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::delete_objects::{
-    DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME, LogPositionsAtDeleteStart,
+    DELETE_REQUEST_FILE_NAME, DELETION_APPLIED_FILE_NAME, LogPositionsAtDeleteStart,
 };
 use flamelake_catalog::{BACKUP_RESTORE_LOG_NAME_PREFIX, CatalogCommitOutcome, Commit};
 use futures::stream::{self, StreamExt as _};
@@ -75,7 +75,7 @@ impl Transfer<'_> {
         for id in undone.map(|delete| delete.id).filter(|id| self.plan.target.deletes.contains(id)) {
             ensure!(
                 bucket
-                    .get_object_metadata(&delete_key(&self.target.tenant, id, DELETE_REWRITE_FINISHED_FILE_NAME))
+                    .get_object_metadata(&delete_key(&self.target.tenant, id, DELETION_APPLIED_FILE_NAME))
                     .await?
                     .is_some(),
                 "cannot undo the delete request {id} yet, because it is still deleting profiles. \
@@ -173,7 +173,7 @@ impl Transfer<'_> {
 
         count(&report.progress.bytes_planned, source.meta.bytes);
         let stored = source.open().await?;
-        let id = storage.catalog.next_block_id(&state);
+        let id = storage.catalog.generate_block_id(&state);
         stored.copy_tables(&storage.bucket, &block_folder(target, id), *report).await?;
         // Build the metadata of the copied block in order to verify its Parquet files. `to_flush` requires a range of log segments, which
         // does not matter here, so pass an empty one.
@@ -188,7 +188,7 @@ impl Transfer<'_> {
         &self,
         upload: Upload,
         mut range: WriteAheadLogRange,
-        credit: &mut RestoredProfilesRecorder,
+        credit: &mut RestoreBillingExempter,
     ) -> anyhow::Result<()> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let Upload { source, stored, id } = upload;

@@ -275,7 +275,7 @@ async fn read_rows(
 fn to_row(series: &Labels, row: &ProfileRow, purpose: Purpose) -> Row {
     // A very large hourly sum is stored as several rows, and only the first row has the number of profiles. Count each of the others as one
     // profile, so that the check notices if one is missing.
-    let profiles = hourly::row_to_push_summary(row, hourly::is_series_of_hourly_sums(series)).pushes.max(1);
+    let profiles = hourly::summarise_pushes_in_row(row, hourly::is_series_of_hourly_sums(series)).pushes.max(1);
     Row { id: row.id, time_ns: row.time_ns, total: row.total, profiles, purpose }
 }
 

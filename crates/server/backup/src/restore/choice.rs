@@ -80,8 +80,9 @@ fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Uli
     let life_before =
         TenantLife { tenant: tenant.clone(), number: candidates[before].settings.earlier_tenants_with_same_name() };
     let after = candidates[first_after].settings;
-    (after.earlier_tenants_with_same_name() == life_before.number || after.find_restore_origin(&life_before).is_some())
-        .then_some(before)
+    (after.earlier_tenants_with_same_name() == life_before.number
+        || after.record_of_restore_from(&life_before).is_some())
+    .then_some(before)
 }
 
 /// Adds older snapshots to `chosen` if a chosen snapshot lacks profiles that were deleted and later restored with `--undo`.
@@ -114,7 +115,7 @@ fn add_sources_of_unfinished_restores(candidates: &[Candidate<'_>], tenant: &Ten
             // Find the snapshot that the unfinished restore was reading from. It must be older than that restore, so skip the snapshots
             // that already record the restore as unfinished.
             let is_source = |candidate: &Candidate<'_>| {
-                let origin = candidate.settings.find_restore_origin(&life);
+                let origin = candidate.settings.record_of_restore_from(&life);
                 candidate.settings.earlier_tenants_with_same_name() == life.number
                     && origin.is_none_or(|origin| origin.is_complete)
             };

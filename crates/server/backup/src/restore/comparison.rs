@@ -156,8 +156,8 @@ impl<'a> Hour<'a> {
     fn of(series: &'a Labels, row: &Row) -> Self {
         Self {
             service: series.value_or_empty(label_name::SERVICE_NAME),
-            profile_type: empty_profile::profile_type_of_series(series),
-            is_empty: empty_profile::is_series_of_empty_profiles(series),
+            profile_type: empty_profile::profile_type_from_labels(series),
+            is_empty: empty_profile::has_empty_profile_marker(series),
             hour: TimestampNs(row.time_ns).to_ms().0.div_euclid(HOUR_MS),
         }
     }
@@ -253,7 +253,7 @@ mod tests {
             };
             let (letter, total) = word.trim_start_matches(['-', '!', '=']).split_at(1);
             let is_sum = letter.chars().all(char::is_uppercase);
-            let form = if is_sum { (label_name::LABEL_MARKING_HOURLY_SUMS, "100") } else { ("pod", "a") };
+            let form = if is_sum { (label_name::HOURLY_SUM_WEIGHT_LABEL, "100") } else { ("pod", "a") };
             let series = Labels::from_pairs([(label_name::SERVICE_NAME, "shop"), form]);
             let id = ProfileId([letter.as_bytes()[0]; 16]);
             let profiles = if is_sum { 3 } else { 1 };

@@ -9,8 +9,8 @@ use anyhow::{Context as _, anyhow};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::DeletePredicate;
 use flamelake_catalog::delete_objects::{
-    self, DELETE_LOG_POSITIONS_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETE_REWRITE_FINISHED_FILE_NAME,
-    DELETE_UNDO_RECORD_FILE_NAME, LogPositionsAtDeleteStart, StoredDeleteRequest, decode_delete_record,
+    self, DELETE_LOG_POSITIONS_FILE_NAME, DELETE_REQUEST_FILE_NAME, DELETE_UNDO_RECORD_FILE_NAME,
+    DELETION_APPLIED_FILE_NAME, LogPositionsAtDeleteStart, StoredDeleteRequest, verify_and_decode_record,
 };
 use flamelake_model::TenantId;
 use serde::de::DeserializeOwned;
@@ -21,7 +21,7 @@ use super::{RestoreRequest, Run};
 use crate::history::PartVersion;
 use crate::index::IndexEntry;
 use crate::objects::is_missing_or_damaged;
-use crate::{DataLocation, format_timestamp};
+use crate::{StorageOrBackup, format_timestamp};
 
 /// The objects in the folder of one delete request, by file name.
 type Folder = BTreeMap<String, IndexEntry>;
@@ -85,17 +85,17 @@ pub(super) struct StoredDeletes {
 /// The objects of one tenant's delete requests, either in one snapshot or in the servers' storage.
 #[derive(Debug)]
 struct DeleteSource<'a> {
-    place: &'a DataLocation,
+    place: &'a StorageOrBackup,
     tenant: TenantId,
     folders: Folders,
 }
 
 impl<'a> DeleteSource<'a> {
-    fn new(place: &'a DataLocation, tenant: &TenantId, documents: impl IntoIterator<Item = IndexEntry>) -> Self {
+    fn new(place: &'a StorageOrBackup, tenant: &TenantId, documents: impl IntoIterator<Item = IndexEntry>) -> Self {
         Self { place, tenant: tenant.clone(), folders: group_by_delete(documents) }
     }
 
-    async fn list(place: &'a DataLocation, tenant: &TenantId) -> anyhow::Result<Self> {
+    async fn list(place: &'a StorageOrBackup, tenant: &TenantId) -> anyhow::Result<Self> {
         Ok(Self::new(place, tenant, place.list_deletes(tenant).await?.into_iter().map(IndexEntry::from_listing)))
     }
 
@@ -111,7 +111,7 @@ impl<'a> DeleteSource<'a> {
     async fn read<T: DeserializeOwned>(&self, id: Ulid, name: &str) -> anyhow::Result<Option<T>> {
         let Some(object) = self.folders.get(&id).and_then(|folder| folder.get(name)) else { return Ok(None) };
         let bytes = self.place.objects_of(self.tenant.as_str()).read(object).await?;
-        decode_delete_record(&bytes).map(Some).map_err(|why| anyhow!("{}: {why}", object.key))
+        verify_and_decode_record(&bytes).map(Some).map_err(|why| anyhow!("{}: {why}", object.key))
     }
 }
 
@@ -133,7 +133,7 @@ impl Run<'_> {
         sources.iter().for_each(|source| known.add(&source.folders));
 
         let mut deletes = Vec::new();
-        for id in known.requested.into_iter().filter(|id| !own.has(*id, DELETE_REWRITE_FINISHED_FILE_NAME)) {
+        for id in known.requested.into_iter().filter(|id| !own.has(*id, DELETION_APPLIED_FILE_NAME)) {
             let request = read_request(&sources, id).await?;
             deletes.push(Delete {
                 id,

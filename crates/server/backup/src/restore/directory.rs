@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail};
-use flamelake_admin::RollbackOutcome;
-use flamelake_admin::{TenantsAndTokensRollback, TenantsAndTokensSnapshot};
+use flamelake_admin::{RollbackOutcome, TenantsAndTokensRollback, TenantsAndTokensSnapshot};
 use flamelake_model::{ErrorCode, TenantId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
@@ -68,7 +67,7 @@ impl Run<'_> {
             undone_tenants: &undo.tenants,
             undone_tokens: &undo.tokens,
         };
-        let RollbackOutcome { tenants_and_tokens: records, notes } = rewind.restored_tenants_and_tokens()?;
+        let RollbackOutcome { tenants_and_tokens: records, notes } = rewind.compute_outcome()?;
         notes.into_iter().for_each(|note| report.note(note));
         let documents = self.choose_documents(then.documents, now.documents).await?;
         Ok(WantedDirectory { records, documents, is_damaged })

@@ -49,7 +49,7 @@ impl Life<'_> {
     /// Returns how `other` is related to `self`, which must be the tenant in the snapshot.
     pub(super) fn find_kinship(self, other: Life<'_>) -> Kinship {
         let heir = |earlier_deletes: &BTreeSet<Ulid>| Kinship::Heir { earlier_deletes: earlier_deletes.clone() };
-        if let Some(origin) = other.settings.find_restore_origin(&self.id()) {
+        if let Some(origin) = other.settings.record_of_restore_from(&self.id()) {
             return heir(&origin.earlier_deletes);
         }
         if other.id() == self.id() {
@@ -58,7 +58,7 @@ impl Life<'_> {
         // The snapshot's tenant may itself have been restored from an earlier tenant. That earlier tenant belongs to the same customer, and
         // so does every other tenant that was restored from it.
         for (ancestor, _) in self.settings.list_restores_by_source_tenant() {
-            if let Some(origin) = other.settings.find_restore_origin(&ancestor) {
+            if let Some(origin) = other.settings.record_of_restore_from(&ancestor) {
                 return heir(&origin.earlier_deletes);
             } else if other.id() == ancestor {
                 return heir(&BTreeSet::new());

@@ -5,14 +5,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use flamelake_block::meta::BlockMeta;
-use flamelake_compactor::BlockAfterDelete;
-use flamelake_compactor::{BlockRewrite, ProfileIdsBySeries};
+use flamelake_compactor::{BlockAfterDelete, BlockRewrite, ProfileIdsBySeries};
 use flamelake_model::{Labels, ProfileId};
 
 use super::deletes::Delete;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
-use crate::{DataLocation, ProgressCounters, ProgressReporter};
+use crate::{ProgressCounters, ProgressReporter, StorageOrBackup};
 
 /// Maximum memory for buffered rows in one rewrite.
 const ROWS_BYTES_MAX: u64 = 32 << 20;
@@ -85,7 +84,7 @@ impl Transfer<'_> {
             bucket: &staged.place.bucket,
             tenant: &staged.tenant,
             source: &staged.meta,
-            result: staged.place.catalog.next_replacement_block_id(catalog, &[staged.meta.ulid]),
+            result: staged.place.catalog.generate_replacement_block_id(catalog, &[staged.meta.ulid]),
             is_format_2: catalog.supports_sharded_blocks(),
             rows_bytes_max: ROWS_BYTES_MAX,
         }
@@ -94,7 +93,7 @@ impl Transfer<'_> {
 
 /// Copies a block to a new temporary folder, because a rewrite stores its result beside its source.
 async fn stage(block: &LocatedBlock) -> anyhow::Result<LocatedBlock> {
-    let folder = DataLocation::temporary(&block.place.clock)?;
+    let folder = StorageOrBackup::temporary(&block.place.clock)?;
     block.open().await?.copy_to(&folder.bucket, ProgressReporter::silent(&ProgressCounters::default())).await?;
     Ok(LocatedBlock::new(&folder, &block.tenant, &block.meta))
 }

@@ -15,7 +15,7 @@ use crate::index::IndexEntry;
 use crate::objects::is_missing_or_damaged;
 use crate::spool::Spool;
 use crate::stored_block::StoredBlock;
-use crate::{DataLocation, ProgressCounters, ProgressReporter, format_timestamp};
+use crate::{ProgressCounters, ProgressReporter, StorageOrBackup, format_timestamp};
 
 /// A tenant's catalog, blocks and documents at one time.
 #[derive(Debug)]
@@ -31,13 +31,13 @@ pub(super) struct TenantSnapshot {
 /// A block together with the location of its files.
 #[derive(Clone, Debug)]
 pub(super) struct LocatedBlock {
-    pub(super) place: DataLocation,
+    pub(super) place: StorageOrBackup,
     pub(super) tenant: TenantId,
     pub(super) meta: Arc<BlockMeta>,
 }
 
 impl LocatedBlock {
-    pub(super) fn new(place: &DataLocation, tenant: &TenantId, meta: &Arc<BlockMeta>) -> Self {
+    pub(super) fn new(place: &StorageOrBackup, tenant: &TenantId, meta: &Arc<BlockMeta>) -> Self {
         Self { place: place.clone(), tenant: tenant.clone(), meta: Arc::clone(meta) }
     }
 
@@ -88,7 +88,7 @@ impl Run<'_> {
             return Ok(Vec::new());
         }
         let before = catalog.clone();
-        let folder = DataLocation::temporary(&self.request.storage.clock)?;
+        let folder = StorageOrBackup::temporary(&self.request.storage.clock)?;
         logs.write_blocks(tenant, catalog, &folder, ProgressReporter::silent(&ProgressCounters::default())).await?;
         let new = catalog.blocks.values().filter(|meta| !before.blocks.contains_key(&meta.ulid));
         Ok(new.map(|meta| LocatedBlock::new(&folder, tenant, meta)).collect())

@@ -148,7 +148,7 @@ impl Run<'_> {
             ));
         }
         if self.evidence_of_use.is_some() && settings.has_unfinished_restore() {
-            directory.wait_for_servers_to_reload().await;
+            directory.wait_for_settings_propagation().await;
         }
         Ok(settings)
     }

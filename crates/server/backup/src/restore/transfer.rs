@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use anyhow::ensure;
-use flamelake_admin::{RestoredProfilesRecorder, TenantSettings, TenantsInRestoreTarget};
+use flamelake_admin::{RestoreBillingExempter, TenantSettings, TenantsInRestoreTarget};
 use flamelake_block::meta::Ulid;
 use flamelake_model::{TenantId, TenantLife};
 
@@ -54,8 +54,8 @@ pub(super) struct Transfer<'a> {
 }
 
 impl Transfer<'_> {
-    pub(super) fn new_restore_credit(&self) -> RestoredProfilesRecorder {
-        self.directory.restored_profiles_recorder(self.target.clone(), self.run.request.storage.catalog.clone())
+    pub(super) fn new_restore_credit(&self) -> RestoreBillingExempter {
+        self.directory.billing_exempter(self.target.clone(), self.run.request.storage.catalog.clone())
     }
 
     /// Fails if the target tenant has been erased since its restore began.

@@ -46,10 +46,10 @@ pub(super) async fn build(
     let contribution = Contribution {
         public: RouterBuilder::new().with_http_routes(admin.tenant_routes(deps.settings.tenancy())),
         guarded: admin
-            .operator_routes(Arc::new(move || flamelake_ring::build_ring_report(&ring)))
+            .admin_api_routes(Arc::new(move || flamelake_ring::build_ring_report(&ring)))
             .merge(flamelake_web::admin_ui_routes()),
         members: RouterBuilder::new().with_grpc_service(Arc::clone(&deps.inquiries).into_grpc_service()),
         ..Contribution::default()
     };
-    (Arc::clone(&admin), contribution.with_task("admin API", |stop| admin.run(stop)))
+    (Arc::clone(&admin), contribution.with_task("admin API", |stop| admin.run_background_tasks(stop)))
 }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flamelake_admin::{AdminService, TenantDirectory};
 use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
-use flamelake_cluster::RingMembers;
+use flamelake_cluster::LocalRingView;
 use flamelake_compactor::{
     Compactor, CompactorDeps, CompactorIndexAndCount, TenantOwnership, compactor_status_grpc_service,
     compactor_status_routes, delete_api_routes,
@@ -57,7 +57,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
 /// Decides which tenants this compactor works on. In a cluster, the ring assigns each tenant to one compactor.
 #[derive(Debug)]
 struct OwnedTenants {
-    members: Option<Arc<RingMembers>>,
+    members: Option<Arc<LocalRingView>>,
     directory: Arc<TenantDirectory>,
 }
 
@@ -73,7 +73,7 @@ impl TenantOwnership for OwnedTenants {
     fn seat(&self) -> Option<CompactorIndexAndCount> {
         self.members
             .as_ref()?
-            .local_compactor_index_and_count()
+            .own_position_among_compactors()
             .filter(|position| position.count > 1)
             .map(|position| CompactorIndexAndCount { index: position.index, count: position.count })
     }

@@ -33,7 +33,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
 
 /// Builds the routes of three reports that cover all distributors: refused pushes, ingestion costs, and label cardinality.
 pub(super) fn reports(deps: &Deps<'_>) -> Contribution {
-    let refusals = flamelake_distributor::push_statistics_routes(
+    let refusals = flamelake_distributor::routes_for_push_statistics(
         Arc::clone(&deps.inquiries) as _,
         deps.settings.tenancy(),
         Arc::clone(deps.clock),
@@ -63,7 +63,7 @@ pub(super) fn uploads(deps: &Deps<'_>, store: &Store) -> Contribution {
 fn distributor(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Result<Arc<Distributor>> {
     let ring = deps.cluster.ring_handle();
     let distributors =
-        DistributorCountFn(Arc::new(move || ring.snapshot().count_usable_members(ClusterRole::Distributor)));
+        DistributorCountFn(Arc::new(move || ring.snapshot().count_members_accepting_work(ClusterRole::Distributor)));
     let ingester: Arc<dyn IngesterAppendApi> = match &local.ingester {
         Some(ingester) if deps.cluster.is_single_server() => Arc::clone(ingester) as _,
         _ => Arc::new(IngesterRouter::new(

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use flamelake_admin::TenantDirectory;
 use flamelake_api::roles::StoreGatewayApi;
-use flamelake_cluster::RingMembers;
+use flamelake_cluster::LocalRingView;
 use flamelake_findings::{FindingsService, FindingsServiceDeps, ShouldCheckTenantFn};
 use flamelake_model::TenantId;
 use flamelake_querier::{Querier, QuerierDeps, ServiceFindingsCallback, ShardedStoreGatewayClient};
@@ -154,7 +154,7 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::
 
 /// Decides for which tenants this querier evaluates recording rules. In a cluster, the ring assigns each active tenant to one querier.
 #[derive(Debug)]
-struct OwnedTenants(Option<Arc<RingMembers>>, Arc<TenantDirectory>);
+struct OwnedTenants(Option<Arc<LocalRingView>>, Arc<TenantDirectory>);
 
 impl OwnedTenants {
     fn new(deps: &Deps<'_>, store: &Store) -> Self {
@@ -164,7 +164,7 @@ impl OwnedTenants {
 
 impl RecordingRuleOwnership for OwnedTenants {
     fn owns(&self, tenant: &TenantId) -> bool {
-        self.0.as_ref().is_none_or(|ring| ring.evaluates_recording_rules_of(tenant)) && self.1.is_tenant_active(tenant)
+        self.0.as_ref().is_none_or(|ring| ring.is_rule_evaluator_for(tenant)) && self.1.is_tenant_active(tenant)
     }
 }
 

@@ -34,14 +34,15 @@ pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow:
     let catalog = CatalogStore::new(bucket.clone(), Arc::clone(deps.clock), config, deps.registry)
         .with_limits(Arc::clone(&deps.limits));
     let catalog = match (deps.cluster.is_single_server(), deps.cluster.members()) {
-        (true, _) => catalog.with_format_negotiation(|| Some(CATALOG_FORMAT_MAX), drop),
+        (true, _) => catalog.with_automatic_format_upgrades(|| Some(CATALOG_FORMAT_MAX), drop),
         (false, members) => {
             // Use weak references to avoid a cycle: `members` holds the local ingester, and the ingester holds this catalog.
             let asked = Arc::downgrade(&members);
             let told = Arc::downgrade(&members);
             let announce =
-                move |format| told.upgrade().iter().for_each(|members| members.announce_stored_format_version(format));
-            catalog.with_format_negotiation(move || asked.upgrade()?.common_storage_format_version(), announce)
+                move |format| told.upgrade().iter().for_each(|members| members.announce_catalog_format_version(format));
+            catalog
+                .with_automatic_format_upgrades(move || asked.upgrade()?.highest_mutually_readable_format(), announce)
         }
     };
     let symbolizer = &deps.settings.symbolizer;

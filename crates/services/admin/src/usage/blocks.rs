@@ -78,7 +78,7 @@ impl BlockCounter<'_> {
                 .iter()
                 .map(|other| other.shard)
                 .filter(|shard| shard.contains(block.shard))
-                .min_by_key(|shard| shard.prefix_bits());
+                .min_by_key(|shard| shard.hash_prefix_length());
             shards.entry(largest).or_default().push(block);
         }
         for blocks in shards.into_values() {

@@ -6,7 +6,7 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{decode_broadcast_json, encode_cluster_message_as_json};
+use flamelake_api::roles::inquiry::{decode_cluster_message_from_json, encode_cluster_message_as_json};
 use flamelake_api::roles::meter::DailyUsage;
 use flamelake_model::{StatusError, TenantId};
 use futures::future::try_join_all;
@@ -35,7 +35,7 @@ fn day_of(key: &str) -> Option<i64> {
 impl AdminService {
     pub(crate) fn read_own_meters(&self, tenant: Option<&str>) -> Meters {
         let mut days = Meters::new();
-        self.deps.meters.iter().for_each(|meter| meter.add_to_daily_usage(&mut days, tenant));
+        self.deps.meters.iter().for_each(|meter| meter.add_daily_usage_into(&mut days, tenant));
         days
     }
 
@@ -99,7 +99,7 @@ impl AdminService {
                     .iter()
                     .zip(some)
                 {
-                    match decode_broadcast_json(bytes) {
+                    match decode_cluster_message_from_json(bytes) {
                         Ok(own) => sum.add_counters_from(&own, None),
                         Err(_) => warn!(
                             key,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{BlockPendingProfileRemoval, ProfileRemovalListener};
+use flamelake_api::roles::{BlockThatMayLoseProfiles, ProfileRemovalListener};
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::selector::Selector;
@@ -33,8 +33,8 @@ struct Count<'a> {
 #[derive(Clone, Copy, Debug)]
 enum Occasion<'a> {
     Routine,
-    BeforeRemoval(&'a [BlockPendingProfileRemoval]),
-    AfterRemoval(&'a [BlockPendingProfileRemoval]),
+    BeforeRemoval(&'a [BlockThatMayLoseProfiles]),
+    AfterRemoval(&'a [BlockThatMayLoseProfiles]),
 }
 
 impl AdminService {
@@ -79,7 +79,7 @@ impl AdminService {
     async fn count_leaving(
         &self,
         tenant: &TenantId,
-        blocks: &[BlockPendingProfileRemoval],
+        blocks: &[BlockThatMayLoseProfiles],
         occasion: Occasion<'_>,
     ) -> Result<(), StatusError> {
         let days =
@@ -185,11 +185,11 @@ impl Occasion<'_> {
 /// not block the removal, so a failure is only reported.
 #[async_trait]
 impl ProfileRemovalListener for AdminService {
-    async fn before_removal(&self, tenant: &TenantId, blocks: &[BlockPendingProfileRemoval]) {
+    async fn before_removal(&self, tenant: &TenantId, blocks: &[BlockThatMayLoseProfiles]) {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::BeforeRemoval(blocks)).await);
     }
 
-    async fn after_removal(&self, tenant: &TenantId, blocks: &[BlockPendingProfileRemoval]) {
+    async fn after_removal(&self, tenant: &TenantId, blocks: &[BlockThatMayLoseProfiles]) {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::AfterRemoval(blocks)).await);
     }
 

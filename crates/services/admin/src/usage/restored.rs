@@ -18,7 +18,7 @@ use crate::directory::TenantDirectory;
 
 /// Records the blocks of a restore in the tenant's usage statements, so that their profiles are not billed again.
 #[derive(Debug)]
-pub struct RestoredProfilesRecorder {
+pub struct RestoreBillingExempter {
     directory: Arc<TenantDirectory>,
     catalog: Arc<CatalogStore>,
     life: TenantLife,
@@ -26,7 +26,7 @@ pub struct RestoredProfilesRecorder {
     begun_days: BTreeSet<i64>,
 }
 
-impl RestoredProfilesRecorder {
+impl RestoreBillingExempter {
     pub(crate) fn new(directory: Arc<TenantDirectory>, catalog: Arc<CatalogStore>, life: TenantLife) -> Self {
         Self { directory, catalog, life, begun_days: BTreeSet::new() }
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use chrono::{DateTime, Datelike as _, NaiveDate};
-use flamelake_api::roles::meter::{OTHER_SERVICES_USAGE_NAME, USAGE_SERVICES_PER_TENANT_MAX, UsageMeter};
+use flamelake_api::roles::meter::{OVERFLOW_SERVICE_NAME, USAGE_SERVICES_PER_TENANT_MAX, UsageMeter};
 use flamelake_block::meta::Ulid;
 use flamelake_model::{DAY_MS, TenantLife};
 use flamelake_object_storage::VersionedTenantDocument;
@@ -106,7 +106,7 @@ impl DayUsage {
     pub(super) fn service(&mut self, name: &str) -> &mut ServiceUsage {
         let name = Some(UsageMeter::truncate_service_name(name))
             .filter(|name| self.services.len() < USAGE_SERVICES_PER_TENANT_MAX || self.services.contains_key(*name));
-        self.services.entry(name.unwrap_or(OTHER_SERVICES_USAGE_NAME).to_owned()).or_default()
+        self.services.entry(name.unwrap_or(OVERFLOW_SERVICE_NAME).to_owned()).or_default()
     }
 }
 

@@ -15,7 +15,7 @@ impl Inspection<'_> {
         let Some(span) = profiled.fleet.span() else { return Ok(()) };
         let hour = profiled.fleet.select_profiles_in(span.truncate_to_last_ms(HOUR_MS));
         let usage = profiled.fleet.average_resource_usage_in(hour.span);
-        let cores = MeasuredResource::Cpu.to_display_rate(usage.fleet_total()).value;
+        let cores = MeasuredResource::Cpu.to_display_rate(usage.total_of_all_processes()).value;
         let mut wastes = Vec::new();
         if cores >= REPORTABLE_WASTED_CORES_MIN {
             let cpu = self.reader.read_tree(&profiled.profile_type, &hour).await?;

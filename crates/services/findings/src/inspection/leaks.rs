@@ -1,10 +1,9 @@
 //! Looks for leaks of memory and of goroutines in the last day of a service.
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
-use flamelake_analysis::watch::LeakCandidateSnapshots;
 use flamelake_analysis::watch::{
-    LEAK_WINDOW_MS, LeakCandidate, LeakCheckPlan, LeakDetectionSensitivity, LeakVerdict, MeasuredResource,
-    ProfileSelection, ResourceLeak, list_leak_candidates,
+    LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots, LeakDetectionSensitivity, LeakDetector, LeakVerdict,
+    MeasuredResource, ProfileSelection, ResourceLeak, list_leak_candidates,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
@@ -79,7 +78,7 @@ impl Inspection<'_> {
     ) -> Result<LeakDetectionSensitivity, StatusError> {
         let fleet = profiled.fleet.clone();
         let subject = profiled.subject;
-        let plan = match run_blocking(move || LeakCheckPlan::new(&fleet, subject)).await? {
+        let plan = match run_blocking(move || LeakDetector::new(&fleet, subject)).await? {
             Ok(plan) => plan,
             Err(reason) => return Ok(reason.into()),
         };
@@ -93,7 +92,7 @@ impl Inspection<'_> {
             probes.push(LeakCandidateSnapshots { start, middle, end });
         }
         let known = self.known_leaks(profiled, plan.window.until_ms);
-        let mut functions = plan.suspect_function_names(&probes);
+        let mut functions = plan.functions_that_may_leak(&probes);
         functions.retain(|function| known.iter().all(|old| old.function != *function));
         functions.splice(0..0, known.iter().map(|old| old.function.clone()));
         let mut sums = Vec::new();
@@ -128,7 +127,7 @@ impl Inspection<'_> {
     fn describe_leak(
         &self,
         profiled: &ProfiledFleet,
-        plan: &LeakCheckPlan,
+        plan: &LeakDetector,
         function: &str,
         leak: ResourceLeak,
     ) -> Finding {

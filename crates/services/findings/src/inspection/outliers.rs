@@ -1,8 +1,9 @@
 //! Looks for processes that use clearly more CPU than their peers.
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState};
-use flamelake_analysis::watch::DisplayRate;
-use flamelake_analysis::watch::{CpuOutlierProcess, MeasuredResource, USAGE_INTERVAL_MS, find_cpu_outlier_processes};
+use flamelake_analysis::watch::{
+    CpuOutlierProcess, MeasuredResource, RateWithUnit, USAGE_HISTORY_STEP_MS, find_cpu_outlier_processes,
+};
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, route_by, to_scope};
@@ -41,8 +42,8 @@ impl Inspection<'_> {
             rates,
             basis,
         } = outlier;
-        let DisplayRate { value: cores, unit } = MeasuredResource::Cpu.to_display_rate(rates[1] - rates[0]);
-        let is_over = span.until_ms + 2 * USAGE_INTERVAL_MS < until_ms;
+        let RateWithUnit { value: cores, unit } = MeasuredResource::Cpu.to_display_rate(rates[1] - rates[0]);
+        let is_over = span.until_ms + 2 * USAGE_HISTORY_STEP_MS < until_ms;
         let finding = self.new_finding(FindingKind::Outlier, &process, profiled);
         Finding {
             state: if is_over { FindingState::Resolved } else { FindingState::Open },

@@ -1,11 +1,9 @@
 //! Runs the search for regressions, and turns its results into findings.
 
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState, SelectorWithTimeRange};
-use flamelake_analysis::watch::DisplayRate;
-use flamelake_analysis::watch::RegressionImpact;
 use flamelake_analysis::watch::{
-    MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, Regression, RegressionCause,
-    RegressionSearch, RolloutOutcome, TimeSpan,
+    MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, RateWithUnit, Regression,
+    RegressionCause, RegressionImpact, RegressionSearch, RolloutOutcome, TimeSpan,
 };
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
 
@@ -124,7 +122,7 @@ impl Inspection<'_> {
     /// ignored.
     async fn find_place(&self, profiled: &ProfiledFleet, regression: &mut Regression) {
         let Regression { function, sides: [_, candidate], onset, .. } = regression;
-        let focus = onset.explanation.blamed_callee_filter();
+        let focus = onset.explanation.stack_filter_for_costly_callee();
         if !function.is_empty()
             && let Ok(lines) = self.reader.read_lines(&profiled.profile_type, candidate, function, &focus).await
         {
@@ -151,7 +149,7 @@ impl Inspection<'_> {
                 TimeSpan::new(regression.since_ms, seen_ms).truncate_to_last_ms(DAY_MS),
             );
             let RegressionImpact { growth, summary } = regression.estimate_impact(*subject, total);
-            let DisplayRate { value: amount, unit } = subject.to_display_rate(growth.excess_over_expected());
+            let RateWithUnit { value: amount, unit } = subject.to_display_rate(growth.actual_minus_expected());
             finding.summary = summary;
             finding.amount = amount;
             finding.unit = unit.to_owned();

@@ -8,7 +8,7 @@ use flamelake_model::{Labels, StatusError, label_name};
 
 use crate::plan::LabelsToKeep;
 use crate::source::{SampleLoadRequest, SeriesSource};
-use crate::values::{SeriesWithSamples, TimedValue, WindowSemantics};
+use crate::values::{PointRepresentation, SeriesWithSamples, TimedValue};
 
 /// Series by name and labels.
 #[derive(Clone, Debug, Default)]
@@ -51,7 +51,7 @@ impl SeriesSource for MemorySource {
                 name: Some(name.into()),
                 labels,
                 points: points.into_iter().collect(),
-                layout: WindowSemantics::Samples,
+                layout: PointRepresentation::Samples,
             }
         });
         Ok(series.collect())

@@ -9,8 +9,9 @@ use flamelake_pprof::frame::{ProfileFrame, ValueType};
 use flamelake_pprof::{ProfileDecoder, ProfileLimits};
 use flamelake_rpc::RequestMemoryAccount;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_symbols::FilterProgress;
-use flamelake_symbols::{FilteredCallTree, StackFilterLocationMatcher, SymbolSource as _, SymbolTable};
+use flamelake_symbols::{
+    FilteredCallTree, StackFilterLocationMatcher, StackFilterProgress, SymbolSource as _, SymbolTable,
+};
 
 use super::{FILE_BYTES_MAX, UploadedPprofProfile};
 
@@ -140,7 +141,7 @@ impl Names {
         table.intern_profile_symbols(frame, &mut stack_ids);
         let snapshot = table.snapshot();
         let mut matcher = StackFilterLocationMatcher::new(&snapshot, filter, "");
-        while matcher.evaluate_next_batch() == FilterProgress::Unfinished {
+        while matcher.match_more_locations() == StackFilterProgress::Unfinished {
             if !filter.rules.is_empty() && is_late() {
                 let why = format!(
                     "the filter of stacks took longer than {FILTER_TIME_MAX:?}: use simpler regular expressions"

@@ -6,7 +6,7 @@ use std::fmt;
 use std::time::Duration;
 
 use flamelake_api::querier::v1;
-use flamelake_model::{AnswerWithMissingData, ErrorCode, StatusError, TenantId};
+use flamelake_model::{ErrorCode, PossiblyIncompleteAnswer, StatusError, TenantId};
 use flamelake_object_storage::{Bucket, StorageError, StoredObjectMetadata};
 use flamelake_runtime::clock::SharedClock;
 use prost::Message as _;
@@ -40,7 +40,7 @@ impl fmt::Display for Id {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) enum Outcome {
     /// The query returned an answer.
-    Success(Box<AnswerWithMissingData<v1::SelectMergeStacktracesResponse>>),
+    Success(Box<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>>),
     /// The query failed.
     Failure { error: String },
 }
@@ -135,7 +135,7 @@ impl Store {
     pub(super) async fn end(&self, tenant: &TenantId, id: &Id, ended: Outcome) -> Result<(), StatusError> {
         let (head, body) = match ended {
             Outcome::Success(answer) => {
-                let AnswerWithMissingData { value, excluded } = *answer;
+                let PossiblyIncompleteAnswer { value, excluded } = *answer;
                 let head = OutcomeHeader { format: FORMAT, status: Status::Success, error: String::new(), excluded };
                 (head, flamelake_rpc::large_answers::run_blocking(move || value.encode_to_vec()).await?)
             }
@@ -210,7 +210,7 @@ fn parse_end(key: &str, bytes: &[u8]) -> Result<Outcome, StatusError> {
         return Ok(Outcome::Failure { error: head.error });
     }
     let value = v1::SelectMergeStacktracesResponse::decode(&bytes[at + 1..]).map_err(|error| damaged(key, &error))?;
-    Ok(Outcome::Success(Box::new(AnswerWithMissingData { value, excluded: head.excluded })))
+    Ok(Outcome::Success(Box::new(PossiblyIncompleteAnswer { value, excluded: head.excluded })))
 }
 
 /// Parses an object's name. Returns the id of its query, and whether the object holds the outcome (`.end`) instead of the heartbeat

@@ -21,7 +21,7 @@ impl StacktraceMerger for GatedQuerier {
         &self,
         tenants: &[TenantId],
         request: v1::SelectMergeStacktracesRequest,
-    ) -> Result<AnswerWithMissingData<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
         assert_eq!(request.r#async, None, "it is to be answered at once");
         if request.label_selector == "{x=" {
             return Err(StatusError::invalid_argument("no selector"));
@@ -33,7 +33,7 @@ impl StacktraceMerger for GatedQuerier {
         let names = tenants.iter().map(ToString::to_string).chain([request.label_selector]).collect();
         let flamegraph = Some(v1::FlameGraph { names, total: 3, ..v1::FlameGraph::default() });
         let value = v1::SelectMergeStacktracesResponse { flamegraph, ..v1::SelectMergeStacktracesResponse::default() };
-        Ok(AnswerWithMissingData { value, excluded: vec!["block X: cut".to_owned()] })
+        Ok(PossiblyIncompleteAnswer { value, excluded: vec!["block X: cut".to_owned()] })
     }
 }
 
@@ -98,7 +98,7 @@ impl World {
         tenant: &str,
         selector: &str,
         id: &str,
-    ) -> Result<AnswerWithMissingData<v1::SelectMergeStacktracesResponse>, StatusError> {
+    ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
         let tenant = TenantId::parse(tenant).unwrap();
         let wanted = v1::AsyncQueryRequest { request_id: id.to_owned(), r#type: v1::AsyncQueryType::Force as i32 };
         let request = v1::SelectMergeStacktracesRequest { r#async: Some(wanted), ..request(selector) };
@@ -109,7 +109,7 @@ impl World {
         &self,
         tenant: &str,
         id: &str,
-    ) -> (v1::AsyncQueryStatus, AnswerWithMissingData<v1::SelectMergeStacktracesResponse>) {
+    ) -> (v1::AsyncQueryStatus, PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>) {
         let answer = self.send(tenant, "not looked at", id).await.unwrap();
         let state = answer.value.r#async.clone().unwrap();
         assert_eq!(state.request_id, id);
@@ -197,7 +197,7 @@ async fn a_tenant_runs_so_many_over_all_queriers() {
 async fn a_query_that_fails_says_why() {
     let world = World::new();
     let id_of =
-        |answer: AnswerWithMissingData<v1::SelectMergeStacktracesResponse>| answer.value.r#async.unwrap().request_id;
+        |answer: PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>| answer.value.r#async.unwrap().request_id;
     let broken = id_of(world.send("a", "{x=\"broken\"}", "").await.unwrap());
     world.release().await;
     assert_eq!(world.error("a", &broken).await, "internal: broken");

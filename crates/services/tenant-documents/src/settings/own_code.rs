@@ -33,7 +33,7 @@ impl OwnCodeRuleStore for TenantSettingsService {
         let parsed = self.load(tenant).await?.into_iter().filter_map(|(name, stored)| {
             Some((
                 name.strip_prefix(OWN_CODE_SETTING_PREFIX)?.to_owned(),
-                StackFilter::parse_code_origin_overrides(&stored.value).ok()?,
+                StackFilter::parse_own_code_setting(&stored.value).ok()?,
             ))
         });
         let found = Arc::new(parsed.collect());

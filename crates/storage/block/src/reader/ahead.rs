@@ -31,14 +31,14 @@ pub struct PartitionDataToRead {
     /// Whether the query reads the names and files of functions, with [`BlockReader::read_function_names_and_files`].
     pub functions: bool,
     /// How the query reads samples, if it does.
-    pub samples: Option<SampleReadMode>,
+    pub samples: Option<SampleGranularity>,
     /// The precomputed sums that the query can read instead of profiles and samples, in partitions that have them.
     pub sums: Option<PrecomputedSumsKind>,
 }
 
 /// How a query reads samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SampleReadMode {
+pub enum SampleGranularity {
     /// The query needs only the sum per stack. It calls [`BlockReader::read_samples_using_rollups`], which can use precomputed sums (rollups).
     Summed,
     /// The query needs the samples of each profile. It calls [`BlockReader::read_sample_batches`] with these columns.
@@ -74,7 +74,7 @@ pub(super) struct TableRows {
 impl PartitionDataToRead {
     /// Whether the query reads span or trace ids, which are never cached.
     fn has_ids(&self) -> bool {
-        matches!(self.samples, Some(SampleReadMode::Each(columns)) if columns != OptionalSampleColumns::default())
+        matches!(self.samples, Some(SampleGranularity::Each(columns)) if columns != OptionalSampleColumns::default())
     }
 
     /// Returns the columns of `table` that the query reads. The list is empty if it does not read the table.
@@ -93,8 +93,8 @@ impl PartitionDataToRead {
             Table::FunctionStacks => if_so(has_symbols, &["up", "function"]),
             Table::Functions => if_so(has_symbols || self.functions, &["name"]),
             Table::Frames => if_so(has_locations, &FRAME_COLUMNS),
-            Table::Rollups => if_so(self.samples == Some(SampleReadMode::Summed), &ROLLUP_COLUMNS),
-            Table::RollupSamples => if_so(self.samples == Some(SampleReadMode::Summed), &["stack", "value"]),
+            Table::Rollups => if_so(self.samples == Some(SampleGranularity::Summed), &ROLLUP_COLUMNS),
+            Table::RollupSamples => if_so(self.samples == Some(SampleGranularity::Summed), &["stack", "value"]),
             Table::Samples => if_so(self.samples.is_some(), &["stack", "value"]),
         };
         match table {
@@ -139,7 +139,7 @@ impl BlockReader {
     ) -> Result<u64, ReadError> {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
-            let has_sums = *table == Table::Samples && data_to_read.samples == Some(SampleReadMode::Summed);
+            let has_sums = *table == Table::Samples && data_to_read.samples == Some(SampleGranularity::Summed);
             if data_to_read.columns(*table).is_empty()
                 || (has_sums && self.has_rollups(partition_number)?)
                 || self.is_cached(partition_number, *table, data_to_read)?
@@ -354,7 +354,7 @@ impl BlockReader {
     ) -> Result<bool, ReadError> {
         let by_time = match table {
             Table::Samples => {
-                needs.has_ids() || (needs.samples == Some(SampleReadMode::Summed) && self.has_rollups(part)?)
+                needs.has_ids() || (needs.samples == Some(SampleGranularity::Summed) && self.has_rollups(part)?)
             }
             Table::RollupSamples => !Self::may_cache_sums(&self.rows(part, table)?),
             Table::ServiceSamples => true,

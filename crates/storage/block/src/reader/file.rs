@@ -7,7 +7,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 
-use bytes::{Buf, Bytes, buf::Reader};
+use bytes::buf::Reader;
+use bytes::{Buf, Bytes};
 use flamelake_object_storage::{Bucket, StorageError};
 use parking_lot::Mutex;
 use parquet::errors::ParquetError;
@@ -87,7 +88,7 @@ impl BlockFile {
 
     /// Returns how many bytes are transferred to fetch these ranges.
     pub(super) fn bytes_to_fetch(&self, ranges: Vec<Range<u64>>) -> Result<u64, ReadError> {
-        Ok(self.bucket.bytes_needed_to_fetch_ranges(&self.chunks(ranges)?))
+        Ok(self.bucket.download_size_including_gaps(&self.chunks(ranges)?))
     }
 
     /// Returns an existing prefetch that covers the ranges, or registers a new one that other queries can share.

@@ -8,7 +8,7 @@ use flamelake_model::TimestampNs;
 use flamelake_model::rows::OptionalSampleColumns;
 use flamelake_runtime::boxed;
 
-use super::ahead::{PartitionDataToRead, PrefetchedBuffers, SampleReadMode, TableRows, push, try_reserve};
+use super::ahead::{PartitionDataToRead, PrefetchedBuffers, SampleGranularity, TableRows, push, try_reserve};
 use super::cached_samples::group_by_run;
 use super::piece_cache::{CachedRows, PieceOrigin, entry_bytes};
 use super::rollups::{SumSources, as_pieces, as_profiles};
@@ -19,7 +19,7 @@ use crate::table::Table;
 
 /// The series that a query selects in one partition of a block.
 #[derive(Clone, Copy, Debug)]
-pub struct PartitionSeries<'a> {
+pub struct SelectedSeriesInPartition<'a> {
     /// Number of the partition in its block.
     pub partition_number: u16,
     /// Indexes of the selected series in the partition.
@@ -63,7 +63,7 @@ impl SampleFetchPlan {
     /// Returns the longest prefix of `partition_numbers` whose uncached samples take at most `bytes_max` bytes to fetch. The first
     /// partition is included even if it is larger. `partition_numbers` must be ascending.
     #[boxed]
-    pub async fn partitions_within_fetch_limit<'p>(
+    pub async fn leading_partitions_that_fit<'p>(
         &self,
         reader: &BlockReader,
         partition_numbers: &'p [u16],
@@ -130,7 +130,7 @@ impl BlockReader {
     pub fn has_uncached_samples(
         &self,
         partition_numbers: &[u16],
-        read_mode: SampleReadMode,
+        read_mode: SampleGranularity,
     ) -> Result<bool, ReadError> {
         let needs = PartitionDataToRead { samples: Some(read_mode), ..PartitionDataToRead::default() };
         for &part in partition_numbers {
@@ -147,17 +147,17 @@ impl BlockReader {
     #[boxed]
     pub async fn plan_sample_fetch(
         &self,
-        series_by_partition: &[PartitionSeries<'_>],
+        series_by_partition: &[SelectedSeriesInPartition<'_>],
         from: TimestampNs,
         to: TimestampNs,
-        read_mode: SampleReadMode,
+        read_mode: SampleGranularity,
     ) -> Result<SampleFetchPlan, ReadError> {
         let columns = match read_mode {
-            SampleReadMode::Each(columns) => columns,
-            SampleReadMode::Summed => OptionalSampleColumns::default(),
+            SampleGranularity::Each(columns) => columns,
+            SampleGranularity::Summed => OptionalSampleColumns::default(),
         };
         let mut plan = SampleFetchPlan { columns, room: self.sample_room(), ..SampleFetchPlan::default() };
-        for &PartitionSeries { partition_number: part, series_indexes: series } in series_by_partition {
+        for &SelectedSeriesInPartition { partition_number: part, series_indexes: series } in series_by_partition {
             let missing = self.missing_rows(part, series, from, to, read_mode, &mut plan).await?;
             if !missing.samples.is_empty() || !missing.sums.is_empty() {
                 plan.partitions.push(missing);
@@ -173,12 +173,12 @@ impl BlockReader {
     #[boxed]
     pub async fn plan_service_rollup_fetch(
         &self,
-        series_by_partition: &[PartitionSeries<'_>],
+        series_by_partition: &[SelectedSeriesInPartition<'_>],
         bucketed_range: BucketedTimeRange,
     ) -> Result<SampleFetchPlan, ReadError> {
         let mut plan = SampleFetchPlan { room: self.sample_room(), ..SampleFetchPlan::default() };
         let non_empty = series_by_partition.iter().filter(|selected| !selected.series_indexes.is_empty());
-        for &PartitionSeries { partition_number: part, series_indexes: series } in non_empty {
+        for &SelectedSeriesInPartition { partition_number: part, series_indexes: series } in non_empty {
             let mut missing = MissingRows { part, ..MissingRows::default() };
             let room = plan.room;
             let is_cached = self.kept(part)?.samples.is_complete();
@@ -191,7 +191,7 @@ impl BlockReader {
                     &as_pieces(&as_profiles(&rollups)),
                 ));
                 for (from, to) in gaps.into_iter().filter(|_| !is_cached) {
-                    let more = self.missing_rows(part, series, from, to, SampleReadMode::Summed, &mut plan).await?;
+                    let more = self.missing_rows(part, series, from, to, SampleGranularity::Summed, &mut plan).await?;
                     missing.samples.extend(more.samples);
                     missing.sums.extend(more.sums);
                     // Each call of `missing_rows` may reserve cache space for the same samples, which are cached only once. So restore the
@@ -218,14 +218,14 @@ impl BlockReader {
         series: &[u32],
         from: TimestampNs,
         to: TimestampNs,
-        needs: SampleReadMode,
+        needs: SampleGranularity,
         plan: &mut SampleFetchPlan,
     ) -> Result<MissingRows, ReadError> {
         let kept = self.kept(part)?;
         let index = self.index(part).await?;
         let mut samples = Vec::new();
         let mut sums = Vec::new();
-        let (singles, keep) = if needs == SampleReadMode::Summed && self.has_rollups(part)? {
+        let (singles, keep) = if needs == SampleGranularity::Summed && self.has_rollups(part)? {
             let rollups = self.rollups(part).await?;
             let cover = SumSources::new(index, rollups, series, from, to);
             let runs = group_by_run(index, &cover.sums, |(series, _)| *series);
@@ -255,8 +255,8 @@ impl BlockReader {
             let whole = index.samples_of(index.series_of(run));
             match needs {
                 _ if keep && try_reserve(&mut plan.room, &whole) => samples.push(whole),
-                SampleReadMode::Summed => samples.extend(plan.missing(self, PieceOrigin::Profiles(part), pieces)),
-                SampleReadMode::Each(_) => samples.extend(pieces.iter().map(Piece::rows)),
+                SampleGranularity::Summed => samples.extend(plan.missing(self, PieceOrigin::Profiles(part), pieces)),
+                SampleGranularity::Each(_) => samples.extend(pieces.iter().map(Piece::rows)),
             }
         }
         Ok(MissingRows { part, samples, sums, of_service: Vec::new() })

@@ -94,7 +94,7 @@ impl BlockReader {
     ) -> Result<(Vec<(u32, Rollup)>, TimeRangesWithoutRollups), ReadError> {
         let partition = self.partition(part)?;
         if partition.tables.service_step_s == 0 {
-            return Ok((Vec::new(), vec![range.clip_to_query_range(i64::MIN..=i64::MAX).into_inner()]));
+            return Ok((Vec::new(), vec![range.intersect_with(i64::MIN..=i64::MAX).into_inner()]));
         }
         let read = || async {
             let rows = [self.rows(part, Table::ServiceRollups)?];
@@ -120,7 +120,7 @@ impl BlockReader {
         let gaps = range.gaps(partition, i64::from(partition.tables.service_step_s) * 1000);
         Ok((
             rollups.into_iter().map(|rollup| (series, rollup)).collect(),
-            gaps.into_iter().map(|(first_ms, last_ms)| range.clip_to_query_range(first_ms..=last_ms).into_inner()).collect(),
+            gaps.into_iter().map(|(first_ms, last_ms)| range.intersect_with(first_ms..=last_ms).into_inner()).collect(),
         ))
     }
 }

@@ -8,13 +8,12 @@
 use std::collections::BTreeMap;
 
 use arrow_array::Int64Array;
-use flamelake_model::coverage::{ConsecutivePushesSummary, POOL_WEIGHT_FIXED_POINT_SCALE};
+use flamelake_model::coverage::{ConsecutivePushesSummary, POOL_WEIGHT_LABEL_MULTIPLIER};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_gauge_series, label_name};
 
 use super::column::{Column, part_column, values};
-use crate::sums::ProfileTotalsSectionId;
-use crate::sums::{POOL_MS_MIN, ProfileTotalsRow, ProfileTotalsSectionKind, SECTIONS};
+use crate::sums::{POOL_MS_MIN, ProfileTotalsRow, ProfileTotalsSectionId, ProfileTotalsSectionKind, SECTIONS};
 use crate::table::PUSH_COLUMNS;
 
 /// The sums for one time resolution are stored only if they reduce the number of rows by at least this factor.
@@ -62,7 +61,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     let mut of_pools = Vec::new();
     for pool in pushes.find_pools() {
         let first = pool.processes[0][0];
-        let weight = (pool.weighted_cost / pool.cost * POOL_WEIGHT_FIXED_POINT_SCALE).round() as i64;
+        let weight = (pool.weighted_cost / pool.cost * POOL_WEIGHT_LABEL_MULTIPLIER).round() as i64;
         let rows = pushes.summarise_pool(&pool);
         if rows.len() as i64 * MINUTE_MS >= POOL_MS_MIN {
             of_pools.extend(rows);
@@ -143,7 +142,7 @@ fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
     let mut by_type = BTreeMap::<_, Vec<(i64, u32, u32)>>::new();
     for (at, (labels, rows)) in (0..).zip(series) {
         let own = by_type
-            .entry((empty_profile::profile_type_of_series(labels), labels.get(label_name::SAMPLED_OUT_MARKER)))
+            .entry((empty_profile::profile_type_from_labels(labels), labels.get(label_name::TOTALS_ONLY_LABEL)))
             .or_default();
         own.extend((0..).zip(*rows).map(|(number, row)| (row.time_ns, at, number)));
     }
@@ -182,7 +181,7 @@ impl Pushes<'_> {
             at
         };
         for (at, ((labels, _), owners)) in (0..).zip(self.series.iter().zip(&self.owners)) {
-            let twin = *by_labels.entry(empty_profile::restore_profile_type_label(labels)).or_insert(at);
+            let twin = *by_labels.entry(empty_profile::without_empty_profile_marker(labels)).or_insert(at);
             for other in owners.chunk_by(u32::eq).map(|same| same[0]).chain([twin]) {
                 let one = find(&mut roots, at);
                 let other = find(&mut roots, other);
@@ -205,7 +204,7 @@ impl Pushes<'_> {
                 labels.iter().map(|label| &*label.name).filter(|name| !name.starts_with("__")).collect();
             let pool = pools
                 .entry((
-                    empty_profile::profile_type_of_series(labels),
+                    empty_profile::profile_type_from_labels(labels),
                     names,
                     (weight / WEIGHT_TOLERANCE).round() as i64,
                 ))
@@ -224,7 +223,7 @@ impl Pushes<'_> {
     fn weigh_if_steady(&self, process: &[u32]) -> Option<f64> {
         let is_special = |labels: &Labels| {
             is_gauge_series(labels)
-                || [label_name::SAMPLED_OUT_MARKER, label_name::SAMPLING_RULE]
+                || [label_name::TOTALS_ONLY_LABEL, label_name::SAMPLING_RULE_LABEL]
                     .iter()
                     .any(|name| labels.get(name).is_some())
         };

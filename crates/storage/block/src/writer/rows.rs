@@ -2,7 +2,7 @@
 
 use arrow_array::builder::FixedSizeBinaryBuilder;
 use arrow_array::{Int64Array, StringArray, UInt32Array, UInt64Array};
-use flamelake_model::rows::{ProfileRow, RowsOfOneSeries};
+use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::{FastDivisorForMultiples, Labels, greatest_common_divisor, label_name};
 
 use super::column::{Column, Run, labels_builder, part_column, push_run, values};
@@ -104,7 +104,12 @@ impl SeriesWriter {
     }
 
     /// Adds a series. `sink` receives columns of `samples` whenever a batch is full.
-    pub(super) fn write(&mut self, mut rows: RowsOfOneSeries, new_stacks: &[u32], sink: &mut dyn FnMut(Vec<Column>)) {
+    pub(super) fn write(
+        &mut self,
+        mut rows: ProfilesOfOneSeries,
+        new_stacks: &[u32],
+        sink: &mut dyn FnMut(Vec<Column>),
+    ) {
         rows.profiles.sort_by_key(|row| (row.time_ns, row.id));
         let scale = scale(&rows.values);
         self.start_series(&rows, scale.value());
@@ -135,7 +140,7 @@ impl SeriesWriter {
         labels.iter().zip(rows).collect()
     }
 
-    fn start_series(&mut self, rows: &RowsOfOneSeries, scale: i64) {
+    fn start_series(&mut self, rows: &ProfilesOfOneSeries, scale: i64) {
         let series = &mut self.series;
         if let Some(rollups) = &mut self.service_rollups {
             rollups.start_series(series.labels.len() as u32, &rows.labels);
@@ -153,7 +158,7 @@ impl SeriesWriter {
     fn write_profile(
         &mut self,
         row: &ProfileRow,
-        rows: &RowsOfOneSeries,
+        rows: &ProfilesOfOneSeries,
         scale: FastDivisorForMultiples,
         new_stacks: &[u32],
     ) {
@@ -203,7 +208,7 @@ impl Samples {
 
     /// Appends the span ids and trace ids of a profile's samples. Call this before appending the stacks of the same
     /// samples.
-    fn add_spans(&mut self, order: &[u64], rows: &RowsOfOneSeries) {
+    fn add_spans(&mut self, order: &[u64], rows: &ProfilesOfOneSeries) {
         let before = self.stack.len();
         if !rows.spans.is_empty() || !self.span.is_empty() {
             self.span.resize(before, 0);

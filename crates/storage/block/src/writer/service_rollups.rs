@@ -49,7 +49,7 @@ impl ServiceRollups {
 
     pub(super) fn start_series(&mut self, series: u32, labels: &Labels) {
         let id =
-            labels.get(label_name::PROFILE_TYPE).filter(|_| labels.get(label_name::SAMPLED_OUT_MARKER) != Some("true"));
+            labels.get(label_name::PROFILE_TYPE).filter(|_| labels.get(label_name::TOTALS_ONLY_LABEL) != Some("true"));
         self.current = id.map(|id| *self.first_of_type.entry(id.to_owned()).or_insert(series));
     }
 

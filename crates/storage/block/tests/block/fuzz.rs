@@ -9,8 +9,7 @@ use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock, block
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use flamelake_object_storage::Bucket;
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::SymbolSource;
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use flamelake_testkit::fuzz;
 
 use crate::support::{Shape, ULID, open, partition, store, tenant, write};

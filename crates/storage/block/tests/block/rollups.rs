@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::partition::PartitionRows;
-use flamelake_block::reader::PartitionSeries;
-use flamelake_block::reader::{BlockReader, SampleReadMode};
+use flamelake_block::partition::InMemoryPartition;
+use flamelake_block::reader::{BlockReader, SampleGranularity, SelectedSeriesInPartition};
 use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock};
 use flamelake_model::TimestampNs;
 use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
@@ -14,11 +13,11 @@ use crate::support::{Shape, ULID, open, partition, store, tenant, write};
 
 const MINUTE: i64 = 60_000_000_000;
 
-pub(crate) fn with_rollups(rows: Vec<PartitionRows>) -> FinishedBlock {
+pub(crate) fn with_rollups(rows: Vec<InMemoryPartition>) -> FinishedBlock {
     finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap(), rows)
 }
 
-fn finish(mut writer: BlockWriter, rows: Vec<PartitionRows>) -> FinishedBlock {
+fn finish(mut writer: BlockWriter, rows: Vec<InMemoryPartition>) -> FinishedBlock {
     rows.into_iter().for_each(|rows| writer.write_partition(rows).unwrap());
     let log_ranges = Vec::new();
     let sources = Vec::new();
@@ -51,12 +50,12 @@ async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeM
 }
 
 /// Generates a partition whose profiles span about five hours.
-fn rows(seed: u64, shape: Shape, odd: bool) -> PartitionRows {
+fn rows(seed: u64, shape: Shape, odd: bool) -> InMemoryPartition {
     rows_times(seed, shape, odd, 1)
 }
 
 /// Like `rows`, with all values scaled by `factor`.
-fn rows_times(seed: u64, shape: Shape, odd: bool, factor: i64) -> PartitionRows {
+fn rows_times(seed: u64, shape: Shape, odd: bool, factor: i64) -> InMemoryPartition {
     let mut rows = partition("a", seed, shape);
     for series in &mut rows.series {
         let count = series.profiles.len() as i64;
@@ -115,8 +114,8 @@ proptest! {
                 let to = (from + length) * MINUTE;
         let from = from * MINUTE;
                 // Entries are evicted only during planning.
-                let selected = [PartitionSeries { partition_number: 0, series_indexes: &[0, 1, 2] }];
-                cached.plan_sample_fetch(&selected, TimestampNs(from), TimestampNs(to), SampleReadMode::Summed).await.unwrap();
+                let selected = [SelectedSeriesInPartition { partition_number: 0, series_indexes: &[0, 1, 2] }];
+                cached.plan_sample_fetch(&selected, TimestampNs(from), TimestampNs(to), SampleGranularity::Summed).await.unwrap();
                 assert_eq!(sums(&cached, from, to, true).await.0, sums(&single, from, to, false).await.0);
             }
         });
@@ -151,7 +150,10 @@ async fn days_are_read_from_long_rollups_with_the_same_sums() {
         }
         vec![rows]
     };
-    let long = finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_long_rollups(), over_two_days());
+    let long = finish(
+        BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_daily_and_service_rollups(),
+        over_two_days(),
+    );
     let long = store(&long.files).await;
     let short = store(&with_rollups(over_two_days()).files).await;
     let long = open(&long).await.unwrap();

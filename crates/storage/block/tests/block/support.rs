@@ -4,15 +4,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flamelake_block::meta::Ulid;
-use flamelake_block::partition::PartitionRows;
+use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::{BlockReader, ReadError};
 use flamelake_block::writer::{BlockProvenance, FinishedBlock, block_folder, write_block};
-use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, ProfilesOfOneSeries, SampleBatch};
 use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_pprof::frame::Mapping;
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::{SymbolSource, SymbolTable};
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable};
 use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
@@ -34,11 +33,11 @@ pub(crate) struct Shape {
 
 /// Generates a random partition from a seed. Each series has up to `shape.profiles` profiles with up to `shape.samples`
 /// samples each.
-pub(crate) fn partition(service: &str, seed: u64, shape: Shape) -> PartitionRows {
+pub(crate) fn partition(service: &str, seed: u64, shape: Shape) -> InMemoryPartition {
     let mut random = StdRng::seed_from_u64(seed);
     let (symbols, stacks) = symbols(service, &mut random);
     let series = (0..shape.series).map(|number| series(service, number, &stacks, shape, &mut random)).collect();
-    PartitionRows { service_name: service.to_owned(), symbols, series }
+    InMemoryPartition { service_name: service.to_owned(), symbols, series }
 }
 
 /// Returns symbols of every kind, and the stacks of one profile frame, including the empty stack.
@@ -91,8 +90,8 @@ fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u3
     (Arc::new(table.snapshot()), stacks)
 }
 
-fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &mut StdRng) -> RowsOfOneSeries {
-    let mut rows = RowsOfOneSeries {
+fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &mut StdRng) -> ProfilesOfOneSeries {
+    let mut rows = ProfilesOfOneSeries {
         labels: Labels::from_pairs([
             ("service_name", service),
             ("pod", &format!("pod-{}", (number * 7) % shape.series)),
@@ -105,7 +104,7 @@ fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &m
                 },
             ),
         ]),
-        ..RowsOfOneSeries::default()
+        ..ProfilesOfOneSeries::default()
     };
     let scale = [1, 10_000_000, -3][number % 3];
     let with_spans = shape.spans && number.is_multiple_of(2);
@@ -137,7 +136,7 @@ fn series(service: &str, number: usize, stacks: &[u32], shape: Shape, random: &m
     rows
 }
 
-pub(crate) fn write(partitions: Vec<PartitionRows>) -> FinishedBlock {
+pub(crate) fn write(partitions: Vec<InMemoryPartition>) -> FinishedBlock {
     let identity =
         BlockProvenance { ulid: ULID, tenant: tenant(), level: 0, log_ranges: Vec::new(), sources: Vec::new() };
     write_block(identity, partitions.into_iter()).unwrap()
@@ -173,7 +172,7 @@ pub(crate) fn stack_text(symbols: &dyn SymbolSource, mut stack: u32) -> String {
 }
 
 /// Renders the rows of a partition within a time range, sorted, with one string per profile and per sample.
-pub(crate) fn rows_written(partition: &PartitionRows, from: i64, to: i64) -> Vec<String> {
+pub(crate) fn rows_written(partition: &InMemoryPartition, from: i64, to: i64) -> Vec<String> {
     let mut out = Vec::new();
     for series in &partition.series {
         for row in series.profiles.iter().filter(|row| from <= row.time_ns && row.time_ns <= to) {

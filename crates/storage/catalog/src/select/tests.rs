@@ -227,7 +227,7 @@ proptest! {
         prop_assert_eq!(&select(&live, &others, &StoredDeletes::default()), &live);
 
         let selected = select(&[], &[live, others].concat(), &StoredDeletes::default());
-        let rows = |meta: &Arc<BlockMeta>| meta.log_ranges.len() << (Shard::PREFIX_BITS_MAX - meta.shard.prefix_bits());
+        let rows = |meta: &Arc<BlockMeta>| meta.log_ranges.len() << (Shard::PREFIX_BITS_MAX - meta.shard.hash_prefix_length());
         prop_assert_eq!(selected.iter().map(rows).sum::<usize>(), 5 << Shard::PREFIX_BITS_MAX);
         prop_assert!(overlapping_block_pairs(&selected.iter().map(AsRef::as_ref).collect::<Vec<_>>()).is_empty());
     }

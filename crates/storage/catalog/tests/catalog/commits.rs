@@ -7,8 +7,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_catalog::{
-    CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit, GarbageCollectionReport, InvalidCommit,
-    Ulid,
+    CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, Commit, GarbageCollectionReport,
+    InvalidCommitError, Ulid,
 };
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -47,7 +47,7 @@ fn block(ulid: Ulid, from: u64, to: u64) -> Arc<BlockMeta> {
 /// Builds a commit that flushes the rows in `(from, to]` as one block.
 fn flush(catalog: &CatalogStore, state: &CatalogState, from: u64, to: u64) -> Commit {
     let covered = BTreeMap::from([(LOG.to_owned(), (from, to))]);
-    Commit { add: vec![block(catalog.next_block_id(state), from, to)], covered, ..Commit::default() }
+    Commit { add: vec![block(catalog.generate_block_id(state), from, to)], covered, ..Commit::default() }
 }
 
 async fn flushed(catalog: &CatalogStore, from: u64, to: u64) -> Arc<CatalogState> {
@@ -109,7 +109,7 @@ async fn a_repeated_flush_changes_nothing() {
     // A commit must not leave a gap above the watermark.
     let outcome = two.commit(&tenant(), flush(&two, &empty, 12, 15)).await.unwrap();
     assert!(
-        matches!(&outcome, CatalogCommitOutcome::Invalid { why: InvalidCommit::Watermark { at: 10, .. }, .. }),
+        matches!(&outcome, CatalogCommitOutcome::Invalid { why: InvalidCommitError::Watermark { at: 10, .. }, .. }),
         "{outcome:?}"
     );
     assert_eq!(two.load(&tenant()).await.unwrap().version, 1);
@@ -123,14 +123,14 @@ async fn a_lost_compaction_race_is_told() {
     let state = flushed(&catalog, 10, 20).await;
     let sources: Vec<Ulid> = state.blocks.keys().copied().collect();
     let merge = |id| Commit { add: vec![block(id, 0, 20)], remove: sources.clone(), ..Commit::default() };
-    let first = catalog.next_block_id(&state);
-    let second = catalog.next_block_id(&state);
+    let first = catalog.generate_block_id(&state);
+    let second = catalog.generate_block_id(&state);
     let merged = catalog.commit(&tenant(), merge(first)).await.unwrap();
     assert_eq!(merged.state().blocks.keys().copied().collect::<Vec<_>>(), [first]);
     assert_eq!(merged.state().removed.len(), 2);
     assert!(matches!(catalog.commit(&tenant(), merge(first)).await.unwrap(), CatalogCommitOutcome::AlreadyDone(_)));
     let lost = catalog.commit(&tenant(), merge(second)).await.unwrap();
-    assert!(matches!(lost, CatalogCommitOutcome::Invalid { why: InvalidCommit::NotLive { .. }, .. }));
+    assert!(matches!(lost, CatalogCommitOutcome::Invalid { why: InvalidCommitError::NotLive { .. }, .. }));
 }
 
 #[tokio::test]
@@ -297,11 +297,11 @@ async fn a_late_block_lies_below_the_floor_and_is_built_again() {
     assert_eq!(report, GarbageCollectionReport { orphans: 1, ..GarbageCollectionReport::default() });
     assert!(bucket.list("tenants/t/blocks/").await.unwrap().is_empty());
     let outcome = catalog.commit(&tenant(), late).await.unwrap();
-    assert!(matches!(outcome, CatalogCommitOutcome::Invalid { why: InvalidCommit::BelowFloor { .. }, .. }));
+    assert!(matches!(outcome, CatalogCommitOutcome::Invalid { why: InvalidCommitError::BelowFloor { .. }, .. }));
     // Even if the clock is set far back, new ids are above the floor.
     clock.jump_to_unix_nanos(1_600_000_000_000_000_000);
     let state = catalog.load(&tenant()).await.unwrap();
-    assert!(catalog.next_block_id(&state) > state.floor);
+    assert!(catalog.generate_block_id(&state) > state.floor);
     flushed(&catalog, 0, 10).await;
 }
 

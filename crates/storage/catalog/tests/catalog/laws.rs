@@ -52,7 +52,8 @@ async fn flusher(catalog: CatalogStore, mut random: StdRng) {
         }
         let range = WriteAheadLogRange::new(LOG, from, to);
         let covered = BTreeMap::from([(LOG.to_owned(), (from, to))]);
-        let commit = Commit { add: vec![block(catalog.next_block_id(&state), &[range])], covered, ..Commit::default() };
+        let commit =
+            Commit { add: vec![block(catalog.generate_block_id(&state), &[range])], covered, ..Commit::default() };
         for _ in 0..random.random_range(1..3) {
             // After an error the outcome is unknown. Both retrying and starting over must be safe.
             let _ = catalog.commit(&tenant(), commit.clone()).await;
@@ -72,7 +73,8 @@ async fn compactor(catalog: CatalogStore, mut random: StdRng) {
         }
         let ranges: Vec<WriteAheadLogRange> = sources.iter().flat_map(|meta| meta.log_ranges.to_vec()).collect();
         let remove = sources.iter().map(|meta| meta.ulid).collect();
-        let commit = Commit { add: vec![block(catalog.next_block_id(&state), &ranges)], remove, ..Commit::default() };
+        let commit =
+            Commit { add: vec![block(catalog.generate_block_id(&state), &ranges)], remove, ..Commit::default() };
         let _ = catalog.commit(&tenant(), commit).await;
     }
 }

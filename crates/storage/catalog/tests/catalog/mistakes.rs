@@ -6,11 +6,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, FileMeta, WriteAheadLogRange};
-use flamelake_catalog::CleanupOnset;
-use flamelake_catalog::IngestersToQuery;
 use flamelake_catalog::{
-    CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, CleanupReason, Commit, GarbageCollectionReport,
-    OrphanBlockKeepReason, RemovalReason, Ulid,
+    BlockRemovalCondition, CatalogCommitOutcome, CatalogConfig, CatalogState, CatalogStore, CleanupOnset, Commit,
+    GarbageCollectionReport, IngestersToQuery, OrphanBlockKeepReason, RemovalReason, Ulid,
 };
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -69,7 +67,7 @@ impl Installation {
     }
 
     async fn upload(&self, from: u64, to: u64, sources: &[Ulid]) -> Arc<BlockMeta> {
-        let ulid = self.catalog.next_replacement_block_id(&*self.state().await, sources);
+        let ulid = self.catalog.generate_replacement_block_id(&*self.state().await, sources);
         let table = FileMeta {
             name: "samples.parquet".to_owned(),
             bytes: 1,
@@ -325,11 +323,8 @@ async fn a_grace_period_starts_from_zero_after_an_interruption_and_skips_downtim
     let block = Ulid::from_parts(1, 1);
     let observe = async |old: &Installation, is_expired: bool| {
         let seen = is_expired.then_some((block, CleanupOnset::Normal)).into_iter().collect();
-        let waits = old
-            .catalog
-            .advance_grace_periods_before_cleanup(&tenant(), CleanupReason::Expired, seen, 2 * DAY)
-            .await
-            .unwrap();
+        let waits =
+            old.catalog.track_grace_periods(&tenant(), BlockRemovalCondition::Expired, seen, 2 * DAY).await.unwrap();
         waits.get(&block).map(|wait| wait.elapsed())
     };
     assert_eq!(observe(&old, true).await, Some(Duration::ZERO));

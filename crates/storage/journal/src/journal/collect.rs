@@ -76,7 +76,7 @@ pub(super) async fn run(
 
 fn enqueue(fair_queue: &mut FairQueue<PendingPush>, waiting: PendingPush) {
     let tenant = waiting.entry.tenant.clone();
-    let bytes = waiting.entry.encoded_bytes();
+    let bytes = waiting.entry.encoded_len();
     fair_queue.push(&tenant, bytes, waiting);
 }
 
@@ -129,7 +129,7 @@ async fn gather(
 }
 
 async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) -> (Vec<PendingPush>, PackedBody) {
-    let bytes: usize = waiting.iter().map(|waiting| waiting.entry.encoded_bytes()).sum();
+    let bytes: usize = waiting.iter().map(|waiting| waiting.entry.encoded_len()).sum();
     // Cloning an entry is cheap, because its encoded profiles are shared instead of copied. Entries without profiles are left out of the
     // segment, because callers send them only to force a write.
     let entries = waiting.iter().map(|waiting| waiting.entry.clone());

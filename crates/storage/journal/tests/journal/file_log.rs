@@ -18,7 +18,8 @@ const FILE_BYTES: u64 = 16 << 10;
 
 fn try_open(root: &Path, faults: &LogFileFaults) -> Result<Arc<dyn LogStore>, JournalError> {
     let metrics = JournalMetrics::register(&Registry::new());
-    let store = FileLogStore::open_with_faults(root, FILE_BYTES, SystemClock::shared(), metrics, faults.clone())?;
+    let store =
+        FileLogStore::open_with_injected_faults(root, FILE_BYTES, SystemClock::shared(), metrics, faults.clone())?;
     Ok(Arc::new(store))
 }
 

@@ -3,13 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_journal::LogDeletionOutcome;
 use flamelake_journal::suite::{
     log_entry_from_text, seal_log_and_read_entries, seal_log_and_read_segments, start_test_journal,
 };
 use flamelake_journal::{
-    BucketLogStore, JournalError, JournalMetrics, LogId, LogStore, ReplayableLogHandle, WriteAheadLogSegment,
-    open_replayable_logs, suite,
+    BucketLogStore, JournalError, JournalMetrics, LogDeletionOutcome, LogId, LogStore, ReplayableLogHandle,
+    WriteAheadLogSegment, open_replayable_logs, suite,
 };
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};

@@ -49,7 +49,7 @@ pub trait ConcurrentWriteArbiter: fmt::Debug + Send + Sync {
 
 /// What [`Bucket::clean_up_after_interrupted_puts`] has removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct PutCleanupReport {
+pub struct InterruptedWriteCleanupReport {
     /// The number of keys that were still reserved for a writer although their objects exist.
     pub released_keys: usize,
     /// The number of temporary objects that were deleted.
@@ -161,8 +161,8 @@ impl Bucket {
     pub async fn clean_up_after_interrupted_puts(
         &self,
         temporary_object_min_age: Duration,
-    ) -> Result<PutCleanupReport, StorageError> {
-        let Some(arbiter) = self.arbiter() else { return Ok(PutCleanupReport::default()) };
+    ) -> Result<InterruptedWriteCleanupReport, StorageError> {
+        let Some(arbiter) = self.arbiter() else { return Ok(InterruptedWriteCleanupReport::default()) };
         let bindings = arbiter.bindings().await.map_err(|source| undecided(FOLDER, source))?;
         let mut names = 0;
         let mut objects = 0;
@@ -180,7 +180,7 @@ impl Bucket {
                 objects += 1;
             }
         }
-        Ok(PutCleanupReport { released_keys: names, deleted_objects: objects })
+        Ok(InterruptedWriteCleanupReport { released_keys: names, deleted_objects: objects })
     }
 }
 

@@ -12,16 +12,16 @@ use object_store::{
 
 /// An in-memory store in which put-if-absent overwrites existing objects.
 #[derive(Debug, Default)]
-pub struct StoreWithoutConditionalCreate(InMemory);
+pub struct AlwaysOverwritingStore(InMemory);
 
-impl fmt::Display for StoreWithoutConditionalCreate {
+impl fmt::Display for AlwaysOverwritingStore {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Overwriting")
     }
 }
 
 #[async_trait::async_trait]
-impl ObjectStore for StoreWithoutConditionalCreate {
+impl ObjectStore for AlwaysOverwritingStore {
     async fn put_opts(&self, at: &Path, payload: PutPayload, _: PutOptions) -> Result<PutResult> {
         self.0.put_opts(at, payload, PutOptions::default()).await
     }

@@ -9,18 +9,17 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_config::Secret;
-use flamelake_object_storage::PutCleanupReport;
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
-use flamelake_object_storage::suite::{self, StoreWithoutConditionalCreate};
+use flamelake_object_storage::suite::{self, AlwaysOverwritingStore};
 use flamelake_object_storage::{
-    Bucket, BucketDependencies, ConcurrentWriteArbiter, ConcurrentWriteArbiterError, PutOutcome, RetryPolicy, S3Config,
-    StorageConfig,
+    Bucket, BucketDependencies, ConcurrentWriteArbiter, ConcurrentWriteArbiterError, InterruptedWriteCleanupReport,
+    PutOutcome, RetryPolicy, S3Config, StorageConfig,
 };
-use flamelake_ring::{EtcdConfig, EtcdNameClaims, RingConfig};
+use flamelake_ring::{EtcdConfig, EtcdUniqueNameRegistry, RingConfig};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::EtcdProcess;
 use flamelake_testkit::s3_server::{S3Server, TEST_S3_ACCESS_KEY, TEST_S3_BUCKET_NAME, TEST_S3_SECRET_KEY};
-use flamelake_testkit::s3_without_create::S3ProxyWithoutConditionalCreate;
+use flamelake_testkit::s3_without_create::AlwaysOverwritingS3Proxy;
 use futures::future::join_all;
 use parking_lot::Mutex;
 
@@ -103,7 +102,7 @@ impl ConcurrentWriteArbiter for StallingArbiter {
 /// One store and one arbiter, shared by simulated processes.
 #[derive(Default)]
 struct World {
-    store: Arc<StoreWithoutConditionalCreate>,
+    store: Arc<AlwaysOverwritingStore>,
     names: Arc<MemoryArbiter>,
 }
 
@@ -157,7 +156,7 @@ fn won(outcome: Option<PutOutcome>) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn memory_passes_the_suite_by_an_arbiter_and_is_refused_without() {
-    let store = Arc::new(StoreWithoutConditionalCreate::default());
+    let store = Arc::new(AlwaysOverwritingStore::default());
     let bucket = Bucket::from_store(store, RetryPolicy::single_attempt(), BucketDependencies::default());
     assert!(bucket.probe_put_if_absent().await.unwrap_err().to_string().contains("set log.arbiter: etcd"));
     suite::run_conformance_suite(&bucket.with_put_if_absent_arbiter(Arc::new(MemoryArbiter::default()))).await;
@@ -222,7 +221,7 @@ async fn a_name_bound_to_bytes_that_are_gone_is_free() {
 
 /// The etcd arbiter, as the server uses it.
 #[derive(Debug)]
-struct EtcdArbiter(EtcdNameClaims);
+struct EtcdArbiter(EtcdUniqueNameRegistry);
 
 #[async_trait]
 impl ConcurrentWriteArbiter for EtcdArbiter {
@@ -242,7 +241,7 @@ impl ConcurrentWriteArbiter for EtcdArbiter {
 fn names(etcd: &EtcdProcess) -> Arc<dyn ConcurrentWriteArbiter> {
     let etcd = EtcdConfig { endpoints: vec![etcd.endpoint()], ..EtcdConfig::default() };
     let config = RingConfig { etcd, ..RingConfig::default() };
-    Arc::new(EtcdArbiter(EtcdNameClaims::new(&config, SystemClock::shared()).unwrap()))
+    Arc::new(EtcdArbiter(EtcdUniqueNameRegistry::new(&config, SystemClock::shared()).unwrap()))
 }
 
 fn bucket(endpoint: &str, prefix: &str) -> Bucket {
@@ -264,7 +263,7 @@ async fn a_real_store_without_creates_passes_the_suite_by_etcd() {
     let folder = tempfile::tempdir().unwrap();
     let Some(s3) = S3Server::start("arbiter", folder.path()).unwrap() else { return };
     let Some(etcd) = EtcdProcess::start("arbiter") else { return };
-    let proxy = S3ProxyWithoutConditionalCreate::start_in_front_of(&s3.endpoint()).unwrap();
+    let proxy = AlwaysOverwritingS3Proxy::start_in_front_of(&s3.endpoint()).unwrap();
     let refused = bucket(proxy.endpoint(), "").probe_put_if_absent().await.unwrap_err().to_string();
     assert!(refused.contains("more than one create") && refused.contains("set log.arbiter: etcd"), "{refused}");
     suite::run_conformance_suite(&bucket(proxy.endpoint(), "deep").with_put_if_absent_arbiter(names(&etcd))).await;
@@ -286,5 +285,5 @@ async fn a_real_store_without_creates_passes_the_suite_by_etcd() {
     }
     assert!(processes[0].list("arbiter/").await.unwrap().is_empty());
     let report = processes[0].clean_up_after_interrupted_puts(Duration::ZERO).await.unwrap();
-    assert_eq!(report, PutCleanupReport::default(), "no name is left");
+    assert_eq!(report, InterruptedWriteCleanupReport::default(), "no name is left");
 }

@@ -87,11 +87,8 @@ async fn a_full_disk_is_said_so_and_not_retried() {
 
 #[tokio::test]
 async fn a_store_that_overwrites_is_refused_with_a_remedy() {
-    let bucket = Bucket::from_store(
-        Arc::new(suite::StoreWithoutConditionalCreate::default()),
-        quick(1),
-        BucketDependencies::default(),
-    );
+    let bucket =
+        Bucket::from_store(Arc::new(suite::AlwaysOverwritingStore::default()), quick(1), BucketDependencies::default());
     let error = bucket.probe_put_if_absent().await.unwrap_err();
     assert!(
         error.to_string().contains("Use a store with atomic conditional creates")
@@ -126,11 +123,11 @@ async fn reads_of_many_ranges_share_spare_requests_and_never_wait_for_them() {
 fn small_gaps_count_as_transferred_except_on_a_disk() {
     let dir = tempfile::tempdir().unwrap();
     let ranges = [0..10, 90..100, 9_000_000..9_000_005];
-    assert_eq!(Bucket::in_memory().bytes_needed_to_fetch_ranges(&ranges), 105);
+    assert_eq!(Bucket::in_memory().download_size_including_gaps(&ranges), 105);
     assert_eq!(
         Bucket::open_filesystem(dir.path(), "", BucketDependencies::default())
             .unwrap()
-            .bytes_needed_to_fetch_ranges(&ranges),
+            .download_size_including_gaps(&ranges),
         25
     );
 }

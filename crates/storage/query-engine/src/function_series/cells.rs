@@ -6,8 +6,7 @@ use flamelake_model::function_series::{
     FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
 use flamelake_model::function_sums::SelfAndTotalByFunction;
-use flamelake_model::top_k::SelfAndTotal;
-use flamelake_model::top_k::SelfAndTotalByNameId;
+use flamelake_model::top_k::{SelfAndTotal, SelfAndTotalByNameId};
 use flamelake_symbols::SymbolSource;
 use foldhash::{HashMap, HashMapExt};
 

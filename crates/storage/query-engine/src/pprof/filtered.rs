@@ -101,7 +101,7 @@ fn add_names(
     while node != 0 {
         let id = tree.function_node_name(node);
         let function = FunctionToIntern { name: tree.name(id), ..FunctionToIntern::default() };
-        path.push(*slot(known, id).get_or_insert_with(|| builder.intern_function_location(function)));
+        path.push(*slot(known, id).get_or_insert_with(|| builder.intern_location_for_function(function)));
         node = tree.function_node_parent(node);
     }
 }

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::{PushSummaries, PushSummariesQuery};
+use flamelake_model::coverage::{ProfilingActivity, ProfilingActivityQuery};
 use flamelake_model::empty_profile;
-use flamelake_model::process::{ProcessFilter, SampleLabelNames, fingerprint_process};
+use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
 
 use super::*;
 
@@ -15,14 +15,14 @@ fn pushes() -> Vec<TestProfile> {
         profile(1, 10, series("a", "cart"), &[("main;cart", 1)]),
         profile(1, 10, series("a", "export"), &[("main;export", 2)]),
         profile(2, 20, series("a", "cart"), &[("main;cart", 4)]),
-        profile(3, 30, empty_profile::labels_for_empty_profiles(&series("a", "")), &[]),
+        profile(3, 30, empty_profile::with_empty_profile_marker(&series("a", "")), &[]),
         profile(4, 10, series("b", "cart"), &[("main;cart", 8)]),
         profile(5, 10, labels("shop", HEAP, &[("pod", "c")]), &[("main", 16)]),
     ]
 }
 
-fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNames) -> PushSummaries {
-    let query = PushSummariesQuery {
+fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNamesByService) -> ProfilingActivity {
+    let query = ProfilingActivityQuery {
         may_pool: true,
         selection: selection(selector, 0, 100),
         profile_ids: Vec::new(),
@@ -36,8 +36,8 @@ fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabe
     found
 }
 
-fn describe(coverage: &PushSummaries) -> Vec<String> {
-    let line = |process: &flamelake_model::coverage::PushSummariesOfProcess| {
+fn describe(coverage: &ProfilingActivity) -> Vec<String> {
+    let line = |process: &flamelake_model::coverage::ProcessProfilingActivity| {
         let sums = process
             .groups
             .iter()
@@ -47,8 +47,8 @@ fn describe(coverage: &PushSummaries) -> Vec<String> {
     coverage.processes.iter().map(line).collect()
 }
 
-fn handler() -> SampleLabelNames {
-    let mut labels = SampleLabelNames::default();
+fn handler() -> SampleLabelNamesByService {
+    let mut labels = SampleLabelNamesByService::default();
     labels.insert("shop", "handler");
     labels
 }
@@ -56,10 +56,10 @@ fn handler() -> SampleLabelNames {
 #[test]
 fn a_label_that_differs_within_a_push_is_reported_even_if_the_selector_hides_it() {
     for selector in ["{}", r#"{handler="export"}"#] {
-        let found = coverage(&pushes(), selector, &SampleLabelNames::default());
+        let found = coverage(&pushes(), selector, &SampleLabelNamesByService::default());
         assert_eq!((found.new_sample_labels, found.processes), (handler(), Vec::new()), "{selector}");
     }
-    assert_eq!(describe(&coverage(&pushes(), r#"{pod="b"}"#, &SampleLabelNames::default())), ["b 1x cart=8"]);
+    assert_eq!(describe(&coverage(&pushes(), r#"{pod="b"}"#, &SampleLabelNamesByService::default())), ["b 1x cart=8"]);
 }
 
 #[test]

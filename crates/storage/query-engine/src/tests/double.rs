@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_model::rows::{
-    OptionalSampleColumns, ProfileRow, RowsOfOneSeries, SampleBatch, SeriesLabelsAndTimeRange,
+    OptionalSampleColumns, ProfileRow, ProfilesOfOneSeries, SampleBatch, SeriesLabelsAndTimeRange,
 };
 use flamelake_model::{Labels, ProfileId, TimestampNs, label_name};
-use flamelake_symbols::SymbolDetailLevel;
-use flamelake_symbols::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource};
+use flamelake_symbols::{
+    FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolDetailLevel, SymbolSource,
+};
 
 use crate::{PartitionInfo, ProfileSource, ProfileSourceError};
 
@@ -164,7 +165,7 @@ impl SymbolSource for Symbols {
 struct Partition {
     info: PartitionInfo,
     entries: Arc<[SeriesLabelsAndTimeRange]>,
-    series: Vec<RowsOfOneSeries>,
+    series: Vec<ProfilesOfOneSeries>,
     symbols: Arc<Symbols>,
 }
 
@@ -191,10 +192,10 @@ fn partition(part: u32, service: &str, profiles: &[&TestProfile]) -> Partition {
     for profile in profiles {
         by_labels.entry(profile.labels.clone()).or_default().push(profile);
     }
-    let series: Vec<RowsOfOneSeries> =
+    let series: Vec<ProfilesOfOneSeries> =
         by_labels.into_iter().map(|(labels, list)| rows(labels, list, &mut symbols)).collect();
     let time = |row: &ProfileRow| TimestampNs(row.time_ns);
-    let entry = |rows: &RowsOfOneSeries| SeriesLabelsAndTimeRange {
+    let entry = |rows: &ProfilesOfOneSeries| SeriesLabelsAndTimeRange {
         labels: rows.labels.clone(),
         min_time: rows.profiles.iter().map(time).min().unwrap(),
         max_time: rows.profiles.iter().map(time).max().unwrap(),
@@ -216,9 +217,9 @@ fn partition(part: u32, service: &str, profiles: &[&TestProfile]) -> Partition {
     Partition { info, entries, series, symbols: Arc::new(symbols) }
 }
 
-fn rows(labels: Labels, mut profiles: Vec<&TestProfile>, symbols: &mut Symbols) -> RowsOfOneSeries {
+fn rows(labels: Labels, mut profiles: Vec<&TestProfile>, symbols: &mut Symbols) -> ProfilesOfOneSeries {
     profiles.sort_by_key(|profile| (profile.time_ns, profile.id));
-    let mut rows = RowsOfOneSeries { labels, ..RowsOfOneSeries::default() };
+    let mut rows = ProfilesOfOneSeries { labels, ..ProfilesOfOneSeries::default() };
     for profile in profiles {
         let start = rows.stacks.len() as u32;
         for sample in &profile.samples {

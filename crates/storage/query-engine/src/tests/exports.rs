@@ -1,8 +1,9 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
-use flamelake_model::top_k::{GlobalTopKTree, HeaviestNodesRequest, TopKSearchOutcome};
-use flamelake_pprof::UnsymbolisedLocations;
-use flamelake_pprof::{FlameGraphTruncationSummary, PprofBuilder, PprofMetadata, try_append_pprof_metadata};
+use flamelake_model::top_k::{HeaviestCallTreeNodes, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_pprof::{
+    FlameGraphCutoff, PprofBuilder, PprofMetadata, UnsymbolisedLocationPolicy, try_append_pprof_metadata,
+};
 
 use super::*;
 
@@ -40,8 +41,8 @@ fn sources(stacks: &[(String, i64, usize)]) -> Vec<Vec<TestProfile>> {
     (0..3).map(source).collect()
 }
 
-fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&GlobalTopKTree<1>>) -> Vec<u8> {
-    let shown = top_k.map(|top_k| top_k.visible_nodes_if_sendable().unwrap().into());
+fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&HeaviestCallTreeNodes<1>>) -> Vec<u8> {
+    let shown = top_k.map(|top_k| top_k.visible_paths_within_size_limit().unwrap().into());
     let query =
         PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter: filter.clone(), go_pgo: None, shown };
     match ask(source, &query).result {
@@ -56,13 +57,13 @@ fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
     builder
 }
 
-fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> GlobalTopKTree<1> {
+fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> HeaviestCallTreeNodes<1> {
     let demand = HeaviestNodesRequest::for_first_round(max_nodes);
     let query =
         PartialQuery::TreeSet { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
     let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
-    match GlobalTopKTree::from_server_results(
+    match HeaviestCallTreeNodes::search_server_results(
         [merger.finish().unwrap().result.into_tree_set().unwrap()],
         max_nodes,
         &demand,
@@ -72,10 +73,10 @@ fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
     }
 }
 
-fn expected(top_k: &GlobalTopKTree<1>) -> FlameGraphTruncationSummary {
-    FlameGraphTruncationSummary {
+fn expected(top_k: &HeaviestCallTreeNodes<1>) -> FlameGraphCutoff {
+    FlameGraphCutoff {
         total: top_k.root_total(),
-        threshold: top_k.smallest_total_in_flame_graph(),
+        threshold: top_k.smallest_visible_node_total(),
         nodes: top_k.node_count(),
     }
 }
@@ -116,7 +117,7 @@ proptest! {
         let partial = bytes.clone();
         let built = sum(std::iter::once(bytes.clone())).encode(Some(&meta));
         let decode = |bytes: &[u8]| (<Header as prost::Message>::decode(bytes).unwrap(), pprof_meaning(bytes));
-        if try_append_pprof_metadata(&mut bytes, UnsymbolisedLocations::RequireReencoding, |_| meta.clone()).is_ok() {
+        if try_append_pprof_metadata(&mut bytes, UnsymbolisedLocationPolicy::RequireReencoding, |_| meta.clone()).is_ok() {
             prop_assert_eq!(decode(&bytes), decode(&built));
         } else {
             prop_assert!(partial.is_empty() || pprof_meaning(&partial).iter().any(|sample| sample.ends_with(" 0")));

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flamelake_model::query::{ExemplarCandidate, UnmergedTimeSeriesPoint};
+use flamelake_model::query::{ExemplarCandidate, PartialTimeSeriesPoint};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Label, Labels, ProfileId, TimestampNs};
 
@@ -37,7 +37,7 @@ impl GroupPoints {
 
     pub(super) fn annotate(&mut self, bucket: u64, annotation: &Label) {
         let annotations = self.annotations.entry(bucket).or_default();
-        if annotations.insert(annotation.clone()) && annotations.len() > UnmergedTimeSeriesPoint::ANNOTATIONS_MAX {
+        if annotations.insert(annotation.clone()) && annotations.len() > PartialTimeSeriesPoint::ANNOTATIONS_MAX {
             annotations.pop_last();
         }
     }
@@ -64,7 +64,7 @@ impl GroupPoints {
     }
 
     /// Returns the points in order of time. The labels of `group_by` are removed from the exemplars.
-    pub(super) fn finish(mut self, grid: &TimeGrid, group_by: &[String]) -> Vec<UnmergedTimeSeriesPoint> {
+    pub(super) fn finish(mut self, grid: &TimeGrid, group_by: &[String]) -> Vec<PartialTimeSeriesPoint> {
         let mut exemplars: HashMap<u64, Vec<ExemplarCandidate>> = HashMap::new();
         for ((bucket, profile_id), candidate) in self.candidates {
             let timestamp = TimestampNs(candidate.time_ns).to_ms();
@@ -82,7 +82,7 @@ impl GroupPoints {
             .map(|(bucket, (sum, profiles))| {
                 let timestamp = grid.timestamp(bucket);
                 let annotations = self.annotations.remove(&bucket).unwrap_or_default().into_iter().collect();
-                UnmergedTimeSeriesPoint { timestamp, sum, profiles, exemplars: of(bucket), annotations }
+                PartialTimeSeriesPoint { timestamp, sum, profiles, exemplars: of(bucket), annotations }
             })
             .collect()
     }

@@ -29,7 +29,7 @@ const TESTED: u32 = IGNORED << 6;
 
 /// The function id that is used for a location that has only an address, and no function or line.
 pub(super) const UNNAMED: u32 = u32::MAX;
-/// Approximate number of rule evaluations in one call of [`StackFilterLocationMatcher::evaluate_next_batch`].
+/// Approximate number of rule evaluations in one call of [`StackFilterLocationMatcher::match_more_locations`].
 const TESTS_PER_STEP: usize = 512;
 
 #[derive(Clone, Debug, Default)]
@@ -41,7 +41,7 @@ pub(super) struct MatchedLocation {
 
 /// Whether a stack filter has been matched against all locations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FilterProgress {
+pub enum StackFilterProgress {
     /// Some locations may be left, so another batch is needed.
     Unfinished,
     /// All locations have been matched.
@@ -93,7 +93,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
             symbols,
             filter,
             service: profiled_service,
-            needs_origins: filter.needs_own_vs_library_classification(),
+            needs_origins: filter.depends_on_code_origin(),
             given,
             stacks,
             locations: Vec::new(),
@@ -103,8 +103,8 @@ impl<'a> StackFilterLocationMatcher<'a> {
         }
     }
 
-    /// Matches the next batch of locations. Call it until it returns [`FilterProgress::Finished`].
-    pub fn evaluate_next_batch(&mut self) -> FilterProgress {
+    /// Matches the next batch of locations. Call it until it returns [`StackFilterProgress::Finished`].
+    pub fn match_more_locations(&mut self) -> StackFilterProgress {
         self.tests = 0;
         for stack in self.stacks.len() as u32..self.symbols.stack_count() {
             let location = self.symbols.stack_location(stack);
@@ -112,11 +112,11 @@ impl<'a> StackFilterLocationMatcher<'a> {
             if slot(&mut self.locations, location).flags == 0 {
                 self.locations[location as usize] = self.match_location(location);
                 if self.tests >= TESTS_PER_STEP {
-                    return FilterProgress::Unfinished;
+                    return StackFilterProgress::Unfinished;
                 }
             }
         }
-        FilterProgress::Finished
+        StackFilterProgress::Finished
     }
 
     /// Applies the filter's rules to the frames of one location. As in pprof, `focus` and `ignore` rules are tested on all frames, even on

@@ -41,7 +41,7 @@ impl StackFilterLocationMatcher<'_> {
     }
 
     /// Returns a function that takes a stack id, and appends the stack's locations that the filter keeps to a vector, leaf first. Call this
-    /// only after [`evaluate_next_batch`](Self::evaluate_next_batch) has finished.
+    /// only after [`match_more_locations`](Self::match_more_locations) has finished.
     pub fn kept_locations_collector(&self) -> impl Fn(StackId, &mut Vec<LocationId>) {
         let stacks = self.match_stacks();
         move |stack, out| {

@@ -26,7 +26,7 @@ pub struct FilteredCallTree {
 }
 
 impl FilteredCallTree {
-    /// Builds the filtered tree. Call this only after [`StackFilterLocationMatcher::evaluate_next_batch`] has finished.
+    /// Builds the filtered tree. Call this only after [`StackFilterLocationMatcher::match_more_locations`] has finished.
     pub fn new(matcher: &StackFilterLocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         // Mark the stacks that pass the filter, and their ancestors. Parents have lower ids, so one backward pass is

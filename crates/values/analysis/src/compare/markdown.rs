@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use flamelake_model::function_series::SelfOrTotal;
 
-use super::result::{Comparison, FunctionCostChange, FunctionWithTooFewProfiles, LoadAdjustedChange};
+use super::result::{Comparison, FunctionCostChange, FunctionWithTooFewProfiles, TrafficAdjustedCostChange};
 use crate::amount::format_count_with_noun;
 use crate::finding::ReleaseVerdict;
 use crate::markup::{format_code, format_text, format_words};
@@ -32,7 +32,7 @@ impl Comparison {
             for FunctionWithTooFewProfiles {
                 function,
                 reason,
-                same_work: LoadAdjustedChange { before, after, .. },
+                same_work: TrafficAdjustedCostChange { before, after, .. },
                 ..
             } in &self.unjudged
             {
@@ -113,12 +113,12 @@ fn format_number(value: f64) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::result::ProfileSetTotals;
+    use super::super::result::ComparisonSideSummary;
     use super::*;
 
     /// A comparison in which one function shrank, one is new, and one could not be tested.
     pub(in super::super) fn example() -> Comparison {
-        let same_work = |before: f64, after: f64| LoadAdjustedChange {
+        let same_work = |before: f64, after: f64| TrafficAdjustedCostChange {
             change: after - before,
             low: after - before - 0.001,
             high: after - before + 0.001,
@@ -140,8 +140,11 @@ mod tests {
             same_work: same_work(0.0, 0.001),
             ..FunctionWithTooFewProfiles::default()
         };
-        let side =
-            |profiles, text: &str| ProfileSetTotals { profiles, text: text.to_owned(), ..ProfileSetTotals::default() };
+        let side = |profiles, text: &str| ComparisonSideSummary {
+            profiles,
+            text: text.to_owned(),
+            ..ComparisonSideSummary::default()
+        };
         Comparison {
             confidence: 0.95,
             baseline: side(200, "1.00 cores"),

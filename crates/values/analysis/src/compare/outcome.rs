@@ -1,7 +1,7 @@
 //! Decides whether a comparison passes a CI check that limits how much the cost may grow. The outcome is "slower", "not slower by more than
 //! the limit" or "cannot tell". Other code calls the check the *gate*, and its limit the *bound*.
 
-use super::result::{AmbiguousCostGrowth, Comparison, CostGrowthUpperBound};
+use super::result::{Comparison, CostGrowthUpperBound, SlowdownOrMoreTraffic};
 use crate::finding::ReleaseVerdict;
 use crate::judge::growth::describe_doubt;
 use crate::judge::significance::TestResult;
@@ -41,7 +41,7 @@ pub enum RegressionCheckOutcome<'a> {
     TooFew,
     /// Cannot tell: the cost of one kind of request grew evenly in all its functions. That may mean slower code, or only that there are
     /// more such requests.
-    InDoubt(&'a AmbiguousCostGrowth),
+    InDoubt(&'a SlowdownOrMoreTraffic),
     /// Cannot tell: the total cost grew by this fraction, and it is unknown how much of that is due to more requests.
     UnknownWork(f64),
 }
@@ -114,7 +114,7 @@ impl Comparison {
 
     /// Decides whether the candidate is slower than a CI check allows. `max_growth_fraction` is the allowed growth, as a fraction of the
     /// baseline's total cost.
-    pub fn check_cost_growth_limit(&self, max_growth_fraction: f64) -> RegressionCheckOutcome<'_> {
+    pub fn check_for_regression(&self, max_growth_fraction: f64) -> RegressionCheckOutcome<'_> {
         if let Some(failure) = self.find_cost_growth_above(max_growth_fraction) {
             return RegressionCheckOutcome::Slower(failure);
         }
@@ -140,7 +140,7 @@ impl Comparison {
 
     /// Describes in a few sentences whether the cost grew by more than `max_growth_fraction`, a fraction of the baseline's total.
     /// `quote_function_name` escapes function names for the output format.
-    pub fn describe_cost_growth_check(
+    pub fn check_and_describe_regression(
         &self,
         max_growth_fraction: f64,
         quote_function_name: impl Fn(&str) -> String,
@@ -148,7 +148,7 @@ impl Comparison {
         let most = format_percent(max_growth_fraction);
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let untested = format!("so few {noun}, chance was not ruled out.");
-        let outcome = match self.check_cost_growth_limit(max_growth_fraction) {
+        let outcome = match self.check_for_regression(max_growth_fraction) {
             RegressionCheckOutcome::Slower(ExcessiveCostGrowth { function, growth }) => {
                 let caveat = if self.tested == 0 { format!(" With {untested}") } else { String::new() };
                 let what = function.map_or_else(

@@ -13,7 +13,7 @@ use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 #[schemars(rename = "Side")]
-pub struct ProfileSetTotals {
+pub struct ComparisonSideSummary {
     /// Number of profiles.
     pub profiles: usize,
     /// The sum of all sample values. It wraps around on overflow.
@@ -51,7 +51,7 @@ pub struct RegressionVerdict {
 /// How the cost of a function changed for the same work, that is, after correcting for more or fewer requests.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "SameWork")]
-pub struct LoadAdjustedChange {
+pub struct TrafficAdjustedCostChange {
     /// The change as a fraction of the baseline's total.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. The interval holds for this function alone, and is not widened for testing many
@@ -96,7 +96,7 @@ pub struct FunctionCostChange {
     /// `p`, corrected for the number of functions tested.
     pub p_adjusted: f64,
     /// The change of the function's cost after correcting for more or fewer requests. The statistical test applies to this change.
-    pub same_work: LoadAdjustedChange,
+    pub same_work: TrafficAdjustedCostChange,
 }
 
 /// A function that could not be tested because there are too few profiles.
@@ -112,7 +112,7 @@ pub struct FunctionWithTooFewProfiles {
     /// A sentence that explains why the function was not tested.
     pub reason: String,
     /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
-    pub same_work: LoadAdjustedChange,
+    pub same_work: TrafficAdjustedCostChange,
 }
 
 /// A function's exact share of the total cost in the baseline and in the candidate, and its change without a statistical test.
@@ -127,7 +127,7 @@ pub struct FunctionCostShares {
     /// The share of the function's cost including callees, in the baseline and in the candidate.
     pub total: [f64; 2],
     /// The change of the function's cost after correcting for more or fewer requests. It is untested, so it may be due to chance.
-    pub same_work: LoadAdjustedChange,
+    pub same_work: TrafficAdjustedCostChange,
 }
 
 /// A function whose cost grew, and whose growth counts as a regression.
@@ -147,7 +147,7 @@ pub struct RegressedFunction {
 /// A function that costs more, but is not a regression.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Excused")]
-pub struct CostlierFunctionWithoutRegression {
+pub struct DismissedRegression {
     /// Name of the function.
     pub function: String,
     /// Why the growth does not count as a regression.
@@ -157,7 +157,7 @@ pub struct CostlierFunctionWithoutRegression {
 /// A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Doubt")]
-pub struct AmbiguousCostGrowth {
+pub struct SlowdownOrMoreTraffic {
     /// The function that handles these requests.
     pub function: String,
     /// The additional cost of this kind of request, as a fraction of the baseline's total cost. Growth that the other requests show too is
@@ -187,7 +187,7 @@ pub struct CostGrowthUpperBound {
 /// costs all changed by the same factor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "WorkChange")]
-pub struct EstimatedLoadChange {
+pub struct EstimatedTrafficChange {
     /// The estimated relative change: 0.2 means 20 % more requests or jobs than in the baseline.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. The interval allows for machines that differ in speed.
@@ -240,9 +240,9 @@ pub struct Comparison {
     /// The unit of the costs in this result (the fields `value` and `amount`), such as `cores`.
     pub value_unit: String,
     /// The profiles before the change.
-    pub baseline: ProfileSetTotals,
+    pub baseline: ComparisonSideSummary,
     /// The profiles after the change.
-    pub candidate: ProfileSetTotals,
+    pub candidate: ComparisonSideSummary,
     /// The relative change of the total cost. `None` if the baseline or the candidate has no profiles, or if the baseline has no cost.
     /// `work_change` and `same_work_change` are then `None` too.
     pub total_change: Option<f64>,
@@ -253,7 +253,7 @@ pub struct Comparison {
     pub same_work_change: Option<f64>,
     /// The estimated change in the number of requests or jobs, with its confidence interval. `None` if the profiles do not support an
     /// estimate, or if `same_load` is set.
-    pub work: Option<EstimatedLoadChange>,
+    pub work: Option<EstimatedTrafficChange>,
     /// How much of `same_work_change` is confirmed: the part that comes from functions whose change is statistically significant.
     pub confirmed_change: Option<f64>,
     /// The fraction of the cost that the query's stack filter has removed, in the baseline or in the candidate, whichever is larger.
@@ -282,9 +282,9 @@ pub struct Comparison {
     /// there were too few profiles for a test, their growth may be chance. Older servers do not send this list.
     pub regressions: Option<Vec<RegressedFunction>>,
     /// The functions that cost more but do not count as regressions, each with the reason. They cannot fail a CI check.
-    pub excused: Vec<CostlierFunctionWithoutRegression>,
+    pub excused: Vec<DismissedRegression>,
     /// The kind of request whose cost grew most, if it is unclear whether its code became slower or there were more such requests.
-    pub doubt: Option<AmbiguousCostGrowth>,
+    pub doubt: Option<SlowdownOrMoreTraffic>,
     /// The largest growth that is not a proven regression, if it is worth mentioning.
     pub suspicion: Option<SuspectedRegression>,
     /// An upper bound on the growth that the noise could hide. `None` if there are too few profiles for a test.

@@ -13,8 +13,7 @@ use super::function_tests::{FunctionTest, FunctionTests, PROFILES_MIN};
 use super::observations::ComparisonParameters;
 use super::order;
 use super::result::{
-    Comparison, CostGrowthUpperBound, CostlierFunctionWithoutRegression, RegressedFunction, RegressionVerdict,
-    SuspectedRegression,
+    Comparison, CostGrowthUpperBound, DismissedRegression, RegressedFunction, RegressionVerdict, SuspectedRegression,
 };
 use super::summary::WORK_NOTED;
 use super::table::{ComparisonRowScope, ComparisonTable, OWN, TOTAL, position};
@@ -24,7 +23,7 @@ use crate::finding::ReleaseVerdict;
 use crate::judge::call_paths::{Function, intersect, join_ranges};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, DOMINANT_SHARE, SHOWN_FRACTION_MIN};
 use crate::judge::explanation::CostGrowthExplanation;
-use crate::judge::growth::{CostGrowth, FleetResourceUsage, describe_indirect_growth};
+use crate::judge::growth::{AverageProcessUsage, CostGrowth, describe_indirect_growth};
 use crate::judge::handlers::grew_evenly;
 use crate::judge::kinds::CostHistory;
 use crate::judge::lead::{LeadFunction, SuspectFunction};
@@ -69,7 +68,7 @@ pub(super) fn prepare_contrast<'a>(
             true => reading.per_process / subject.to_display_rate(1.0).value,
             false => reading.sum as f64 / reading.profiles.max(1) as f64,
         };
-        let usage = FleetResourceUsage { per_process, processes: reading.processes.max(1.0) };
+        let usage = AverageProcessUsage { per_process, processes: reading.processes.max(1.0) };
         ContrastSide::new(&table.columns[side], usage, || table.own_code.clone())
     };
     let occasion = ContrastPurpose::Comparison { same_load: found.same_load };
@@ -130,9 +129,7 @@ impl<'a> Review<'a, '_> {
                 match objection_to_all.or_else(|| self.object(estimate, found.same_load)) {
                     None => blamed[by].push(estimate),
                     Some(objection) if by == shown && found.excused.len() < LISTED_MAX => {
-                        found
-                            .excused
-                            .push(CostlierFunctionWithoutRegression { function: self.work.name(estimate), objection });
+                        found.excused.push(DismissedRegression { function: self.work.name(estimate), objection });
                     }
                     Some(_) => {}
                 }
@@ -221,15 +218,15 @@ impl<'a> Review<'a, '_> {
         let SuspectFunction { function, growth } = suspect;
         let [before, after] = &self.work.table.columns;
         let new_nodes = function.paths.iter().flat_map(Range::clone).filter(|node| before.own(*node) <= 0.0);
-        let is_in_new_paths = new_nodes.map(|node| after.own(node)).sum::<f64>() * 2.0 > growth.excess_over_expected();
+        let is_in_new_paths = new_nodes.map(|node| after.own(node)).sum::<f64>() * 2.0 > growth.actual_minus_expected();
         let is_outweighed = || {
             let handlers = contrast.handlers.enclose(&self.work.table.call_paths, &function.paths);
             let net = self.work.measure(&join_ranges([handlers, function.paths.clone()].concat()));
             // If other code in the same request handlers became cheaper, that saving can cancel out this function's growth. Accept the
             // saving only if it is larger than sampling noise can explain.
             let samples_of_rest = net.actual + net.expected - growth.actual - growth.expected;
-            let saving = growth.excess_over_expected() - net.excess_over_expected();
-            net.excess_over_expected() < SHOWN_FRACTION_MIN * growth.excess_over_expected()
+            let saving = growth.actual_minus_expected() - net.actual_minus_expected();
+            net.actual_minus_expected() < SHOWN_FRACTION_MIN * growth.actual_minus_expected()
                 && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
         };
         // A function can wrongly seem slower because another one became faster. Traffic is estimated from the other code that serves the
@@ -264,7 +261,7 @@ impl<'a> Review<'a, '_> {
         let is_too_wide = |outer: &SuspectFunction<'_>| {
             let explains = |inner: &SuspectFunction<'_>| {
                 inner.function.depth > outer.function.depth
-                    && inner.growth.excess_over_expected() >= SHOWN_FRACTION_MIN * outer.growth.excess_over_expected()
+                    && inner.growth.actual_minus_expected() >= SHOWN_FRACTION_MIN * outer.growth.actual_minus_expected()
             };
             contrast.handlers.dispatches(&outer.function.paths) && suspects.iter().any(explains)
         };
@@ -354,7 +351,7 @@ impl<'a> Review<'a, '_> {
             return None;
         }
         let is_more_important = |proven: &LeadFunction<'_>| {
-            proven.measured.growth.excess_over_expected() >= lead.measured.growth.excess_over_expected()
+            proven.measured.growth.actual_minus_expected() >= lead.measured.growth.actual_minus_expected()
                 || proven.function.name == lead.function.name
                 || !intersect(&proven.source.function.paths, &lead.source.function.paths).is_empty()
         };

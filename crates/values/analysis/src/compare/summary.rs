@@ -7,8 +7,8 @@ use flamelake_model::function_series::SelfOrTotal;
 
 use super::outcome::ExcessiveCostGrowth;
 use super::result::{
-    Comparison, EstimatedLoadChange, LoadAdjustedChange, ProfileSetTotals, RegressedFunction, RegressionVerdict,
-    SuspectedRegression,
+    Comparison, ComparisonSideSummary, EstimatedTrafficChange, RegressedFunction, RegressionVerdict,
+    SuspectedRegression, TrafficAdjustedCostChange,
 };
 use crate::finding::ReleaseVerdict;
 use crate::judge::explanation::CostGrowthExplanation;
@@ -34,14 +34,14 @@ pub(super) const WORK_NOTED: f64 = 0.05;
 
 /// The function that the summary of a comparison blames for a proven or suspected regression.
 #[derive(Debug)]
-pub struct BlamedFunction<'a> {
+pub struct RegressionCulprit<'a> {
     /// The name of the function.
     pub name: &'a str,
     /// The explanation of the function's growth, to which the caller can add the source line.
     pub explanation: &'a mut CostGrowthExplanation,
 }
 
-impl LoadAdjustedChange {
+impl TrafficAdjustedCostChange {
     /// Formats the change of a function's cost relative to that function's cost in the baseline: `+30 %`, `new` or `gone`.
     pub fn format_relative_change(&self) -> String {
         match self.relative {
@@ -94,7 +94,11 @@ impl Comparison {
             ..
         }) = self.regressions.iter().flatten().next()
         {
-            sentences.push(format!("For {}, see {}.", escape_for_output(function), escape_for_output(&place.to_string())));
+            sentences.push(format!(
+                "For {}, see {}.",
+                escape_for_output(function),
+                escape_for_output(&place.to_string())
+            ));
         }
         sentences.extend(suspicion);
         if self.tested == 0 {
@@ -120,7 +124,7 @@ impl Comparison {
     }
 
     fn state_work(&self) -> Option<String> {
-        let interval = |work: EstimatedLoadChange| {
+        let interval = |work: EstimatedTrafficChange| {
             format!("{} to {}", format_percent_change(work.low), format_percent_change(work.high))
         };
         Some(match (self.work_change, self.work) {
@@ -182,13 +186,13 @@ impl Comparison {
 
     /// Returns the function that the summary blames for a proven or suspected regression, with the explanation of its growth. The caller
     /// adds the source line to that explanation.
-    pub fn blamed_function_mut(&mut self) -> Option<BlamedFunction<'_>> {
+    pub fn regression_culprit_mut(&mut self) -> Option<RegressionCulprit<'_>> {
         let first_regression = self.regressions.iter_mut().flatten().next();
         match (&mut self.release, first_regression, &mut self.suspicion) {
             (Some(RegressionVerdict { verdict: ReleaseVerdict::Fail, function, explanation, .. }), ..)
             | (_, Some(RegressedFunction { function, explanation: Some(explanation), .. }), _)
             | (.., Some(SuspectedRegression { function, explanation, .. })) => {
-                Some(BlamedFunction { name: function.as_str(), explanation })
+                Some(RegressionCulprit { name: function.as_str(), explanation })
             }
             _ => None,
         }
@@ -249,7 +253,7 @@ impl Comparison {
         let sides = [&self.baseline, &self.candidate];
         let [before, after] = sides.map(|side| side.reading.processes.round().max(1.0));
         let counts = format!("{after} against {before}");
-        let per_process = |side: &ProfileSetTotals| side.reading.per_process;
+        let per_process = |side: &ComparisonSideSummary| side.reading.per_process;
         match (self.per_profile, self.per_process, before == after) {
             (true, ..) if sides.iter().any(|side| side.profiles > 1) => " per profile".to_owned(),
             (true, ..) | (_, false, true) => String::new(),
@@ -294,7 +298,7 @@ impl Comparison {
             ..0.0 => format!("{side} costs {} less", format_percent(change)),
             _ => format!("{side} costs {} more", format_percent(change)),
         };
-        let describe = |(name, change): &(&str, &LoadAdjustedChange)| {
+        let describe = |(name, change): &(&str, &TrafficAdjustedCostChange)| {
             format!("{} {} ({}{})", quote(name), change.format_relative_change(), change.text, self.cost_scope_suffix())
         };
         let list = named.iter().map(describe).collect::<Vec<_>>().join(", ");
@@ -310,8 +314,8 @@ impl Comparison {
 
     /// Returns the functions that best explain `change`, the overall change of cost. The second result is the number of all functions that
     /// changed, including those that are not returned.
-    fn choose_named(&self, change: f64) -> (Vec<(&str, &LoadAdjustedChange)>, usize) {
-        let mut all: Vec<(&str, &LoadAdjustedChange)> = match self.tested {
+    fn choose_named(&self, change: f64) -> (Vec<(&str, &TrafficAdjustedCostChange)>, usize) {
+        let mut all: Vec<(&str, &TrafficAdjustedCostChange)> = match self.tested {
             0 => self.unjudged.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
             _ => self.changed.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
         };
@@ -324,7 +328,7 @@ impl Comparison {
         if let (SelfOrTotal::Total, Some(&(_, largest))) = (self.by, all.first()) {
             // A slower function and all its callers gain the same absolute cost. To single out the slower function, choose the one whose
             // growth is largest relative to its previous cost.
-            let proportion = |one: &LoadAdjustedChange| one.relative.map_or(f64::INFINITY, f64::abs);
+            let proportion = |one: &TrafficAdjustedCostChange| one.relative.map_or(f64::INFINITY, f64::abs);
             all.retain(|(_, one)| one.change / largest.change >= EXPLAINS);
             all.sort_by(|(_, left), (_, right)| proportion(right).total_cmp(&proportion(left)));
             all.truncate(1);

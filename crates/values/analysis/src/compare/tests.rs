@@ -233,7 +233,7 @@ fn what_has_too_few_profiles_is_not_judged() {
         &OPTIONS,
     );
     let summary = "Neither side has profiles.".to_owned();
-    let side = ProfileSetTotals { text: "0".to_owned(), ..ProfileSetTotals::default() };
+    let side = ComparisonSideSummary { text: "0".to_owned(), ..ComparisonSideSummary::default() };
     let baseline = side.clone();
     let candidate = side;
     assert_eq!(

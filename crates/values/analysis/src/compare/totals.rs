@@ -1,7 +1,7 @@
 //! Computes the total cost of the baseline and of the candidate, either for all processes together, per process or per profile.
 
 use super::observations::{ComparisonParameters, ComparisonSide};
-use super::result::{Comparison, ProfileSetTotals};
+use super::result::{Comparison, ComparisonSideSummary};
 use crate::amount::format_aggregated_value;
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 
@@ -45,7 +45,14 @@ pub(super) fn compare_totals(sides: [&ComparisonSide; 2], setup: &ComparisonPara
         let profiles = reading.profiles as usize;
         let total = reading.sum;
         let name = sides[side].name.clone();
-        ProfileSetTotals { profiles, total, name, reading, value, text: format_aggregated_value(value, &value_unit) }
+        ComparisonSideSummary {
+            profiles,
+            total,
+            name,
+            reading,
+            value,
+            text: format_aggregated_value(value, &value_unit),
+        }
     });
     let total_change = (has_both && baseline.value > 0.0).then(|| candidate.value.max(0.0) / baseline.value - 1.0);
     let mut notes = Vec::new();

@@ -1,6 +1,6 @@
 //! Computes the overall change in traffic with a confidence interval, and decides whether it is precise enough to correct costs with it.
 
-use super::result::EstimatedLoadChange;
+use super::result::EstimatedTrafficChange;
 use super::work::{Work, WorkSource};
 use crate::judge::significance::TestResult;
 use crate::judge::subject::MeasuredResource;
@@ -24,7 +24,7 @@ pub(super) fn state_work(
     subject: Option<MeasuredResource>,
     process_weight: f64,
     confidence: f64,
-) -> Option<EstimatedLoadChange> {
+) -> Option<EstimatedTrafficChange> {
     if work.source != WorkSource::Controls {
         return None;
     }
@@ -44,10 +44,10 @@ pub(super) fn state_work(
     // frequent, and `by_all_controls` assumes that they became slower. The confidence interval covers both.
     let low = by_kinds.min(by_all_controls) / reach.exp();
     let high = by_kinds.max(by_all_controls) * reach.exp();
-    Some(EstimatedLoadChange { change: by_kinds - 1.0, low: low - 1.0, high: high - 1.0 })
+    Some(EstimatedTrafficChange { change: by_kinds - 1.0, low: low - 1.0, high: high - 1.0 })
 }
 
-impl EstimatedLoadChange {
+impl EstimatedTrafficChange {
     /// Whether the estimated change in traffic is precise enough to be used for correcting costs.
     pub(super) fn is_precise(self) -> bool {
         1.0 + self.high <= WIDTH_MAX * (1.0 + self.low)

@@ -7,7 +7,7 @@ use flamelake_model::stack_filter::SourceLineInFunction;
 
 use super::FunctionCostTable;
 use crate::amount::format_aggregated_value;
-use crate::cost::{SampleCost, SelfAndTotalCost};
+use crate::cost::{RawAndWeightedCost, SelfAndTotalCost};
 use crate::overview::FunctionWithHottestLine;
 use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
 use crate::report::{SourceFileLine, SourceLineCost};
@@ -16,7 +16,7 @@ use crate::report::{SourceFileLine, SourceLineCost};
 struct LineCosts<'a> {
     start_line: i64,
     costs: SelfAndTotalCost,
-    inlined: BTreeMap<&'a str, SampleCost>,
+    inlined: BTreeMap<&'a str, RawAndWeightedCost>,
 }
 
 /// The costs of one function's source lines, keyed by file name and line number.

@@ -15,12 +15,12 @@ const SAMPLE: i64 = 10_000_000;
 /// The speed of the machine in each run, in percent.
 const SPEEDS: [i64; 6] = [100, 102, 99, 101, 98, 100];
 
-fn setup() -> BenchmarkCheckSettings {
-    BenchmarkCheckSettings {
+fn setup() -> BenchmarkRegressionSettings {
+    BenchmarkRegressionSettings {
         unit: "nanoseconds".to_owned(),
         profile_type: CPU.to_owned(),
         bound: 0.05,
-        ..BenchmarkCheckSettings::default()
+        ..BenchmarkRegressionSettings::default()
     }
 }
 
@@ -128,7 +128,7 @@ fn a_well_known_library_is_own_code_in_its_own_benchmarks() {
     };
     let own_code = ApplicationFunctions::from_names(builds[1].iter().flat_map(|run| run.whole.names()).filter(is_own));
     let [old, new] = builds;
-    let report = compare_benchmark_runs(old, new, &BenchmarkCheckSettings { own_code, ..setup() });
+    let report = compare_benchmark_runs(old, new, &BenchmarkRegressionSettings { own_code, ..setup() });
     assert_eq!(report.benchmarks[0].function, "github.com/sirupsen/logrus.looksValid");
 }
 
@@ -188,7 +188,7 @@ fn a_filter_that_drops_most_of_the_cost_is_in_the_headline() {
         let filter = |(run, kept): (BenchmarkRun, BenchmarkRun)| BenchmarkRun { filtered: kept.whole, ..run };
         Vec::from_iter(checkout("#.pb", tax).into_iter().zip(kept).map(filter))
     };
-    let text = compare_benchmark_runs(build(100), build(175), &BenchmarkCheckSettings { bound: 0.1, ..setup() })
+    let text = compare_benchmark_runs(build(100), build(175), &BenchmarkRegressionSettings { bound: 0.1, ..setup() })
         .to_markdown();
     assert!(text.starts_with("### Flamelake: not slower (the filter left out 92 % of the cost)\n"), "{text}");
 }

@@ -24,14 +24,14 @@ impl BenchmarkCheckReport {
         let Some(worst) = self.benchmarks.first() else {
             return "Cannot tell: the builds have no benchmark in common.".to_owned();
         };
-        let outcome = worst.comparison.describe_cost_growth_check(self.bound, &quote_name);
+        let outcome = worst.comparison.check_and_describe_regression(self.bound, &quote_name);
         if !self.has_several_benchmarks() {
             return outcome;
         }
         let count = |outcome: &str| self.benchmarks.iter().filter(|it| it.outcome == outcome).count();
         let all = format_count_with_noun(self.benchmarks.len(), "benchmark");
         let name = quote_name(&worst.name);
-        match worst.comparison.check_cost_growth_limit(self.bound) {
+        match worst.comparison.check_for_regression(self.bound) {
             RegressionCheckOutcome::Slower(_) => format!("{} of {all} got slower. {name}: {outcome}", count("slower")),
             RegressionCheckOutcome::NotSlower(_) => {
                 let highs = self.benchmarks.iter().filter_map(|it| it.comparison.ceiling).map(|ceiling| ceiling.high);
@@ -123,7 +123,7 @@ impl BenchmarkReport {
     /// Returns the outcome in a few words, for an allowed growth of `allowed_growth_fraction`. If noise prevents a decision, the text
     /// includes the largest growth that is still possible.
     pub fn describe_outcome(&self, allowed_growth_fraction: f64) -> String {
-        match self.comparison.check_cost_growth_limit(allowed_growth_fraction) {
+        match self.comparison.check_for_regression(allowed_growth_fraction) {
             RegressionCheckOutcome::TooNoisy { high, .. } => {
                 format!("cannot tell, up to {}", format_percent_change(high))
             }

@@ -41,7 +41,7 @@ fn piece(hour: i64, measure: AggregationMethod, profiles: u64, functions: &[(&st
         let labels = BTreeMap::from([("handler".to_owned(), name.to_owned())]);
         let series = vec![Some(value)];
         let sums = vec![Some(sum(value))];
-        report.groups.push(LabelGroupRow { labels, reading: reading(value), share: 0.0, series, sums });
+        report.groups.push(GroupByResultRow { labels, reading: reading(value), share: 0.0, series, sums });
     }
     report
 }

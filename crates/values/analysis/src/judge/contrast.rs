@@ -10,7 +10,7 @@ use flamelake_model::package::{CodeOrigin, origin_of};
 use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
 use super::controls::{ExpectedCost, KindPart};
 use super::explanation::CostGrowthExplanation;
-use super::growth::{CostGrowth, FleetResourceUsage, NoVerdictReason, format_rate};
+use super::growth::{AverageProcessUsage, CostGrowth, NoVerdictReason, format_rate};
 use super::handlers::{Handlers, NEW_CODE_SHARE_MIN};
 use super::kinds::{CostHistory, WorkKind, learn_kinds};
 use super::lead::{LeadFinder, LeadFunction, OWN_CODE_SHARE_MIN, SuspectFunction};
@@ -126,7 +126,7 @@ pub(crate) struct DetectedRegression {
 /// One of the two sets of profiles that are compared: the baseline or the candidate.
 pub(crate) struct ContrastSide<'a> {
     pub(crate) column: CostColumn,
-    pub(crate) usage: FleetResourceUsage,
+    pub(crate) usage: AverageProcessUsage,
     /// The additional uncertainty of the costs because processes are still warming up after their start, as a relative variance.
     pub(crate) warm_up_variance: f64,
     /// The sample counts of a few individual processes. The list can be empty. It is loaded only if a function is suspected of a
@@ -141,7 +141,7 @@ impl<'a> ContrastSide<'a> {
     /// Creates a baseline or a candidate from its total sample counts, without the samples of individual processes.
     pub(crate) fn new(
         column: &CostColumn,
-        usage: FleetResourceUsage,
+        usage: AverageProcessUsage,
         read_own_code: impl FnOnce() -> ApplicationFunctions + 'a,
     ) -> Self {
         Self {
@@ -208,7 +208,7 @@ impl<'a> Contrast<'a> {
     /// cores.
     fn count_least(&self, bar: Bar) -> f64 {
         let candidate = &self.sides[1];
-        let share_of_rate_min = self.subject.rate_min() / candidate.usage.fleet_total();
+        let share_of_rate_min = self.subject.rate_min() / candidate.usage.total_of_all_processes();
         self.subject.share_min().max(share_of_rate_min).max(bar.of_total) * candidate.column.total()
     }
 
@@ -236,7 +236,7 @@ impl<'a> Contrast<'a> {
         // Application code that allocates more also makes the garbage collector busier. The growth of the runtime may then be large enough
         // to be reported, while that of the responsible application function is not. So search again with a lower minimum growth.
         if let Some(runtime) = leads.first().filter(|lead| lead.is_side_effect()) {
-            let least_of_cause = least.min(OWN_CODE_SHARE_MIN * runtime.measured.growth.excess_over_expected());
+            let least_of_cause = least.min(OWN_CODE_SHARE_MIN * runtime.measured.growth.actual_minus_expected());
             let leads_with_cause = self.choose_leads(self.list_suspects(bar, least_of_cause));
             if leads_with_cause.first().is_some_and(|lead| lead.is_own) {
                 return Ok(leads_with_cause);
@@ -294,7 +294,7 @@ impl<'a> Contrast<'a> {
         Ok(Some(DetectedRegression {
             function,
             measured: self.name_in_profiles(lead.measured.function),
-            growth: lead.measured.growth.times(candidate.usage.fleet_total() / candidate.column.total()),
+            growth: lead.measured.growth.times(candidate.usage.total_of_all_processes() / candidate.column.total()),
             others,
             explanation: lead.explanation.clone(),
             basis: self.describe_basis(&lead.measured),
@@ -343,10 +343,10 @@ impl<'a> Contrast<'a> {
         let background = self.call_paths.list_background();
         let requests = self.grown.iter().filter(|(node, _)| !contains(&background, *node));
         let large = requests.filter(|(_, growth)| {
-            growth.actual >= DOUBT_FACTOR * growth.expected && growth.excess_over_expected() >= least
+            growth.actual >= DOUBT_FACTOR * growth.expected && growth.actual_minus_expected() >= least
         });
         let (node, growth) =
-            large.max_by(|left, right| left.1.excess_over_expected().total_cmp(&right.1.excess_over_expected()))?;
+            large.max_by(|left, right| left.1.actual_minus_expected().total_cmp(&right.1.actual_minus_expected()))?;
         Some((self.call_paths.name(*node), *growth))
     }
 
@@ -426,7 +426,7 @@ impl<'a> Contrast<'a> {
         let expectation = self.expect(function);
         let growth_in = |column: &CostColumn| expectation.growth_in(&expectation.judged, column);
         let growth @ CostGrowth { actual, expected } = growth_in(after);
-        let excess = growth.excess_over_expected();
+        let excess = growth.actual_minus_expected();
         // Some of the function's call paths have no unchanged code to be compared with. They are assumed not to have grown.
         let whole = after.cost_of_paths(&function.paths);
         let suspect =
@@ -468,7 +468,7 @@ impl<'a> Contrast<'a> {
         // A growth that fades over time is only a warm-up. After a start, a just-in-time compiler is busy for minutes, and cold code and
         // cold caches cost extra.
         let level = |period: Option<&CostColumn>| {
-            period.map_or(0.0, |column| growth_in(column).excess_over_expected() / column.total())
+            period.map_or(0.0, |column| growth_in(column).actual_minus_expected() / column.total())
         };
         let fades = || level(self.periods.last()) < (1.0 - SHOWN_FRACTION_MIN) * level(self.periods.first());
         let is_early = matches!(self.occasion, ContrastPurpose::Release { is_early: true, .. });
@@ -526,7 +526,7 @@ impl<'a> Contrast<'a> {
 
     /// Whether most of a function's additional cost has only moved there from other call paths.
     pub(crate) fn has_moved(&self, SuspectFunction { function, growth }: &SuspectFunction<'_>) -> bool {
-        self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.excess_over_expected() / 2.0
+        self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.actual_minus_expected() / 2.0
     }
 
     /// Whether `function` may only seem to have grown by `factor`, because the reference code that it is compared with became faster. Two

@@ -40,7 +40,7 @@ impl CostGrowthExplanation {
 
     /// Returns a stack filter that keeps only the stacks through the callee with the additional cost. Query the function's source lines
     /// with it, and pass them to [`Self::set_blamed_line`]. The filter is empty if there is no such callee.
-    pub fn blamed_callee_filter(&self) -> String {
+    pub fn stack_filter_for_costly_callee(&self) -> String {
         match self.callee() {
             "" => String::new(),
             callee => format_filter_term("focus", &format!("name:{callee}")),

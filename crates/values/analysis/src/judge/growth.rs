@@ -8,16 +8,16 @@ use crate::percent::format_percent;
 
 /// The average resource usage of a set of processes within a time span.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct FleetResourceUsage {
+pub struct AverageProcessUsage {
     /// The average usage of one process, such as CPU nanoseconds per second.
     pub per_process: f64,
     /// The average number of processes that ran at the same time.
     pub processes: f64,
 }
 
-impl FleetResourceUsage {
+impl AverageProcessUsage {
     /// Returns the average usage of all processes together.
-    pub fn fleet_total(self) -> f64 {
+    pub fn total_of_all_processes(self) -> f64 {
         self.per_process * self.processes
     }
 }
@@ -33,14 +33,14 @@ pub struct CostGrowth {
 
 impl CostGrowth {
     /// Returns the actual cost minus the expected cost.
-    pub fn excess_over_expected(self) -> f64 {
+    pub fn actual_minus_expected(self) -> f64 {
         self.actual - self.expected
     }
 
     /// Returns the relative growth: the additional cost divided by the mean of the actual and the expected cost. For example, a cost that
     /// tripled gives 1, and a new function gives 2.
     pub(crate) fn rise(self) -> f64 {
-        self.excess_over_expected() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
+        self.actual_minus_expected() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
     }
 
     /// Whether the function had practically no cost before: at most a thousandth of its cost now. Exactly 0 is not required, because a few

@@ -53,7 +53,7 @@ impl SuspectFunction<'_> {
     /// Scores how well this function explains a regression. The score is high if the function has much additional cost and little other
     /// cost. It is the squared z-score of the additional cost, considering only sampling noise.
     fn score(&self) -> f64 {
-        self.growth.excess_over_expected().powi(2) / (self.growth.actual + self.growth.expected)
+        self.growth.actual_minus_expected().powi(2) / (self.growth.actual + self.growth.expected)
     }
 
     /// Whether the paths `inside`, a subset of the function's paths, have most of its additional cost.
@@ -61,7 +61,7 @@ impl SuspectFunction<'_> {
         let share_inside =
             before.cost_of_paths(inside) / before.cost_of_paths(&self.function.paths).max(f64::MIN_POSITIVE);
         let excess_inside = after.cost_of_paths(inside) - share_inside * self.growth.expected;
-        excess_inside > MOST * self.growth.excess_over_expected()
+        excess_inside > MOST * self.growth.actual_minus_expected()
     }
 }
 
@@ -132,7 +132,7 @@ impl<'a> LeadFinder<'a, '_> {
         // `shared_cost` is the cost of those stacks. But nearly all functions call into the runtime. So if the cause is in the runtime and
         // `other` is application code, `shared_cost` must be most of the additional cost of `other`.
         if lead.is_side_effect() && self.own_code.contains(other.function) {
-            return shared_cost > MOST * other.growth.excess_over_expected();
+            return shared_cost > MOST * other.growth.actual_minus_expected();
         }
         shared_cost > 0.0 || other.function.name == lead.source.function.name
     }
@@ -190,7 +190,7 @@ impl<'a> LeadFinder<'a, '_> {
         if source.growth.is_new() || self.find_cause(source).is_some() {
             return false;
         }
-        let excess = source.growth.excess_over_expected();
+        let excess = source.growth.actual_minus_expected();
         let is_caller_large = after.cost_of_paths(&caller.paths) - excess > CALLER_SIZE_MAX * excess;
 
         let mut cost_of_calls = 0.0;
@@ -320,7 +320,7 @@ impl<'a> LeadFinder<'a, '_> {
         let new_callees = self.replaced.new.iter().filter(|(new, old)| {
             let saved = old.map_or(0.0, |old| before.cost_of(&call_paths.subtree(old)) * growth_of_work);
             contains(&function.paths, call_paths.parent(*new))
-                && cost(*new) - saved > MOST * measured.growth.excess_over_expected()
+                && cost(*new) - saved > MOST * measured.growth.actual_minus_expected()
         });
         let new_callee = new_callees.max_by(|left, right| cost(left.0).total_cmp(&cost(right.0)));
         let name_of = |node: Option<usize>| node.map_or("", |node| call_paths.name(node)).to_owned();
@@ -334,7 +334,7 @@ impl<'a> LeadFinder<'a, '_> {
         };
         let library_calls = (1..call_paths.count_nodes()).filter(is_library_call);
         let growths = library_calls.map(|node| (node, excess.cost_of(&call_paths.subtree(node))));
-        let library = self.find_largest_above(growths, MOST * measured.growth.excess_over_expected());
+        let library = self.find_largest_above(growths, MOST * measured.growth.actual_minus_expected());
 
         CostGrowthExplanation {
             cause,
@@ -351,9 +351,9 @@ impl<'a> LeadFinder<'a, '_> {
 /// function that probably triggers this activity is moved to the front.
 fn put_own_code_first(leads: &mut [LeadFunction<'_>]) {
     let Some(first) = leads.first().filter(|first| first.is_side_effect()) else { return };
-    let least = OWN_CODE_SHARE_MIN * first.measured.growth.excess_over_expected();
+    let least = OWN_CODE_SHARE_MIN * first.measured.growth.actual_minus_expected();
     let is_cause = |lead: &LeadFunction<'_>| {
-        lead.is_own && lead.explanation.cause.is_none() && lead.measured.growth.excess_over_expected() >= least
+        lead.is_own && lead.explanation.cause.is_none() && lead.measured.growth.actual_minus_expected() >= least
     };
     if let Some(position) = leads.iter().position(is_cause) {
         leads[..=position].rotate_right(1);
@@ -377,7 +377,7 @@ fn find_caller_of_new<'a>(
         let growth_below: f64 = calls_from_outside.map(|path| excess.cost_of(path)).sum();
         !other.growth.is_new()
             && growth_below >= NEARLY_ALL * excess.total()
-            && other.growth.expected <= CALLER_SIZE_MAX * other.growth.excess_over_expected()
+            && other.growth.expected <= CALLER_SIZE_MAX * other.growth.actual_minus_expected()
     };
     suspects.iter().filter(is_close_caller).map(|caller| caller.function).max_by_key(|function| function.depth)
 }

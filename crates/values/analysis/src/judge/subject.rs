@@ -2,7 +2,7 @@
 
 use flamelake_model::is_gauge_profile_type;
 
-use crate::kind::{is_same_measurement, most_common_profile_type};
+use crate::kind::{are_equivalent_profile_types, conventional_profile_type_id};
 
 const MIB: f64 = 1_048_576.0;
 
@@ -27,7 +27,7 @@ pub enum MeasuredResource {
 
 /// A cost per second in the unit that users see.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct DisplayRate {
+pub struct RateWithUnit {
     /// The rate, in `unit`.
     pub value: f64,
     /// `cores`, `seconds/s` or `bytes/s`.
@@ -41,7 +41,7 @@ impl MeasuredResource {
     /// Returns the resource that the profile type with this ID measures. Returns `None` for a type that is not checked for regressions or
     /// leaks.
     pub fn from_profile_type(profile_type: &str) -> Option<Self> {
-        let is = |kind: &str| is_same_measurement(profile_type, most_common_profile_type(kind));
+        let is = |kind: &str| are_equivalent_profile_types(profile_type, conventional_profile_type_id(kind));
         let mut parts = profile_type.split(':');
         let [name, sample_type, unit] = [(); 3].map(|()| parts.next().unwrap_or_default().replace(['_', '-'], ""));
         match () {
@@ -58,11 +58,11 @@ impl MeasuredResource {
     }
 
     /// Converts a cost in the profile's unit per second to its display unit, for example CPU nanoseconds per second to cores.
-    pub fn to_display_rate(self, nanoseconds_or_bytes_per_second: f64) -> DisplayRate {
+    pub fn to_display_rate(self, nanoseconds_or_bytes_per_second: f64) -> RateWithUnit {
         match self {
-            Self::Cpu => DisplayRate { value: nanoseconds_or_bytes_per_second / 1e9, unit: "cores" },
-            Self::Wall => DisplayRate { value: nanoseconds_or_bytes_per_second / 1e9, unit: "seconds/s" },
-            _ => DisplayRate { value: nanoseconds_or_bytes_per_second, unit: "bytes/s" },
+            Self::Cpu => RateWithUnit { value: nanoseconds_or_bytes_per_second / 1e9, unit: "cores" },
+            Self::Wall => RateWithUnit { value: nanoseconds_or_bytes_per_second / 1e9, unit: "seconds/s" },
+            _ => RateWithUnit { value: nanoseconds_or_bytes_per_second, unit: "bytes/s" },
         }
     }
 

@@ -74,7 +74,7 @@ fn a_missing_kind_falls_back_only_to_its_family() {
     assert_eq!(resolve("cpu", &[OTLP_WALL, GO_HEAP]), Ok(Vec::new()));
     assert_eq!(resolve("", &[GO_HEAP, NODE_HEAP]), Ok(owned(&[GO_HEAP, NODE_HEAP])));
     assert_eq!(resolve("", &[OTLP_WALL, GO_HEAP]), Ok(owned(&[OTLP_WALL])));
-    assert_eq!([most_common_profile_type("heap"), most_common_profile_type("bananas")], [GO_HEAP, CPU]);
+    assert_eq!([conventional_profile_type_id("heap"), conventional_profile_type_id("bananas")], [GO_HEAP, CPU]);
 }
 
 #[test]
@@ -113,10 +113,10 @@ fn all_types_of_a_kind_are_states_or_none_is() {
     for known in &KNOWN {
         for sample_type in known.sample_types {
             let id = format!("{}:{sample_type}:{}::", known.names[0], parts(known.usual)[2]);
-            assert!(is_same_measurement(&id, known.usual), "{id}");
+            assert!(are_equivalent_profile_types(&id, known.usual), "{id}");
         }
     }
-    assert!(!is_same_measurement("allocations:space:bytes::", GO_HEAP));
+    assert!(!are_equivalent_profile_types("allocations:space:bytes::", GO_HEAP));
 }
 
 #[test]
@@ -129,15 +129,15 @@ fn one_of_two_equal_measurements_is_preferred() {
         (CPU, CPU, [false, false]),
     ] {
         assert_eq!(
-            [supersedes_profile_type(one, other), supersedes_profile_type(other, one)],
+            [is_preferred_over_duplicate(one, other), is_preferred_over_duplicate(other, one)],
             expected,
             "{one} {other}"
         );
     }
     assert!(
-        is_same_or_similar_measurement(CPU, SAMPLES)
-            && !is_same_or_similar_measurement(CPU, OTLP_WALL)
-            && !is_same_or_similar_measurement(GO_HEAP, GO_ALLOC)
+        are_related_profile_types(CPU, SAMPLES)
+            && !are_related_profile_types(CPU, OTLP_WALL)
+            && !are_related_profile_types(GO_HEAP, GO_ALLOC)
     );
 }
 

@@ -1,6 +1,6 @@
 //! Instructions, per SDK, for enabling the kinds of profile that a service does not send.
 
-use super::MissingProfileKind;
+use super::ProfilingSetupHint;
 use super::topic::ProfileCategory;
 
 /// The labels whose values name an SDK.
@@ -53,11 +53,11 @@ const OTHER_PROFILERS: &[(ProfileCategory, &str)] = &[(
 
 /// Lists the kinds of profile that the service's SDK supports but that are not in `received_categories`, each with instructions for
 /// enabling it. `sdk_label_values` are the service's values of [`SDK_LABELS`], which identify the SDK.
-pub fn list_missing_profile_kinds(
+pub fn hints_for_missing_profiles(
     service: &str,
     sdk_label_values: &[&str],
     received_categories: &[ProfileCategory],
-) -> Vec<MissingProfileKind> {
+) -> Vec<ProfilingSetupHint> {
     let is_used = |sdk: &&Sdk| sdk_label_values.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);
     let describe = |&(topic, how): &(ProfileCategory, &str)| {
@@ -68,7 +68,7 @@ pub fn list_missing_profile_kinds(
             ProfileCategory::Memory => "memory in use",
             ProfileCategory::Goroutines | ProfileCategory::Other => "goroutines",
         };
-        MissingProfileKind { service: service.to_owned(), topic, text: format!("No profile of {what}. {how}") }
+        ProfilingSetupHint { service: service.to_owned(), topic, text: format!("No profile of {what}. {how}") }
     };
     advice.iter().filter(|(topic, _)| !received_categories.contains(topic)).map(describe).collect()
 }
@@ -79,18 +79,18 @@ mod tests {
 
     #[test]
     fn advice_is_for_the_sdk_and_for_what_is_missing() {
-        let python = list_missing_profile_kinds(
+        let python = hints_for_missing_profiles(
             "recs",
             &["com.grafana.pyroscope/python"],
             &[ProfileCategory::Cpu, ProfileCategory::Memory],
         );
         assert!(python.len() == 1 && python[0].text.contains("oncpu=False"), "{python:?}");
         assert_eq!(
-            list_missing_profile_kinds("shop", &["gospy"], &[ProfileCategory::Cpu, ProfileCategory::Waiting]).len(),
+            hints_for_missing_profiles("shop", &["gospy"], &[ProfileCategory::Cpu, ProfileCategory::Waiting]).len(),
             3
         );
         assert_eq!(
-            list_missing_profile_kinds("native", &[], &[ProfileCategory::Cpu])[0].topic,
+            hints_for_missing_profiles("native", &[], &[ProfileCategory::Cpu])[0].topic,
             ProfileCategory::Waiting
         );
     }

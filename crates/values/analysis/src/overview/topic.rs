@@ -6,9 +6,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::kind::{
-    ProfileTypeGroup, group_equivalent_profile_types, is_same_or_similar_measurement, most_common_profile_type,
+    EquivalentProfileTypes, are_related_profile_types, conventional_profile_type_id, group_equivalent_profile_types,
 };
-use crate::reading::rate_unit_and_conversion_factor;
+use crate::reading::rate_unit_of;
 use crate::type_name::sample_unit_of;
 
 /// The labels that can name the endpoint, such as an HTTP route, that was being served when a sample was taken. They are in order of
@@ -51,10 +51,10 @@ pub enum ProfileCategory {
 
 impl ProfileCategory {
     /// Returns the topic under which the service overview shows a kind of measurement.
-    pub fn from_type_group(group: &ProfileTypeGroup) -> Self {
+    pub fn from_profile_types(group: &EquivalentProfileTypes) -> Self {
         let id = &group.types[0];
-        let is_like = |name: &str| is_same_or_similar_measurement(most_common_profile_type(name), id);
-        let unit = ProfileType::parse(id).map(|id| rate_unit_and_conversion_factor(&id).name).unwrap_or_default();
+        let is_like = |name: &str| are_related_profile_types(conventional_profile_type_id(name), id);
+        let unit = ProfileType::parse(id).map(|id| rate_unit_of(&id).name).unwrap_or_default();
         match unit.as_str() {
             "cores" => Self::Cpu,
             "seconds/s" => Self::Waiting,
@@ -69,14 +69,14 @@ impl ProfileCategory {
 
 /// Returns the kinds of measurement among `profile_type_ids`, sorted by topic. If a profile has both a count and another unit, the count is
 /// left out. For example, a mutex profile's delay is listed, but its number of contentions is not.
-pub fn group_types_for_overview(profile_type_ids: &[String]) -> Vec<ProfileTypeGroup> {
+pub fn group_types_for_overview(profile_type_ids: &[String]) -> Vec<EquivalentProfileTypes> {
     let is_count = |id: &str| sample_unit_of(id) == "count";
     let has_amount = |id: &str| {
         profile_type_ids.iter().any(|other| !is_count(other) && other.split(':').next() == id.split(':').next())
     };
     let mut kinds = group_equivalent_profile_types(profile_type_ids);
     kinds.retain(|kind| !(is_count(&kind.types[0]) && has_amount(&kind.types[0])));
-    kinds.sort_by_key(ProfileCategory::from_type_group);
+    kinds.sort_by_key(ProfileCategory::from_profile_types);
     kinds
 }
 
@@ -96,8 +96,8 @@ pub fn profile_kind_title(measurement_name: &str) -> &str {
 
 /// Whether a kind of measurement, such as wall-clock time, includes idle threads that wait for work. The idle time of those threads then
 /// hides the waiting that slows requests down.
-pub fn includes_idle_thread_time(kind: &ProfileTypeGroup) -> bool {
-    ProfileCategory::from_type_group(kind) == ProfileCategory::Waiting && !is_lock_wait_measurement(&kind.name)
+pub fn includes_idle_thread_time(kind: &EquivalentProfileTypes) -> bool {
+    ProfileCategory::from_profile_types(kind) == ProfileCategory::Waiting && !is_lock_wait_measurement(&kind.name)
 }
 
 /// Whether the kind of measurement with this name, such as `mutex`, covers only the time spent waiting for locks.

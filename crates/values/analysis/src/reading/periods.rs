@@ -37,7 +37,7 @@ const USUAL_INTERVAL_MS: f64 = 15_000.0;
 
 /// Consecutive pushes of one process within one time step of a chart, and the time that these pushes represent.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct ConsecutivePushes {
+pub struct ProfilingPeriod {
     /// When the first profile began.
     pub first_ms: i64,
     /// When the last profile began.
@@ -66,7 +66,7 @@ pub struct ConsecutivePushes {
     closing_ms: i64,
 }
 
-impl ConsecutivePushes {
+impl ProfilingPeriod {
     /// Returns the length of the time that the profiles represent, in milliseconds.
     pub(crate) fn represented_duration_ms(&self) -> i64 {
         self.until_ms - self.from_ms
@@ -164,7 +164,7 @@ impl Rhythm<'_> {
     }
 }
 
-/// Computes how much time the pushes of one process represent. It returns one [`ConsecutivePushes`] for each summary of consecutive pushes.
+/// Computes how much time the pushes of one process represent. It returns one [`ProfilingPeriod`] for each summary of consecutive pushes.
 /// The caller fills in each period's `sum`. No period extends far beyond `range_end_ms`, the end of the queried range.
 ///
 /// A sampling rule may have kept only the fraction `kept_share` of the profiles. Each kept profile then also represents the dropped
@@ -174,7 +174,7 @@ pub(super) fn hold_summaries(
     are_states: bool,
     kept_share: f64,
     range_end_ms: i64,
-) -> Vec<ConsecutivePushes> {
+) -> Vec<ProfilingPeriod> {
     let sampled = Sampled::new(summaries, kept_share);
     let rhythm = Rhythm(summaries, sampled);
     let measured_ms = length(&unite(summaries.iter().map(|summary| (summary.first_ms, summary.end_ms))));
@@ -190,7 +190,7 @@ pub(super) fn hold_summaries(
         let until_ms = first_ms;
         let opening_ms = 0;
         let closing_ms = 0;
-        let mut period = ConsecutivePushes {
+        let mut period = ProfilingPeriod {
             first_ms,
             last_ms,
             from_ms,
@@ -238,8 +238,8 @@ pub(super) fn hold_summaries(
 
 /// Computes how much time the pushes of a pool represent, as [`hold_summaries`] does for one process. A pool is a precomputed sum over many
 /// similar processes. All its profiles have the given `weight`.
-pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ConsecutivePushes> {
-    let mut periods: Vec<ConsecutivePushes> = Vec::with_capacity(summaries.len());
+pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ProfilingPeriod> {
+    let mut periods: Vec<ProfilingPeriod> = Vec::with_capacity(summaries.len());
     for (at, &ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in
         summaries.iter().enumerate()
     {
@@ -247,7 +247,7 @@ pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> 
             summaries.get(at + 1).map(|next| next.first_ms).filter(|next_ms| *next_ms - end_ms <= end_ms - last_ms);
         // This sum covers many processes, which stop profiling at different times, so its last period has no clear end. Choose the end so
         // that as many processes run at once as in the previous period.
-        let even_ms = |before: &ConsecutivePushes| {
+        let even_ms = |before: &ProfilingPeriod| {
             first_ms
                 + (before.represented_duration_ms() as f64 * duration_ns as f64 / before.duration_ns.max(1) as f64)
                     as i64
@@ -258,7 +258,7 @@ pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> 
         let sum = 0;
         let opening_ms = 0;
         let closing_ms = 0;
-        periods.push(ConsecutivePushes {
+        periods.push(ProfilingPeriod {
             first_ms,
             last_ms,
             from_ms,
@@ -277,7 +277,7 @@ pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> 
 
 /// Computes how much time each hourly sum of profiles represents, as [`hold_summaries`] does for ordinary pushes. Such a sum already
 /// records that time. The total duration of its profiles shows how many processes ran in that time.
-pub(super) fn hold_hourly(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ConsecutivePushes> {
+pub(super) fn hold_hourly(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ProfilingPeriod> {
     let period = |&ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
         let from_ms = first_ms;
         let until_ms = if duration_ns > 0 { end_ms } else { first_ms };
@@ -285,7 +285,7 @@ pub(super) fn hold_hourly(summaries: &[ConsecutivePushesSummary], weight: f64) -
         let sum = 0;
         let opening_ms = 0;
         let closing_ms = 0;
-        ConsecutivePushes {
+        ProfilingPeriod {
             first_ms,
             last_ms,
             from_ms,
@@ -307,9 +307,9 @@ pub(super) fn hold_hourly(summaries: &[ConsecutivePushesSummary], weight: f64) -
 ///
 /// For example, suppose that a process pushes every 15 s, and first pushes 10 s into a span. Its first period is then extended back to the
 /// start of the span.
-pub(super) fn extend_to_edges(periods: &mut [&mut ConsecutivePushes], range_end_ms: i64) -> Vec<(i64, i64)> {
+pub(super) fn extend_to_edges(periods: &mut [&mut ProfilingPeriod], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));
-    let span_of = |period: &ConsecutivePushes| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
+    let span_of = |period: &ProfilingPeriod| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
     // For each span of profiled time, find when its last profile ended, but no later than the end of the queried range. That moment decides
     // which processes were still running at the end.
     //

@@ -1,8 +1,8 @@
 //! Computes rates, averages and sums over time, with one value for each time step of a chart.
 
-use super::{AggregatedProfileValues, AggregationMethod, GroupTally, ProcessPushHistory, TimeSteps};
+use super::{AggregationMethod, GroupTally, ProcessPushHistory, ProfileAggregator, TimeSteps};
 
-impl AggregatedProfileValues {
+impl ProfileAggregator {
     /// The time steps that the series of the total and of all groups share.
     pub fn time_steps(&self) -> TimeSteps {
         self.steps

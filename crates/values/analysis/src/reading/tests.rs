@@ -3,7 +3,7 @@
 mod charts;
 mod money;
 
-use flamelake_model::coverage::{ConsecutivePushesSummary, PushSummariesOfProcess};
+use flamelake_model::coverage::{ConsecutivePushesSummary, ProcessProfilingActivity};
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::{TimeRange, TimestampMs};
 use proptest::prelude::*;
@@ -39,16 +39,10 @@ fn process(pod: &str) -> Labels {
     Labels::from_pairs([("service_name", "shop"), ("pod", pod)])
 }
 
-fn read(
-    type_id: &str,
-    pushes: &[Push],
-    seconds: i64,
-    group_by: &[&str],
-    step_ms: Option<i64>,
-) -> AggregatedProfileValues {
+fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms: Option<i64>) -> ProfileAggregator {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let steps = TimeSteps::new(range, step_ms);
-    let mut coverage = PushSummaries::new(steps.push_summary_resolution_ms());
+    let mut coverage = ProfilingActivity::new(steps.push_summary_resolution_ms());
     for push in pushes {
         for (at, (handler, value)) in push.values.iter().enumerate() {
             let label = |name: &&str| {
@@ -64,14 +58,15 @@ fn read(
             let groups =
                 vec![SampleSumsOfLabelGroup { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
             let processes =
-                vec![PushSummariesOfProcess { labels: process(push.pod), summaries: vec![summary], groups }];
-            coverage.merge(PushSummaries { processes, ..PushSummaries::new(steps.push_summary_resolution_ms()) });
+                vec![ProcessProfilingActivity { labels: process(push.pod), summaries: vec![summary], groups }];
+            coverage
+                .merge(ProfilingActivity { processes, ..ProfilingActivity::new(steps.push_summary_resolution_ms()) });
         }
     }
-    let mut sample_labels = SampleLabelNames::default();
+    let mut sample_labels = SampleLabelNamesByService::default();
     sample_labels.insert("shop", "handler");
     let group_by = group_by.iter().map(|name| (*name).to_owned()).collect();
-    AggregatedProfileValues::new(
+    ProfileAggregator::new(
         vec![coverage],
         ProfileAggregationParams { profile_type: ProfileType::parse(type_id).unwrap(), steps, group_by, sample_labels },
     )
@@ -86,7 +81,7 @@ fn assert_near(value: f64, expected: f64, part: f64) {
     assert!((value - expected).abs() <= expected.abs() * part + 1e-9, "{value} is not {expected}");
 }
 
-fn values(readings: &AggregatedProfileValues) -> Vec<(String, f64)> {
+fn values(readings: &ProfileAggregator) -> Vec<(String, f64)> {
     let name =
         |group: &GroupByValues| group.iter().map(|value| value.as_deref().unwrap_or("-")).collect::<Vec<_>>().join(" ");
     readings
@@ -100,7 +95,7 @@ fn named(expected: &[(&str, f64)]) -> Vec<(String, f64)> {
     expected.iter().map(|(name, value)| ((*name).to_owned(), *value)).collect()
 }
 
-fn kinds(readings: &AggregatedProfileValues) -> Vec<String> {
+fn kinds(readings: &ProfileAggregator) -> Vec<String> {
     readings.caveats().into_iter().map(|note| note.kind).collect()
 }
 
@@ -267,8 +262,8 @@ fn many_agents_that_profile_all_the_time_need_one_query() {
 }
 
 /// Computes the value of some pushes from weight groups, in the same way as a table of functions does.
-fn by_weight_groups(readings: &AggregatedProfileValues, pushes: &[Push]) -> f64 {
-    let of_weight_group = |weight_group: EqualWeightProfiles| {
+fn by_weight_groups(readings: &ProfileAggregator, pushes: &[Push]) -> f64 {
+    let of_weight_group = |weight_group: ProfileWeightGroup| {
         let is_member = |push: &&Push| {
             let holds = |(from, to): &(i64, i64)| (*from..=*to).contains(&(START_MS + push.time_ms));
             let id = fingerprint_process(&process(push.pod));
@@ -292,7 +287,7 @@ fn a_function_has_the_weight_of_its_own_profiles() {
 
 #[test]
 fn rates_have_the_unit_of_what_was_measured() {
-    let unit = |id: &str| rate_unit_and_conversion_factor(&ProfileType::parse(id).unwrap()).name;
+    let unit = |id: &str| rate_unit_of(&ProfileType::parse(id).unwrap()).name;
     let ids = [CPU, "wall:cpu:nanoseconds::", "process_cpu:wall:nanoseconds::", "off_cpu:off_cpu:nanoseconds::"];
     assert_eq!(ids.map(unit), ["cores", "cores", "seconds/s", "seconds/s"]);
     assert_eq!(["memory:alloc_space:bytes::", "process_cpu:samples:count::"].map(unit), ["bytes/s", "count/s"]);

@@ -75,8 +75,8 @@ fn are_twins(one: &ProcessPushHistory, other: &ProcessPushHistory) -> bool {
     let same_place = pod.or(host);
     let describes_profiler = |name: &str| {
         name == SERVICE_NAME
-            || WellKnownLabelKind::Profiler.applies_to_label_name(name)
-            || Host.applies_to_label_name(name)
+            || WellKnownLabelKind::Profiler.includes_label_name(name)
+            || Host.includes_label_name(name)
             || name.starts_with("__")
             || name.ends_with("scope.version")
     };

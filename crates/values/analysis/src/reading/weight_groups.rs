@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use flamelake_model::process::{PushTimeRangesMs, fingerprint_process};
 
-use super::{AggregatedProfileValues, AggregationMethod, ConsecutivePushes, ProcessPushHistory};
+use super::{AggregationMethod, ProcessPushHistory, ProfileAggregator, ProfilingPeriod};
 
 /// Maximum number of weight groups per profile type, because each needs its own query. If there would be more, the weights within a group
 /// may differ by more than usual.
@@ -31,7 +31,7 @@ const INTERVAL_MIN_MS: f64 = 1000.0;
 /// Profiles of one type that have about the same weight in a rate or an average. A query adds them up, and multiplies the sum by one
 /// `factor`.
 #[derive(Clone, Debug, PartialEq)]
-pub struct EqualWeightProfiles {
+pub struct ProfileWeightGroup {
     /// The index of the group's profile type in the list of types that the query read.
     pub part: usize,
     /// Which pushes belong to the group. For each process, identified by the hash of its labels, it has the time ranges of those pushes.
@@ -53,7 +53,7 @@ struct PushRun {
 }
 
 impl PushRun {
-    fn new(period: &ConsecutivePushes, weight: f64) -> Self {
+    fn new(period: &ProfilingPeriod, weight: f64) -> Self {
         let pushes = period.pushes as f64;
         let sum = period.sum as f64;
         Self { first_ms: period.first_ms, pushes, weights: pushes * weight, sum, weighted_sum: sum * weight }
@@ -76,14 +76,14 @@ impl PushRun {
     }
 }
 
-impl AggregatedProfileValues {
+impl ProfileAggregator {
     /// Sorts the profiles into groups of about equal weight, leaving out those whose sum is 0. Multiplying each group's sum by its
     /// `factor`, and adding the results, gives the value of [`total`](Self::total).
-    pub fn group_profiles_by_weight(&self) -> Vec<EqualWeightProfiles> {
+    pub fn group_profiles_by_weight(&self) -> Vec<ProfileWeightGroup> {
         (0..self.parts).flat_map(|part| self.weight_groups_of(part)).collect()
     }
 
-    fn weight_groups_of(&self, part: usize) -> Vec<EqualWeightProfiles> {
+    fn weight_groups_of(&self, part: usize) -> Vec<ProfileWeightGroup> {
         let mut members = Vec::new();
         for process in self.processes.iter().filter(|process| process.part == part) {
             let id = fingerprint_process(&process.labels);
@@ -120,7 +120,7 @@ impl AggregatedProfileValues {
                 _ => ranges.push((from_ms, to_ms)),
             }
         }
-        let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| EqualWeightProfiles {
+        let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| ProfileWeightGroup {
             part,
             ranges: (floors.len() > 1).then_some(ranges),
             // Use the mean weight of the group's profiles. Their weights differ slightly, but the mean still gives the group's exact total.
@@ -132,7 +132,7 @@ impl AggregatedProfileValues {
     /// Splits the pushes of a process into runs of about equal weight. A new run starts where the push interval or the profile duration
     /// changes. A single late push does not start a run, because a separate query for it is not worth the cost.
     fn split_into_runs(&self, process: &ProcessPushHistory) -> Vec<PushRun> {
-        let weight = |period: &ConsecutivePushes| {
+        let weight = |period: &ProfilingPeriod| {
             if self.measure == AggregationMethod::Sum { 1.0 } else { self.weight(process, period) }
         };
         let mut runs: Vec<PushRun> =
@@ -152,7 +152,7 @@ impl AggregatedProfileValues {
 pub(super) fn weigh_snapshots(processes: &mut [ProcessPushHistory]) {
     let interval = |process: &ProcessPushHistory| {
         let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();
-        let interval_ms = process.periods.iter().map(ConsecutivePushes::process_ms).sum::<f64>() / pushes as f64;
+        let interval_ms = process.periods.iter().map(ProfilingPeriod::process_ms).sum::<f64>() / pushes as f64;
         (pushes > 1 && interval_ms >= INTERVAL_MIN_MS).then_some(interval_ms)
     };
     let mut known: Vec<f64> = processes.iter().filter_map(interval).collect();

@@ -8,7 +8,7 @@ use std::ops::RangeInclusive;
 
 use flamelake_model::label_name;
 
-use super::{ConsecutivePushes, ProcessPushHistory};
+use super::{ProcessPushHistory, ProfilingPeriod};
 
 /// The time allowed for a profile to reach the server after it ends. If the next profile of a process takes longer, the process counts as
 /// stopped.
@@ -52,7 +52,7 @@ impl RateWindows {
     }
 
     /// Returns the time range from the first to the last push that contributes to any window. Returns `None` if no push does.
-    pub fn first_and_last_push_ms(&self) -> Option<RangeInclusive<i64>> {
+    pub fn needed_profile_times_ms(&self) -> Option<RangeInclusive<i64>> {
         self.spans.pushes_within(&self.windows).map(|(first_ms, last_ms)| first_ms..=last_ms)
     }
 
@@ -89,8 +89,8 @@ struct Span {
 }
 
 impl Span {
-    fn of(period: &ConsecutivePushes) -> Self {
-        let ConsecutivePushes { first_ms, last_ms, sum, .. } = *period;
+    fn of(period: &ProfilingPeriod) -> Self {
+        let ProfilingPeriod { first_ms, last_ms, sum, .. } = *period;
         // Profiles without a duration are not extrapolated over gaps. Their total is spread over the time from the first push to the last.
         let is_timed = period.represented_duration_ms() > 0;
         let (from, until) = if is_timed { (period.from_ms, period.until_ms) } else { (first_ms - 1, last_ms) };
@@ -335,48 +335,48 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 #[cfg(test)]
 mod tests {
     use flamelake_model::coverage::{
-        ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, SampleSumsOfLabelGroup,
+        ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup,
     };
-    use flamelake_model::process::SampleLabelNames;
+    use flamelake_model::process::SampleLabelNamesByService;
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
 
     use super::*;
-    use crate::reading::{AggregatedProfileValues, ProfileAggregationParams, TimeSteps};
+    use crate::reading::{ProfileAggregationParams, ProfileAggregator, TimeSteps};
 
     /// A time long after all pushes, in seconds.
     const LATER: i64 = 100_000;
 
     /// A process that uses one unit per millisecond, and profiles `duration` seconds of every `interval`.
-    fn process(start: i64, end: i64, interval: i64, duration: i64) -> PushSummariesOfProcess {
+    fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessProfilingActivity {
         let summaries = (start..end)
             .step_by(interval as usize)
             .map(|at| ConsecutivePushesSummary::from_single_profile(at * 1000, duration * 1_000_000_000));
         let summaries: Vec<ConsecutivePushesSummary> = summaries.collect();
         let sums = (0..summaries.len() as u32).map(|at| (at, duration * 1000)).collect();
-        PushSummariesOfProcess {
+        ProcessProfilingActivity {
             labels: Labels::default(),
             summaries,
             groups: vec![SampleSumsOfLabelGroup { group: Vec::new(), sums }],
         }
     }
 
-    fn read_coverage(processes: &[PushSummariesOfProcess]) -> AggregatedProfileValues {
+    fn read_coverage(processes: &[ProcessProfilingActivity]) -> ProfileAggregator {
         let scope = ProfileAggregationParams {
             profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
             steps: TimeSteps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
             group_by: Vec::new(),
-            sample_labels: SampleLabelNames::default(),
+            sample_labels: SampleLabelNamesByService::default(),
         };
-        AggregatedProfileValues::new(
-            vec![PushSummaries { processes: processes.to_vec(), ..PushSummaries::new(1) }],
+        ProfileAggregator::new(
+            vec![ProfilingActivity { processes: processes.to_vec(), ..ProfilingActivity::new(1) }],
             scope,
         )
     }
 
     /// The units per millisecond of all processes together. They form one cohort if cells are longer than a millisecond.
-    fn rates(processes: &[PushSummariesOfProcess], ends: &[i64], window: i64, now: i64, cell_ms: i64) -> Vec<f64> {
+    fn rates(processes: &[ProcessProfilingActivity], ends: &[i64], window: i64, now: i64, cell_ms: i64) -> Vec<f64> {
         let readings = read_coverage(processes);
-        let processes = readings.push_histories();
+        let processes = readings.profiled_processes();
         let windows = RateWindows::new(processes, ends, window * 1000, now * 1000);
         let all: Vec<usize> = (0..processes.len()).collect();
         let cohorts: Vec<TimeBucketWeights> = all
@@ -394,7 +394,7 @@ mod tests {
         (start_ms..=end_ms).step_by(step_ms).collect()
     }
 
-    fn rate(processes: &[PushSummariesOfProcess], end: i64, window: i64, now: i64) -> Option<f64> {
+    fn rate(processes: &[ProcessProfilingActivity], end: i64, window: i64, now: i64) -> Option<f64> {
         rates(processes, &[end * 1000], window, now, 1).first().copied()
     }
 

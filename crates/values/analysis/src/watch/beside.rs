@@ -1,7 +1,7 @@
 //! Compares the total cost of processes of an old and a new version that run at the same time. Both get similar traffic, so a higher cost
 //! of the new processes means slower code. This detects a uniform slowdown of all code without request counts.
 
-use super::fleet::{ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS};
+use super::fleet::{ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS};
 use crate::judge::contrast::STANDARD_ERRORS_MIN;
 use crate::judge::growth::CostGrowth;
 use crate::judge::noise::{Variance, WeightedLevels};
@@ -21,7 +21,7 @@ pub(super) fn compare_processes(
     // Logarithms turn the ratio of the costs into a difference of two means, whose standard error is easy to estimate.
     let logs = fleets.map(|fleet| -> Vec<f64> {
         let running =
-            fleet.processes.iter().filter(|process| process.time_in(span) + USAGE_INTERVAL_MS >= span.length_ms());
+            fleet.processes.iter().filter(|process| process.time_in(span) + USAGE_HISTORY_STEP_MS >= span.length_ms());
         running.map(|process| (process.amount_in(span) / process.time_in(span) as f64).ln()).collect()
     });
     let counts = logs.each_ref().map(|logs| logs.len() as f64);
@@ -31,8 +31,8 @@ pub(super) fn compare_processes(
     // The new processes may cost more only because a load balancer moved requests to them from the old processes. That would not change the
     // combined cost of old and new processes. So require that the combined cost has grown since the release.
     let [before, after] = [
-        TimeSpan::new(since_ms - 2 * USAGE_INTERVAL_MS, since_ms),
-        TimeSpan::new(span.from_ms, span.from_ms + 2 * USAGE_INTERVAL_MS),
+        TimeSpan::new(since_ms - 2 * USAGE_HISTORY_STEP_MS, since_ms),
+        TimeSpan::new(span.from_ms, span.from_ms + 2 * USAGE_HISTORY_STEP_MS),
     ]
     .map(|span| fleets[0].amount_in(span) + fleets[1].amount_in(span));
     let factor = (rows[1].mean() - rows[0].mean()).exp();
@@ -40,6 +40,6 @@ pub(super) fn compare_processes(
     (counts[0].min(counts[1]) >= PROCESSES_MIN && factor.ln() >= STANDARD_ERRORS_MIN * error && has_sum_grown)
         .then_some(
             CostGrowth { actual: 1.0, expected: 1.0 / factor }
-                .times(fleets[1].average_resource_usage_in(span).fleet_total()),
+                .times(fleets[1].average_resource_usage_in(span).total_of_all_processes()),
         )
 }

@@ -9,20 +9,20 @@ use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
 
 use crate::judge::call_paths::join_ranges;
-use crate::judge::growth::FleetResourceUsage;
+use crate::judge::growth::AverageProcessUsage;
 use crate::judge::own_code::ApplicationFunctions;
-use crate::reading::{AggregatedProfileValues, ConsecutivePushes};
+use crate::reading::{ProfileAggregator, ProfilingPeriod};
 
-/// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`ProcessUsagePoint`] per
+/// The background checks divide time into intervals of this length, called *cells*. A process has at most one [`ProcessCostInInterval`] per
 /// cell.
-pub const USAGE_INTERVAL_MS: i64 = 10 * MINUTE_MS;
+pub const USAGE_HISTORY_STEP_MS: i64 = 10 * MINUTE_MS;
 /// The first profiles of a new version are left out of regression checks for this long. During that time, its caches are cold and
 /// just-in-time compilers are busy.
 pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
 /// The longest gap in a version's profiles that does not count as a pause. A period without such a pause is called a *run* of the version.
 pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 
-/// Identifies a ten-minute interval. It is the interval's start in Unix milliseconds, divided by [`USAGE_INTERVAL_MS`].
+/// Identifies a ten-minute interval. It is the interval's start in Unix milliseconds, divided by [`USAGE_HISTORY_STEP_MS`].
 pub type IntervalIndex = i64;
 
 /// A time range in Unix milliseconds. The end is exclusive.
@@ -95,9 +95,9 @@ impl ProfileSelection {
 /// A callback that returns the merged stacks of the selected profiles.
 pub type ReadCallTreeFn<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
 
-/// The total cost of one process in one ten-minute interval ([`USAGE_INTERVAL_MS`]).
+/// The total cost of one process in one ten-minute interval ([`USAGE_HISTORY_STEP_MS`]).
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct ProcessUsagePoint {
+pub struct ProcessCostInInterval {
     /// The time that the profiles in this interval represent.
     pub span: TimeSpan,
     /// The number of profiles that the process pushed in this interval.
@@ -107,9 +107,9 @@ pub struct ProcessUsagePoint {
     pub value: f64,
 }
 
-impl ProcessUsagePoint {
+impl ProcessCostInInterval {
     pub(super) fn cell(&self) -> IntervalIndex {
-        self.span.from_ms.div_euclid(USAGE_INTERVAL_MS)
+        self.span.from_ms.div_euclid(USAGE_HISTORY_STEP_MS)
     }
 }
 
@@ -119,7 +119,7 @@ pub struct ProcessUsageHistory {
     /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push are left out.
     pub labels: Labels,
     /// One point for each ten-minute interval in which the process has profiles, oldest first. Never empty.
-    pub points: Vec<ProcessUsagePoint>,
+    pub points: Vec<ProcessCostInInterval>,
 }
 
 impl ProcessUsageHistory {
@@ -174,14 +174,14 @@ impl ServiceUsageHistory {
     }
 
     /// Like [`new`](Self::new), but takes the processes from `profile_values`, which must summarise pushes in intervals of
-    /// [`USAGE_INTERVAL_MS`]. `is_gauge` is true for snapshot values such as memory in use.
+    /// [`USAGE_HISTORY_STEP_MS`]. `is_gauge` is true for snapshot values such as memory in use.
     pub fn from_profile_values(
         selector: Selector,
-        profile_values: &AggregatedProfileValues,
+        profile_values: &ProfileAggregator,
         is_gauge: bool,
         version_label_names: &[String],
     ) -> Self {
-        let processes = profile_values.push_histories().iter().map(|process| ProcessUsageHistory {
+        let processes = profile_values.profiled_processes().iter().map(|process| ProcessUsageHistory {
             labels: process.labels.clone(),
             points: to_points(&process.periods, is_gauge),
         });
@@ -217,7 +217,7 @@ impl ServiceUsageHistory {
         let differing = self.differing_labels();
         let mut groups = BTreeMap::<Vec<&str>, Vec<ProcessUsageHistory>>::new();
         let names = Vec::from_iter(
-            WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_IDENTITY)
+            WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS)
                 .filter(|name| differing.contains(name)),
         );
         for process in &self.processes {
@@ -235,7 +235,7 @@ impl ServiceUsageHistory {
     }
 
     /// The labels that all processes have with the same value.
-    pub fn shared_labels(&self) -> Labels {
+    pub fn labels_common_to_all_processes(&self) -> Labels {
         self.processes
             .iter()
             .map(|process| process.labels.clone())
@@ -252,7 +252,7 @@ impl ServiceUsageHistory {
         Self { selector, version_label, processes }
     }
 
-    fn points(&self) -> impl Iterator<Item = &ProcessUsagePoint> {
+    fn points(&self) -> impl Iterator<Item = &ProcessCostInInterval> {
         self.processes.iter().flat_map(|process| &process.points)
     }
 
@@ -263,10 +263,10 @@ impl ServiceUsageHistory {
 
     /// Returns the average resource use per process, such as CPU time per second, and the average number of running processes within
     /// `span`. Time in which no process ran is left out of both averages.
-    pub fn average_resource_usage_in(&self, span: TimeSpan) -> FleetResourceUsage {
+    pub fn average_resource_usage_in(&self, span: TimeSpan) -> AverageProcessUsage {
         let process_ms = self.time_in(span) as f64;
         let covered_ms = count_covered_ms(self.points().map(|point| point.span.intersection(span))).max(1) as f64;
-        FleetResourceUsage {
+        AverageProcessUsage {
             per_process: self.amount_in(span) * 1000.0 / process_ms.max(1.0),
             processes: process_ms / covered_ms,
         }
@@ -294,7 +294,7 @@ impl ServiceUsageHistory {
             [first, _, .., last] => running_ms as f64 / (last.until_ms - first.until_ms) as f64,
             _ => 1.0,
         };
-        self.average_resource_usage_in(span).fleet_total() * duty
+        self.average_resource_usage_in(span).total_of_all_processes() * duty
     }
 
     /// Detects that the processes were replaced during `span`. That is the case if most processes that run at its end started within it.
@@ -307,7 +307,7 @@ impl ServiceUsageHistory {
                 .filter(|uptime| uptime.contains(span.until_ms))
         };
         let starts =
-            || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - USAGE_INTERVAL_MS);
+            || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - USAGE_HISTORY_STEP_MS);
         starts().min().filter(|_| starts().count() * 2 > running().count())
     }
 
@@ -318,7 +318,7 @@ impl ServiceUsageHistory {
 
     /// The labels in which the processes differ.
     fn differing_labels(&self) -> BTreeSet<&str> {
-        let shared = self.shared_labels();
+        let shared = self.labels_common_to_all_processes();
         let all = self.processes.iter().flat_map(|process| process.labels.iter());
         all.map(|label| &*label.name).filter(|name| shared.get(name).is_none()).collect()
     }
@@ -355,7 +355,7 @@ impl ServiceUsageHistory {
 /// Returns the name of a process's environment, such as `prod/eu`. It joins the values of the labels that say where the process is
 /// deployed, and is empty without such labels.
 pub fn environment_name_from_labels(labels: &Labels) -> String {
-    WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_IDENTITY)
+    WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS)
         .filter_map(|name| labels.get(name))
         .collect::<Vec<_>>()
         .join("/")
@@ -377,21 +377,21 @@ pub(super) fn count_covered_ms(spans: impl Iterator<Item = TimeSpan>) -> i64 {
     join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(TimeSpan::length_ms).sum()
 }
 
-fn to_points(periods: &[ConsecutivePushes], are_states: bool) -> Vec<ProcessUsagePoint> {
-    let point = |periods: &[ConsecutivePushes]| {
+fn to_points(periods: &[ProfilingPeriod], are_states: bool) -> Vec<ProcessCostInInterval> {
+    let point = |periods: &[ProfilingPeriod]| {
         let from_ms = periods[0].first_ms;
         let pushes = periods.iter().map(|period| period.pushes).sum::<u64>();
-        let held_ms: i64 = periods.iter().map(ConsecutivePushes::represented_duration_ms).sum();
+        let held_ms: i64 = periods.iter().map(ProfilingPeriod::represented_duration_ms).sum();
         let until_ms = periods.iter().map(|period| period.until_ms).max().unwrap_or(from_ms);
-        // If the profiles have no duration, treat them as covering one whole interval of `USAGE_INTERVAL_MS`, so that they still have a
+        // If the profiles have no duration, treat them as covering one whole interval of `USAGE_HISTORY_STEP_MS`, so that they still have a
         // rate.
         let (held_ms, until_ms) =
-            if held_ms > 0 { (held_ms, until_ms) } else { (USAGE_INTERVAL_MS, from_ms + USAGE_INTERVAL_MS) };
+            if held_ms > 0 { (held_ms, until_ms) } else { (USAGE_HISTORY_STEP_MS, from_ms + USAGE_HISTORY_STEP_MS) };
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
         let weighted: f64 = periods.iter().map(|period| period.sum_extrapolated_over_gaps()).sum();
         let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
-        ProcessUsagePoint { span: TimeSpan::new(from_ms, until_ms), pushes, value }
+        ProcessCostInInterval { span: TimeSpan::new(from_ms, until_ms), pushes, value }
     };
-    let cell = |period: &ConsecutivePushes| period.first_ms.div_euclid(USAGE_INTERVAL_MS);
+    let cell = |period: &ProfilingPeriod| period.first_ms.div_euclid(USAGE_HISTORY_STEP_MS);
     periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
 }

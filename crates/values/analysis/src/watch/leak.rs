@@ -10,19 +10,18 @@ use std::collections::{BTreeMap, HashMap};
 use flamelake_model::HOUR_MS;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::package::is_application_code;
-use flamelake_model::top_k::PartialCallTree;
+use flamelake_model::top_k::DataSourceCallTree;
 use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
-use super::fleet::IntervalIndex;
 use super::fleet::{
-    ProcessUsageHistory, ProcessUsagePoint, ProfileSelection, ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS,
-    count_covered_ms, name_of,
+    IntervalIndex, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ServiceUsageHistory, TimeSpan,
+    USAGE_HISTORY_STEP_MS, count_covered_ms, name_of,
 };
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
 use crate::amount::format_aggregated_value;
 use crate::finding::ProcessRestart;
-use crate::judge::growth::FleetResourceUsage;
+use crate::judge::growth::AverageProcessUsage;
 use crate::judge::noise::quantile;
 use crate::judge::subject::MeasuredResource;
 
@@ -49,7 +48,7 @@ const LEVEL_PART: f64 = 0.05;
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
 const SUSPECTS_MAX: usize = 6;
-/// A snapshot of a process's memory is the average of its profiles over this many consecutive intervals of [`USAGE_INTERVAL_MS`]. Snapshots
+/// A snapshot of a process's memory is the average of its profiles over this many consecutive intervals of [`USAGE_HISTORY_STEP_MS`]. Snapshots
 /// are taken at the start, middle and end of a period between restarts.
 const SNAPSHOT_CELLS: usize = 2;
 const RESTARTS_MAX: usize = 64;
@@ -79,7 +78,7 @@ pub struct LeakCandidateSnapshots {
 }
 
 /// The bytes or goroutines that one function holds in one process, added up over the pushes in each ten-minute interval.
-pub type UsageByInterval = BTreeMap<IntervalIndex, f64>;
+pub type HeldAmountByInterval = BTreeMap<IntervalIndex, f64>;
 
 /// Lists the functions that hold memory or goroutines, the largest first. Values are divided by `merged_profile_count`.
 ///
@@ -96,7 +95,11 @@ pub fn list_leak_candidates(merged_profiles: &Tree, merged_profile_count: u64) -
     let mut own = BTreeMap::<&str, f64>::new();
     let mut values = Vec::new();
     for (node, (parent, name, value)) in (1..).zip(merged_profiles.iter_with_name_ids()) {
-        let site = std::cmp::max_by_key(best[parent as usize], (merged_profiles.name_text(name), ranks[name as usize]), |it| it.1);
+        let site = std::cmp::max_by_key(
+            best[parent as usize],
+            (merged_profiles.name_text(name), ranks[name as usize]),
+            |it| it.1,
+        );
         calls.push((parent, name));
         best.push(site);
         if value > 0 {
@@ -104,7 +107,12 @@ pub fn list_leak_candidates(merged_profiles: &Tree, merged_profile_count: u64) -
             values.push((node, value));
         }
     }
-    let stacks = PartialCallTree::new(values, calls.len(), |node| calls[node as usize], |name| merged_profiles.name_text(name));
+    let stacks = DataSourceCallTree::new(
+        values,
+        calls.len(),
+        |node| calls[node as usize],
+        |name| merged_profiles.name_text(name),
+    );
     let sums = stacks.function_sums(&FunctionSelector::All);
     let merged_profile_count = merged_profile_count.max(1) as f64;
     let site = |(name, [_, total]): (&str, [i64; 2])| {
@@ -212,12 +220,12 @@ impl From<InsufficientHistoryError> for LeakDetectionSensitivity {
 
 /// The profiles that must be read to check a service for leaks.
 #[derive(Debug)]
-pub struct LeakCheckPlan {
+pub struct LeakDetector {
     subject: MeasuredResource,
     /// The processes that are examined.
     fleet: ServiceUsageHistory,
     /// The average memory or goroutine usage of all processes, including those that are not examined.
-    usage: FleetResourceUsage,
+    usage: AverageProcessUsage,
     /// The time span that is checked for leaks, which is the last day of the service's profiles.
     pub window: TimeSpan,
     /// The names of the labels, such as `pod`, that distinguish the service's processes from each other.
@@ -231,7 +239,7 @@ pub struct LeakCheckPlan {
     pub processes: Vec<ProfileSelection>,
 }
 
-impl LeakCheckPlan {
+impl LeakDetector {
     /// Chooses the profiles that a leak check must read. The error says why no leak can be detected in these processes.
     pub fn new(service: &ServiceUsageHistory, resource: MeasuredResource) -> Result<Self, InsufficientHistoryError> {
         let window = service.span().ok_or(InsufficientHistoryError::ShortUptimes)?.truncate_to_last_ms(LEAK_WINDOW_MS);
@@ -272,14 +280,14 @@ impl LeakCheckPlan {
 
     /// Splits the time of each process into uptimes, the periods between restarts. The callback `level` gets the index of a process and one
     /// of its points, and returns the memory or goroutine usage at that point.
-    fn cut(&self, level: impl Fn(usize, &ProcessUsagePoint) -> f64) -> Vec<Uptime> {
+    fn cut(&self, level: impl Fn(usize, &ProcessCostInInterval) -> f64) -> Vec<Uptime> {
         let uptimes = |(at, process): (usize, &ProcessUsageHistory)| {
             cut_uptimes(at, &Vec::from_iter(process.points.iter().map(|point| (point.span, level(at, point)))))
         };
         self.fleet.processes.iter().enumerate().flat_map(uptimes).collect()
     }
 
-    fn points_of(&self, uptime: &Uptime) -> impl Iterator<Item = &ProcessUsagePoint> {
+    fn points_of(&self, uptime: &Uptime) -> impl Iterator<Item = &ProcessCostInInterval> {
         self.fleet.processes[uptime.process].points.iter().filter(|point| uptime.span.contains(point.span.from_ms))
     }
 
@@ -289,8 +297,8 @@ impl LeakCheckPlan {
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
             let span = TimeSpan::new(
-                cells[0].cell() * USAGE_INTERVAL_MS,
-                (cells[SNAPSHOT_CELLS - 1].cell() + 1) * USAGE_INTERVAL_MS,
+                cells[0].cell() * USAGE_HISTORY_STEP_MS,
+                (cells[SNAPSHOT_CELLS - 1].cell() + 1) * USAGE_HISTORY_STEP_MS,
             );
             (
                 ProfileSelection { span, ..self.processes[uptime.process].clone() },
@@ -301,7 +309,7 @@ impl LeakCheckPlan {
 
     /// Returns the functions that may leak, the largest growth first. A function qualifies if its usage grew in both halves of an uptime.
     /// `snapshots_between_restarts` has one entry for each entry of the plan's `probes`.
-    pub fn suspect_function_names(&self, snapshots_between_restarts: &[LeakCandidateSnapshots]) -> Vec<String> {
+    pub fn functions_that_may_leak(&self, snapshots_between_restarts: &[LeakCandidateSnapshots]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for LeakCandidateSnapshots { start: early, middle, end: late } in snapshots_between_restarts {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;
@@ -331,8 +339,8 @@ impl LeakCheckPlan {
 
     /// Decides whether one function leaks. `function_usage_per_process` has one map for each examined process, in the order of the field
     /// `processes`.
-    pub fn check_function_for_leak(&self, function_usage_per_process: &[UsageByInterval]) -> LeakVerdict {
-        let level = |at: usize, point: &ProcessUsagePoint| {
+    pub fn check_function_for_leak(&self, function_usage_per_process: &[HeldAmountByInterval]) -> LeakVerdict {
+        let level = |at: usize, point: &ProcessCostInInterval| {
             function_usage_per_process
                 .get(at)
                 .and_then(|sums| sums.get(&point.cell()))

@@ -10,7 +10,7 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, Labels};
 
 use super::fleet::{
-    ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS,
+    ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS,
     WARM_UP_MS, join_spans, name_of,
 };
 use crate::judge::call_paths::{CallPaths, CostColumn};
@@ -72,7 +72,10 @@ pub fn find_cpu_outlier_processes(
     for factor in [OVER_MEDIAN, 0.0] {
         let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, factor)));
         episodes.sort_by_key(|(_, process, span)| {
-            Reverse((span.until_ms / USAGE_INTERVAL_MS, process.amount_in(span.truncate_to_last_ms(HOUR_MS)) as i64))
+            Reverse((
+                span.until_ms / USAGE_HISTORY_STEP_MS,
+                process.amount_in(span.truncate_to_last_ms(HOUR_MS)) as i64,
+            ))
         });
         for (group, process, span) in episodes.into_iter().take(CONTRASTS_MAX) {
             let name = name_of(process, &group.distinguishing_label_names());
@@ -121,8 +124,8 @@ fn find_episodes(
         let least = (factor * median).max(EXTRA_MIN);
         cell.iter().filter(|usage| usage.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
     }
-    let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - USAGE_INTERVAL_MS / 10;
-    let newest = |spans| join_spans(spans, USAGE_INTERVAL_MS / 2).into_iter().rfind(is_long);
+    let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - USAGE_HISTORY_STEP_MS / 10;
+    let newest = |spans| join_spans(spans, USAGE_HISTORY_STEP_MS / 2).into_iter().rfind(is_long);
     high.into_iter().filter_map(|(at, spans)| Some((group, &group.processes[at], newest(spans)?))).collect()
 }
 
@@ -170,7 +173,7 @@ fn try_process(
     };
     // First test the hour as a whole, which needs no further query. Only if that shows enough extra CPU use, read the hour in shorter
     // periods for the full test.
-    judge(&[]).filter(|judged| judged.growth.excess_over_expected() >= EXTRA_MIN)?;
+    judge(&[]).filter(|judged| judged.growth.actual_minus_expected() >= EXTRA_MIN)?;
     let edge = |at: usize| hour.from_ms + hour.length_ms() * at as i64 / PERIOD_COUNT as i64;
     let read_period =
         |at: usize| call_paths.map_tree(&stacks(&own.select_profiles_in(TimeSpan::new(edge(at), edge(at + 1)))));
@@ -185,6 +188,6 @@ fn try_process(
         span,
         timeline: group.select_profiles_in(TimeSpan::new(span.from_ms - HOUR_MS, span.until_ms)),
         sides,
-        rates: [usage[1].per_process - judged.growth.excess_over_expected(), usage[1].per_process],
+        rates: [usage[1].per_process - judged.growth.actual_minus_expected(), usage[1].per_process],
     })
 }

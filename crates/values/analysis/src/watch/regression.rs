@@ -124,7 +124,7 @@ impl Regression {
             self.is_still_present() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
         let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
-        let amount = format!("{} for all pods", format_rate(resource, growth.excess_over_expected()));
+        let amount = format!("{} for all pods", format_rate(resource, growth.actual_minus_expected()));
         let detail = match self.onset.measured_function.is_empty() {
             true => growth.describe(resource, &amount),
             false => describe_indirect_growth(&amount),
@@ -187,7 +187,7 @@ impl Regression {
         let mut seen_ms = None;
         let mut clear_ms = 0;
         for (slice, growth) in later.into_iter().zip(growths).filter_map(|(slice, growth)| Some((slice, growth?))) {
-            let matters = growth.excess_over_expected()
+            let matters = growth.actual_minus_expected()
                 >= SHOWN_FRACTION_MIN * SHOWN_FRACTION_MIN * timeline.subject.share_min() * slice.column.total();
             if matters
                 && growth.rise()
@@ -219,7 +219,13 @@ impl Regression {
         let affected = reach * fleet.mean_cost_rate_including_pauses(span_of(&slices));
         let growth =
             growths.into_iter().fold(CostGrowth::default(), CostGrowth::plus).times(affected / add_up(&slices).total());
-        Some(RegressionInEnvironment { labels: fleet.shared_labels(), seen_ms, is_open, growth, affected })
+        Some(RegressionInEnvironment {
+            labels: fleet.labels_common_to_all_processes(),
+            seen_ms,
+            is_open,
+            growth,
+            affected,
+        })
     }
 
     /// Returns the regressed function's actual and expected cost, counted in samples, for each time slice in `later`. The expected cost is

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_model::Labels;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 
-use super::fleet::{ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS};
+use super::fleet::{ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS};
 use super::timeline::{Slice, span_of};
 use crate::judge::contrast::{DEGREES_OF_FREEDOM_MIN, STANDARD_ERRORS_MIN};
 use crate::judge::growth::CostGrowth;
@@ -22,12 +22,12 @@ pub struct RequestRateSeries {
     /// different value for one of these labels.
     pub labels: Labels,
     /// The requests per second in each ten-minute interval. The key is the interval's start in Unix milliseconds, divided by
-    /// [`USAGE_INTERVAL_MS`].
+    /// [`USAGE_HISTORY_STEP_MS`].
     pub cells: BTreeMap<i64, f64>,
 }
 
 /// The cost per second and the requests per second of one environment, for each ten-minute interval. The key is the interval's start
-/// divided by [`USAGE_INTERVAL_MS`].
+/// divided by [`USAGE_HISTORY_STEP_MS`].
 #[derive(Debug, Default)]
 pub(super) struct Requests(BTreeMap<i64, (f64, f64)>);
 
@@ -47,7 +47,7 @@ impl Requests {
             let differs = |place: &WellKnownLabelKind, own| {
                 place.find_label_value(&series.labels).zip(place.find_label_value(own)).is_some_and(|(a, b)| a != b)
             };
-            let agrees = |own| !WellKnownLabelKind::DEPLOYMENT_IDENTITY.iter().any(|place| differs(place, own));
+            let agrees = |own| !WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS.iter().any(|place| differs(place, own));
             fleet
                 .processes
                 .iter()
@@ -61,8 +61,11 @@ impl Requests {
         for (cell, rate) in own.flat_map(|series| &series.cells).filter(|(_, rate)| rate.is_finite() && **rate > 0.0) {
             let used = || {
                 environment
-                    .average_resource_usage_in(TimeSpan::new(cell * USAGE_INTERVAL_MS, (cell + 1) * USAGE_INTERVAL_MS))
-                    .fleet_total()
+                    .average_resource_usage_in(TimeSpan::new(
+                        cell * USAGE_HISTORY_STEP_MS,
+                        (cell + 1) * USAGE_HISTORY_STEP_MS,
+                    ))
+                    .total_of_all_processes()
             };
             cells.entry(*cell).or_insert_with(|| (used(), 0.0)).1 += rate;
             *counts.entry(*cell).or_default() += 1.0;
@@ -75,8 +78,8 @@ impl Requests {
 
     /// Returns the mean cost per second and the mean requests per second, over the ten-minute intervals that are mostly within `span`.
     fn mean_in(&self, span: TimeSpan) -> Option<(f64, f64)> {
-        let [first, end] =
-            [span.from_ms, span.until_ms].map(|at_ms| (at_ms + USAGE_INTERVAL_MS / 2).div_euclid(USAGE_INTERVAL_MS));
+        let [first, end] = [span.from_ms, span.until_ms]
+            .map(|at_ms| (at_ms + USAGE_HISTORY_STEP_MS / 2).div_euclid(USAGE_HISTORY_STEP_MS));
         let count = self.0.range(first..end).count() as f64;
         self.0
             .range(first..end)

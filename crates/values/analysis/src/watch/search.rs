@@ -8,7 +8,7 @@ use flamelake_model::{DAY_MS, HOUR_MS};
 
 use super::beside;
 use super::fleet::{
-    PAUSE_MS, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS,
+    PAUSE_MS, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS, WARM_UP_MS,
 };
 use super::regression::{DRIFT_SIDE_MS, Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 use super::requests::{RequestRateSeries, Requests};
@@ -181,7 +181,7 @@ impl<'a> Scan<'a> {
         // process count, so that a few leftover pods do not qualify.
         let old = &timeline.stages[previous];
         let new = &timeline.stages[stage];
-        let is_beside = old.span().until_ms + USAGE_INTERVAL_MS / 2 >= span.until_ms
+        let is_beside = old.span().until_ms + USAGE_HISTORY_STEP_MS / 2 >= span.until_ms
             && old.fleet.time_in(span) * 4 >= old.fleet.time_in(TimeSpan::new(since_ms - span.length_ms(), since_ms));
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
         let sides = [&before[..], &after];
@@ -262,7 +262,7 @@ impl<'a> Scan<'a> {
             .cuts_ms
             .iter()
             .copied()
-            .filter(|cut| *cut < until_ms - USAGE_INTERVAL_MS / 2)
+            .filter(|cut| *cut < until_ms - USAGE_HISTORY_STEP_MS / 2)
             .max()
             .unwrap_or(i64::MIN);
         let mut slices = Vec::new();
@@ -346,7 +346,7 @@ impl<'a> Scan<'a> {
             // Estimate when the change began within a time slice. For example, if a slice shows a third of the full growth, the change
             // began a third of the slice's length before its end.
             let share = |slices: &[&Slice]| {
-                contrast.measure(&judged.measured, &add_up(slices)).excess_over_expected() / add_up(slices).total()
+                contrast.measure(&judged.measured, &add_up(slices)).actual_minus_expected() / add_up(slices).total()
             };
             let changed_ms = |slice: &Slice| {
                 ((share(&[slice]) / share(&after[1..])).clamp(0.0, 1.0) * slice.span.length_ms() as f64) as i64
@@ -411,7 +411,7 @@ impl<'a> Scan<'a> {
             },
             basis: judged.basis,
             courses: vec![RegressionInEnvironment {
-                labels: self.timeline.fleet.shared_labels(),
+                labels: self.timeline.fleet.labels_common_to_all_processes(),
                 seen_ms: Some(span_of(sides[1]).until_ms),
                 is_open: span_of(sides[1]).until_ms + SIDE_MS > self.search.span.until_ms,
                 growth: judged.growth,

@@ -17,7 +17,7 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::*;
 
-const CELLS_PER_HOUR: i64 = HOUR_MS / USAGE_INTERVAL_MS;
+const CELLS_PER_HOUR: i64 = HOUR_MS / USAGE_HISTORY_STEP_MS;
 
 /// A profile that stands for one cell of one process.
 struct Profile {
@@ -39,7 +39,7 @@ impl Storage {
     fn select<'a>(&'a self, part: &'a ProfileSelection) -> impl Iterator<Item = &'a Profile> {
         self.profiles
             .iter()
-            .filter(|it| part.span.contains(it.cell * USAGE_INTERVAL_MS) && part.selector.matches(&it.labels))
+            .filter(|it| part.span.contains(it.cell * USAGE_HISTORY_STEP_MS) && part.selector.matches(&it.labels))
     }
 
     fn tree(&self, part: &ProfileSelection) -> Tree {
@@ -56,11 +56,11 @@ impl Storage {
 
     /// Builds the fleet of all stored profiles. `seconds` is the duration of a profile, or 1 for snapshots.
     fn fleet(&self, seconds: f64) -> ServiceUsageHistory {
-        let mut processes: BTreeMap<&Labels, Vec<ProcessUsagePoint>> = BTreeMap::new();
+        let mut processes: BTreeMap<&Labels, Vec<ProcessCostInInterval>> = BTreeMap::new();
         for Profile { labels, cell, stacks } in &self.profiles {
             let value = stacks.iter().map(|(_, value)| *value as f64).sum::<f64>() / seconds;
-            let span = TimeSpan::new(cell * USAGE_INTERVAL_MS, (cell + 1) * USAGE_INTERVAL_MS);
-            processes.entry(labels).or_default().push(ProcessUsagePoint { span, pushes: 1, value });
+            let span = TimeSpan::new(cell * USAGE_HISTORY_STEP_MS, (cell + 1) * USAGE_HISTORY_STEP_MS);
+            processes.entry(labels).or_default().push(ProcessCostInInterval { span, pushes: 1, value });
         }
         let processes =
             processes.into_iter().map(|(labels, points)| ProcessUsageHistory { labels: labels.clone(), points });

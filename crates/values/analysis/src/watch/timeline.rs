@@ -5,10 +5,12 @@ use std::cell::LazyCell;
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
-use super::fleet::{ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_INTERVAL_MS, WARM_UP_MS};
+use super::fleet::{
+    ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS, WARM_UP_MS,
+};
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
-use crate::judge::growth::FleetResourceUsage;
+use crate::judge::growth::AverageProcessUsage;
 use crate::judge::kinds::CostHistory;
 use crate::judge::subject::MeasuredResource;
 
@@ -81,7 +83,7 @@ impl Stage {
         let push_ms =
             (self.fleet.time_in(self.span()) / self.fleet.count_profiles_in(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
-        let head_ms = if warm_ms < SIDE_MS + USAGE_INTERVAL_MS { warm_ms } else { SIDE_MS };
+        let head_ms = if warm_ms < SIDE_MS + USAGE_HISTORY_STEP_MS { warm_ms } else { SIDE_MS };
         let least = if is_newest || head_ms * 2 >= SIDE_MS { PERIOD_COUNT as i64 } else { 1 };
         let parts = [(0, head_ms, least), (head_ms, warm_ms - head_ms, 1)].into_iter().filter(|part| part.1 > 0);
         let cut = |(from_ms, length_ms, least): (i64, i64, i64)| {
@@ -231,7 +233,7 @@ impl<'a> Timeline<'a> {
     }
 
     fn to_side<'b>(&'b self, slices: &'b [&'b Slice]) -> ContrastSide<'b> {
-        let mut usage = FleetResourceUsage::default();
+        let mut usage = AverageProcessUsage::default();
         let mut starts = 0;
         let process_ms: i64 = slices.iter().map(|slice| slice.process_ms).sum();
         for Slice { stage, span, .. } in slices {

@@ -14,7 +14,7 @@ use std::ops::AddAssign;
 use flamelake_model::tree::{ROOT_NODE, TRUNCATED_NODE_NAME};
 
 use super::WeightedCallTree;
-use crate::cost::SampleCost;
+use crate::cost::RawAndWeightedCost;
 use crate::reading::AggregatedProfileValue;
 use crate::report::CallerOrCalleeRow;
 
@@ -267,7 +267,7 @@ fn in_preorder(
     total: &AggregatedProfileValue,
 ) -> Vec<CallerOrCalleeRow> {
     let to_amount =
-        |cost: ExactCost| SampleCost { sum: cost.sum, value: tree.to_value(cost.units) }.with_share_of(total);
+        |cost: ExactCost| RawAndWeightedCost { sum: cost.sum, value: tree.to_value(cost.units) }.with_share_of(total);
     let mut rows = Vec::new();
     // A stack of `(row index, other)` for a depth-first walk. With `other` false, the entry outputs the row itself. With `other` true, it
     // follows the row's listed children, and outputs one extra row with the sum of the children that were left out.

@@ -92,13 +92,14 @@ fn weights_decide_the_order_and_the_widths() {
     let rows = tree.callees(CallTreeStart::Function("main"), ALL, &cores(3.0));
     assert_eq!(lines(&rows), ["main 3", " scraped 2", " steady 1"]);
     assert_eq!(rows.iter().map(|row| row.total.sum).collect::<Vec<_>>(), [80, 20, 60]);
-    let IntegerCallTree { tree: scaled, scale } = tree.into_integer_tree_and_scale();
+    let IntegerCallTree { tree: scaled, scale } = tree.into_integer_tree();
     let graph = tree_to_flame_graph(&scaled, scale, Some(2)).flamebearer;
     assert_eq!(graph.names, ["total", "main", "other", "scraped"]);
     for (ticks, expected) in [(graph.num_ticks, 3.0), (graph.levels[2][1], 2.0), (graph.levels[2][5], 1.0)] {
         assert!((ticks as f64 * scale - expected).abs() < 1e-9, "{ticks}");
     }
-    let IntegerCallTree { tree: sums, scale } = weighted(&[("a 3", 0.5), ("", 9.0), ("a 1, b 2", 0.5)]).into_integer_tree_and_scale();
+    let IntegerCallTree { tree: sums, scale } =
+        weighted(&[("a 3", 0.5), ("", 9.0), ("a 1, b 2", 0.5)]).into_integer_tree();
     assert_eq!((sums.total(), scale), (6, 0.5), "equal weights keep the stored sums");
 }
 

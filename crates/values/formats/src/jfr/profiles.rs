@@ -149,7 +149,7 @@ impl<'a> Profiles<'a> {
                 name.clear();
                 write_allocated(class, &mut name);
                 let text = writer.intern_string(name.as_bytes())?;
-                locations.push(writer.intern_location_by_name_id(text, 0)?);
+                locations.push(writer.intern_location_by_string_index(text, 0)?);
             }
             // An event without a stack trace is still added, with an empty stack.
             for frame @ (method, line) in pools.trace(trace).unwrap_or_default() {
@@ -166,7 +166,7 @@ impl<'a> Profiles<'a> {
                                 text
                             }
                         };
-                        let location = writer.intern_location_by_name_id(text, *line)?;
+                        let location = writer.intern_location_by_string_index(text, *line)?;
                         known.insert(*frame, location);
                         location
                     }

@@ -15,7 +15,7 @@ fn t() -> Tree {
 }
 
 fn check(tree: &Tree, max_nodes: Option<usize>, names: &str, levels: &[&[i64]]) {
-    let graph = FlameGraph::new(&tree.view(max_nodes));
+    let graph = FlameGraph::new(&tree.truncated_view(max_nodes));
     assert_eq!(graph.names.join(" "), names);
     assert_eq!(graph.levels, levels);
 }
@@ -41,7 +41,7 @@ fn graphs_of_the_contract() {
         &[&[0, 307, 0, 0], &[0, 303, 0, 2, 0, 4, 4, 1], &[0, 300, 300, 3, 0, 3, 3, 1]],
     );
     check(&Tree::default(), Some(9), "total", &[&[0, 0, 0, 0]]);
-    assert_eq!(FlameGraph::new(&t().view(None)).max_self, 300);
+    assert_eq!(FlameGraph::new(&t().truncated_view(None)).max_self, 300);
 }
 
 fn check_diff(left: &Tree, right: &Tree, max_nodes: Option<usize>, names: &str, levels: &[&[i64]]) -> FlameGraphDiff {

@@ -84,7 +84,7 @@ impl ResultSizeLimits {
     /// Checks a final result. Fails with `resource_exhausted` if it exceeds a size limit.
     pub fn check_final_result_size(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
-            PartialResult::Functions(all) => self.check_function_places(all.count_occurrences()),
+            PartialResult::Functions(all) => self.check_function_places(all.count_function_service_pairs()),
             other => self.check_partial_result_size(other),
         }
     }

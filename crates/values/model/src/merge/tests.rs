@@ -9,16 +9,17 @@ use rand::seq::SliceRandom as _;
 
 use super::*;
 use crate::coverage::{
-    ConsecutivePushesSummary, PushSummaries, PushSummariesOfProcess, PushSummariesQuery, SampleSumsOfLabelGroup,
+    ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, ProfilingActivityQuery,
+    SampleSumsOfLabelGroup,
 };
 use crate::function_index::{FunctionOccurrence, FunctionSearchQuery};
 use crate::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, TotalOfAllFunctionsAtTime};
 use crate::function_sums::SelfAndTotalByFunction;
-use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKey, HeatmapDotKind, HeatmapQuery};
+use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey, HeatmapQuery};
 use crate::query::{
     AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult,
-    FunctionTimeSeries, PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
-    UnmergedTimeSeriesPoint,
+    FunctionTimeSeries, PartialTimeSeries, PartialTimeSeriesPoint, ProfileSelectionCriteria, SampleFilter,
+    TimeSeriesQuery,
 };
 use crate::selector::Selector;
 use crate::top_k::HeaviestNodesRequest;
@@ -91,7 +92,7 @@ fn queries() -> Vec<PartialQuery> {
             labels: true,
         }),
         PartialQuery::TimeSpan(selection()),
-        PartialQuery::Coverage(PushSummariesQuery {
+        PartialQuery::Coverage(ProfilingActivityQuery {
             may_pool: true,
             selection: selection(),
             profile_ids: Vec::new(),
@@ -138,7 +139,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
         PartialQuery::TimeSeries(_) => {
             let annotations = vec![Label { name: "kept".into(), value: at.to_string().into() }];
             let exemplars = vec![ExemplarCandidate { timestamp, profile_id, value, labels }];
-            let point = UnmergedTimeSeriesPoint { timestamp, sum: value, profiles: 1, exemplars, annotations };
+            let point = PartialTimeSeriesPoint { timestamp, sum: value, profiles: 1, exemplars, annotations };
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: vec![point] }])
         }
         PartialQuery::FunctionSeries(_) => {
@@ -159,18 +160,18 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
                 last: first,
             };
             let mut index = FunctionSearchResult::new(asked.limit);
-            index.add(&format!("f{name}"), &format!("s{at}"), place);
+            index.record_function_in_service(&format!("f{name}"), &format!("s{at}"), place);
             PartialResult::Functions(index)
         }
         PartialQuery::Heatmap(_) => {
-            let key = HeatmapDotKey { time: timestamp.to_ns(), profile_id, span_id: 0, trace_id: [0; 16] };
+            let key = HeatmapProfileOrSpanKey { time: timestamp.to_ns(), profile_id, span_id: 0, trace_id: [0; 16] };
             PartialResult::Heatmap(vec![HeatmapDotGroup { group, dots: vec![HeatmapDot { key, value, labels }] }])
         }
         PartialQuery::Coverage(asked) => {
             let summaries = vec![ConsecutivePushesSummary::from_single_profile(timestamp.0, value)];
             let groups = vec![SampleSumsOfLabelGroup { group, sums: vec![(0, value)] }];
-            let processes = vec![PushSummariesOfProcess { labels, summaries, groups }];
-            PartialResult::Coverage(PushSummaries { processes, ..PushSummaries::new(asked.cell_ms) })
+            let processes = vec![ProcessProfilingActivity { labels, summaries, groups }];
+            PartialResult::Coverage(ProfilingActivity { processes, ..ProfilingActivity::new(asked.cell_ms) })
         }
         PartialQuery::TimeSpan(_) => {
             let at = timestamp.to_ns();
@@ -267,7 +268,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
 
 /// Builds a result with one series that has `count` points, at the times `from`, `from + 1` and so on.
 fn points(from: i64, count: i64) -> PartialResultWithStats {
-    let point = |at| UnmergedTimeSeriesPoint {
+    let point = |at| PartialTimeSeriesPoint {
         timestamp: TimestampMs(at),
         sum: 1,
         profiles: 1,
@@ -350,11 +351,11 @@ fn only_few_small_parts_are_quick_to_merge() {
         stats: QueryStats::default(),
     };
     let mut merger = QueryResultMerger::<Stacks>::new(&PartialQuery::LabelNames(selection()), u64::MAX);
-    assert!(merger.can_merge_without_blocking(&[names(0), names(256)]));
-    assert!(!merger.can_merge_without_blocking(&[names(0), names(257)]));
-    assert!(!merger.can_merge_without_blocking(&[1; 5].map(names)));
+    assert!(merger.is_quick_to_merge(&[names(0), names(256)]));
+    assert!(!merger.is_quick_to_merge(&[names(0), names(257)]));
+    assert!(!merger.is_quick_to_merge(&[1; 5].map(names)));
     merger.add(names(257)).unwrap();
-    assert!(!merger.can_merge_without_blocking(&[names(1)]));
+    assert!(!merger.is_quick_to_merge(&[names(1)]));
 }
 
 #[test]
@@ -374,11 +375,11 @@ fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
         demand: HeaviestNodesRequest::default(),
     };
     let mut merger = QueryResultMerger::<Stacks>::new(&query, u64::MAX);
-    assert!(merger.can_merge_without_blocking(&[apart(), apart()]));
+    assert!(merger.is_quick_to_merge(&[apart(), apart()]));
     assert!(
-        !merger.can_merge_without_blocking(&[apart(), merged()])
-            && !merger.can_merge_without_blocking(&[apart(), answer(PartialResult::Tree(tree))])
+        !merger.is_quick_to_merge(&[apart(), merged()])
+            && !merger.is_quick_to_merge(&[apart(), answer(PartialResult::Tree(tree))])
     );
     merger.add(merged()).unwrap();
-    assert!(!merger.can_merge_without_blocking(&[apart()]));
+    assert!(!merger.is_quick_to_merge(&[apart()]));
 }

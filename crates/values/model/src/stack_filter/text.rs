@@ -62,7 +62,7 @@ fn split_value(text: &str) -> Result<(String, &str), String> {
 
 impl StackFilter {
     /// Whether `candidate` is a keyword with which a filter term can begin.
-    pub fn is_keyword(candidate: &str) -> bool {
+    pub fn is_filter_syntax_keyword(candidate: &str) -> bool {
         ACTIONS.iter().map(|(word, _)| *word).chain(["own", "granularity"]).any(|word| is_same_word(candidate, word))
     }
 

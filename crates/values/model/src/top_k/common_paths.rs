@@ -4,7 +4,7 @@
 
 use foldhash::HashMap;
 
-use super::{CallTreeSet, CallTrieHash, PartialCallTree, SelfValue};
+use super::{CallTreeSet, CallTrieHash, DataSourceCallTree, SelfValue};
 use crate::tree::{ROOT_NODE, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
@@ -77,7 +77,7 @@ impl TrieNumbers {
     /// Adds the tree's new paths to `paths`, and appends its self values to `values`, keyed by the node ids in `paths`.
     ///
     /// Each step is a separate loop. The arrays do not fit into the CPU cache, and short loops let the CPU overlap the cache misses.
-    fn add(&mut self, tree: &PartialCallTree, paths: &mut Tree, values: &mut Vec<(u32, i64)>) {
+    fn add(&mut self, tree: &DataSourceCallTree, paths: &mut Tree, values: &mut Vec<(u32, i64)>) {
         let trie = &**tree.trie();
         let first = values.len();
         self.nodes.resize(trie.node_count(), UNKNOWN);

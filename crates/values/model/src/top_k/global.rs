@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::lazy_merge::{LazyMerge, Node};
 use super::name_list::NameList;
 use super::shown_nodes::{ShownNode, ShownNodes};
-use super::{CallTreeSet, HeaviestNodesRequest, PartialCallTree, PrunedCallTree, single_tree};
+use super::{CallTreeSet, DataSourceCallTree, HeaviestNodesRequest, PrunedCallTree, single_tree};
 use crate::StatusError;
 use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
@@ -25,26 +25,26 @@ const LIST_BYTES_MAX: usize = 16 << 20;
 /// The heaviest nodes of the sum of all servers' trees, with their exact values. `PROFILE_COUNT` is 1 for a flame graph, and 2 for a diff,
 /// where each node has values for both compared profiles.
 #[derive(Clone, Debug)]
-pub struct GlobalTopKTree<const PROFILE_COUNT: usize>(ShownNodes<PROFILE_COUNT>);
+pub struct HeaviestCallTreeNodes<const PROFILE_COUNT: usize>(ShownNodes<PROFILE_COUNT>);
 
 /// The heaviest nodes of one profile, from which a flame graph is drawn.
-pub type FlameGraphTopK = GlobalTopKTree<1>;
+pub type HeaviestFlameGraphNodes = HeaviestCallTreeNodes<1>;
 /// The heaviest nodes of two compared profiles, from which a diff is drawn.
-pub type DiffTopK = GlobalTopKTree<2>;
+pub type HeaviestDiffNodes = HeaviestCallTreeNodes<2>;
 
 /// The outcome of one round of requests in the search for the heaviest nodes across all servers.
 #[derive(Clone, Debug)]
 pub enum TopKSearchOutcome<const PROFILE_COUNT: usize> {
     /// The heaviest nodes are known exactly.
-    Exact(GlobalTopKTree<PROFILE_COUNT>),
+    Exact(HeaviestCallTreeNodes<PROFILE_COUNT>),
     /// The result is still uncertain. The query must be sent to the servers again, with this request for further nodes.
     NeedsAnotherRound(HeaviestNodesRequest),
     /// The heaviest nodes cannot be determined from truncated trees. The querier must repeat the query and request the complete trees.
     NeedsWholeTrees,
 }
 
-impl FlameGraphTopK {
-    /// Returns the same view that [`Tree::view`](crate::tree::Tree::view) would return for the fully merged tree.
+impl HeaviestFlameGraphNodes {
+    /// Returns the same view that [`Tree::truncated_view`](crate::tree::Tree::truncated_view) would return for the fully merged tree.
     pub fn view(&self) -> TreeView<'_> {
         TreeView::from_drawable(&&self.0, self.0.nodes().len())
     }
@@ -60,18 +60,18 @@ impl FlameGraphTopK {
     }
 
     /// Returns the threshold of the flame graph: the smallest total of any node that is shown.
-    pub fn smallest_total_in_flame_graph(&self) -> i64 {
+    pub fn smallest_visible_node_total(&self) -> i64 {
         self.0.nodes().iter().map(|node| node.totals[0]).min().unwrap_or(0)
     }
 
     /// Lists the call paths that the flame graph displays, without values, for sending to other servers. Returns `None` if the list is too
     /// large to send.
-    pub fn visible_nodes_if_sendable(&self) -> Option<PrunedCallTree> {
+    pub fn visible_paths_within_size_limit(&self) -> Option<PrunedCallTree> {
         Some(PrunedCallTree::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
     }
 }
 
-impl DiffTopK {
+impl HeaviestDiffNodes {
     /// Returns the same diff that [`FlameGraphDiff::new`] would return for the two fully merged trees.
     pub fn to_flame_graph_diff(&self) -> Result<FlameGraphDiff, StatusError> {
         let values = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.values[side]).collect());
@@ -80,7 +80,7 @@ impl DiffTopK {
     }
 }
 
-impl<const PROFILE_COUNT: usize> GlobalTopKTree<PROFILE_COUNT> {
+impl<const PROFILE_COUNT: usize> HeaviestCallTreeNodes<PROFILE_COUNT> {
     /// Number of nodes, excluding the root.
     pub fn node_count(&self) -> usize {
         self.0.nodes().len() - 1
@@ -88,7 +88,7 @@ impl<const PROFILE_COUNT: usize> GlobalTopKTree<PROFILE_COUNT> {
 
     /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for `last_request`. `max_nodes` must not
     /// be 0. `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
-    pub fn from_server_results(
+    pub fn search_server_results(
         tree_set_per_profile: [CallTreeSet; PROFILE_COUNT],
         max_nodes: usize,
         last_request: &HeaviestNodesRequest,
@@ -106,7 +106,7 @@ impl<const PROFILE_COUNT: usize> GlobalTopKTree<PROFILE_COUNT> {
         if search.is_exact() {
             return Self::verdict(search.copy_shown());
         }
-        let local_lists = |side: &Vec<PartialCallTree>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
+        let local_lists = |side: &Vec<DataSourceCallTree>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
         search.next_demand(last_request, trees.iter().map(local_lists).max().unwrap_or(1))
     }
 

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use super::PartialCallTree;
+use super::DataSourceCallTree;
 use super::name_list::{MISSING, NameList};
 use super::queue::Queue;
 use super::source_tree::Branch;
@@ -82,7 +82,7 @@ impl<const SIDES: usize> Node<SIDES> {
 }
 
 struct Source<'a> {
-    tree: &'a PartialCallTree,
+    tree: &'a DataSourceCallTree,
     /// The profile to which this input tree's values are added: 0 for a flame graph, and 0 or 1 for the two profiles of a diff. `None`
     /// marks a special input without values, which only lists the call paths that the querier requested.
     side: Option<usize>,
@@ -150,8 +150,8 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
     /// Starts a merge that is expected to select about `wanted` nodes. Returns `None` if a child's total can exceed its parent's, as with
     /// negative values. The heaviest nodes cannot then be found from the root down.
     pub(super) fn new(
-        sides: &'a [Vec<PartialCallTree>; SIDES],
-        listed: Option<&'a PartialCallTree>,
+        sides: &'a [Vec<DataSourceCallTree>; SIDES],
+        listed: Option<&'a DataSourceCallTree>,
         wanted: usize,
     ) -> Option<Self> {
         let mut totals = [0_i64; SIDES];

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use super::lazy_merge::{LazyMerge, nodes_max};
-use super::{CallTreeSet, CallTrie, CallTriesKnownToQuerier, FullTreeTransferOptions, PartialCallTree};
+use super::{CallTreeSet, CallTrie, CallTriesKnownToQuerier, DataSourceCallTree, UnprunedResponseOptions};
 use crate::StatusError;
 use crate::tree::Tree;
 
@@ -31,7 +31,7 @@ pub struct HeaviestNodesRequest {
     /// ignored.
     pub listed: Option<Arc<PrunedCallTree>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
-    pub whole: Option<FullTreeTransferOptions>,
+    pub whole: Option<UnprunedResponseOptions>,
 }
 
 impl Default for HeaviestNodesRequest {
@@ -56,11 +56,11 @@ impl HeaviestNodesRequest {
 
     /// Estimates the bytes of memory that the querier needs to fully merge a tree by function name. The result is 0 unless all nodes are
     /// requested, because a search for the heaviest nodes does not fully merge trees.
-    pub(super) fn estimate_merge_bytes(&self, tree: &PartialCallTree) -> usize {
+    pub(super) fn estimate_merge_bytes(&self, tree: &DataSourceCallTree) -> usize {
         if self.requests_all_nodes() { tree.len() * MERGED_NODE_BYTES } else { 0 }
     }
 
-    pub(super) fn listed_tree(&self) -> Option<PartialCallTree> {
+    pub(super) fn listed_tree(&self) -> Option<DataSourceCallTree> {
         self.listed.as_ref().map(|listed| listed.with_values(|_| [1, 0], 0))
     }
 }
@@ -155,7 +155,7 @@ impl PrunedCallTree {
     }
 
     /// Converts a tree to a node list that omits nothing. The tree must not have negative values.
-    fn whole(tree: &PartialCallTree) -> Self {
+    fn whole(tree: &DataSourceCallTree) -> Self {
         let root = PrunedCallTreeNode { rest: tree.value(tree.root()), ..PrunedCallTreeNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
         let mut own_names = vec![None; tree.trie().name_count()];
@@ -194,16 +194,16 @@ impl PrunedCallTree {
 
     /// Converts the list of nodes to a tree that can be an input of a merge. For each node, `values` returns its self value and the total
     /// of its omitted children.
-    fn with_values(&self, values: impl Fn(&PrunedCallTreeNode) -> [i64; 2], bound: i64) -> PartialCallTree {
+    fn with_values(&self, values: impl Fn(&PrunedCallTreeNode) -> [i64; 2], bound: i64) -> DataSourceCallTree {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
         let trie =
             CallTrie::from_tree_subset(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
-        PartialCallTree::with_bound(trie, values, bound)
+        DataSourceCallTree::with_bound(trie, values, bound)
     }
 }
 
-impl From<&PrunedCallTree> for PartialCallTree {
+impl From<&PrunedCallTree> for DataSourceCallTree {
     fn from(top: &PrunedCallTree) -> Self {
         top.with_values(|node| [node.value, node.rest], top.bound)
     }
@@ -216,7 +216,7 @@ pub enum CallTreeResponse {
     Top(PrunedCallTree),
     /// The complete, unmerged trees. They are sent only if the querier's request allows it. The second field lists the call tries (a tree's
     /// paths without values) that the querier has cached, so that they need not be sent again.
-    Trees(Vec<PartialCallTree>, Arc<CallTriesKnownToQuerier>),
+    Trees(Vec<DataSourceCallTree>, Arc<CallTriesKnownToQuerier>),
     /// All nodes, merged into one tree. This is the fallback if a search from the root down cannot find the heaviest nodes, for example
     /// because of negative values.
     Whole(Tree),
@@ -245,22 +245,22 @@ impl CallTreeSet {
 }
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
-fn take(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<PrunedCallTree> {
+fn take(trees: &[Vec<DataSourceCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<PrunedCallTree> {
     // If the trees have at most `small` nodes, send all nodes instead of only the heaviest. Listing all nodes requires merging them, so
     // `small` must stay within the limit on the number of nodes in a merge.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
-    if PartialCallTree::have_at_most(&trees[0], small) {
+    if DataSourceCallTree::have_at_most(&trees[0], small) {
         return take_all(trees, demand);
     }
     let top = descend(trees, demand, false)?;
     let nearly_whole = top.nodes.len() * WHOLE_FACTOR_OF_TAKEN;
-    if top.bound > 0 && nearly_whole > small && PartialCallTree::have_at_most(&trees[0], nearly_whole) {
+    if top.bound > 0 && nearly_whole > small && DataSourceCallTree::have_at_most(&trees[0], nearly_whole) {
         return take_all(trees, demand).or(Some(top));
     }
     Some(top)
 }
 
-fn take_all(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<PrunedCallTree> {
+fn take_all(trees: &[Vec<DataSourceCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<PrunedCallTree> {
     match &trees[0][..] {
         [tree] => tree.is_ordered().then(|| PrunedCallTree::whole(tree)),
         _ => descend(trees, &HeaviestNodesRequest { listed: None, whole: None, ..*demand }, true),
@@ -269,7 +269,7 @@ fn take_all(trees: &[Vec<PartialCallTree>; 1], demand: &HeaviestNodesRequest) ->
 
 /// Merges the trees from the root down. It keeps the nodes that `demand` requests, or all nodes if `takes_all` is set.
 fn descend(
-    trees: &[Vec<PartialCallTree>; 1],
+    trees: &[Vec<DataSourceCallTree>; 1],
     demand: &HeaviestNodesRequest,
     takes_all: bool,
 ) -> Option<PrunedCallTree> {

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::PartialCallTree;
+use super::DataSourceCallTree;
 use super::lazy_merge::nodes_max;
 use super::shown_nodes::{ShownNode, ShownNodes};
 use super::source_tree::Branch;
@@ -31,7 +31,7 @@ struct Run {
 }
 
 impl Run {
-    fn new(tree: &PartialCallTree, top: Branch) -> Self {
+    fn new(tree: &DataSourceCallTree, top: Branch) -> Self {
         Self { top, total: tree.total(top), len: 0, children: [0; 2] }
     }
 }
@@ -40,7 +40,7 @@ impl Run {
 /// of this tree.
 ///
 /// Returns `None` if a child can be heavier than its parent, if there are too many nodes, or if two siblings have the same name.
-pub(super) fn find<const SIDES: usize>(tree: &PartialCallTree, max_nodes: usize) -> Option<ShownNodes<SIDES>> {
+pub(super) fn find<const SIDES: usize>(tree: &DataSourceCallTree, max_nodes: usize) -> Option<ShownNodes<SIDES>> {
     if !tree.is_ordered() {
         return None;
     }
@@ -50,7 +50,7 @@ pub(super) fn find<const SIDES: usize>(tree: &PartialCallTree, max_nodes: usize)
 
 /// Selects the `max_nodes` nodes with the largest totals. It selects a whole chain of single children at once if they all have the same
 /// total. Returns the chains, the smallest total that is shown, and the number of nodes with at least that total.
-fn take_runs(tree: &PartialCallTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usize)> {
+fn take_runs(tree: &DataSourceCallTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usize)> {
     let mut bands = vec![Vec::new(); band_of(tree.total(tree.root())) + 1];
     // Reserve generously: capacity that is never written uses no physical memory, whereas growing would copy all runs.
     let mut runs = Vec::with_capacity(max_nodes.saturating_mul(4).min(tree.len()) + 1);
@@ -119,7 +119,7 @@ fn band_of(total: i64) -> usize {
 }
 
 fn copy_shown<const SIDES: usize>(
-    tree: &PartialCallTree,
+    tree: &DataSourceCallTree,
     runs: &[Run],
     cut: i64,
     count: usize,

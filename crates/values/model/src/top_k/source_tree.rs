@@ -12,8 +12,7 @@ use super::node_set::NodeSet;
 use super::{CallTrie, SelfAndTotalCalculator};
 use crate::function_series::FunctionSelector;
 use crate::function_sums::SelfAndTotalByFunction;
-use crate::tree::{NameId, NodeId, ParentId, SelfValue};
-use crate::tree::{ROOT_NODE, Tree};
+use crate::tree::{NameId, NodeId, ParentId, ROOT_NODE, SelfValue, Tree};
 
 /// Decides when a tree gets a private copy of its call paths, instead of sharing a larger set of paths (a call trie) with other trees. With
 /// 32, it does so if at most one in 32 nodes of the shared trie has a self value in this tree.
@@ -28,7 +27,7 @@ type SumsByName = Box<[[i64; 2]]>;
 /// The call tree of one data source, such as one service in one block. It consists of a call trie (the paths) and the self values of some
 /// of its nodes. Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct PartialCallTree {
+pub struct DataSourceCallTree {
     trie: Arc<CallTrie>,
     /// Whether the call trie may be shared with other trees, and so may contain paths that have no value in this tree.
     is_shared: bool,
@@ -67,10 +66,10 @@ impl Branch {
     }
 }
 
-impl PartialCallTree {
+impl DataSourceCallTree {
     /// Builds a tree from `(node, self value)` pairs on a call trie. The pairs can be in any order, and values for the same node are added
     /// up.
-    pub fn from_values(trie: Arc<CallTrie>, nodes_with_self_values: Vec<(NodeId, SelfValue)>) -> Self {
+    pub fn from_self_values(trie: Arc<CallTrie>, nodes_with_self_values: Vec<(NodeId, SelfValue)>) -> Self {
         let leaves = NodeSet::from_nodes(nodes_with_self_values.iter().map(|(node, _)| *node), trie.node_count());
         let mut sums: Arc<[i64]> = std::iter::repeat_n(0, 1 + leaves.len()).collect();
         let self_values = &mut Arc::make_mut(&mut sums)[1..];
@@ -81,9 +80,9 @@ impl PartialCallTree {
         Self::with_leaves(trie, leaves, sums)
     }
 
-    /// Like [`from_values`](Self::from_values), but faster, for nodes that are distinct and in ascending order. `self_values` has one value
+    /// Like [`from_self_values`](Self::from_self_values), but faster, for nodes that are distinct and in ascending order. `self_values` has one value
     /// per node.
-    pub fn from_sorted_values(trie: Arc<CallTrie>, ascending_nodes: &[NodeId], self_values: &[SelfValue]) -> Self {
+    pub fn from_sorted_nodes(trie: Arc<CallTrie>, ascending_nodes: &[NodeId], self_values: &[SelfValue]) -> Self {
         let leaves = NodeSet::from_nodes(ascending_nodes.iter().copied(), trie.node_count());
         assert_eq!(leaves.len(), self_values.len(), "each node must have exactly one value");
         let sums = std::iter::once(0).chain(self_values.iter().copied()).collect();
@@ -127,7 +126,7 @@ impl PartialCallTree {
         self.keeper = None;
     }
 
-    /// Like [`from_values`](Self::from_values), but also builds the call trie from an input tree in another representation. The input tree
+    /// Like [`from_self_values`](Self::from_self_values), but also builds the call trie from an input tree in another representation. The input tree
     /// has `input_node_count` nodes. Its root must be 0, and parents must come before their children.
     pub fn new<'a>(
         mut nodes_with_self_values: Vec<(NodeId, SelfValue)>,
@@ -141,7 +140,7 @@ impl PartialCallTree {
             parent_and_name_id_of,
             text_of_name_id,
         );
-        Self { is_shared: false, ..Self::from_values(Arc::new(trie), nodes_with_self_values) }
+        Self { is_shared: false, ..Self::from_self_values(Arc::new(trie), nodes_with_self_values) }
     }
 
     /// Builds a tree that has only a server's heaviest nodes. `bound` is the largest total that an omitted node may have. `values` holds
@@ -150,7 +149,7 @@ impl PartialCallTree {
         values.sort_unstable_by_key(|(node, _)| *node);
         let rests = values.iter().map(|(_, [_, rest])| *rest).collect();
         let sums = values.into_iter().map(|(node, [value, rest])| (node, value + rest)).collect();
-        Self { is_shared: false, rests, bound, ..Self::from_values(Arc::new(trie), sums) }
+        Self { is_shared: false, rests, bound, ..Self::from_self_values(Arc::new(trie), sums) }
     }
 
     /// Number of nodes, excluding the root. In a shared call trie, nodes without a value count too.
@@ -221,12 +220,12 @@ impl PartialCallTree {
     /// Lists `(node, self value)` for the nodes that have a self value, in ascending order. If the tree has only a server's heaviest nodes,
     /// each value includes the totals of the node's omitted children.
     pub fn node_values(&self) -> impl Iterator<Item = (NodeId, SelfValue)> + '_ {
-        self.nodes_with_values().zip(self.self_values())
+        self.ids_of_nodes_with_values().zip(self.self_values())
     }
 
     /// Lists the ids of the nodes that have a self value, in ascending order.
     #[inline]
-    pub fn nodes_with_values(&self) -> impl Iterator<Item = NodeId> + '_ {
+    pub fn ids_of_nodes_with_values(&self) -> impl Iterator<Item = NodeId> + '_ {
         self.leaves.iter()
     }
 
@@ -393,7 +392,7 @@ impl PartialCallTree {
     }
 }
 
-impl From<&Tree> for PartialCallTree {
+impl From<&Tree> for DataSourceCallTree {
     fn from(tree: &Tree) -> Self {
         let values = (1..).zip(tree.iter_with_name_ids()).map(|(node, (_, _, value))| (node, value));
         let values = values.filter(|(_, value)| *value != 0).collect();

@@ -38,7 +38,7 @@ fn tree<'a>(stacks: impl IntoIterator<Item = &'a Stack>) -> Tree {
 
 /// Puts the tree on a call trie that has additional paths, and splits each value into two entries. With `is_sparse`, the trie has all paths
 /// of five names.
-fn on_shared_trie(source: &Tree, is_sparse: bool) -> PartialCallTree {
+fn on_shared_trie(source: &Tree, is_sparse: bool) -> DataSourceCallTree {
     let mut all = source.clone();
     let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
     (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
@@ -51,14 +51,14 @@ fn on_shared_trie(source: &Tree, is_sparse: bool) -> PartialCallTree {
     );
     nodes.retain(|(_, value)| *value != 0);
     let halves = nodes.into_iter().flat_map(|(node, value)| [(node, value / 2), (node, value - value / 2)]);
-    PartialCallTree::from_values(Arc::new(trie), halves.collect())
+    DataSourceCallTree::from_self_values(Arc::new(trie), halves.collect())
 }
 
 /// Puts the tree on a call trie whose name ids are in sort order, as in a block.
-fn on_sorted_names(source: &Tree) -> PartialCallTree {
+fn on_sorted_names(source: &Tree) -> DataSourceCallTree {
     let mut names = NAMES;
     names.sort_unstable();
-    let own = PartialCallTree::from(source);
+    let own = DataSourceCallTree::from(source);
     let name = |id: u32| names.binary_search(&own.trie().name_text(id)).unwrap() as u32;
     let mut parents = vec![0];
     let mut node_names = vec![0];
@@ -69,27 +69,30 @@ fn on_sorted_names(source: &Tree) -> PartialCallTree {
         values.push((id, value));
     }
     let ends = (1..=names.len()).map(|count| names[..count].concat().len()).collect();
-    PartialCallTree::from_values(
+    DataSourceCallTree::from_self_values(
         Arc::new(CallTrie::from_preorder(parents, node_names, names.concat(), ends).unwrap()),
         values,
     )
 }
 
-fn top_k_of(source: PartialCallTree, max_nodes: usize) -> Option<GlobalTopKTree<1>> {
+fn top_k_of(source: DataSourceCallTree, max_nodes: usize) -> Option<HeaviestCallTreeNodes<1>> {
     let mut tree_set = CallTreeSet::default();
     tree_set.add(source);
-    match GlobalTopKTree::from_server_results([tree_set], max_nodes, &HeaviestNodesRequest::for_first_round(max_nodes))
-    {
+    match HeaviestCallTreeNodes::search_server_results(
+        [tree_set],
+        max_nodes,
+        &HeaviestNodesRequest::for_first_round(max_nodes),
+    ) {
         TopKSearchOutcome::Exact(top_k) => Some(top_k),
         TopKSearchOutcome::NeedsWholeTrees => None,
         TopKSearchOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
     }
 }
 
-fn receive(tree: &PartialCallTree) -> PartialCallTree {
+fn receive(tree: &DataSourceCallTree) -> DataSourceCallTree {
     let trie = CallTrie::decode(&tree.trie().encode()).unwrap();
     assert_eq!((trie.id(), trie.is_received_from_peer()), (tree.trie().id(), true));
-    PartialCallTree::from_values(Arc::new(trie), tree.node_values().collect())
+    DataSourceCallTree::from_self_values(Arc::new(trie), tree.node_values().collect())
 }
 
 /// Runs one round of a query on every process, each of which has two sources. Returns the querier's tree set, and the number of nodes that
@@ -99,7 +102,7 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
     let mut sent = 0;
     for (process, link) in links.iter().enumerate() {
         let whole = if let Link::Whole(bytes_max) = *link {
-            Some(FullTreeTransferOptions { bytes_max, ..Default::default() })
+            Some(UnprunedResponseOptions { bytes_max, ..Default::default() })
         } else {
             None
         };
@@ -112,7 +115,7 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
         match link {
             Link::InMemory => all.append(tree_set, usize::MAX),
             Link::Detached => {
-                tree_set.trees.iter_mut().for_each(PartialCallTree::detach);
+                tree_set.trees.iter_mut().for_each(DataSourceCallTree::detach);
                 all.append(tree_set, usize::MAX);
             }
             Link::Shrunk => {
@@ -131,7 +134,7 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
                     all.add((&checked).into());
                 }
                 CallTreeResponse::Trees(trees, _) => {
-                    sent += trees.iter().map(PartialCallTree::len).sum::<usize>();
+                    sent += trees.iter().map(DataSourceCallTree::len).sum::<usize>();
                     trees.iter().for_each(|tree| all.add(receive(tree)));
                 }
                 CallTreeResponse::Whole(whole) => all.add_merged_tree(whole),
@@ -148,10 +151,10 @@ fn settle<const SIDES: usize>(
     sides: impl Fn(usize) -> [Vec<Stack>; SIDES],
     links: &[Link],
     max_nodes: usize,
-) -> (Option<GlobalTopKTree<SIDES>>, usize) {
+) -> (Option<HeaviestCallTreeNodes<SIDES>>, usize) {
     let mut demand = HeaviestNodesRequest::for_first_round(max_nodes);
     for round in 0..8 {
-        match GlobalTopKTree::from_server_results(
+        match HeaviestCallTreeNodes::search_server_results(
             sides(round).map(|stacks| ask(&stacks, links, &demand).0),
             max_nodes,
             &demand,
@@ -191,21 +194,21 @@ proptest! {
         prop_assert!(last_round < 3);
         let top_k = top_k.unwrap();
         let whole = tree(&stacks);
-        prop_assert_eq!(top_k.view().to_bytes(), whole.view(Some(max_nodes)).to_bytes());
-        prop_assert_eq!(FlameGraph::new(&top_k.view()), FlameGraph::new(&whole.view(Some(max_nodes))));
-        prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.view(Some(max_nodes))));
+        prop_assert_eq!(top_k.view().to_bytes(), whole.truncated_view(Some(max_nodes)).to_bytes());
+        prop_assert_eq!(FlameGraph::new(&top_k.view()), FlameGraph::new(&whole.truncated_view(Some(max_nodes))));
+        prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.truncated_view(Some(max_nodes))));
     }
 
     #[test]
     fn a_single_tree_gives_its_flame_graph(stacks in stacks_with_runs(), layout in 0..4_u8, max_nodes in 1..120_usize) {
         let whole = tree(&stacks);
         let source = match layout {
-            0 => PartialCallTree::from(&whole),
+            0 => DataSourceCallTree::from(&whole),
             1 => on_sorted_names(&whole),
             _ => on_shared_trie(&whole, layout == 2),
         };
         let top_k = top_k_of(source, max_nodes).unwrap();
-        let view = whole.view(Some(max_nodes));
+        let view = whole.truncated_view(Some(max_nodes));
         prop_assert_eq!(top_k.view().to_bytes(), view.to_bytes());
         prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&view));
         prop_assert_eq!((top_k.node_count(), top_k.root_total()), (whole.count_nodes_after_truncation(Some(max_nodes)), whole.total()));
@@ -213,7 +216,7 @@ proptest! {
         prop_assert_eq!(sent.0.unwrap().flame_graph(), FlameGraph::new(&view));
         // The list for an export has the same paths as that of a lazy merge over two trees.
         let halves = settle(|_| [stacks.clone()], &[Link::InMemory], max_nodes).0.unwrap();
-        prop_assert_eq!((top_k.visible_nodes_if_sendable(), top_k.smallest_total_in_flame_graph()), (halves.visible_nodes_if_sendable(), halves.smallest_total_in_flame_graph()));
+        prop_assert_eq!((top_k.visible_paths_within_size_limit(), top_k.smallest_visible_node_total()), (halves.visible_paths_within_size_limit(), halves.smallest_visible_node_total()));
     }
 
     #[test]
@@ -231,7 +234,7 @@ proptest! {
             BTreeSet::from_iter(path).into_iter().for_each(|name| model.entry(NAMES[*name]).or_default()[1] += value);
         }
         let source = match layout {
-            0 => PartialCallTree::from(&tree(&stacks)),
+            0 => DataSourceCallTree::from(&tree(&stacks)),
             1 => on_sorted_names(&tree(&stacks)),
             _ => on_shared_trie(&tree(&stacks), false),
         };
@@ -262,19 +265,19 @@ proptest! {
             prop_assert_eq!(&found, &tree(stacks));
             prop_assert!(trees.try_merge_into_single_tree(usize::MAX));
             prop_assert!(trees.call_tries().count() <= 1);
-            prop_assert_eq!(trees.into_tree(), found);
+            prop_assert_eq!(trees.into_merged_tree(), found);
         }
     }
 
     #[test]
     fn a_damaged_call_trie_is_refused_or_can_be_walked(stacks in stacks(), at: prop::sample::Index, byte: u8, is_cut: bool) {
-        let mut bytes = PartialCallTree::from(&tree(&stacks)).trie().encode();
+        let mut bytes = DataSourceCallTree::from(&tree(&stacks)).trie().encode();
         let at = at.index(bytes.len());
         if is_cut { bytes.truncate(at) } else { bytes[at] = byte }
         if let Ok(trie) = CallTrie::decode(&bytes) {
             let count = trie.node_count() as u32;
             let mut merged = Tree::new();
-            PartialCallTree::from_values(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
+            DataSourceCallTree::from_self_values(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
             prop_assert_eq!(merged.total(), i64::from(count) - 1);
         }
     }
@@ -286,7 +289,7 @@ proptest! {
     ) {
         let (top_k, last_round) = settle(|round| [rounds[round.min(2)].clone()], &links, max_nodes);
         let whole = tree(&rounds[last_round.min(2)]);
-        prop_assert_eq!(FlameGraph::new(&top_k.unwrap().view()), FlameGraph::new(&whole.view(Some(max_nodes))));
+        prop_assert_eq!(FlameGraph::new(&top_k.unwrap().view()), FlameGraph::new(&whole.truncated_view(Some(max_nodes))));
     }
 }
 
@@ -304,7 +307,7 @@ fn sums_that_overflow_need_whole_trees() {
 fn a_single_tree_with_too_many_ties_or_equal_siblings_needs_whole_trees() {
     let source = |parents: &[u32], values: Vec<(u32, i64)>| {
         let trie = CallTrie::from_preorder(parents.to_vec(), vec![0; parents.len()], "a".to_owned(), vec![1]).unwrap();
-        PartialCallTree::from_values(Arc::new(trie), values)
+        DataSourceCallTree::from_self_values(Arc::new(trie), values)
     };
     let run = |len: u32| source(&(0..=len).map(|node| node.saturating_sub(1)).collect::<Vec<_>>(), vec![(len, 1)]);
     assert_eq!(top_k_of(run(200_000), 5).map(|top_k| top_k.node_count()), Some(200_000));
@@ -318,7 +321,7 @@ fn the_values_of_a_source_add_up_by_node_in_any_order() {
     let trie = CallTrie::from_preorder(vec![0, 0, 1, 1], vec![0, 0, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
     let values = vec![(3, i64::MAX), (1, 4), (2, -1), (3, 2), (1, 1)];
     let mut merged = Tree::new();
-    PartialCallTree::from_values(Arc::new(trie), values).merge_into(&mut merged);
+    DataSourceCallTree::from_self_values(Arc::new(trie), values).merge_into(&mut merged);
     let sums = [("a", 5), ("a;a", -1), ("a;b", i64::MIN + 1)].map(|(path, sum)| (path.to_owned(), sum));
     assert_eq!(merged.folded_stacks(), sums.into());
 }
@@ -348,7 +351,7 @@ fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds()
         let stacks: Vec<Stack> = (0..3000).map(|_| stack()).collect();
         let max_nodes = rng.random_range(10..60);
         let (top_k, last_round) = settle(|_| [stacks.clone()], &[Link::Remote; 4], max_nodes);
-        assert_eq!(top_k.unwrap().flame_graph(), FlameGraph::new(&tree(&stacks).view(Some(max_nodes))));
+        assert_eq!(top_k.unwrap().flame_graph(), FlameGraph::new(&tree(&stacks).truncated_view(Some(max_nodes))));
         later_rounds += last_round;
     }
     assert!(later_rounds >= 20, "{later_rounds} later rounds");
@@ -391,17 +394,17 @@ fn a_large_source_gives_the_flame_graph_of_its_tree() {
     let path = |number: usize| (0..number % 9 + 1).map(|digit| number / 5_usize.pow(digit as u32) % 5).collect();
     let stacks: Vec<Stack> = (0..20_000).map(|at| (path(at * 7919), at as i64 % 13 + 1, at % 2)).collect();
     let top_k = settle(|_| [stacks.clone()], &[Link::InMemory], 3000).0.unwrap();
-    assert_eq!(FlameGraph::new(&top_k.view()), FlameGraph::new(&tree(&stacks).view(Some(3000))));
+    assert_eq!(FlameGraph::new(&top_k.view()), FlameGraph::new(&tree(&stacks).truncated_view(Some(3000))));
 }
 
 #[test]
 fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     let sparse = on_shared_trie(&tree(&[(vec![0, 1, 2], 5, 0)]), true);
-    let fill = |tree: &PartialCallTree, bytes_max: usize| {
+    let fill = |tree: &DataSourceCallTree, bytes_max: usize| {
         let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(10));
         (0..3).for_each(|_| tree_set.add_or_merge(tree.clone(), bytes_max));
-        assert!(tree_set.bytes <= bytes_max && tree_set.total() == 15);
-        (Vec::from_iter(tree_set.trees.iter().map(PartialCallTree::len)), tree_set.merged.total())
+        assert!(tree_set.bytes <= bytes_max && tree_set.total_sample_value() == 15);
+        (Vec::from_iter(tree_set.trees.iter().map(DataSourceCallTree::len)), tree_set.merged.total())
     };
     let detached_bytes = sparse.copy_paths().own_bytes();
     assert_eq!(fill(&sparse, 3 * sparse.own_bytes()), (vec![sparse.len(); 3], 0));
@@ -421,7 +424,7 @@ fn a_few_named_functions_are_found_among_many() {
     let mut wide = Tree::new();
     (0..100).for_each(|name| wide.add(["main", name.to_string().as_str()], name));
     let wanted = FunctionSelector::Names(["7", "main", "0", "absent"].map(str::to_owned).into());
-    let sums = PartialCallTree::from(&wide).function_sums(&wanted);
+    let sums = DataSourceCallTree::from(&wide).function_sums(&wanted);
     assert_eq!(Vec::from_iter(sums.iter()), [("7", [7, 7]), ("main", [0, 4950])]);
 }
 
@@ -456,7 +459,7 @@ fn a_call_trie_with_many_names_survives_its_encoding() {
         let mut wide = Tree::new();
         (0..count).for_each(|name| wide.add([name.to_string().as_str()], name + 1));
         let mut received = Tree::new();
-        receive(&PartialCallTree::from(&wide)).merge_into(&mut received);
+        receive(&DataSourceCallTree::from(&wide)).merge_into(&mut received);
         assert!(received == wide, "{count} names");
     }
 }
@@ -467,12 +470,12 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let dense = on_shared_trie(&source, false);
     let sparse = on_shared_trie(&source, true);
     let sizes =
-        |tree: &PartialCallTree, demand: HeaviestNodesRequest, bytes_max: usize, known: CallTriesKnownToQuerier| {
-            let whole = Some(FullTreeTransferOptions { bytes_max, known: Arc::new(known) });
+        |tree: &DataSourceCallTree, demand: HeaviestNodesRequest, bytes_max: usize, known: CallTriesKnownToQuerier| {
+            let whole = Some(UnprunedResponseOptions { bytes_max, known: Arc::new(known) });
             let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
             (0..3).for_each(|_| tree_set.add(tree.clone()));
             let CallTreeResponse::Trees(trees, _) = tree_set.into_response() else { return None };
-            Some(Vec::from_iter(trees.iter().map(PartialCallTree::len)))
+            Some(Vec::from_iter(trees.iter().map(DataSourceCallTree::len)))
         };
     let unknown = CallTriesKnownToQuerier::default;
     for max_nodes in [1, 1000] {
@@ -488,7 +491,7 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
         Some(vec![16; 3]),
         "only the paths in use are sent"
     );
-    let known = CallTriesKnownToQuerier::from_ids_without_tries([sparse.trie().id()]);
+    let known = CallTriesKnownToQuerier::from_hashes([sparse.trie().id()]);
     assert_eq!(sizes(&sparse, HeaviestNodesRequest::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
 }
 

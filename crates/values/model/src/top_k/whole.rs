@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::{CallTrie, CallTrieHash, PartialCallTree};
+use super::{CallTrie, CallTrieHash, DataSourceCallTree};
 use crate::tree::Tree;
 
 /// A server sends its complete trees only if they have at most this many node values. Otherwise it sends only its heaviest nodes, which can
@@ -34,7 +34,7 @@ impl CallTrie {
 
 /// The conditions under which a server may send its complete trees to the querier, instead of only their heaviest nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct FullTreeTransferOptions {
+pub struct UnprunedResponseOptions {
     /// The maximum memory, in bytes, of the trees in one response. Call tries that the querier has cached count too, because the querier
     /// must keep them in memory during the query.
     pub bytes_max: usize,
@@ -55,12 +55,12 @@ impl CallTriesKnownToQuerier {
     }
 
     /// Creates the set on a server that answers the query. That server receives only the ids of the call tries that the querier has.
-    pub fn from_ids_without_tries(ids: impl IntoIterator<Item = CallTrieHash>) -> Self {
+    pub fn from_hashes(ids: impl IntoIterator<Item = CallTrieHash>) -> Self {
         Self(ids.into_iter().map(|id| (id, None)).collect())
     }
 
     /// Lists the ids in ascending order.
-    pub fn ids(&self) -> impl Iterator<Item = CallTrieHash> {
+    pub fn hashes(&self) -> impl Iterator<Item = CallTrieHash> {
         self.0.keys().copied()
     }
 
@@ -78,7 +78,7 @@ impl CallTriesKnownToQuerier {
 
 impl PartialEq for CallTriesKnownToQuerier {
     fn eq(&self, other: &Self) -> bool {
-        self.ids().eq(other.ids())
+        self.hashes().eq(other.hashes())
     }
 }
 
@@ -86,21 +86,21 @@ impl Eq for CallTriesKnownToQuerier {}
 
 impl std::fmt::Debug for CallTriesKnownToQuerier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_set().entries(self.ids()).finish()
+        f.debug_set().entries(self.hashes()).finish()
     }
 }
 
-impl FullTreeTransferOptions {
+impl UnprunedResponseOptions {
     /// Returns the complete trees to send to the querier, or `None` if they are too large and only the heaviest nodes should be sent. The
     /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them.
     ///
     /// `wants_all` says that the querier needs every node. Trees that are too large are then merged into one tree, which is returned.
     pub(super) fn choose(
         &self,
-        trees: &[PartialCallTree],
+        trees: &[DataSourceCallTree],
         merge_bytes: usize,
         wants_all: bool,
-    ) -> Option<Vec<PartialCallTree>> {
+    ) -> Option<Vec<DataSourceCallTree>> {
         let mut bytes = merge_bytes;
         let mut values = 0;
         for tree in trees {
@@ -119,14 +119,14 @@ impl FullTreeTransferOptions {
 
     /// Returns a tree in the form in which it is sent. Normally it keeps its shared call trie, which the querier can cache for later
     /// queries. If the tree uses very little of the trie and the querier lacks it, only the used paths are sent.
-    fn prepare(&self, tree: &PartialCallTree) -> PartialCallTree {
+    fn prepare(&self, tree: &DataSourceCallTree) -> DataSourceCallTree {
         let is_sparse = tree.is_shared() && tree.value_count() * SPARSE_SHARE <= tree.len();
         if is_sparse && !self.known.contains(tree.trie()) { tree.copy_paths() } else { tree.clone() }
     }
 }
 
 /// Merges trees by name. Returns `None` as soon as that needs more than `bytes_max`.
-pub(super) fn merge(trees: &[PartialCallTree], bytes_max: usize) -> Option<PartialCallTree> {
+pub(super) fn merge(trees: &[DataSourceCallTree], bytes_max: usize) -> Option<DataSourceCallTree> {
     let mut merged = Tree::new();
     for tree in trees {
         tree.merge_into(&mut merged);
@@ -134,5 +134,5 @@ pub(super) fn merge(trees: &[PartialCallTree], bytes_max: usize) -> Option<Parti
             return None;
         }
     }
-    Some(PartialCallTree::from(&merged))
+    Some(DataSourceCallTree::from(&merged))
 }

@@ -18,10 +18,13 @@ fn hex(bytes: &[u8]) -> String {
 
 #[test]
 fn bytes_of_the_contract() {
-    assert_eq!(hex(&t().view(None).to_bytes()), "00000201650400016100020164ac02000162020101630100");
-    assert_eq!(hex(&t().view(Some(3)).to_bytes()), "0000020165040001610002056f7468657203000164ac0200");
-    assert_eq!(hex(&t().view(Some(2)).to_bytes()), "000002056f74686572040001610002056f7468657203000164ac0200");
-    assert_eq!(hex(&Tree::default().view(None).to_bytes()), "");
+    assert_eq!(hex(&t().truncated_view(None).to_bytes()), "00000201650400016100020164ac02000162020101630100");
+    assert_eq!(hex(&t().truncated_view(Some(3)).to_bytes()), "0000020165040001610002056f7468657203000164ac0200");
+    assert_eq!(
+        hex(&t().truncated_view(Some(2)).to_bytes()),
+        "000002056f74686572040001610002056f7468657203000164ac0200"
+    );
+    assert_eq!(hex(&Tree::default().truncated_view(None).to_bytes()), "");
 }
 
 #[test]
@@ -46,7 +49,7 @@ fn foreign_nodes_are_merged_by_name() {
 #[test]
 fn a_heavy_other_keeps_its_children_and_takes_what_is_cut() {
     let tree = tree(&[("a;other;x", 50), ("a;b", 1), ("a;z", 40)]);
-    let view = tree.view(Some(4));
+    let view = tree.truncated_view(Some(4));
     let a = &view.children(&view.nodes()[0])[0];
     let names: Vec<(&str, i64, i64)> =
         view.children(a).iter().map(|node| (node.name, node.value, node.total)).collect();
@@ -56,11 +59,11 @@ fn a_heavy_other_keeps_its_children_and_takes_what_is_cut() {
 #[test]
 fn nodes_without_value_are_not_drawn() {
     let tree = tree(&[("a;b", 0), ("c;d", 5), ("c;d", -5), ("e", 1), ("f;g", -2), ("f", 2)]);
-    let names: Vec<&str> = tree.view(None).nodes().iter().map(|node| node.name).collect();
+    let names: Vec<&str> = tree.truncated_view(None).nodes().iter().map(|node| node.name).collect();
     assert_eq!(names, ["", "e"]);
-    assert_eq!(tree.view(Some(1)).nodes().len(), 2, "what is not drawn does not count");
+    assert_eq!(tree.truncated_view(Some(1)).nodes().len(), 2, "what is not drawn does not count");
     assert_eq!(
-        hex(&super::Tree::decode(&tree.encode()).unwrap().view(None).to_bytes()),
+        hex(&super::Tree::decode(&tree.encode()).unwrap().truncated_view(None).to_bytes()),
         "000001016501 00".replace(' ', "")
     );
 }
@@ -68,7 +71,7 @@ fn nodes_without_value_are_not_drawn() {
 #[test]
 fn ties_all_stay_and_a_light_other_joins_what_is_cut() {
     let tree = tree(&[("a", 5), ("b", 5), ("c", 5), ("other;x", 2), ("d", 1)]);
-    let view = tree.view(Some(2));
+    let view = tree.truncated_view(Some(2));
     let drawn: Vec<(&str, i64)> = view.nodes()[1..].iter().map(|node| (node.name, node.value)).collect();
     assert_eq!(drawn, [("a", 5), ("b", 5), ("c", 5), ("other", 3)]);
 }
@@ -106,8 +109,8 @@ fn malformed_bytes_are_told_where() {
 #[test]
 fn tree_bytes_are_read_back_and_siblings_stand_by_name() {
     let with_other = tree(&[("a", 1), ("other", 2), ("z", 3)]);
-    let bytes = with_other.view(None).to_bytes();
+    let bytes = with_other.truncated_view(None).to_bytes();
     assert_eq!(hex(&bytes), concat!("000003", "017a0300", "056f746865720200", "01610100"));
     assert_eq!(Tree::from_bytes(&bytes).unwrap(), with_other);
-    assert_eq!(Tree::from_bytes(&t().view(None).to_bytes()).unwrap(), t());
+    assert_eq!(Tree::from_bytes(&t().truncated_view(None).to_bytes()).unwrap(), t());
 }

@@ -85,7 +85,7 @@ fn trees() -> [Tree; 4] {
 /// Runs every operation that the server performs on a decoded tree.
 fn use_tree(tree: &Tree) {
     for max_nodes in [None, Some(2)] {
-        let view = tree.view(max_nodes);
+        let view = tree.truncated_view(max_nodes);
         view.to_bytes();
         FlameGraph::new(&view);
     }
@@ -115,7 +115,7 @@ fn fuzz_tree() {
 
 #[test]
 fn fuzz_tree_bytes() {
-    let corpus: Vec<Vec<u8>> = trees().iter().map(|tree| tree.view(None).to_bytes()).collect();
+    let corpus: Vec<Vec<u8>> = trees().iter().map(|tree| tree.truncated_view(None).to_bytes()).collect();
     fuzz::fuzz_with_mutations("tree bytes", &corpus, |bytes| {
         let Ok(tree) = Tree::from_bytes(bytes) else { return };
         assert_eq!(Tree::decode(&tree.encode()).as_ref(), Ok(&tree));

@@ -6,8 +6,7 @@ use flamelake_model::Labels;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::tree::InputTreeNode;
-use flamelake_model::tree::Tree;
+use flamelake_model::tree::{InputTreeNode, Tree};
 use proptest::prelude::*;
 
 type Stacks = Vec<(Vec<String>, i64)>;
@@ -103,7 +102,7 @@ proptest! {
         let signed = tree(&signed);
         prop_assert_eq!(&Tree::decode(&signed.encode()).unwrap(), &signed);
         let positive = tree(&positive);
-        prop_assert_eq!(&Tree::from_bytes(&positive.view(None).to_bytes()).unwrap(), &positive);
+        prop_assert_eq!(&Tree::from_bytes(&positive.truncated_view(None).to_bytes()).unwrap(), &positive);
     }
 
     #[test]
@@ -112,7 +111,7 @@ proptest! {
         let _ = Tree::decode(&bytes);
         // Input with one changed byte gets further into the decoder than random bytes.
         let tree = tree(&stacks);
-        for mut good in [tree.encode(), tree.view(None).to_bytes()] {
+        for mut good in [tree.encode(), tree.truncated_view(None).to_bytes()] {
             if let (false, Some(byte)) = (good.is_empty(), bytes.first()) {
                 let at = at.index(good.len());
                 good[at] = *byte;
@@ -125,8 +124,8 @@ proptest! {
     #[test]
     fn a_cut_keeps_totals(stacks in stacks(1..50), max in 1_usize..30) {
         let tree = tree(&stacks);
-        let full = tree.view(None);
-        let cut = tree.view(Some(max));
+        let full = tree.truncated_view(None);
+        let cut = tree.truncated_view(Some(max));
         prop_assert_eq!(full.nodes()[0].total, tree.total());
         prop_assert_eq!(cut.nodes()[0].total, tree.total());
         for (at, node) in cut.nodes().iter().enumerate() {
@@ -149,12 +148,12 @@ proptest! {
     #[test]
     fn flame_graphs_can_be_drawn(stacks in stacks(1..50), max in 1_usize..30) {
         let tree = tree(&stacks);
-        let graph = FlameGraph::new(&tree.view(None));
+        let graph = FlameGraph::new(&tree.truncated_view(None));
         let drawn = read_bars(&graph.names, &graph.levels, 4, 0).map_err(TestCaseError::fail)?;
         prop_assert_eq!(&drawn, &tree);
-        let cut = FlameGraph::new(&tree.view(Some(max)));
+        let cut = FlameGraph::new(&tree.truncated_view(Some(max)));
         let drawn = read_bars(&cut.names, &cut.levels, 4, 0).map_err(TestCaseError::fail)?;
-        prop_assert_eq!(drawn, Tree::from_bytes(&tree.view(Some(max)).to_bytes()).unwrap());
+        prop_assert_eq!(drawn, Tree::from_bytes(&tree.truncated_view(Some(max)).to_bytes()).unwrap());
     }
 
     #[test]

@@ -10,8 +10,7 @@
 use flamelake_model::varint::unzigzag;
 use flamelake_model::{ErrorCode, HasErrorCode, ProfileId};
 
-use super::deltas;
-use super::{Function, Line, Location, Mapping, ProfileFrame, SameLabelSampleRange, StringTable, ValueType};
+use super::{Function, Line, Location, Mapping, ProfileFrame, SameLabelSampleRange, StringTable, ValueType, deltas};
 use crate::reader::ProtobufReader;
 
 pub(super) const VERSION: u8 = 1;

@@ -482,7 +482,7 @@ fn stored_labels<'a>(labels: &'a [(String, String)], period_type: &'a str, perio
     let kept = labels.iter().filter(|(name, value)| !value.is_empty() && !SERVER_LABELS.contains(&name.as_str()));
     let mut stored: Labels<'a> = kept.map(|(name, value)| (name.as_str(), value.as_str())).collect();
     for (name, value) in [
-        (label_name::INTERNAL_SERVICE_NAME_LABEL, stored.get(label_name::SERVICE_NAME).copied().unwrap_or_default()),
+        (label_name::SERVICE_NAME_COPY_LABEL, stored.get(label_name::SERVICE_NAME).copied().unwrap_or_default()),
         (label_name::PERIOD_TYPE, period_type),
         (label_name::PERIOD_UNIT, period_unit),
     ] {

@@ -1,7 +1,7 @@
 //! Input that other readers drop or reject but Flamelake keeps: invalid UTF-8, unusual type names, and incomplete stack frames.
 
 use flamelake_pprof::frame::ProfileFrame;
-use flamelake_pprof::{DecodeError, MergedProfileTiming, PprofBuilder, PprofMetadata, series_labels};
+use flamelake_pprof::{DecodeError, PprofBuilder, PprofMetadata, ProfileTimeMetadata, series_labels};
 use flamelake_testkit::{ProfileBuilder, wire};
 
 use crate::support::{cpu_series, frame, frames_with, group_labels, limits, series, text};
@@ -139,20 +139,21 @@ fn uninteresting_frames_go_with_what_they_call() {
 
 #[test]
 fn files_say_when_their_profiles_were_taken() {
-    let mut coverage = MergedProfileTiming::default();
+    let mut coverage = ProfileTimeMetadata::default();
     for (time_nanos, duration_nanos, period) in [(0, 0, 0), (50, 10, 5), (20, 10, 7), (90, -1, 0)] {
-        coverage.add(MergedProfileTiming { time_nanos, duration_nanos, period });
+        coverage.add(ProfileTimeMetadata { time_nanos, duration_nanos, period });
     }
-    assert_eq!(coverage, MergedProfileTiming { time_nanos: 20, duration_nanos: 20, period: 7 });
+    assert_eq!(coverage, ProfileTimeMetadata { time_nanos: 20, duration_nanos: 20, period: 7 });
     let mut part = PprofBuilder::new();
-    let mapping = part.intern_mapping(flamelake_pprof::MappingToIntern { filename: "/bin/shop", ..Default::default() });
+    let mapping =
+        part.intern_mapping(flamelake_pprof::MappingDescriptor { filename: "/bin/shop", ..Default::default() });
     let location = part.intern_location(mapping, 0x10, false, &[]);
     part.add_sample(&[location], 3);
-    part.add_timing(coverage);
+    part.merge_time_metadata(coverage);
     let mut whole = PprofBuilder::new();
     whole.merge_encoded(&part.encode(None)).unwrap();
     whole.merge_encoded(&part.encode(None)).unwrap();
-    assert_eq!(whole.merged_timing(), MergedProfileTiming { time_nanos: 20, duration_nanos: 40, period: 7 });
+    assert_eq!(whole.merged_timing(), ProfileTimeMetadata { time_nanos: 20, duration_nanos: 40, period: 7 });
     whole.name_unsymbolised_locations();
     let profile_type = flamelake_model::ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap();
     let meta = PprofMetadata::for_pprof_file(&profile_type, flamelake_model::TimestampMs(1), whole.merged_timing());

@@ -3,7 +3,7 @@
 use flamelake_model::query::GoPgoOptions;
 use flamelake_model::{ProfileType, TimestampMs};
 use flamelake_pprof::frame::Line;
-use flamelake_pprof::{FunctionToIntern, MappingToIntern, PprofBuilder, PprofMetadata, render_dot_graph};
+use flamelake_pprof::{FunctionToIntern, MappingDescriptor, PprofBuilder, PprofMetadata, render_dot_graph};
 use proptest::prelude::*;
 use prost::Message;
 
@@ -12,10 +12,10 @@ use crate::message::Profile;
 fn feed(builder: &mut PprofBuilder, folded: &str) {
     for line in folded.lines().map(str::trim).filter(|line| !line.is_empty()) {
         let (stack, value) = line.rsplit_once(' ').unwrap();
-        let mapping = builder.intern_mapping(MappingToIntern {
+        let mapping = builder.intern_mapping(MappingDescriptor {
             filename: "app",
             has_functions: true,
-            ..MappingToIntern::default()
+            ..MappingDescriptor::default()
         });
         let mut locations = Vec::new();
         for frame in stack.split(';').rev() {
@@ -58,7 +58,7 @@ fn equal_stacks_are_summed() {
 
 #[test]
 fn metadata_follow_the_profile_type() {
-    let of = |id: &str| PprofMetadata::for_api_query(&ProfileType::parse(id).unwrap(), TimestampMs(1234));
+    let of = |id: &str| PprofMetadata::with_default_period(&ProfileType::parse(id).unwrap(), TimestampMs(1234));
     let written = built("a 1").encode(Some(&of("memory:inuse_space:bytes:space:bytes")));
     let profile = Profile::decode(written.as_slice()).unwrap();
     let value_type = |t: &crate::message::ValueType| format!("{}:{}", profile.text(t.kind), profile.text(t.unit));
@@ -90,12 +90,12 @@ fn encoded_partials_merge() {
 #[test]
 fn mappings_are_equal_by_pages_offset_and_binary() {
     let mut builder = PprofBuilder::new();
-    let parts = |start, limit, filename, build_id| MappingToIntern {
+    let parts = |start, limit, filename, build_id| MappingDescriptor {
         memory_start: start,
         memory_limit: limit,
         filename,
         build_id,
-        ..MappingToIntern::default()
+        ..MappingDescriptor::default()
     };
     let first = builder.intern_mapping(parts(0x1000, 0x1800, "app", ""));
     let moved = builder.intern_mapping(parts(0x5000, 0x5fff, "app", ""));

@@ -106,7 +106,7 @@ fn frames_make_the_pprof_they_came_from() {
 }
 
 fn feed(frame: &ProfileFrame, builder: &mut PprofBuilder) {
-    use flamelake_pprof::{FunctionToIntern, MappingToIntern};
+    use flamelake_pprof::{FunctionToIntern, MappingDescriptor};
     let text = |at: u32| frame.strings.get(at);
     let functions: Vec<u32> = frame
         .functions
@@ -122,7 +122,7 @@ fn feed(frame: &ProfileFrame, builder: &mut PprofBuilder) {
         .mappings
         .iter()
         .map(|m| {
-            builder.intern_mapping(MappingToIntern {
+            builder.intern_mapping(MappingDescriptor {
                 filename: text(m.filename),
                 build_id: text(m.build_id),
                 ..Default::default()
@@ -201,7 +201,7 @@ fn without_go_fixes(bytes: &[u8]) -> ProfileFrame {
     let mut decoder = ProfileDecoder::new();
     decoder.decode(bytes, 0).unwrap();
     decoder.validate(&roomy()).unwrap();
-    decoder.normalise();
+    decoder.normalise_samples();
     let split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
     decoder.build_profile_frames_for_ingesters(&split, crate::support::ID).unwrap().remove(0)
 }

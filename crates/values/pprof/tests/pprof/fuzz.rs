@@ -29,7 +29,7 @@ fn messages() -> Vec<Vec<u8>> {
         native.folded_stacks("@0x1010;@0x1020 3\nmain@0x1030;@0x1010 4").duration_ns(9).encode_uncompressed(),
         ProfileBuilder::cpu()
             .add_sample_with_labels("main;f", &[5], |s| {
-                s.label("pod", "a").span(77).trace([3; 16]).numeric_label("bytes", 8);
+                s.label("pod", "a").span_id_label(77).trace_id_label([3; 16]).numeric_label("bytes", 8);
             })
             .add_sample_with_labels("main;f", &[6], |s| {
                 s.label("pod", "b").label("zone", "x");
@@ -109,7 +109,7 @@ fn fuzz_pprof_push() {
     let mut decoder = ProfileDecoder::new();
     fuzz::fuzz_with_mutations("pprof push", &packed(), |bytes| {
         let Ok(frames) = decoder.decode_to_profile_frames(bytes, &spy(), &limits, ID) else { return };
-        let theirs = Profile::decode(decoder.content_identity_bytes()).expect("we read it");
+        let theirs = Profile::decode(decoder.bytes_to_hash_for_id()).expect("we read it");
         // The format does not define which entry a duplicate id refers to.
         if !has_distinct_ids(&theirs) {
             return;
@@ -173,7 +173,7 @@ fn fuzz_go_repair() {
         assert_eq!(repaired.is_ok(), as_sent.is_ok());
         let (Ok(repaired), Ok(as_sent)) = (repaired, as_sent) else { return };
         repaired.iter().for_each(round_trip);
-        let sent = Profile::decode(plain.content_identity_bytes()).expect("we read it");
+        let sent = Profile::decode(plain.bytes_to_hash_for_id()).expect("we read it");
         let is_whole = as_sent.iter().map(|frame| frame.sample_stacks.len()).sum::<usize>() == sent.sample.len();
         if is_whole && has_distinct_ids(&sent) {
             assert_eq!(totals(&repaired), totals(&as_sent));

@@ -219,7 +219,7 @@ fn small_message() -> Vec<u8> {
     let builder = flamelake_testkit::ProfileBuilder::heap().add_binary_mapping("/bin/a", "b", 1, 2, false);
     builder
         .add_sample_with_labels("main;a > b@0x5", &[1, 2, 3, 4], |s| {
-            s.label("k", "v").span(4).numeric_label("n", 2);
+            s.label("k", "v").span_id_label(4).numeric_label("n", 2);
         })
         .time_ns(9)
         .encode_uncompressed()
@@ -273,7 +273,7 @@ proptest! {
         // Skipping validation must not cause a panic either, because the query path scans profiles without validating them.
         if decoder.decode(&bytes, 0).is_ok() {
             decoder.repair_go_names_and_stacks();
-            decoder.normalise();
+            decoder.normalise_samples();
             let split = decoder.group_samples_by_labels(&spy()).unwrap();
             let _ = decoder.build_profile_frames_for_ingesters(&split, ID);
         }

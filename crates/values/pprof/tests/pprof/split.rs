@@ -39,13 +39,13 @@ fn ids_of_spans_and_traces_stay_on_samples() {
     let trace = 0x0102_u128.to_be_bytes();
     let profile = ProfileBuilder::cpu()
         .add_sample_with_labels("a", &[1], |s| {
-            s.span(7);
+            s.span_id_label(7);
         })
         .add_sample_with_labels("a", &[2], |s| {
-            s.span(8).trace(trace);
+            s.span_id_label(8).trace_id_label(trace);
         })
         .add_sample_with_labels("a", &[4], |s| {
-            s.span(7).label("thread", "x");
+            s.span_id_label(7).label("thread", "x");
         })
         .add_sample_with_labels("a", &[3], |s| {
             s.label("profile_id", "0700000000000000");
@@ -128,7 +128,7 @@ fn groups_that_end_equal_are_merged() {
             s.label("pod", "y");
         })
         .add_sample_with_labels("a", &[4], |s| {
-            s.label("pod", "y").span(9);
+            s.label("pod", "y").span_id_label(9);
         })
         .add_sample_with_labels("a", &[5], |s| {
             s.label("pod", "gone");
@@ -137,8 +137,8 @@ fn groups_that_end_equal_are_merged() {
     let mut decoder = ProfileDecoder::new();
     decoder.decode(&profile, 0).unwrap();
     decoder.validate(&limits()).unwrap();
-    decoder.normalise();
-    assert_eq!(decoder.normalised_sample_count(), 5);
+    decoder.normalise_samples();
+    assert_eq!(decoder.sample_count_after_normalising(), 5);
     let mut split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
     // Simulate relabel rules: drop a group and drop a label.
     split.groups.retain(|group| !group.labels.iter().any(|(_, value)| value == "gone"));
@@ -160,7 +160,7 @@ fn a_small_profile_cannot_unfold_into_huge_labels() {
     assert!(bytes.len() < 2 << 20);
     let mut decoder = ProfileDecoder::new();
     decoder.decode(&bytes, 0).unwrap();
-    decoder.normalise();
+    decoder.normalise_samples();
     assert_eq!(
         decoder.group_samples_by_labels(&cpu_series()).unwrap_err(),
         DecodeError::TooManyLabelBytes { limit: 64 << 20 }
@@ -200,8 +200,8 @@ fn dropped_sample_types_lose_their_column() {
     let types: Vec<String> = decoder.sample_types().map(|(kind, unit)| format!("{kind}:{unit}")).collect();
     assert_eq!(types, ["a:count", "b:bytes", "c:count"]);
     decoder.retain_sample_types(&[true, false]);
-    decoder.normalise();
-    assert_eq!(decoder.normalised_sample_count(), 1, "what only the dropped column had is gone");
+    decoder.normalise_samples();
+    assert_eq!(decoder.sample_count_after_normalising(), 1, "what only the dropped column had is gone");
     let split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
     assert_eq!(text(&decoder.build_profile_frames_for_ingesters(&split, ID).unwrap()[0]), "x 1 3");
 }
@@ -211,7 +211,7 @@ fn a_decoder_forgets_the_last_profile() {
     let mut decoder = ProfileDecoder::new();
     let big = ProfileBuilder::cpu()
         .add_sample_with_labels("a;b;c", &[1], |s| {
-            s.label("k", "v").span(3);
+            s.label("k", "v").span_id_label(3);
         })
         .folded_stacks("x;y 2")
         .gzip();

@@ -11,7 +11,7 @@ use flamelake_analysis::shell::quote_for_shell;
 use flamelake_api::types::v1::Labels;
 use flamelake_client::Client;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::CostReportRequest;
+use flamelake_client::readings::ProfileReportRequest;
 use flamelake_config::format_duration;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -28,8 +28,7 @@ use crate::hints::{explain_empty, open_queries, show_warnings};
 use crate::output::terminal::{escape_controls, print_to_stderr, print_to_stdout};
 use crate::target::Target;
 use crate::time;
-use crate::time::Zone;
-use crate::time::format_utc as show_time;
+use crate::time::{Zone, format_utc as show_time};
 
 /// The first and the longest pause between polls of a delete in progress.
 const WAITS: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(10)];
@@ -276,8 +275,8 @@ async fn preview(queries: &QueryClient, has_start: bool) -> String {
         let mut profiles = 0;
         for profile_type in types(&series) {
             let request =
-                CostReportRequest { profile_type: profile_type.to_owned(), ..queries.new_cost_report_request() };
-            profiles += queries.fetch_cost_report(&request).await?.total.profiles;
+                ProfileReportRequest { profile_type: profile_type.to_owned(), ..queries.new_cost_report_request() };
+            profiles += queries.fetch_profile_report(&request).await?.total.profiles;
         }
         anyhow::Ok(format!("{profiles} profiles in {}", describe_series(&series)))
     };

@@ -5,7 +5,7 @@ use std::fs::File;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use flamelake_model::dwz::{SupplementaryDebugFileLink, append_dwz_supplement_file, dwz_supplement_file_id};
+use flamelake_model::dwz::{SupplementaryDebugFileLink, append_dwz_supplement_file, debug_sup_checksum_or_build_id};
 use object::{Object as _, ObjectSection as _};
 
 use super::{Candidate, Content};
@@ -71,6 +71,6 @@ fn read_supplement(place: &Path, link: &SupplementaryDebugFileLink) -> Option<Ve
     let bytes = place.is_file().then(|| std::fs::read(place))?.ok()?;
     let elf = object::File::parse(&*bytes).ok()?;
     let debug_sup = elf.section_by_name(".debug_sup").and_then(|section| section.data().ok());
-    let id = dwz_supplement_file_id(debug_sup, elf.build_id().ok().flatten())?;
+    let id = debug_sup_checksum_or_build_id(debug_sup, elf.build_id().ok().flatten())?;
     (id == link.id).then_some(bytes)
 }

@@ -6,18 +6,17 @@ use std::path::Path;
 use anyhow::{Context as _, ensure};
 use flamelake_analysis::compare::{ApplicationFunctions, CostGrowthExplanation};
 use flamelake_analysis::gate::{
-    BenchmarkCheckReport, BenchmarkCheckSettings, BenchmarkRun, SkippedBenchmark, compare_benchmark_runs,
+    BenchmarkCheckReport, BenchmarkRegressionSettings, BenchmarkRun, SkippedBenchmark, compare_benchmark_runs,
     function_regexes_for_benchmarked_modules,
 };
 use flamelake_analysis::kind::group_equivalent_profile_types;
 use flamelake_analysis::reading::AggregationMethod;
 use flamelake_analysis::report::{AggregatedProfileReport, CallerOrCalleeRow};
-use flamelake_client::compare::format_stack_filter_for_comparison;
+use flamelake_client::compare::format_filter_keeping_gc;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
-use flamelake_model::tree::InputTreeNode;
-use flamelake_model::tree::{ROOT_NODE, Tree};
+use flamelake_model::tree::{InputTreeNode, ROOT_NODE, Tree};
 
 use crate::commands::push::Push;
 use crate::exit::ErrorWithExitCode;
@@ -44,7 +43,7 @@ pub(super) struct StoredRuns<'a> {
 /// The call trees of the old and of the new build for one profile type. There is one tree per run, which is one profile file.
 pub(super) struct Builds {
     pub(super) runs: [Vec<BenchmarkRun>; 2],
-    pub(super) setup: BenchmarkCheckSettings,
+    pub(super) setup: BenchmarkRegressionSettings,
     skipped: Vec<SkippedBenchmark>,
 }
 
@@ -102,7 +101,7 @@ impl<'a> StoredRuns<'a> {
     /// Reads the call tree of every profile file from the temporary server, for the old and the new build. `bound` is the cost increase
     /// that `--fail-over` allows.
     pub(super) async fn read(&self, profile_type: &str, filter: &StackFilter, bound: f64) -> anyhow::Result<Builds> {
-        let mut setup = BenchmarkCheckSettings { bound, ..BenchmarkCheckSettings::default() };
+        let mut setup = BenchmarkRegressionSettings { bound, ..BenchmarkRegressionSettings::default() };
         let mut skipped = self.skipped.clone();
         let mut builds: [Vec<BenchmarkRun>; 2] = Default::default();
         // For each build, the indexes in `self.paths` of the profile files that are compared. Skipped files are not listed.
@@ -138,7 +137,7 @@ impl<'a> StoredRuns<'a> {
         let mut terms = Vec::from_iter(
             function_regexes_for_benchmarked_modules(&builds[1]).iter().map(|it| format_filter_term("as_own", it)),
         );
-        terms.push(format_stack_filter_for_comparison(filter));
+        terms.push(format_filter_keeping_gc(filter));
         let with_tested_modules = StackFilter::parse(terms.join(" ").trim())?;
         setup.own_code = self.read_own_code(profile_type, &with_tested_modules).await?;
         for side in [0, 1] {
@@ -157,13 +156,13 @@ impl<'a> StoredRuns<'a> {
     }
 
     async fn read_own_code(&self, profile_type: &str, filter: &StackFilter) -> anyhow::Result<ApplicationFunctions> {
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             include: vec![ProfileReportSection::Functions],
             limit: Some(TABLE_ROWS_MAX),
             stacks: StackFilter { is_own_only: true, ..filter.clone() }.to_string(),
-            ..CostReportRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
+            ..ProfileReportRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
         };
-        let report = self.queries.client().fetch_aggregated_report(&request).await?;
+        let report = self.queries.client().fetch_profile_report(&request).await?;
         Ok(ApplicationFunctions::from_names(report.functions.iter().map(|row| row.function.as_str())))
     }
 
@@ -175,13 +174,13 @@ impl<'a> StoredRuns<'a> {
         stacks: &str,
     ) -> anyhow::Result<AggregatedProfileReport> {
         let selector = format!(r#"{{build="{}",run="{number}"}}"#, BUILDS[side]);
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             include: vec![ProfileReportSection::Callees],
             nodes_max: Some(NODES_MAX),
             stacks: stacks.to_owned(),
-            ..CostReportRequest::new(profile_type, &selector, self.queries.range)
+            ..ProfileReportRequest::new(profile_type, &selector, self.queries.range)
         };
-        Ok(self.queries.client().fetch_aggregated_report(&request).await?)
+        Ok(self.queries.client().fetch_profile_report(&request).await?)
     }
 
     /// Looks up the source file and line of `function` in the new build, and stores them in `explanation`.
@@ -191,13 +190,13 @@ impl<'a> StoredRuns<'a> {
         function: &str,
         explanation: &mut CostGrowthExplanation,
     ) -> anyhow::Result<()> {
-        let request = CostReportRequest {
+        let request = ProfileReportRequest {
             include: vec![ProfileReportSection::Lines],
             functions: vec![function.to_owned()],
-            stacks: StackFilter::parse(&explanation.blamed_callee_filter())?.to_string(),
-            ..CostReportRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
+            stacks: StackFilter::parse(&explanation.stack_filter_for_costly_callee())?.to_string(),
+            ..ProfileReportRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
         };
-        explanation.set_blamed_line(&self.queries.client().fetch_aggregated_report(&request).await?.lines);
+        explanation.set_blamed_line(&self.queries.client().fetch_profile_report(&request).await?.lines);
         Ok(())
     }
 }

@@ -176,11 +176,11 @@ impl Job {
         let pushes = step.pushes;
         let divisor = if step.is_state { pushes.profiles } else { 1 };
         let profile = joint.finish(pushes.time_ms.saturating_mul(1_000_000), pushes.duration_ns, divisor);
-        // Snapshot values, such as memory in use, must be averaged and not summed. The label `LABEL_LISTING_GAUGE_TYPES` marks them for the
+        // Snapshot values, such as memory in use, must be averaged and not summed. The label `GAUGE_SAMPLE_TYPES_LABEL` marks them for the
         // target server. Omit the label if the profile type already implies snapshots, because older servers would show it as an ordinary
         // label.
         let is_declared = step.is_state && !is_gauge_profile_type(&process.profile_type);
-        let labels = process.push_labels().chain(is_declared.then_some((label_name::LABEL_LISTING_GAUGE_TYPES, "*")));
+        let labels = process.push_labels().chain(is_declared.then_some((label_name::GAUGE_SAMPLE_TYPES_LABEL, "*")));
         Ok(PushRequest { series: vec![push::build_push_series(labels, profile.encode_to_vec(), Uuid::new_v4())] })
     }
 

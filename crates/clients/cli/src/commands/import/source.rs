@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, rate_unit_and_conversion_factor};
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, rate_unit_of};
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
@@ -10,7 +10,7 @@ use flamelake_api::querier::v1::{
 };
 use flamelake_api::types::v1::{ExemplarType, Labels, Point, TimeSeriesAggregationType};
 use flamelake_client::query::QUERIER_SERVICE;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 use flamelake_client::{Client, retry_transient};
 use flamelake_model::{ProfileType, is_gauge_profile_type};
 use prost::Message;
@@ -98,7 +98,7 @@ impl Source {
     /// Whether the source server has Flamelake's route `/api/v1/readings`, which reports the durations of profiles and counts empty ones.
     /// Any error gives false, because other servers respond to unknown routes in many ways.
     pub(super) async fn has_readings(&self, unit: &Unit, end: i64) -> bool {
-        let request = CostReportRequest::new(&unit.profile_type, &unit.selector(), [end - 1000, end]);
+        let request = ProfileReportRequest::new(&unit.profile_type, &unit.selector(), [end - 1000, end]);
         self.readings(&request).await.is_ok()
     }
 
@@ -110,9 +110,9 @@ impl Source {
         range: [i64; 2],
         step_ms: i64,
     ) -> anyhow::Result<BTreeSet<i64>> {
-        let request = CostReportRequest::new(&process.profile_type, &process.selector(), range);
+        let request = ProfileReportRequest::new(&process.profile_type, &process.selector(), range);
         let request =
-            CostReportRequest { step_ms: Some(step_ms), include: vec![ProfileReportSection::Series], ..request };
+            ProfileReportRequest { step_ms: Some(step_ms), include: vec![ProfileReportSection::Series], ..request };
         let report = self.readings(&request).await?;
         // Keep the time steps in which the process may have pushed. The server fills a step without a push by repeating the previous value,
         // so a repeated value other than 0 is not a sign of a push.
@@ -128,7 +128,7 @@ impl Source {
     /// duration. With that duration, the merged profile shows the same cost per second as on the source server. That server must [have
     /// `/api/v1/readings`](Self::has_readings).
     pub(super) async fn measure(&self, process: &Unit, range: [i64; 2]) -> anyhow::Result<MeasuredStep> {
-        let request = CostReportRequest::new(&process.profile_type, &process.selector(), range);
+        let request = ProfileReportRequest::new(&process.profile_type, &process.selector(), range);
         let report = self.readings(&request).await?;
         let AggregatedProfileValue { first_ms, profiles, measure, .. } = report.total;
         let duration_ns = (seconds(&report.total, &ProfileType::parse(&process.profile_type)?) * 1e9).round() as i64;
@@ -136,9 +136,9 @@ impl Source {
         Ok(MeasuredStep { pushes, is_state: measure == AggregationMethod::Average })
     }
 
-    async fn readings(&self, request: &CostReportRequest) -> anyhow::Result<AggregatedProfileReport> {
+    async fn readings(&self, request: &ProfileReportRequest) -> anyhow::Result<AggregatedProfileReport> {
         let _slot = self.slots.acquire().await?;
-        Ok(retry_transient(async || self.client.fetch_aggregated_report(request).await).await?)
+        Ok(retry_transient(async || self.client.fetch_profile_report(request).await).await?)
     }
 
     async fn points(&self, request: &SelectSeriesRequest) -> anyhow::Result<Vec<Point>> {
@@ -166,7 +166,7 @@ fn seconds(reading: &AggregatedProfileValue, kind: &ProfileType) -> f64 {
     match reading.measure {
         AggregationMethod::Sum => 0.0,
         AggregationMethod::Rate if reading.sum > 0 && reading.value > 0.0 => {
-            reading.sum as f64 * rate_unit_and_conversion_factor(kind).scale / reading.value
+            reading.sum as f64 * rate_unit_of(kind).scale / reading.value
         }
         AggregationMethod::Rate | AggregationMethod::Average => reading.seconds,
     }

@@ -4,8 +4,7 @@
 
 use anyhow::{bail, ensure};
 use flamelake_analysis::compare::ProfileComparisonOptions;
-use flamelake_client::compare::ComparedProfiles;
-use flamelake_client::compare::compare_if_any_profiles;
+use flamelake_client::compare::{ComparedProfiles, compare_if_any_profiles};
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::TABLE_ROWS_MAX;
 

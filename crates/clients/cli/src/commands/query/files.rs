@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
-use flamelake_analysis::kind::{allocation_fallback_warning, resolve_profile_types, supersedes_profile_type};
+use flamelake_analysis::kind::{allocation_fallback_warning, is_preferred_over_duplicate, resolve_profile_types};
 use flamelake_analysis::reading::AggregationMethod;
 use flamelake_analysis::type_name::{is_cpu_profile_type, is_gauge_profile_type};
 use flamelake_api::go_pgo_rejection_reason;
@@ -13,7 +13,7 @@ use flamelake_api::google::v1::Profile;
 use flamelake_api::types::v1::{GoPgo, StackTraceSelector};
 use flamelake_client::CallError;
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::CostReportRequest;
+use flamelake_client::readings::ProfileReportRequest;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use prost::Message as _;
@@ -98,7 +98,7 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
 /// omitted types.
 fn choose_one(mut types: Vec<String>) -> Option<String> {
     let best = (0..types.len())
-        .reduce(|best, at| if supersedes_profile_type(&types[at], &types[best]) { at } else { best })?;
+        .reduce(|best, at| if is_preferred_over_duplicate(&types[at], &types[best]) { at } else { best })?;
     let chosen = types.remove(best);
     if !types.is_empty() {
         print_to_stderr(&format!(
@@ -115,9 +115,9 @@ async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Res
     if is_cpu_profile_type(profile_type) {
         return Ok(None);
     }
-    let request = CostReportRequest { profile_type: profile_type.to_owned(), ..queries.new_cost_report_request() };
+    let request = ProfileReportRequest { profile_type: profile_type.to_owned(), ..queries.new_cost_report_request() };
     let lacks_route = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(CallError::Refused { code, .. }) if code == "unimplemented");
-    match queries.fetch_cost_report(&request).await {
+    match queries.fetch_profile_report(&request).await {
         Ok(report) => Ok((report.total.measure == AggregationMethod::Average).then_some(report.total.value)),
         Err(error) if !lacks_route(&error) => Err(error),
         Err(_) if is_gauge_profile_type(profile_type) => {

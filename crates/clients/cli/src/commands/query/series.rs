@@ -1,7 +1,7 @@
 //! `flamelake query series`: rates, averages or sums over time.
 
 use flamelake_client::query::QueryClient;
-use flamelake_client::readings::{CostReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
+use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_config::parse_duration;
 
 use crate::arguments::canonical_label;
@@ -41,7 +41,7 @@ pub(super) async fn show(
         None => (end - start).unsigned_abs().div_ceil(columns.min(POINTS) as u64 * 1000).max(1) as i64 * 1000,
     };
     let is_table = view.format == CliOutputFormat::Table;
-    let request = CostReportRequest {
+    let request = ProfileReportRequest {
         group_by: group_by.clone(),
         step_ms: Some(step_ms),
         limit: Some(limit.unwrap_or(if is_table { GROUPS } else { TABLE_ROWS_MAX })),

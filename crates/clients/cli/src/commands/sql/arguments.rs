@@ -40,7 +40,7 @@ pub enum SqlInvocation {
 
 impl SqlCommandArguments {
     /// Parses the arguments, using `known_server_flags` to recognise which server flags take a value.
-    pub fn parse_unless_help(
+    pub fn parse_invocation(
         arguments: &[String],
         known_server_flags: &[ConfigKeySpec],
     ) -> anyhow::Result<SqlInvocation> {
@@ -120,7 +120,7 @@ mod tests {
     fn parse(words: &[&str]) -> anyhow::Result<Option<SqlCommandArguments>> {
         let words: Vec<String> = words.iter().map(|word| (*word).to_owned()).collect();
         let server_flags = [key("storage.filesystem.dir", "text"), key("storage.s3.insecure", "bool")];
-        Ok(match SqlCommandArguments::parse_unless_help(&words, &server_flags)? {
+        Ok(match SqlCommandArguments::parse_invocation(&words, &server_flags)? {
             SqlInvocation::Run(arguments) => Some(arguments),
             SqlInvocation::ShowHelp => None,
         })

@@ -154,7 +154,7 @@ proptest! {
         }
         store.settle(100);
         prop_assert_eq!(store.live.values().map(|block| block.bytes).sum::<u64>(), bytes);
-        let bits: BTreeSet<_> = store.live.values().map(|block| (block.max_time_ns / (24 * HOUR), block.shard.prefix_bits())).collect();
+        let bits: BTreeSet<_> = store.live.values().map(|block| (block.max_time_ns / (24 * HOUR), block.shard.hash_prefix_length())).collect();
         prop_assert_eq!(bits.iter().map(|(day, _)| day).collect::<BTreeSet<_>>().len(), bits.len(), "one number of shards per day");
     }
 }

@@ -105,7 +105,9 @@ impl Process {
         for number in numbers {
             want.add(["main", &format!("f{number}")], 1);
         }
-        let view = |tree: &flamelake_model::tree::Tree| flamelake_model::flamegraph::FlameGraph::new(&tree.view(None));
+        let view = |tree: &flamelake_model::tree::Tree| {
+            flamelake_model::flamegraph::FlameGraph::new(&tree.truncated_view(None))
+        };
         assert_eq!(view(&merged), view(&want));
     }
 }

@@ -11,7 +11,7 @@ use flamelake_model::function_series::{
 use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
-use flamelake_promql::{LabelsToKeep, SampleLoadRequest, SeriesWithSamples, WindowSemantics};
+use flamelake_promql::{LabelsToKeep, PointRepresentation, SampleLoadRequest, SeriesWithSamples};
 
 use super::ProfileSource;
 use crate::prometheus_api::metrics::{FUNCTION, Metric, SelectedMetric};
@@ -97,7 +97,7 @@ fn series(
             name: Some(metric.name().into()),
             labels,
             points: sums.into_iter().map(|(at, sum)| (at, sum as f64)).collect(),
-            layout: WindowSemantics::Samples,
+            layout: PointRepresentation::Samples,
         })
         .collect()
 }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::reading::{AggregatedProfileValues, ProcessPushHistory};
-use flamelake_model::process::SampleLabelNames;
+use flamelake_analysis::reading::{ProcessPushHistory, ProfileAggregator};
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::ProfileSelectionCriteria;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, LabelsBuilder, ProfileType, StatusError, TimeRange, label_name};
@@ -20,7 +20,7 @@ pub(super) struct Pushes {
     pub(super) profile_type: String,
     /// The processes with their push times. Empty if there are no profiles.
     pub(super) processes: Vec<ProcessPushHistory>,
-    pub(super) sample_labels: SampleLabelNames,
+    pub(super) sample_labels: SampleLabelNamesByService,
 }
 
 impl ProfileSource<'_> {
@@ -37,7 +37,7 @@ impl ProfileSource<'_> {
         Ok(Pushes {
             selected: selected.clone(),
             profile_type: profile_type.to_string(),
-            processes: readings.push_histories().to_vec(),
+            processes: readings.profiled_processes().to_vec(),
             sample_labels: readings.per_sample_label_names().clone(),
         })
     }
@@ -49,7 +49,7 @@ impl ProfileSource<'_> {
         profile_type: &ProfileType,
         range: TimeRange,
         step_ms: Option<i64>,
-    ) -> Result<AggregatedProfileValues, StatusError> {
+    ) -> Result<ProfileAggregator, StatusError> {
         let others = selected.selector.matchers().iter().filter(|matcher| matcher.name() != label_name::PROFILE_TYPE);
         let selector = Selector::from_matchers(others.cloned().collect());
         let selection = ProfileSelectionCriteria { profile_type: Some(profile_type.clone()), selector, range };

@@ -8,12 +8,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::reading::{ConsecutivePushes, ProcessPushHistory, RateWindows, TimeBucketWeights};
+use flamelake_analysis::reading::{ProcessPushHistory, ProfilingPeriod, RateWindows, TimeBucketWeights};
 use flamelake_model::{
     ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
 };
 use flamelake_promql::{
-    DurationMsDisplay, SampleLoadRequest, SeriesWithSamples, TimedValue, WindowSemantics, check_sample_limit,
+    DurationMsDisplay, PointRepresentation, SampleLoadRequest, SeriesWithSamples, TimedValue, check_sample_limit,
 };
 
 use super::pushes::Pushes;
@@ -158,7 +158,7 @@ impl ProfileSource<'_> {
             (pushes, windows)
         })
         .await?;
-        let Some(push_times_ms) = windows.first_and_last_push_ms() else {
+        let Some(push_times_ms) = windows.needed_profile_times_ms() else {
             return Ok(Some(Vec::new()));
         };
         let (first_ms, last_ms) = push_times_ms.into_inner();
@@ -280,7 +280,7 @@ impl SeriesBuilder {
                     name,
                     labels,
                     points: points.into(),
-                    layout: WindowSemantics::WindowAmounts,
+                    layout: PointRepresentation::WindowAmounts,
                 });
             }
         }
@@ -293,7 +293,7 @@ impl SeriesBuilder {
     /// included only if no samples were read (`has_totals`). Otherwise the samples already contain that value, and it would count twice.
     fn totals(&self, pushes: &Pushes, process: &ProcessPushHistory) -> Arc<[TimedValue]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
-        let is_needed = |period: &&ConsecutivePushes| if period.sum == 0 { keeps_zeros } else { self.has_totals };
+        let is_needed = |period: &&ProfilingPeriod| if period.sum == 0 { keeps_zeros } else { self.has_totals };
         let periods = process.periods.iter().filter(is_needed);
         periods.map(|period| (cell_end(period.first_ms, self.cell_ms), period.sum as f64)).collect()
     }
@@ -301,7 +301,7 @@ impl SeriesBuilder {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_promql::{EvaluationTimes, LabelsToKeep, SelectorHints};
+    use flamelake_promql::{EvaluationTimes, LabelsToKeep, SelectorUsage};
 
     use super::*;
 
@@ -323,7 +323,7 @@ mod tests {
                 until: length,
                 bucket_ms: 1,
                 ends: EvaluationTimes::new(0, length, step),
-                usage: SelectorHints::default(),
+                usage: SelectorUsage::default(),
             };
             assert_eq!(Resolution::choices(&load).map(|choice| choice.cell_ms), expected, "{length} {step} {window}");
         }

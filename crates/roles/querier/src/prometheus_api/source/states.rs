@@ -10,7 +10,7 @@ use std::sync::Arc;
 use flamelake_model::selector::MatchOp;
 use flamelake_model::{ErrorCode, Labels, LabelsBuilder, ProfileType, StatusError};
 use flamelake_promql::{
-    LabelsToKeep, SampleLoadRequest, SeriesExistenceTimes, SeriesWithSamples, TimedValue, WindowSemantics,
+    LabelsToKeep, ObservedTimestamps, PointRepresentation, SampleLoadRequest, SeriesWithSamples, TimedValue,
     check_sample_limit,
 };
 
@@ -107,7 +107,12 @@ impl Filling {
             {
                 let name = Some(Arc::clone(&name));
                 let labels = labels.clone();
-                series.push(SeriesWithSamples { name, labels, points: Arc::new([]), layout: WindowSemantics::Samples });
+                series.push(SeriesWithSamples {
+                    name,
+                    labels,
+                    points: Arc::new([]),
+                    layout: PointRepresentation::Samples,
+                });
             }
             for one in &series {
                 let unless = (default_series.as_ref() == Some(&one.labels)).then(|| times_of(&series));
@@ -141,9 +146,9 @@ impl Filling {
     /// Returns `series` with a zero at each time in `pushes` at which it has no sample.
     ///
     /// A series normally appears only in the PromQL windows in which it has a real sample. If `unless` is set, it also appears in every
-    /// window that contains none of the times in `unless` ([`SeriesExistenceTimes::unless`]).
+    /// window that contains none of the times in `unless` ([`ObservedTimestamps::unless`]).
     fn fill_series(self, series: &SeriesWithSamples, pushes: &[i64], unless: Option<Arc<[i64]>>) -> SeriesWithSamples {
-        let presence = SeriesExistenceTimes { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
+        let presence = ObservedTimestamps { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
         // A zero is needed only if a PromQL window can contain both it and a real sample. Leaving out the other zeros keeps the series of
         // rarely seen functions small.
         let is_needed = |at: i64| {
@@ -158,7 +163,8 @@ impl Filling {
         }
         points.extend_from_slice(&series.points);
         points.sort_by_key(|(at, _)| *at);
-        let layout = if self.in_subquery { WindowSemantics::Samples } else { WindowSemantics::Filled(presence) };
+        let layout =
+            if self.in_subquery { PointRepresentation::Samples } else { PointRepresentation::Filled(presence) };
         SeriesWithSamples { points: points.into(), layout, ..series.clone() }
     }
 }

@@ -7,13 +7,13 @@ use flamelake_analysis::reading::AggregationMethod;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileType, StatusError, TimeRange, is_gauge_profile_type, label_name};
-use flamelake_promql::{FunctionInputRequirement, SampleSemantics, promql_execution_error};
+use flamelake_promql::{AmountOrState, FunctionInputRequirement, promql_execution_error};
 
 use super::{ProfileSource, selection_of};
 use crate::prometheus_api::metrics::SelectedMetric;
 
 /// The kind of value of each profile type, by its id.
-pub(super) type ValueKinds = BTreeMap<String, SampleSemantics>;
+pub(super) type ValueKinds = BTreeMap<String, AmountOrState>;
 
 impl ProfileSource<'_> {
     /// Returns the types of the selected series. A type that the selector names is included even if all its profiles are empty.
@@ -30,24 +30,23 @@ impl ProfileSource<'_> {
             }
             None => self.type_ids(selection.clone()).await?,
         };
-        let by_name =
-            |id: &str| if is_gauge_profile_type(id) { SampleSemantics::State } else { SampleSemantics::Amount };
+        let by_name = |id: &str| if is_gauge_profile_type(id) { AmountOrState::State } else { AmountOrState::Amount };
         let mut value_kinds: ValueKinds = ids.into_iter().map(|id| (id.clone(), by_name(&id))).collect();
-        if value_kinds.values().all(|value_kind| *value_kind == SampleSemantics::State) {
+        if value_kinds.values().all(|value_kind| *value_kind == AmountOrState::State) {
             return Ok(value_kinds);
         }
         // A client can declare that its custom profile type is a gauge, like memory in use. First use a cheap label query to find the types
         // that may have this declaration. Then read the pushes of each such type to confirm it.
         let declares =
-            Selector::from_matchers(vec![Matcher::new(label_name::LABEL_LISTING_GAUGE_TYPES, MatchOp::NotEqual, "")?]);
+            Selector::from_matchers(vec![Matcher::new(label_name::GAUGE_SAMPLE_TYPES_LABEL, MatchOp::NotEqual, "")?]);
         let declaring =
             self.type_ids(ProfileSelectionCriteria { selector: selection.selector.and(declares), ..selection }).await?;
         for (id, value_kind) in &mut value_kinds {
-            if let (SampleSemantics::Amount, true, Ok(kind)) =
+            if let (AmountOrState::Amount, true, Ok(kind)) =
                 (*value_kind, declaring.contains(id), ProfileType::parse(id))
                 && self.read_coverage(selected, &kind, range, None).await?.total().measure == AggregationMethod::Average
             {
-                *value_kind = SampleSemantics::State;
+                *value_kind = AmountOrState::State;
             }
         }
         Ok(value_kinds)
@@ -73,7 +72,7 @@ pub(super) fn apply_demand(
     let Some(id) = value_kinds.iter().find(|(_, own)| **own != value_kind).map(|(id, _)| id.clone()) else {
         return Ok(None);
     };
-    if value_kind == SampleSemantics::Amount {
+    if value_kind == AmountOrState::Amount {
         return Ok(Some(format!(
             "{function}() has no meaning for states such as {id}, because a state does not add up over time: use avg_over_time() \
              for its level, or deriv() for its growth"
@@ -95,11 +94,10 @@ mod tests {
 
     #[test]
     fn a_function_warns_of_the_types_that_it_would_misread() {
-        let both = || {
-            ValueKinds::from([("cpu".to_owned(), SampleSemantics::Amount), ("heap".to_owned(), SampleSemantics::State)])
-        };
-        let rate = FunctionInputRequirement { function: "rate", value_kind: SampleSemantics::Amount };
-        let deriv = FunctionInputRequirement { function: "deriv", value_kind: SampleSemantics::State };
+        let both =
+            || ValueKinds::from([("cpu".to_owned(), AmountOrState::Amount), ("heap".to_owned(), AmountOrState::State)]);
+        let rate = FunctionInputRequirement { function: "rate", value_kind: AmountOrState::Amount };
+        let deriv = FunctionInputRequirement { function: "deriv", value_kind: AmountOrState::State };
         let mut value_kinds = both();
         assert!(apply_demand(&mut value_kinds, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
         assert_eq!(value_kinds, both());
@@ -111,7 +109,7 @@ mod tests {
         );
         assert_eq!(value_kinds.keys().collect::<Vec<_>>(), ["heap"]);
         assert_eq!(apply_demand(&mut value_kinds, deriv).unwrap(), None);
-        let mut amounts = ValueKinds::from([("cpu".to_owned(), SampleSemantics::Amount)]);
+        let mut amounts = ValueKinds::from([("cpu".to_owned(), AmountOrState::Amount)]);
         assert_eq!(apply_demand(&mut amounts, rate).unwrap(), None);
         assert!(apply_demand(&mut amounts, deriv).unwrap_err().message.contains("use rate() or increase()"));
         assert_eq!(apply_demand(&mut ValueKinds::new(), rate).unwrap(), None);

@@ -157,9 +157,9 @@ fn the_garbage_collector_has_its_plain_name() {
 fn more_requests_of_one_kind_are_a_doubt_unless_the_load_is_the_same() {
     for (language, handler) in LANGUAGES.into_iter().zip(["main.bindForms", "readStatement", "read_dates"]) {
         let [work, load] = compare_builds(&format!("{language}-base"), &format!("{language}-mix"));
-        let is_doubt = matches!(work.check_cost_growth_limit(BOUND), RegressionCheckOutcome::InDoubt(doubt) if doubt.function.starts_with(handler));
+        let is_doubt = matches!(work.check_for_regression(BOUND), RegressionCheckOutcome::InDoubt(doubt) if doubt.function.starts_with(handler));
         assert!(is_doubt && work.summary.contains("more requests of this kind, or slower code"), "{}", work.summary);
-        assert!(matches!(load.check_cost_growth_limit(BOUND), RegressionCheckOutcome::Slower(_)), "{}", load.summary);
+        assert!(matches!(load.check_for_regression(BOUND), RegressionCheckOutcome::Slower(_)), "{}", load.summary);
     }
 }
 
@@ -168,15 +168,15 @@ fn a_gate_says_what_the_noise_allows_and_how_many_runs_would_decide() {
     let runs = read_runs("go-base");
     let [_, found] = compare_runs([&runs[..6], &runs[6..12]]);
     let CostGrowthUpperBound { change, high, .. } = found.ceiling.unwrap();
-    assert_eq!(found.check_cost_growth_limit(high + 0.01), RegressionCheckOutcome::NotSlower(high.max(0.0)));
+    assert_eq!(found.check_for_regression(high + 0.01), RegressionCheckOutcome::NotSlower(high.max(0.0)));
     let bound = ((high - change) / 3.0).max(change);
     let runs_needed = (6.0 * ((high - change) / bound).powi(2).max(2.0)).ceil();
-    let text = found.describe_cost_growth_check(bound, str::to_owned);
+    let text = found.check_and_describe_regression(bound, str::to_owned);
     assert!(text.starts_with("Cannot tell") && text.contains(&format!("About {runs_needed} runs per side")), "{text}");
     let [_, once] = compare_runs([&runs[..1], &read_runs("go-replaced")[..1]]);
     for bound in [BOUND, 10.0] {
         assert!(
-            once.describe_cost_growth_check(bound, str::to_owned).contains("chance was not ruled out"),
+            once.check_and_describe_regression(bound, str::to_owned).contains("chance was not ruled out"),
             "{}",
             once.summary
         );

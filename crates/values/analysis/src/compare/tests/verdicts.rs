@@ -304,7 +304,7 @@ fn work_that_nothing_supports_is_unknown_and_excuses_nothing() {
     assert_eq!((found.work, found.work_change, found.same_work_change), (None, None, None), "{}", found.summary);
     let start = "Total +100 %. The change of work is unknown, because too few functions changed alike. The largest growth is in ";
     assert!(found.summary.starts_with(start) && found.summary.contains("as measured"), "{}", found.summary);
-    assert_eq!(found.check_cost_growth_limit(BOUND).name(), "cannot tell");
+    assert_eq!(found.check_for_regression(BOUND).name(), "cannot tell");
 }
 
 #[test]
@@ -326,13 +326,13 @@ fn growth_with_an_objection_does_not_keep_a_gate_undecided() {
     let found = compare_fleets([&fleet(1, [0.4, 0.3, 0.3, 0.0]), &fleet(2, [0.2, 0.3, 0.3, 0.2])], &OPTIONS);
     assert_eq!(
         found.excused[0],
-        CostlierFunctionWithoutRegression { function: "store".to_owned(), objection: RegressionDismissalReason::Moved }
+        DismissedRegression { function: "store".to_owned(), objection: RegressionDismissalReason::Moved }
     );
     assert_eq!(
-        found.check_cost_growth_limit(BOUND).name(),
+        found.check_for_regression(BOUND).name(),
         "not slower",
         "{}",
-        found.describe_cost_growth_check(BOUND, str::to_owned)
+        found.check_and_describe_regression(BOUND, str::to_owned)
     );
 }
 

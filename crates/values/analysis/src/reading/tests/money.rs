@@ -7,7 +7,7 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::*;
 
-fn read_processes(processes: Vec<PushSummariesOfProcess>, seconds: i64) -> AggregatedProfileValues {
+fn read_processes(processes: Vec<ProcessProfilingActivity>, seconds: i64) -> ProfileAggregator {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let profile_type = ProfileType::parse(CPU).unwrap();
     let steps = TimeSteps::new(range, None);
@@ -15,10 +15,10 @@ fn read_processes(processes: Vec<PushSummariesOfProcess>, seconds: i64) -> Aggre
         profile_type,
         steps,
         group_by: Vec::new(),
-        sample_labels: SampleLabelNames::default(),
+        sample_labels: SampleLabelNamesByService::default(),
     };
-    AggregatedProfileValues::new(
-        vec![PushSummaries { processes, ..PushSummaries::new(steps.push_summary_resolution_ms()) }],
+    ProfileAggregator::new(
+        vec![ProfilingActivity { processes, ..ProfilingActivity::new(steps.push_summary_resolution_ms()) }],
         scope,
     )
 }
@@ -29,7 +29,7 @@ fn one_core(
     duration: i64,
     seconds: impl Iterator<Item = i64>,
     share: Option<f64>,
-) -> PushSummariesOfProcess {
+) -> ProcessProfilingActivity {
     let mut summaries: Vec<ConsecutivePushesSummary> = seconds
         .map(|at| ConsecutivePushesSummary::from_single_profile(START_MS + at * 1000, duration * 1_000_000_000))
         .collect();
@@ -38,7 +38,11 @@ fn one_core(
     let annotation =
         share.map(|share| format!(r#"{{"body":{{"source":{{"probability":{share},"usageGroup":"a"}}}}}}"#));
     let labels = Labels::from_pairs(labels.split(' ').filter_map(|pair| pair.split_once('=')));
-    PushSummariesOfProcess { labels, summaries, groups: vec![SampleSumsOfLabelGroup { group: vec![annotation], sums }] }
+    ProcessProfilingActivity {
+        labels,
+        summaries,
+        groups: vec![SampleSumsOfLabelGroup { group: vec![annotation], sums }],
+    }
 }
 
 #[test]

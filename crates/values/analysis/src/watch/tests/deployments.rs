@@ -70,8 +70,10 @@ fn check(cause: RegressionCause, since_cell: Option<i64>, sized: Range<i64>, sto
         let (found, cores) = run(seed, false);
         let [one] = &found[..] else { return true };
         (&*one.function, one.onset.cause, one.is_still_present()) != ("shop.price1", cause, true)
-            || since_cell.is_some_and(|cell| (one.since_ms - cell * USAGE_INTERVAL_MS).abs() > USAGE_INTERVAL_MS)
-            || (one.estimate_impact(MeasuredResource::Cpu, 1.0).growth.excess_over_expected() / 1e9 / cores - 1.0).abs()
+            || since_cell
+                .is_some_and(|cell| (one.since_ms - cell * USAGE_HISTORY_STEP_MS).abs() > USAGE_HISTORY_STEP_MS)
+            || (one.estimate_impact(MeasuredResource::Cpu, 1.0).growth.actual_minus_expected() / 1e9 / cores - 1.0)
+                .abs()
                 > 0.3
     });
     assert!(wrong.len() <= 1, "wrong with the seeds {wrong:?}: {:?}", run(wrong[0], false));
@@ -160,12 +162,12 @@ fn a_regression_in_staging_is_projected_until_it_reaches_production() {
     let total = service
         .storage
         .fleet(600.0)
-        .mean_cost_rate_including_pauses(TimeSpan::new(80 * USAGE_INTERVAL_MS, 100 * USAGE_INTERVAL_MS));
+        .mean_cost_rate_including_pauses(TimeSpan::new(80 * USAGE_HISTORY_STEP_MS, 100 * USAGE_HISTORY_STEP_MS));
     let RegressionImpact { growth, summary: text } =
         search(&service.storage, 100, Vec::new()).regressions[0].estimate_impact(MeasuredResource::Cpu, total);
     let cores = 11.0 * service.extra.range(80..100).map(|it| it.1).sum::<f64>() / 20.0;
     assert!(
-        (growth.excess_over_expected() / 1e9 / cores - 1.0).abs() < 0.3 && text.contains("once it runs everywhere"),
+        (growth.actual_minus_expected() / 1e9 / cores - 1.0).abs() < 0.3 && text.contains("once it runs everywhere"),
         "{cores}: {text}"
     );
 }

@@ -54,7 +54,7 @@ fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Resour
 }
 
 pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, ResourceLeak)> {
-    let Ok(plan) = LeakCheckPlan::new(&storage.fleet(1.0), MeasuredResource::Memory) else { return Vec::new() };
+    let Ok(plan) = LeakDetector::new(&storage.fleet(1.0), MeasuredResource::Memory) else { return Vec::new() };
     let sites = |(part, pushes): &(ProfileSelection, u64)| list_leak_candidates(&storage.tree(part), *pushes);
     let read = |selections: &[(ProfileSelection, u64); 3]| {
         let [start, middle, end] = selections.each_ref().map(sites);
@@ -69,7 +69,7 @@ pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, ResourceLeak)> {
         let LeakVerdict::Leaks(leak) = plan.check_function_for_leak(&sums) else { return None };
         Some((function, *leak))
     };
-    plan.suspect_function_names(&probes).into_iter().filter_map(judge).collect()
+    plan.functions_that_may_leak(&probes).into_iter().filter_map(judge).collect()
 }
 
 #[test]

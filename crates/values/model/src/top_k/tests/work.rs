@@ -45,10 +45,10 @@ fn count_work(fleet: Fleet) -> usize {
     let mut whole = Tree::new();
     for (service, day) in (0..fleet.services).flat_map(|service| (0..fleet.days).map(move |day| (service, day))) {
         let tree = partition(service, day, fleet.stacks);
-        members[day % MEMBERS].push(PartialCallTree::from(&tree));
+        members[day % MEMBERS].push(DataSourceCallTree::from(&tree));
         whole.merge(&tree);
     }
-    let offer = Some(FullTreeTransferOptions { bytes_max: fleet.offer_bytes, ..FullTreeTransferOptions::default() });
+    let offer = Some(UnprunedResponseOptions { bytes_max: fleet.offer_bytes, ..UnprunedResponseOptions::default() });
     let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
     let mut sent = 0;
     VISITS.set(0);
@@ -58,16 +58,16 @@ fn count_work(fleet: Fleet) -> usize {
             let mut own = CallTreeSet::new(HeaviestNodesRequest { whole: offer.clone(), ..demand.clone() });
             trees.iter().for_each(|tree| own.add(tree.clone()));
             let received = match own.into_response() {
-                CallTreeResponse::Top(top) => vec![PartialCallTree::from(&top)],
+                CallTreeResponse::Top(top) => vec![DataSourceCallTree::from(&top)],
                 CallTreeResponse::Trees(trees, _) => trees,
                 CallTreeResponse::Whole(_) => panic!("{fleet:?} was merged by name"),
             };
-            sent += received.iter().map(PartialCallTree::len).sum::<usize>();
+            sent += received.iter().map(DataSourceCallTree::len).sum::<usize>();
             received.into_iter().for_each(|tree| all.add(tree));
         }
-        match GlobalTopKTree::from_server_results([all], MAX_NODES, &demand) {
+        match HeaviestCallTreeNodes::search_server_results([all], MAX_NODES, &demand) {
             TopKSearchOutcome::Exact(top_k) => {
-                assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.view(Some(MAX_NODES))), "{fleet:?}");
+                assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.truncated_view(Some(MAX_NODES))), "{fleet:?}");
                 return VISITS.get() + sent;
             }
             TopKSearchOutcome::NeedsAnotherRound(next) => demand = next,
