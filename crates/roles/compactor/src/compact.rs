@@ -37,7 +37,7 @@ const SMALL_SHARE: u64 = 1024;
 pub enum MergeOutcome {
     /// The merged blocks have replaced the source blocks.
     Committed,
-    /// The merged blocks were discarded, because another commit had already removed one of the source blocks.
+    /// The catalog refused the merged blocks, for example because another commit had already removed one of the source blocks.
     Conflict,
 }
 
