@@ -313,7 +313,7 @@ pub struct ReleasesResponse {
 /// The findings and releases that the overview of a service shows.
 #[derive(Clone, Debug)]
 pub struct FindingsOverview {
-    /// The service's findings that are not resolved.
+    /// The service's open findings, which are neither resolved nor dismissed.
     pub open_findings: Vec<Finding>,
     /// The service's newest releases that were compared with a previous version.
     pub newest_releases: Vec<Release>,
