@@ -617,7 +617,12 @@ fn outcome<T>(result: &Result<T, StorageError>) -> &'static str {
         Err(StorageError::NotFound { .. }) => "not_found",
         Err(StorageError::OutOfSpace { .. } | StorageError::OnlyReserveLeft) => "out_of_space",
         Err(StorageError::TimedOut { .. }) => "timed_out",
-        Err(StorageError::Unusable { .. } | StorageError::Undecided { .. } | StorageError::Other { .. }) => "error",
+        Err(
+            StorageError::Unusable { .. }
+            | StorageError::Undecided { .. }
+            | StorageError::ArbiterListing { .. }
+            | StorageError::Other { .. },
+        ) => "error",
     }
 }
 

@@ -57,6 +57,15 @@ pub enum StorageError {
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
+    /// The cleanup after interrupted writes could not list the keys that the arbiter reserves.
+    #[error(
+        "cannot list the object names that are reserved in etcd (`log.arbiter`). If this persists, check that etcd is healthy and reachable"
+    )]
+    ArbiterListing {
+        /// The arbiter's error.
+        #[source]
+        source: Box<dyn std::error::Error + Send + Sync>,
+    },
     /// Any other failure. Whether a retry can succeed depends on the underlying error. A write may or may not have taken effect.
     #[error("the {operation} request for object {key} failed")]
     Other {
@@ -137,7 +146,9 @@ impl HasErrorCode for StorageError {
             Self::NotFound { .. } => ErrorCode::NotFound,
             Self::OutOfSpace { .. } | Self::OnlyReserveLeft => ErrorCode::ResourceExhausted,
             Self::Unusable { .. } => ErrorCode::FailedPrecondition,
-            Self::TimedOut { .. } | Self::Undecided { .. } | Self::Other { .. } => ErrorCode::Unavailable,
+            Self::TimedOut { .. } | Self::Undecided { .. } | Self::ArbiterListing { .. } | Self::Other { .. } => {
+                ErrorCode::Unavailable
+            }
         }
     }
 }

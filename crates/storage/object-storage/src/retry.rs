@@ -101,6 +101,7 @@ pub(crate) fn is_transient(error: &StorageError) -> bool {
         StorageError::NotFound { .. }
         | StorageError::OutOfSpace { .. }
         | StorageError::Undecided { .. }
+        | StorageError::ArbiterListing { .. }
         | StorageError::OnlyReserveLeft
         | StorageError::Unusable { .. } => false,
     }

@@ -163,7 +163,7 @@ impl Bucket {
         temporary_object_min_age: Duration,
     ) -> Result<InterruptedWriteCleanupReport, StorageError> {
         let Some(arbiter) = self.arbiter() else { return Ok(InterruptedWriteCleanupReport::default()) };
-        let bindings = arbiter.bindings().await.map_err(|source| undecided(FOLDER, source))?;
+        let bindings = arbiter.bindings().await.map_err(|source| StorageError::ArbiterListing { source })?;
         let mut names = 0;
         let mut objects = 0;
         for (key, holder) in bindings {
