@@ -33,7 +33,7 @@ const ROWS: usize = 6;
 /// A function is listed only if it has at least this share of the total of its kind of measurement.
 const SHARE_MIN: f64 = 0.001;
 
-/// A callback that takes a list of tenants and a service name. It returns the unresolved findings of that service, such as regressions and
+/// A callback that takes a list of tenants and a service name. It returns the open findings of that service, such as regressions and
 /// leaks, and its newest releases.
 pub type ServiceFindingsCallback =
     Arc<dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<FindingsOverview, StatusError>> + Send + Sync>;

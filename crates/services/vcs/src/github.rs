@@ -26,7 +26,7 @@ const REQUESTS_MAX: usize = 16;
 /// The maximum size of a JSON response. It is generous because a commit lists its files.
 const JSON_BYTES_MAX: usize = 8 << 20;
 /// Error messages from GitHub are truncated to this many characters.
-const MESSAGE_BYTES_MAX: usize = 500;
+const MESSAGE_CHARS_MAX: usize = 500;
 
 /// A GitHub client that acts with the token of a user's session. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -321,7 +321,7 @@ fn join_segments(base: &Url, segments: &[&str]) -> Url {
 }
 
 fn truncate(text: &str) -> String {
-    text.chars().take(MESSAGE_BYTES_MAX).collect()
+    text.chars().take(MESSAGE_CHARS_MAX).collect()
 }
 
 #[cfg(test)]
