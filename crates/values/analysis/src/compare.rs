@@ -3,7 +3,7 @@
 //!
 //! A comparison keeps facts and estimates apart. The change of the total cost is measured. The change of the *workload* (how many requests
 //! or jobs ran, `work` in the code) is estimated, and can be unknown. Each function's cost is divided by its workload, and then tested for
-//! a significant change. The result is a pure function of the [`ComparisonSide`] of both sides and of their [`ComparisonTable`].
+//! a significant change. The result is a pure function of the [`ComparisonSideCosts`] of both sides and of their [`ComparisonTable`].
 //!
 //! 1. `totals` chooses the two numbers that are compared.
 //! 2. `work` estimates how each kind of request changed in number. `work_change` adds a confidence interval for the whole workload.
@@ -28,7 +28,7 @@ use flamelake_model::function_series::SelfOrTotal;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
-pub use self::observations::{ComparisonParameters, ComparisonSide, ProcessCost, ProcessFingerprint};
+pub use self::observations::{ComparisonParameters, ComparisonSideCosts, ProcessCost, ProcessFingerprint};
 pub use self::outcome::{ExcessiveCostGrowth, RegressionCheckOutcome};
 pub use self::result::{
     Comparison, ComparisonSideSummary, CostGrowthUpperBound, DismissedRegression, EstimatedTrafficChange,
@@ -104,7 +104,7 @@ impl Default for ProfileComparisonOptions {
 /// Compares the profiles before a change (the baseline, `baseline_and_candidate[0]`) with those after it (the candidate,
 /// `baseline_and_candidate[1]`).
 pub fn compare_profile_sets(
-    baseline_and_candidate: [&ComparisonSide; 2],
+    baseline_and_candidate: [&ComparisonSideCosts; 2],
     sample_counts: &ComparisonTable,
     parameters: &ComparisonParameters,
     options: &ProfileComparisonOptions,
@@ -177,7 +177,7 @@ struct DataShape {
 }
 
 impl DataShape {
-    fn of(sides: [&ComparisonSide; 2], table: &ComparisonTable, found: &Comparison) -> Self {
+    fn of(sides: [&ComparisonSideCosts; 2], table: &ComparisonTable, found: &Comparison) -> Self {
         let is_state = found.baseline.reading.measure == AggregationMethod::Average;
         let is_testable = explain_too_few(sides, table, found.same_load).is_none();
         let are_runs = sides.iter().all(|side| side.has_runs());

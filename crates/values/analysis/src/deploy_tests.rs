@@ -11,7 +11,7 @@ use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
 use crate::compare::{
-    Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSide, ComparisonTable, ProcessCost,
+    Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSideCosts, ComparisonTable, ProcessCost,
     ProfileComparisonOptions, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
@@ -138,7 +138,7 @@ impl Deploy {
         compare_profile_sets(sides.each_ref(), &table, &setup, &ProfileComparisonOptions::default())
     }
 
-    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> ComparisonSide {
+    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> ComparisonSideCosts {
         let to_process = |(pod, own): (usize, &[&RecordedProfile])| {
             let levels = Vec::from_iter(own.iter().map(|profile| self.sum(profile)));
             let sum = levels.iter().sum();
@@ -159,7 +159,7 @@ impl Deploy {
             together: sum / 1e9 / seconds,
             ..AggregatedProfileValue::default()
         };
-        ComparisonSide { reading: Some(reading), processes, ..ComparisonSide::default() }
+        ComparisonSideCosts { reading: Some(reading), processes, ..ComparisonSideCosts::default() }
     }
 
     fn to_point(&self, cell: &[RecordedProfile]) -> ProcessCostInInterval {

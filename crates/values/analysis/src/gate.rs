@@ -20,7 +20,7 @@ use self::benchmarks::{Benchmark, drop_stray_files, sort_into_benchmarks};
 pub use self::go_frames::function_regexes_for_benchmarked_modules;
 use crate::amount::format_aggregated_value;
 use crate::compare::{
-    ApplicationFunctions, Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSide, ComparisonTable,
+    ApplicationFunctions, Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSideCosts, ComparisonTable,
     ProcessCost, ProfileComparisonOptions, RegressionCheckOutcome, compare_profile_sets,
 };
 use crate::judge::subject::MeasuredResource;
@@ -207,7 +207,7 @@ fn compare_runs(
 }
 
 /// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.
-fn observe_runs(side: usize, runs: &[BenchmarkRun], settings: &BenchmarkRegressionSettings) -> ComparisonSide {
+fn observe_runs(side: usize, runs: &[BenchmarkRun], settings: &BenchmarkRegressionSettings) -> ComparisonSideCosts {
     let to_process = |(number, run): (usize, &BenchmarkRun)| {
         let sum = run.filtered.total() as f64;
         ProcessCost { fingerprint: (2 * number + side) as u64, cost: sum, sum, levels: vec![sum] }
@@ -230,7 +230,7 @@ fn observe_runs(side: usize, runs: &[BenchmarkRun], settings: &BenchmarkRegressi
         ..AggregatedProfileValue::default()
     };
     let name = ["baseline", "candidate"][side].to_owned();
-    ComparisonSide { name, reading: Some(reading), processes, filtered_out: (1.0 - sum / unfiltered_sum).max(0.0) }
+    ComparisonSideCosts { name, reading: Some(reading), processes, filtered_out: (1.0 - sum / unfiltered_sum).max(0.0) }
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use std::ops::Range;
 use crate::StatusError;
 
 /// A function's self value, followed by its total, which includes its callees.
-pub type SelfAndTotal = [i64; 2];
+pub type SelfAndTotalPair = [i64; 2];
 
 /// A table with the self value and the total of each function. Both sums wrap on overflow. A function whose sums are both 0 is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -18,13 +18,13 @@ pub struct SelfAndTotalByFunction {
     text: String,
     /// Where each name ends in `text`.
     ends: Vec<usize>,
-    sums: Vec<SelfAndTotal>,
+    sums: Vec<SelfAndTotalPair>,
 }
 
 impl SelfAndTotalByFunction {
     /// Builds a table from rows that another process sent. Fails with `internal` unless the names are strictly ascending.
     pub fn try_from_sorted<'a>(
-        rows_sorted_by_name: impl Iterator<Item = (&'a str, SelfAndTotal)>,
+        rows_sorted_by_name: impl Iterator<Item = (&'a str, SelfAndTotalPair)>,
     ) -> Result<Self, StatusError> {
         let table = Self::from_sorted(rows_sorted_by_name);
         match table.iter().is_sorted_by(|left, right| left.0 < right.0) {
@@ -35,13 +35,13 @@ impl SelfAndTotalByFunction {
         }
     }
 
-    pub(crate) fn from_sorted<'a>(rows: impl Iterator<Item = (&'a str, SelfAndTotal)>) -> Self {
+    pub(crate) fn from_sorted<'a>(rows: impl Iterator<Item = (&'a str, SelfAndTotalPair)>) -> Self {
         let mut table = Self::default();
         rows.for_each(|(name, sums)| table.push(name, sums));
         table
     }
 
-    fn push(&mut self, name: &str, sums: SelfAndTotal) {
+    fn push(&mut self, name: &str, sums: SelfAndTotalPair) {
         if sums != [0; 2] {
             self.text.push_str(name);
             self.ends.push(self.text.len());
@@ -65,11 +65,11 @@ impl SelfAndTotalByFunction {
     }
 
     /// Lists the functions in the order of their names, each with its self value and its total.
-    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, SelfAndTotal)> {
+    pub fn iter(&self) -> impl ExactSizeIterator<Item = (&str, SelfAndTotalPair)> {
         (0..self.len()).map(|at| self.row(at))
     }
 
-    fn row(&self, index: usize) -> (&str, SelfAndTotal) {
+    fn row(&self, index: usize) -> (&str, SelfAndTotalPair) {
         (self.name(index), self.sums[index])
     }
 
@@ -139,7 +139,7 @@ impl SelfAndTotalByFunction {
     }
 }
 
-fn add(one: SelfAndTotal, other: SelfAndTotal) -> SelfAndTotal {
+fn add(one: SelfAndTotalPair, other: SelfAndTotalPair) -> SelfAndTotalPair {
     [one[0].wrapping_add(other[0]), one[1].wrapping_add(other[1])]
 }
 

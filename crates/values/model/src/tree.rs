@@ -28,11 +28,11 @@ pub(crate) use self::drawn::DrawnNodes;
 pub(crate) use self::reader::Reader;
 pub use self::view::{TreeView, TruncatedCallTreeNode};
 
-/// Identifies a node within one call tree. The root has the id 0.
+/// Identifies a node within one call tree or call trie. The root has the id 0.
 pub type NodeId = u32;
 /// The id of a node's parent.
 pub type ParentId = NodeId;
-/// Identifies a function name within one call tree.
+/// Identifies a function name within one call tree or call trie.
 pub type NameId = u32;
 /// The value of a node itself, excluding the values of its descendants.
 pub type SelfValue = i64;

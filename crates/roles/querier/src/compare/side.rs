@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::compare::{
-    ApplicationFunctions, ComparisonRowScope, ComparisonSide, ComparisonTable, ProcessCost,
+    ApplicationFunctions, ComparisonRowScope, ComparisonSideCosts, ComparisonTable, ProcessCost,
 };
 use flamelake_analysis::joined_report::join_consecutive_reports;
 use flamelake_analysis::reading::{
@@ -184,9 +184,10 @@ impl<'a> SideReader<'a> {
 
     /// Reads the complete call trees of the baseline or the candidate. Each set of trees comes with a weight: multiply its values by that
     /// weight before adding up the sets. Also returns the total cost and the cost per process, which `read_coverage` has read earlier.
-    pub(super) async fn read_whole(&mut self) -> Result<(ComparisonSide, Vec<(CallTreeSet, f64)>), StatusError> {
+    pub(super) async fn read_whole(&mut self) -> Result<(ComparisonSideCosts, Vec<(CallTreeSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
-        let mut side = ComparisonSide { reading: self.reading.clone(), processes, ..ComparisonSide::default() };
+        let mut side =
+            ComparisonSideCosts { reading: self.reading.clone(), processes, ..ComparisonSideCosts::default() };
         let (trees, charge) = self.selection.tree_sets().await?;
         let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
         // The comparison merges the call paths of these trees into one table, which needs as much memory as the trees themselves. Reserve

@@ -1,6 +1,6 @@
 //! Runs a t-test for each function of a comparison: does its cost for the same work differ by more than its noise?
 
-use super::observations::{ComparisonSide, ProcessCost};
+use super::observations::{ComparisonSideCosts, ProcessCost};
 use super::outcome::count_profiles_factor;
 use super::table::{ComparisonRowScope, ComparisonTable, OWN};
 use super::work::{Estimate, Work, WorkSource};
@@ -70,12 +70,12 @@ impl FunctionTests {
 /// Estimates of the random variation between the two sides of a comparison. All variances are relative to the square of
 /// a function's cost.
 pub(super) struct Noise<'a> {
-    sides: [&'a ComparisonSide; 2],
+    sides: [&'a ComparisonSideCosts; 2],
     work: &'a Work<'a>,
     /// Whether the values are snapshots, such as memory in use. A steady rise on both sides is then a real change, not
     /// slow noise.
     is_state: bool,
-    /// The sum of [`ComparisonSide::process_weight`] over both sides.
+    /// The sum of [`ComparisonSideCosts::process_weight`] over both sides.
     pub(super) process_weight: f64,
     scatter: Variance,
     /// The relative variance that sampling causes, multiplied by the cost of the function. The variation between time
@@ -89,7 +89,7 @@ pub(super) struct Noise<'a> {
 
 impl<'a> Noise<'a> {
     pub(super) fn measure(
-        sides: [&'a ComparisonSide; 2],
+        sides: [&'a ComparisonSideCosts; 2],
         work: &'a Work<'a>,
         of_total: Option<Variance>,
         is_state: bool,
@@ -215,7 +215,7 @@ impl<'a> Noise<'a> {
 
 /// Estimates the variance of the totals under the same load, from the jitter of each process and the spread between
 /// processes.
-pub(super) fn measure_total(sides: [&ComparisonSide; 2], table: &ComparisonTable) -> Variance {
+pub(super) fn measure_total(sides: [&ComparisonSideCosts; 2], table: &ComparisonTable) -> Variance {
     let mut total = Variance::default();
     let levels = |process: &ProcessCost| WeightedLevels::from_levels(process.levels.iter().copied());
     for side in sides {
@@ -242,20 +242,24 @@ pub(super) fn measure_total(sides: [&ComparisonSide; 2], table: &ComparisonTable
     Variance { value: total.value.max(of_rounding(0) + of_rounding(1)), ..total }
 }
 
-fn weigh_processes(sides: [&ComparisonSide; 2]) -> f64 {
+fn weigh_processes(sides: [&ComparisonSideCosts; 2]) -> f64 {
     sides[0].process_weight(sides[1]) + sides[1].process_weight(sides[0])
 }
 
 /// The largest variance between processes that counts as noise under the same load.
-fn limit_spread(sides: [&ComparisonSide; 2]) -> f64 {
-    let shares_load = |side: &&ComparisonSide| {
+fn limit_spread(sides: [&ComparisonSideCosts; 2]) -> f64 {
+    let shares_load = |side: &&ComparisonSideCosts| {
         !side.has_runs() && side.reading.as_ref().is_some_and(|reading| reading.processes > 1.5)
     };
     if sides.iter().any(shares_load) { SHARED_SPREAD_MAX.powi(2) } else { f64::INFINITY }
 }
 
 /// Returns the reason if a side has too few profiles for any function to be tested.
-pub(super) fn explain_too_few(sides: [&ComparisonSide; 2], table: &ComparisonTable, same_load: bool) -> Option<String> {
+pub(super) fn explain_too_few(
+    sides: [&ComparisonSideCosts; 2],
+    table: &ComparisonTable,
+    same_load: bool,
+) -> Option<String> {
     let least = if same_load && sides.iter().all(|side| side.has_runs()) { RUNS_MIN } else { PROFILES_MIN };
     let count = |side: usize| table.columns_of(ComparisonRowScope::Slice(side)).count();
     let (side, name) = (0..).zip(["baseline", "candidate"]).find(|(side, _)| count(*side) < least)?;

@@ -40,7 +40,7 @@ impl ComparisonParameters {
 
 /// The total cost of the baseline or of the candidate of a comparison, and the cost of each of its processes.
 #[derive(Clone, Debug, Default)]
-pub struct ComparisonSide {
+pub struct ComparisonSideCosts {
     /// The name under which the baseline or the candidate is displayed, such as its version. It may be empty.
     pub name: String,
     /// The cost of all profiles together, as a rate or an average. `None` if there are no profiles.
@@ -64,7 +64,7 @@ pub struct ProcessCost {
     pub levels: Vec<f64>,
 }
 
-impl ComparisonSide {
+impl ComparisonSideCosts {
     /// Whether each process has one profile, as the runs of a benchmark have.
     pub(super) fn has_runs(&self) -> bool {
         self.reading.as_ref().is_some_and(|reading| reading.profiles == self.processes.len() as u64)

@@ -227,7 +227,7 @@ fn what_has_too_few_profiles_is_not_judged() {
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");
     let table = ComparisonTable::new(&[], &[], 1.0);
     let nothing = super::compare_profile_sets(
-        [&ComparisonSide::default(); 2],
+        [&ComparisonSideCosts::default(); 2],
         &table,
         &ComparisonParameters::default(),
         &OPTIONS,

@@ -1,6 +1,6 @@
 //! Computes the total cost of the baseline and of the candidate, either for all processes together, per process or per profile.
 
-use super::observations::{ComparisonParameters, ComparisonSide};
+use super::observations::{ComparisonParameters, ComparisonSideCosts};
 use super::result::{Comparison, ComparisonSideSummary};
 use crate::amount::format_aggregated_value;
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
@@ -13,7 +13,11 @@ const LENGTH_TOLERANCE: f64 = 0.1;
 
 /// Returns a partly filled comparison. It has the totals of the baseline and the candidate, their unit and their relative change, but no
 /// functions yet.
-pub(super) fn compare_totals(sides: [&ComparisonSide; 2], setup: &ComparisonParameters, same_load: bool) -> Comparison {
+pub(super) fn compare_totals(
+    sides: [&ComparisonSideCosts; 2],
+    setup: &ComparisonParameters,
+    same_load: bool,
+) -> Comparison {
     let readings = sides.map(|side| side.reading.clone().unwrap_or_default());
     let present: Vec<&AggregatedProfileValue> = readings.iter().filter(|reading| reading.profiles > 0).collect();
     let has = |measure| present.iter().any(|reading| reading.measure == measure);

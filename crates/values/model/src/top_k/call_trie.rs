@@ -11,15 +11,9 @@ pub use self::codec::CallTrieHash;
 use self::columns::{NodeNames, Parents};
 use super::name_list::NameList;
 use super::node_set::NodeSet;
+use crate::tree::{NameId, NodeId};
 
 const NONE: u32 = u32::MAX;
-
-/// The index of a node in a call trie, or in the tree from which a call trie is built. The root is 0.
-pub type NodeId = u32;
-/// The index of a function name in the names of a call trie, or of the tree from which a call trie is built.
-pub type NameId = u32;
-/// The sample value of a node itself, without the values of its callees.
-pub type SelfValue = i64;
 
 /// The call paths of a tree, made of function names, without any values. Node 0 is the root, and siblings have different names. All queries
 /// on the same service in the same block share one call trie.

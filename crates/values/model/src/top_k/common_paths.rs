@@ -4,8 +4,8 @@
 
 use foldhash::HashMap;
 
-use super::{CallTreeSet, CallTrieHash, DataSourceCallTree, SelfValue};
-use crate::tree::{ROOT_NODE, Tree};
+use super::{CallTreeSet, CallTrieHash, DataSourceCallTree};
+use crate::tree::{ROOT_NODE, SelfValue, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
 /// A placeholder in a table that translates one tree's ids into the ids of the union of all trees' paths. It marks a node or name that is

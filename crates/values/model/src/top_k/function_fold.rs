@@ -3,7 +3,8 @@
 //! A function's total is the sum over the subtrees of its outermost calls, so recursion counts once. The nodes are visited in reverse
 //! preorder. A subtree's total is therefore complete when its root is reached, and chains of single children are read sequentially.
 
-use super::{CallTrie, NameId, NodeId, SelfValue};
+use super::CallTrie;
+use crate::tree::{NameId, NodeId, SelfValue};
 
 /// The self value and the total of one function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

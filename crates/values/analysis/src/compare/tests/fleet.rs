@@ -5,7 +5,7 @@ use rand::Rng;
 use rand::rngs::StdRng;
 
 use crate::compare::{
-    Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSide, ComparisonTable, ProcessCost,
+    Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSideCosts, ComparisonTable, ProcessCost,
     ProfileComparisonOptions, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
@@ -59,7 +59,7 @@ impl SimulatedFleet {
         Self { version, measure: AggregationMethod::Rate, seconds: 10.0, stacks, costs }
     }
 
-    fn observe(&self) -> ComparisonSide {
+    fn observe(&self) -> ComparisonSideCosts {
         let pods = self.costs.len();
         let profiles = self.costs[0].len();
         let process = |(pod, profiles): (usize, &Vec<Vec<f64>>)| {
@@ -82,7 +82,12 @@ impl SimulatedFleet {
             together,
             ..AggregatedProfileValue::default()
         };
-        ComparisonSide { name: format!("1.{}.0", self.version), reading: Some(reading), processes, filtered_out: 0.0 }
+        ComparisonSideCosts {
+            name: format!("1.{}.0", self.version),
+            reading: Some(reading),
+            processes,
+            filtered_out: 0.0,
+        }
     }
 
     /// Merges the profiles for whose pod and number `is_wanted` is true.

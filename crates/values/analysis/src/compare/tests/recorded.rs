@@ -21,7 +21,7 @@ fn merge(runs: &[RecordedRun]) -> Tree {
 }
 
 /// Each run is a process that keeps one core busy.
-fn observe(side: usize, runs: &[RecordedRun]) -> ComparisonSide {
+fn observe(side: usize, runs: &[RecordedRun]) -> ComparisonSideCosts {
     let process = |(at, run): (usize, &RecordedRun)| {
         let sum = run.iter().map(|it| it.1 as f64).sum();
         ProcessCost { fingerprint: (side * 1000 + at) as u64, cost: sum, sum, levels: vec![1.0] }
@@ -39,7 +39,7 @@ fn observe(side: usize, runs: &[RecordedRun]) -> ComparisonSide {
         together: 1.0,
         ..AggregatedProfileValue::default()
     };
-    ComparisonSide { name: String::new(), reading: Some(reading), processes, filtered_out: 0.0 }
+    ComparisonSideCosts { name: String::new(), reading: Some(reading), processes, filtered_out: 0.0 }
 }
 
 /// Returns the comparisons for the same work and for the same load.

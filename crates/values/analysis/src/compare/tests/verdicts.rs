@@ -165,7 +165,7 @@ fn under_the_same_load_the_total_counts_if_no_function_is_large() {
 #[test]
 fn a_run_that_takes_longer_costs_more() {
     // Both runs keep one core busy, but the second takes 20 s instead of 10 s.
-    let run = |seconds: i64| ComparisonSide {
+    let run = |seconds: i64| ComparisonSideCosts {
         reading: Some(crate::reading::AggregatedProfileValue {
             sum: seconds * 1_000_000_000,
             profiles: 1,
@@ -175,7 +175,7 @@ fn a_run_that_takes_longer_costs_more() {
             ..Default::default()
         }),
         processes: vec![ProcessCost::default()],
-        ..ComparisonSide::default()
+        ..ComparisonSideCosts::default()
     };
     let subject = ComparisonParameters {
         unit: "nanoseconds".to_owned(),
