@@ -70,6 +70,6 @@ pub(crate) async fn close_all(shared: &Arc<IngesterState>) {
 
 fn report(head: &TenantHead, outcome: Result<(), IngesterError>) {
     if let Err(error) = outcome {
-        warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "cannot add or remove the entries in the tenant's catalog that direct its queries to this ingester");
+        warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "cannot update the tenant's record of which ingesters hold its recent profiles. Check this ingester's access to the bucket");
     }
 }

@@ -177,7 +177,7 @@ async fn check_first_segment(shared: &Arc<IngesterState>, log: &str, first: u64)
         warn!(
             log,
             first,
-            "the write-ahead log is damaged: its earliest segments are missing, and their rows are not in any block"
+            "the write-ahead log is damaged: its earliest files are missing, and the profiles in them may be lost. See docs/runbooks/pushes.md"
         );
         shared.record_damage(log);
     }
@@ -308,7 +308,7 @@ impl ReplayFlusher {
             Err(error) if memory.used_bytes() <= memory.max() / 4 * 5 => {
                 warn!(
                     error = &error as &dyn std::error::Error,
-                    "cannot flush to free memory during the replay of the write-ahead log; the replay continues"
+                    "memory is nearly full while reloading profiles from the write-ahead log, and writing them to the bucket failed. Reloading continues, but fails if memory use exceeds the limit by 25% and writes still fail"
                 );
                 self.retry_at_bytes = memory.used_bytes() + memory.max() / 16;
                 Ok(())
@@ -367,7 +367,7 @@ async fn drop_watermarks(
         if !logs.is_empty()
             && let Err(error) = shared.catalog.commit(&tenant, Commit { drop_logs: logs, ..Commit::default() }).await
         {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot remove the names of deleted write-ahead logs from the tenant's catalog; they will be removed later");
+            warn!(%tenant, error = &error as &dyn std::error::Error, "cleanup failed: the tenant's catalog (its index in the bucket) still lists write-ahead logs that were deleted. No profiles are affected, and the cleanup will be retried later");
         }
     };
     futures::stream::iter(candidates).for_each_concurrent(CONCURRENT_TENANTS, drop_gone).await;

@@ -315,7 +315,7 @@ async fn delete_covered(shared: &Arc<IngesterState>) -> Vec<String> {
                         log = epoch.log,
                         through,
                         error = &error as &dyn std::error::Error,
-                        "cannot delete write-ahead log segments whose rows are in blocks; this will be retried"
+                        "cannot delete write-ahead log files that are no longer needed. No profiles are affected, and the deletion will be retried"
                     );
                 }
             }

@@ -197,7 +197,7 @@ impl SideHeads {
                 progress.is_too_large = true;
                 warn!(
                     ingester = missing,
-                    "the write-ahead log of an unreachable ingester is too large to load: its recent profiles cannot be queried until it restarts or its log is recovered"
+                    "an unreachable ingester's recent profiles cannot be queried, because its write-ahead log is too large for this process's memory. Restart that ingester, or wait until another ingester takes over its log"
                 );
                 self.0.lock().insert(missing.to_owned(), SideHeadState::TooLarge(side.shared.clock.monotonic()));
                 return Err(IngesterError::LogTooLarge { ingester: missing.to_owned() });

@@ -230,7 +230,7 @@ impl ShardedStoreGatewayClient {
                 () = self.members.ping(name) => {}
                 () = deadline.as_mut() => {
                     if self.traffic.lock().record_silence(name, self.clock.monotonic()) {
-                        warn!(gateway = name, "a store-gateway does not answer pings, so other store-gateways read its blocks");
+                        warn!(gateway = name, "a store-gateway (a process that reads stored profiles for queries) does not answer pings, so queries are using other store-gateways instead. Check that it is running and reachable");
                     }
                     return Delay::Silent;
                 }

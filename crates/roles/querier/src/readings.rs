@@ -64,7 +64,7 @@ impl ReadingsInput {
             FunctionsInput::Names(names) if names.len() == 1 => Ok(Some(names[0].clone())),
             FunctionsInput::All if !needs_one => Ok(None),
             _ => Err(StatusError::invalid_argument(
-                "the parameter `include` asks for `lines`, `callers` or `callees`, which describe a single function, but the request does not name exactly one: give function= once, for example function=main.main",
+                "`include` asks for `lines`, `callers` or `callees`, which need exactly one function name: give function= once in the request, for example function=main.main",
             )),
         }
     }

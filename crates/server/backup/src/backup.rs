@@ -174,7 +174,7 @@ impl Run<'_> {
         for (tenant, outcome) in copied {
             match outcome {
                 Ok(part) if directory.was_tenant_erased_since(&tenant, &part.settings) => {
-                    self.fail(&mut manifest, tenant.as_str(), &anyhow!("the tenant was erased during the backup"));
+                    self.fail(&mut manifest, tenant.as_str(), &anyhow!("this run did not back up the tenant, because it was erased (permanently deleted) while the backup was running"));
                 }
                 Ok(part) => {
                     manifest.erased.remove(tenant.as_str());

@@ -93,7 +93,9 @@ impl OwnedObjects<'_> {
     ) -> anyhow::Result<IndexEntry> {
         let digest = self.find(document, async |source| source.copy_to(target, key, report).await).await?;
         let copy = document.with_digest(digest);
-        copy.source_at(target, key).verify().await.context("cannot verify the object after copying it")?;
+        copy.source_at(target, key).verify().await.with_context(|| {
+            format!("copied the file {key}, but cannot verify the copy: check the destination storage, and run the command again")
+        })?;
         Ok(copy)
     }
 

@@ -305,7 +305,7 @@ async fn run_with_timeout<E: std::fmt::Display>(
             }
         },
         () = clock.sleep(within) => {
-            warn!("could not {what} in {within:?}");
+            warn!("could not {what}: timed out after {within:?}");
             false
         }
     }

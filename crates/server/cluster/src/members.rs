@@ -276,7 +276,7 @@ impl QueryIngesterLocator for LocalRingView {
             _ = self.ring.wait_for_snapshot(|snapshot| snapshot.member_list_version() >= epoch) => Ok(()),
             () = from_ingesters => Ok(()),
             () = self.clock.sleep(CATCH_UP_TIMEOUT) => Err(StatusError::unavailable(format!(
-                "cannot refresh this process's outdated list of cluster members (it has version {}, but an ingester has version {epoch}): check the connection to etcd",
+                "cannot refresh this process's list of cluster members: its copy (revision {}) is older than an ingester's (revision {epoch}). Check this process's connection to etcd",
                 self.view().epoch
             ))),
         }

@@ -70,7 +70,7 @@ impl Recoverer {
                 info!(member = %member.id, "did not remove a recovered ingester, because it is back or the ring has changed")
             }
             Err(error) => {
-                warn!(member = %member.id, %error, "cannot remove a recovered ingester from the ring; will retry")
+                warn!(member = %member.id, %error, "a dead ingester's profiles were recovered, but it cannot be removed from the list of cluster members in etcd; will retry")
             }
         }
     }
@@ -82,7 +82,7 @@ impl Recoverer {
             Err(error) => {
                 warn!(
                     error = &error as &dyn std::error::Error,
-                    "cannot list the write-ahead logs to find those without an ingester; will retry"
+                    "cannot list the write-ahead logs, so profiles left behind by ingesters that are no longer cluster members cannot be recovered yet; will retry"
                 );
                 return;
             }
@@ -103,7 +103,7 @@ impl Recoverer {
                     warn!(
                         ingester = name,
                         error = &error as &dyn std::error::Error,
-                        "cannot recover the write-ahead logs of an ingester that is not in the ring; will retry"
+                        "cannot recover the profiles that a former ingester left in its write-ahead logs, so queries may miss them; will retry"
                     );
                 }
             }

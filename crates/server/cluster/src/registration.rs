@@ -131,7 +131,7 @@ impl Registration {
         loop {
             match work().await {
                 Ok(()) | Err(RingError::Superseded { .. }) => return,
-                Err(error) => warn!(%error, "cannot update this process's state in the ring; retrying"),
+                Err(error) => warn!(%error, "cannot update this process's entry in the list of cluster members; retrying. If this continues, check the connection to etcd"),
             }
             self.clock.sleep(PAUSE).await;
         }
@@ -151,7 +151,7 @@ impl Registration {
             biased;
             _ = announce => info!(epoch = snapshot.member_list_version(), "all live queriers and ingesters have seen this process join the ring"),
             () = self.clock.sleep(self.lease_ttl.max(self.ring.lease_ttl()) * LEASES) => {
-                warn!(epoch = snapshot.member_list_version(), "some cluster members did not confirm in time that this process joined the ring; continuing, because they will get the new member list from the ingesters");
+                warn!(epoch = snapshot.member_list_version(), "some cluster members did not confirm in time that this process joined the cluster. Startup continues, because those members will learn of it when they next query an ingester");
             }
         }
     }

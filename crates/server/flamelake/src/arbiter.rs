@@ -87,7 +87,7 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
         bucket
             .probe_put_if_absent()
             .await
-            .context("cannot check that the object store supports conditional creates")?;
+            .context("cannot start, because the test of the bucket failed (it checks that a write can be told not to overwrite an existing object). Check the storage.* settings and the bucket's permissions")?;
         sweep(bucket).await;
         warn_of_versions(bucket, settings).await;
         anyhow::Ok(())
@@ -115,7 +115,7 @@ async fn sweep(bucket: &Bucket) {
         }
         Err(error) => warn!(
             error = &error as &dyn std::error::Error,
-            "cannot remove the leftovers of interrupted writes; the next start retries"
+            "cannot delete the unused etcd entries and bucket objects that interrupted writes left behind. The server continues, and tries again when it next starts"
         ),
     }
 }
@@ -132,7 +132,7 @@ async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings) {
         Err(error) => {
             warn!(
                 error = &error as &dyn std::error::Error,
-                "cannot determine whether the bucket keeps old object versions"
+                "cannot determine whether the bucket has versioning enabled. If it has, deleted data keeps using space: add a lifecycle rule that removes old object versions"
             )
         }
     }

@@ -155,7 +155,7 @@ fn check_values(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow:
         let example = if size.0 < 1 << 16 { size.0 } else { 512 };
         let advice = format!("a size without a unit is in bytes, so write for example {example}MiB");
         match SIZES_MIN.iter().find(|(bounded, _)| *bounded == key) {
-            Some((_, min)) if size < *min => bail!("size too small: {found}, and must be at least {min}; {advice}"),
+            Some((_, min)) if size < *min => bail!("size too small: {found}, but the minimum is {min}; {advice}"),
             _ if size.0 <= 1 << 10 => warnings.push(format!("{found}: {advice}")),
             _ => {}
         }
@@ -179,8 +179,8 @@ fn check_storage(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow
     for key in ["storage.prefix", "storage.filesystem.dir"] {
         if let Some(NumberSpellings { written, normalised: number }) = values.original_and_normalised_number_text(key) {
             bail!(
-                "{key} is {written} in {}, which YAML reads as the number {number}, so the folder name is ambiguous. \
-                 Put the name in quotes: \"{written}\", or \"{number}\" if an earlier release already stored your data under that name",
+                "{key} in {} is an ambiguous folder name, because YAML reads {written} as the number {number}. \
+                 If an earlier release already stored your data in the folder {number}, write \"{number}\" with the quotes. Otherwise write \"{written}\"",
                 values.describe_key_origin(key)
             );
         }
@@ -206,9 +206,9 @@ fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
     let is_open = settings.has_peers() && !settings.auth_tokens_file.is_empty() && !is_mutual;
     ensure!(
         !is_open || settings.peers.allow_insecure,
-        "auth.tokens-file is set, but the internal port (server.grpc-listen-port) would give every tenant's data to every client that reaches it: set \
-         server.grpc-tls-client-auth=require with certificates for the members (docs/security.md), or rpc.allow-insecure=true if only \
-         members can reach that port"
+        "unsafe configuration: auth.tokens-file requires tokens, but the internal port (server.grpc-listen-port) serves every tenant's data without one. Set \
+         server.grpc-tls-client-auth=require and give each Flamelake process a certificate (docs/security.md). If only Flamelake \
+         processes can reach that port, set rpc.allow-insecure=true instead"
     );
     Ok(())
 }

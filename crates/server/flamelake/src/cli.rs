@@ -113,7 +113,7 @@ fn run_admin(words: &[&str], mut flags: CommandLineFlags) -> anyhow::Result<()> 
         return runtime(1)?.block_on(offline::run(words, &load(flags)?.0));
     };
     let (place, _) = load(backup::take_place(&mut flags)?)
-        .context("invalid --backup.* flag (these flags have the same names as --storage.*)")?;
+        .context("invalid --backup.* flag (an error about storage.X here refers to your flag --backup.X)")?;
     runtime(1)?.block_on(backup::run(command, &load(flags)?.0, &place))
 }
 

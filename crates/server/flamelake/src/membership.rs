@@ -64,7 +64,7 @@ fn member_id(config: &RingConfig) -> anyhow::Result<MemberId> {
         id => id.to_owned(),
     };
     MemberId::parse(&id)
-        .map_err(|error| anyhow::anyhow!("invalid member id for this process: {error}: set ring.instance-id"))
+        .map_err(|error| anyhow::anyhow!("this process's name in the cluster (ring.instance-id, by default the host name) is invalid: {error}. To choose a valid name, set ring.instance-id"))
 }
 
 fn address(settings: &ServerSettings) -> anyhow::Result<String> {

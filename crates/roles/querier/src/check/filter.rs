@@ -45,7 +45,7 @@ impl SampleFilterInput {
     pub(crate) fn check(&self) -> Result<SampleFilter, StatusError> {
         if self.call_site.len() > CALL_SITE_MAX {
             return Err(StatusError::invalid_argument(format!(
-                "call_site exceeds the limit of {CALL_SITE_MAX} stack frames: select a shorter call path"
+                "call_site exceeds the limit of {CALL_SITE_MAX} stack frames: list fewer function names in call_site"
             )));
         }
         let stacks = StackFilter { labels: self.labels.clone(), ..StackFilter::parse(&self.stacks)? };
@@ -79,7 +79,7 @@ pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError
         };
         if !value.is_empty() && label.parse_value(value.as_bytes()).is_none() {
             return Err(StatusError::invalid_argument(format!(
-                "invalid {name} {value:?} in the selector: the id must be {digits} hex characters and not zero, like the ids in the request field {field}"
+                "invalid {name} {value:?} in the label selector: it must be {digits} hex characters, not all zeros. The request field {field} uses the same format"
             )));
         }
     }

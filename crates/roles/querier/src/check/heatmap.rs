@@ -76,7 +76,7 @@ fn wants_exemplars(number: i32, kind: HeatmapDotKind) -> Result<bool, StatusErro
         (0 | 1, _) => Ok(false),
         (2, HeatmapDotKind::Profile) | (3, HeatmapDotKind::Span) => Ok(true),
         (2, HeatmapDotKind::Span) => Err(StatusError::invalid_argument(
-            "individual exemplars are only available in a heatmap of single profiles. Set `exemplar_type` to `EXEMPLAR_TYPE_SPAN`, or set `query_type` to `HEATMAP_QUERY_TYPE_INDIVIDUAL`",
+            "individual exemplars are only available with `query_type` `HEATMAP_QUERY_TYPE_INDIVIDUAL`, but this request asks for a heatmap of spans. Change `query_type`, or set `exemplar_type` to `EXEMPLAR_TYPE_SPAN`",
         )),
         (3, HeatmapDotKind::Profile) => Err(StatusError::invalid_argument(
             "span exemplars are only available in a heatmap of spans. Set `exemplar_type` to `EXEMPLAR_TYPE_INDIVIDUAL`, or set `query_type` to `HEATMAP_QUERY_TYPE_SPAN`",

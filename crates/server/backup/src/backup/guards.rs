@@ -147,8 +147,8 @@ impl Run<'_> {
     pub(super) fn check_drop(&self, tenant: &TenantId, left: u64, before: u64) -> anyhow::Result<()> {
         ensure!(
             self.keep_ms_of(tenant.as_str()) > 0 || self.request.force_replace || left >= before.div_ceil(2),
-            "this run would drop {} of the {before} profiles from the backup because the storage no longer has them, so it was refused. If that loss is a mistake, restore them. \
-             Otherwise rerun with --keep 7d (keeps them for a week) or --replace (drops them now)",
+            "this run would drop {} of the {before} profiles from the backup, because the server's storage no longer has them. If they were lost by mistake, run `flamelake admin restore`. \
+             Otherwise back up with --keep 7d (keeps them for a week) or --replace (drops them now)",
             before - left
         );
         Ok(())

@@ -237,7 +237,7 @@ impl Run<'_> {
             let is_intact = !missing.contains(&block) && copies.find_block(tenant, block).await?.is_some();
             ensure!(
                 is_intact,
-                "block {block} is damaged in the backup and cannot be copied again, because the storage no longer has this tenant. If you need the tenant, restore its intact blocks. Otherwise rerun with --replace to remove it from the backup"
+                "block {block} is damaged in the backup, and the server's storage no longer has this tenant to repair it from. If you need the tenant, restore it to get its undamaged data. Otherwise rerun with --replace to remove the whole tenant from the backup"
             );
         }
         for document in index.documents() {

@@ -236,8 +236,8 @@ impl Transfer<'_> {
                 parse_delete_key(&entry.key).filter(|(id, _)| !expected.contains(id))
             {
                 bail!(
-                    "the delete request {id} arrived while the restore was running, so it may have missed some restored profiles. \
-                     Send the same delete request again to delete them, and then run the restore again"
+                    "the restore of this tenant stopped, because the delete request {id} arrived meanwhile and may have missed some restored profiles. \
+                     First send the same delete request again to delete those profiles. Then rerun the restore to finish it"
                 );
             }
         }

@@ -91,7 +91,7 @@ impl Transfer<'_> {
             self.faults.add_block(
                 id,
                 &error
-                    .context("the block is not restored: it is damaged, so the rows that a later delete request matches cannot be removed from it"),
+                    .context("the block is not restored: it is damaged and may contain profiles that a user has since deleted, which cannot be filtered out of a damaged block"),
             );
             return Ok(CopiedBlock::default());
         }

@@ -167,7 +167,7 @@ impl Run<'_> {
             Box::pin(objects.copy(document, &storage.bucket, &document.key, *report)).await.map(drop)
         };
         let copies = stream::iter(&wanted.documents).map(copy).buffer_unordered(DOCUMENTS_AT_ONCE);
-        copies.try_collect::<()>().await.context("cannot restore the tenants, tokens and usage records")?;
+        copies.try_collect::<()>().await.context("the restore is incomplete: cannot copy the list of tenants, the tokens and the usage records from the backup")?;
         let action = format!("restore the snapshot of {}", format_timestamp(chosen.at_ms));
         Ok(wanted.records.write_to_bucket(&storage.bucket, &storage.clock, &action).await?)
     }

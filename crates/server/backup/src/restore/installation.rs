@@ -42,7 +42,7 @@ impl Run<'_> {
         for (tenant, _) in tenants.iter().filter(|_| !is_repeated) {
             ensure!(
                 self.is_unused(tenant).await?,
-                "the storage is in use: it already has data of tenant {tenant}. Restore into an empty storage, or restore only other tenants by naming them"
+                "cannot restore all tenants: the destination storage already has data of tenant {tenant}. Restore into an empty bucket or folder, or restore other tenants with `flamelake admin restore TENANT`"
             );
         }
         self.check_undone_deletes(&tenants, records, RestoreMode::Installation).await?;

@@ -20,8 +20,8 @@ impl Run<'_> {
         let RestoreRequest { storage, tenants, undo, report, .. } = self.request;
         ensure!(
             undo.tokens.is_empty(),
-            "cannot use --undo token:NAME when you name the tenants to restore, because only a restore of all tenants restores tokens. \
-             Run the command without it, and create a new token instead"
+            "--undo token:NAME brings back a revoked token, which works only in a restore of all tenants, but this command names tenants. \
+             Remove --undo token:NAME, and create a new token after the restore"
         );
         let newest = self.history.manifests.last().context("the backup has no snapshot: check the --backup.* flags")?;
         // If the backup has no manifests, the tenants' settings come from its list of tenants and tokens, so that list must be readable.

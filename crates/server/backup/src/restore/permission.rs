@@ -140,8 +140,8 @@ impl Target<'_> {
                 if self.has_same_name && self.has_tokens && !self.is_removal_undone =>
             {
                 bail!(
-                    "cannot restore {name}: the tenant was removed, and its name has new tokens. Their holders could read the restored profiles. \
-                     If they are the same customer as in the backup, add --undo tenant:{name}. Otherwise restore under another name with --as NAME"
+                    "cannot restore {name}: the tenant was removed, and its name has new tokens issued for it, whose holders could read the restored profiles. \
+                     If they are the original customer, confirm that with --undo tenant:{name}. Otherwise restore under another name with --as NAME"
                 )
             }
             _ => Ok(Relation::Empty),
