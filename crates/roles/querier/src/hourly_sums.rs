@@ -102,7 +102,7 @@ impl HourlySums {
         let is_left = first.0 < second.0 && first.1 < second.1;
         if (*first_start, *first_end) != (*second_start, *second_end) && (first == second || shares_hour && !is_left) {
             return Err(StatusError::invalid_argument(format!(
-                "cannot compare the two time ranges: both include the hour that starts at {}, and data this old is kept only as hourly totals. Choose ranges that do not share an hour",
+                "cannot compare the two time ranges: both include the hour that starts at {}, and data this old is stored as one sum per hour, which cannot be split. Choose ranges that do not share an hour",
                 format_time(second.0)
             )));
         }
