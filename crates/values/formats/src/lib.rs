@@ -217,7 +217,7 @@ pub enum FormatError {
     )]
     UnknownType(String),
     /// The body is an OTLP export. The caller passes it to [`otlp::decode_export_request`] with its memory budget.
-    #[error("OTLP profiles go to /v1development/profiles: the body is an OTLP export, so send it to that endpoint")]
+    #[error("the body is an OpenTelemetry (OTLP) export, which is not accepted here: send it to /v1development/profiles")]
     Otlp {
         /// The decompressed body.
         plain: bytes::Bytes,

@@ -50,7 +50,7 @@ fn read(raw: &UndecodedExportRequest, is_newest: bool, budget: &impl MemoryBudge
         return Err("the request has no resource profiles: its field `resource_profiles` is empty".to_owned());
     }
     if raw.dictionary.is_none() {
-        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to"
+        return Err("the OTLP request has no dictionary. Use an exporter that sends the `dictionary` field, which holds the profiles' strings and stacks"
             .to_owned());
     }
     if is_newest && raw.json_layout == wire::JSON_LAYOUT_1_7 {
@@ -107,7 +107,7 @@ fn decode_newest(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Re
     let dictionary = raw
         .dictionary
         .clone()
-        .ok_or("the request has no dictionary, the field with the strings and stacks that its profiles refer to")?;
+        .ok_or("the OTLP request has no dictionary. Use an exporter that sends the `dictionary` field, which holds the profiles' strings and stacks")?;
     let export = assemble(raw, budget.decode(dictionary)?, |_, bytes| Ok(vec![budget.decode::<Profile>(bytes)?]))?;
     check(&export, budget)?;
     Ok(export)

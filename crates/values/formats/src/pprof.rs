@@ -283,7 +283,7 @@ impl Repair<'_> {
                     let part = self.function(part, functions, &mut texts);
                     if texts.bytes > bytes_max {
                         return Err(
-                            "the profile exceeds the size limit after the server added file names to its function names: send a smaller profile",
+                            "the profile exceeds the size limit once each function name is prefixed with its source file, as the server does for this profiler: send a profile with fewer functions",
                         );
                     }
                     append_field(&mut out, 5, ProtobufFieldValue::Bytes(&part));

@@ -70,10 +70,10 @@ impl<'a> Reader<'a> {
             // Python's sampling profiler writes.
             if self.document.items(*key).is_none_or(|key| key.len() != 1) {
                 self.read_function(*key, *value)
-                    .ok_or("an entry of the file does not describe a function with its times and callers")?;
+                    .ok_or("a function's record is malformed. Write the file again with `python -m cProfile -o FILE SCRIPT`")?;
             }
             if self.graph.calls.len() > self.calls_max {
-                return Err("the file lists more caller-callee pairs than a valid file of its size can hold");
+                return Err("the file seems damaged, because it lists too many calls for its size. Record the profile again");
             }
         }
         Ok(())

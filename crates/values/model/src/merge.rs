@@ -83,7 +83,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
             }
             (PartialResult::Pprof(first), PartialResult::Pprof(part)) => {
                 add_profile(first, &mut self.profiles, part).map_err(|why| {
-                    StatusError::internal(format!("internal error: a partial result is not a pprof profile: {why}"))
+                    StatusError::internal(format!("internal error: the query failed because one part of its result could not be merged as a pprof profile; please report this. Cause: {why}"))
                 })?;
             }
             (PartialResult::TimeSeries(all), PartialResult::TimeSeries(part)) => add_time_series(all, part),

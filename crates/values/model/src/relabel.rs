@@ -161,7 +161,7 @@ fn check(config: &RelabelConfig) -> Result<(), &'static str> {
             Err("modulus is missing or 0, but the relabel action hashmod requires a positive modulus")
         }
         LabelMap if config.replacement.is_empty() => {
-            Err("replacement is empty, but the relabel action labelmap requires it")
+            Err("the field `replacement` is empty, but the relabel action labelmap requires it: set it to the new label name, such as `$1`")
         }
         _ => Ok(()),
     }

@@ -90,7 +90,7 @@ impl StackFilter {
             return Ok(filter);
         }
         Err(StatusError::invalid_argument(
-            "invalid own-code setting: it may contain only `as_own=…` and `as_library=…` terms, which mark functions as your service's code or as library code. Remove all other terms",
+            "the tenant setting `own-code/SERVICE` accepts only `as_own=…` and `as_library=…` terms, which mark functions as your service's code or as library code. Remove all other terms; see docs/filters.md",
         ))
     }
 

@@ -246,12 +246,12 @@ impl<'a> ProtobufReader<'a> {
                 let depth = depth.checked_sub(1).ok_or("protobuf groups are nested too deeply")?;
                 match self.read_tag()? {
                     (end, WIRE_TYPE_GROUP_END) if end == number => return Ok(()),
-                    (_, WIRE_TYPE_GROUP_END) => return Err("a protobuf group ends without a matching start"),
+                    (_, WIRE_TYPE_GROUP_END) => return Err("the data is damaged or not protobuf (unmatched end-of-group marker)"),
                     (inner, wire) => self.skip_nested(inner, wire, depth)?,
                 }
             },
-            WIRE_TYPE_GROUP_END => Err("a protobuf group ends without a matching start"),
-            _ => Err("a protobuf field has an unknown wire type"),
+            WIRE_TYPE_GROUP_END => Err("the data is damaged or not protobuf (unmatched end-of-group marker)"),
+            _ => Err("the data is damaged or not protobuf (unknown wire type)"),
         }
     }
 

@@ -458,7 +458,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
                 }
                 Err(error) => {
                     assert!(!fits);
-                    let refusal = "the query result exceeds a size limit, because it has more than 100000 (function, service) pairs: use a more specific function name, a smaller \
+                    let refusal = "the query result is too large. It has more than 100000 (function, service) pairs: use a more specific function name, a smaller \
                                    limit or a selector";
                     assert_eq!(error, StatusError::resource_exhausted(refusal));
                 }

@@ -37,7 +37,7 @@ pub(super) fn flatten(text: &str) -> Result<Option<String>, &'static str> {
         let (before, token) = rest.split_at(at);
         flat.text(before);
         let length =
-            if token.starts_with('"') { string_len(token).ok_or("a JSON string is not terminated")? } else { 1 };
+            if token.starts_with('"') { string_len(token).ok_or("a JSON string has no closing quote: check that the file is complete")? } else { 1 };
         let (token, after) = token.split_at(length);
         rest = flat.token(token, after)?;
     }

@@ -37,7 +37,10 @@ impl<'a> Attributes<'a> {
                 written += text.len();
             }
             match written > WRITTEN_BYTES_MAX {
-                true => Err("the attributes of the request are too large in total: send smaller requests".to_owned()),
+                true => Err(format!(
+                    "the attribute values in the OTLP request exceed {} MiB when converted to text: send fewer profiles or attributes per request",
+                    WRITTEN_BYTES_MAX >> 20
+                )),
                 false => Ok(label),
             }
         };

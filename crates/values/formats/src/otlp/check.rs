@@ -17,7 +17,7 @@ const ATTRIBUTE_BYTES_UNIT: usize = 16;
 /// Checks all indexes and that every sample has a value or a timestamp. Charges the expanded size of the samples to the budget.
 pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), String> {
     let Some(tables) = &export.dictionary else {
-        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to"
+        return Err("the OTLP request has no dictionary. Use an exporter that sends the `dictionary` field, which holds the profiles' strings and stacks"
             .to_owned());
     };
     check_tables(tables)?;

@@ -38,7 +38,7 @@ const BYTES_MAX: usize = 256 << 20;
 /// Converts the profiles of all resources and scopes, in request order.
 pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedRequestBody, String> {
     let Some(tables) = &export.dictionary else {
-        return Err("the request has no dictionary, the field with the strings and stacks that its profiles refer to"
+        return Err("the OTLP request has no dictionary. Use an exporter that sends the `dictionary` field, which holds the profiles' strings and stacks"
             .to_owned());
     };
     let known = Attributes::new(tables)?;

@@ -152,6 +152,6 @@ fn check(count: usize, max: usize, limit_and_advice: impl FnOnce() -> String) ->
     }
     let limit_and_advice = limit_and_advice();
     Err(StatusError::resource_exhausted(format!(
-        "the query result exceeds a size limit, because it has more than {limit_and_advice}"
+        "the query result is too large. It has more than {limit_and_advice}"
     )))
 }

@@ -127,7 +127,7 @@ impl<'a> Translator<'a> {
         while let Some(char) = translator.next() {
             repeated = translator.token(char, repeated)?;
         }
-        if translator.depth > 0 { Err("missing closing )".to_owned()) } else { Ok(translator.out) }
+        if translator.depth > 0 { Err("missing closing ) in the regular expression: add it, or escape a literal `(` with a backslash".to_owned()) } else { Ok(translator.out) }
     }
 
     fn next(&mut self) -> Option<char> {
@@ -170,7 +170,7 @@ impl<'a> Translator<'a> {
 
     fn repetition(&mut self, after_repetition: bool) -> Result<bool, String> {
         if after_repetition {
-            return Err("invalid nested repetition operator".to_owned());
+            return Err("invalid nested repetition operator: the regular expression has two in a row, as in `a**` or `a++`. Remove one, or escape it with a backslash".to_owned());
         }
         if self.take("?") {
             self.out.push('?');
@@ -187,10 +187,15 @@ impl<'a> Translator<'a> {
             return Ok(false);
         }
         let number = |text: &str| text.parse::<u32>().ok().filter(|count| *count <= REPEAT_MAX);
-        let low = number(low).ok_or("invalid repeat count")?;
+        let invalid = || {
+            format!(
+                "invalid repeat count in the regular expression: counts in braces must be at most {REPEAT_MAX}, with the smaller one first, as in `a{{2,5}}`"
+            )
+        };
+        let low = number(low).ok_or_else(invalid)?;
         let high = high.filter(|high| !high.is_empty()).map(|high| number(high).filter(|high| low <= *high));
         if high == Some(None) {
-            return Err("invalid repeat count".to_owned());
+            return Err(invalid());
         }
         self.out.extend(["{", inside, "}"]);
         self.rest = rest;
@@ -206,13 +211,13 @@ impl<'a> Translator<'a> {
         }
         self.out.push('?');
         if self.take("P<") || self.take("<") {
-            let (name, rest) = self.rest.split_once('>').ok_or("invalid named capture")?;
+            let (name, rest) = self.rest.split_once('>').ok_or("invalid named capture in the regular expression: the group name has no closing `>`. Write `(?P<name>…)`")?;
             self.out.extend(["P<", name, ">"]);
             self.rest = rest;
             return Ok(());
         }
         loop {
-            let char = self.next().ok_or("missing argument to (?")?;
+            let char = self.next().ok_or("the regular expression ends inside a group that starts with `(?`: complete it, as in `(?i)` or `(?:abc)`")?;
             self.out.push(char);
             match char {
                 'i' | 'm' | 's' | 'U' | '-' => {}
@@ -221,7 +226,7 @@ impl<'a> Translator<'a> {
                     self.depth -= 1;
                     return Ok(());
                 }
-                _ => return Err("invalid or unsupported Perl syntax after (?".to_owned()),
+                _ => return Err("invalid or unsupported Perl syntax after `(?` in the regular expression. Use `(?:…)`, `(?P<name>…)` or the flags i, m, s and U; lookahead and lookbehind are not supported".to_owned()),
             }
         }
     }
@@ -266,12 +271,12 @@ impl<'a> Translator<'a> {
     fn unicode_class(&mut self) -> Result<(), String> {
         let mut negated = self.next() == Some('P');
         let name = if self.take("{") {
-            let (name, rest) = self.rest.split_once('}').ok_or("invalid character class range")?;
+            let (name, rest) = self.rest.split_once('}').ok_or("incomplete Unicode class in the regular expression: write it like `\\pL` or `\\p{Greek}`")?;
             self.rest = rest;
             negated ^= name.starts_with('^');
             name.trim_start_matches('^').to_owned()
         } else {
-            self.next().ok_or("invalid character class range")?.to_string()
+            self.next().ok_or("incomplete Unicode class in the regular expression: write it like `\\pL` or `\\p{Greek}`")?.to_string()
         };
         self.out.extend([if negated { r"\P{" } else { r"\p{" }, &name, "}"]);
         Ok(())
@@ -330,7 +335,7 @@ impl<'a> Translator<'a> {
         let mut first = true;
         while first || !self.rest.starts_with(']') {
             if self.rest.is_empty() {
-                return Err("missing closing ]".to_owned());
+                return Err("missing closing ] in the regular expression: add it, or escape a literal `[` with a backslash".to_owned());
             }
             self.class_item()?;
             first = false;
@@ -373,7 +378,7 @@ impl<'a> Translator<'a> {
     }
 
     fn class_char(&mut self) -> Result<char, String> {
-        match self.next().ok_or("missing closing ]")? {
+        match self.next().ok_or("missing closing ] in the regular expression: add it, or escape a literal `[` with a backslash")? {
             '\\' => self.escaped_char(),
             char => Ok(char),
         }

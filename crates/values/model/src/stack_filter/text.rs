@@ -99,7 +99,7 @@ impl StackFilter {
                 "0" | "false" => false,
                 _ => {
                     return Err(
-                        "the filter term `own` accepts only true or false; to treat library functions as your service's code, use as_own=…".to_owned()
+                        "`own` is a switch: write `own=true` or `own=false`. To count a library as your service's code, write `as_own=package:NAME` instead".to_owned()
                     );
                 }
             };
@@ -120,7 +120,7 @@ impl StackFilter {
                 || self.rules.iter().filter(|rule| rule.0 == StackRuleAction::Focus).count() > FOCUS_RULES_MAX
             {
                 return Err(format!(
-                    "the stack filter has too many rules: at most {RULES_MAX} are allowed, of which {FOCUS_RULES_MAX} may be focus=… terms; remove or combine some"
+                    "too many terms: the limits are {RULES_MAX} terms with a pattern and {FOCUS_RULES_MAX} `focus` terms. Remove some"
                 ));
             }
         }
@@ -176,7 +176,7 @@ mod tests {
             ("hide=main.(*Cart).Add".to_owned(), "write name:"),
             (format!("hide={}", "a".repeat(5000)), "4096 bytes"),
             (format!("hide={}", ".{1000}".repeat(20)), "cannot be used"),
-            ("focus=a ".repeat(25), "24 may be focus"),
+            ("focus=a ".repeat(25), "24 `focus` terms"),
         ] {
             let message = StackFilter::parse(&text).unwrap_err().message;
             assert!(message.contains(cause) && message.len() < 400, "{message}");
