@@ -136,7 +136,7 @@ impl TenantSettingsService {
         request: v1::DeleteSettingsRequest,
     ) -> Result<v1::DeleteSettingsResponse, StatusError> {
         if request.name.is_empty() {
-            return Err(StatusError::invalid_argument("cannot delete: the name of the setting is empty"));
+            return Err(StatusError::invalid_argument("the field `name` is empty: set it to the setting to delete"));
         }
         if self.load(tenant).await?.contains_key(&request.name) {
             self.store

@@ -558,7 +558,7 @@ impl BlockReader {
 fn check_meta(meta: &BlockMeta, tenant: &TenantId, ulid: Ulid) -> Result<(), String> {
     if meta.ulid != ulid || meta.tenant != tenant.as_str() {
         return Err(format!(
-            "the metadata belongs to block {} of tenant {:?}, but is stored in the folder of another block or tenant",
+            "the metadata belongs to block {} of tenant {:?}, but is stored in the folder of block {ulid} of tenant {tenant}. Restore that folder from a backup",
             meta.ulid, meta.tenant
         ));
     }
@@ -571,7 +571,7 @@ fn check_meta(meta: &BlockMeta, tenant: &TenantId, ulid: Ulid) -> Result<(), Str
         }
         if partition.tables.push_sections.into_iter().map(u64::from).sum::<u64>() != partition.tables.pushes.count {
             return Err(format!(
-                "block.json is inconsistent: for partition {at}, the row counts in push_sections do not add up to the number of rows in pushes.parquet"
+                "block.json is inconsistent: entry {at} of its `partitions` list gives conflicting row counts for pushes.parquet. Restore the block from a backup"
             ));
         }
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
@@ -587,6 +587,6 @@ fn check_meta(meta: &BlockMeta, tenant: &TenantId, ulid: Ulid) -> Result<(), Str
     }
     let is_bad = |file: &&FileMeta| file.checksum_chunk_bytes == 0 || file.footer_start > file.bytes;
     meta.files.iter().find(is_bad).map_or(Ok(()), |file| {
-        Err(format!("block.json gives an invalid checksum chunk size or footer offset for the file {}", file.name))
+        Err(format!("block.json describes the layout of the file {} incorrectly, so that file cannot be read. Restore the block from a backup", file.name))
     })
 }

@@ -88,7 +88,7 @@ impl TryFrom<String> for BlockBloomFilter {
         let bytes = BASE64.decode(text).ok().filter(|bytes| !bytes.is_empty());
         bytes
             .map(|bytes| Self(bytes.into()))
-            .ok_or("the Bloom filter of the block summary is empty or is not valid Base64")
+            .ok_or("the stored index of a block's services is damaged: its Bloom filter is empty or is not valid Base64")
     }
 }
 

@@ -137,7 +137,7 @@ impl CatalogStore {
                     read => read,
                 },
                 Err(StorageError::NotFound { .. }) => {
-                    Err("the catalog checkpoint was listed in the bucket, but was deleted before it could be read"
+                    Err("this checkpoint (a saved copy of the tenant's list of blocks) was deleted from the bucket just before it was read"
                         .to_owned())
                 }
                 Err(error) => return Err(error.into()),
@@ -182,7 +182,7 @@ impl Chain {
         let next = self.state.version + 1;
         if version > next {
             let reason = format!(
-                "the catalog commits from version {next} up to version {} are missing, and no checkpoint of the catalog includes their changes",
+                "versions {next} to {} of the catalog (the tenant's list of blocks) are missing from the bucket. See docs/runbooks/storage.md#flamelakecatalogdamaged",
                 version - 1
             );
             self.damage.note(keys::commit(tenant, next), reason);

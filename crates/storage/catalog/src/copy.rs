@@ -29,12 +29,12 @@ pub enum SuspectedDataLoss {
     Older,
     /// The catalog refers to none of the write-ahead logs that the copy refers to.
     #[error(
-        "the tenant was not backed up, because its data may have been lost or replaced: the tenant now has no profile in common with the backup"
+        "the tenant was not backed up, because it has no profile in common with the backup. Its data on the server may have been lost or replaced, but its earlier profiles are still in the backup"
     )]
     Unrelated,
     /// The catalog was repaired, and the repair did not find all rows that the copy has.
     #[error(
-        "the tenant was not backed up, because a repair of its catalog (its list of blocks) did not recover some profiles that are still in the backup"
+        "the tenant was not backed up, because the server has lost some of its profiles, as found during a repair of its catalog (its list of blocks). These profiles are still in the existing backup"
     )]
     LostRows,
 }

@@ -122,7 +122,7 @@ impl CatalogStore {
                     warn!(
                         key,
                         error = &error as &dyn std::error::Error,
-                        "cannot save how long blocks have been waiting for deletion; after a restart, they would wait longer than necessary"
+                        "cannot save the countdown to the deletion of old blocks. Deletion continues, but a restart of this process may delay it"
                     )
                 }
             }

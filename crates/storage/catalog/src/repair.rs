@@ -146,7 +146,7 @@ impl CatalogStore {
         }
         if state.version < known {
             let reason = format!(
-                "catalog commits are missing: the catalog ends at version {}, but this process has already read version {known}",
+                "the bucket has lost recent changes to the catalog (the tenant's list of blocks): it holds version {}, but this process has already read version {known}. See docs/runbooks/storage.md#flamelakecatalogdamaged",
                 state.version
             );
             chain.damage.note(folder, reason);
@@ -311,17 +311,17 @@ impl CatalogStore {
 
     pub(crate) fn report_adoption(&self, tenant: &TenantId, block: Ulid) {
         self.inner.metrics.rescued_blocks.inc();
-        warn!(%tenant, %block, "adding a stored block to the catalog, because no block that the catalog lists contains its rows");
+        warn!(%tenant, %block, "found a block in the bucket that is missing from the catalog (the tenant's list of blocks); adding it automatically, so that queries include its profiles");
     }
 
     fn report_repair(&self, tenant: &TenantId, state: &CatalogState, audit: &Audit, damage: &Damage) {
         for (key, reason) in &damage.objects {
             self.inner.metrics.damaged_objects.inc();
-            error!(%tenant, key, reason, "the catalog is damaged, and is repaired from the blocks that are stored in the bucket");
+            error!(%tenant, key, reason, "the catalog is damaged. This list of the tenant's blocks is repaired from the blocks in the bucket automatically; check the result with `flamelake admin catalog verify`");
         }
         audit.adoptable.iter().for_each(|meta| self.report_adoption(tenant, meta.ulid));
         for block in &audit.displaced {
-            warn!(%tenant, %block, "the repair removed a block from the catalog, because other blocks now hold its rows or a delete request has removed them");
+            warn!(%tenant, %block, "removed an obsolete block while repairing the catalog (the tenant's list of blocks). Its profiles are in other blocks or were deleted on request, so this block needs no action");
         }
         for WriteAheadLogRange { log, from, to, .. } in &state.lost {
             error!(%tenant, log, from, to, "profiles are lost: no block contains these segments of the write-ahead log");

@@ -92,7 +92,7 @@ pub enum InvalidCommitError {
     },
     /// The commit adds a block so late that its files may already have been deleted as garbage. The block must be built again.
     #[error(
-        "cannot add block {block} to the catalog: the block was created too long ago, so cleanup may already have deleted its files. Flamelake must write the data again as a new block, with an id above {floor}"
+        "cannot add block {block} to the catalog: it is too old, so cleanup may already have deleted its files (only blocks newer than id {floor} are accepted). Flamelake automatically writes the data again as a new block"
     )]
     BelowFloor {
         /// Id of the block.
@@ -102,7 +102,7 @@ pub enum InvalidCommitError {
     },
     /// The commit's range of write-ahead log segments is empty, or does not begin right after the last segment that is already in blocks.
     #[error(
-        "the catalog refused to mark the segments after {from} and up to {to} of the write-ahead log {log} as stored in blocks. Blocks cover this log up to segment {at}, so the range is empty, repeats segments or skips some"
+        "cannot record new blocks from the write-ahead log {log}, because profiles could be counted twice or skipped. The new data must continue directly after segment {at}, but it starts after segment {from} and ends at segment {to}"
     )]
     Watermark {
         /// Name of the log: `<ingester>/<epoch>`.
@@ -220,7 +220,7 @@ impl CatalogState {
         }
         if let Some((after, id)) = stored.after.zip(self.id).filter(|(after, id)| after != id) {
             return Err(format!(
-                "the catalog commit does not continue the stored history: it follows commit {after}, but the previous catalog version ({}) was written by commit {id}",
+                "the stored changes to the tenant's list of blocks do not fit together: this change expects version {} to have the id {after}, but it has the id {id}. See docs/runbooks/storage.md#flamelakecatalogdamaged",
                 self.version
             ));
         }

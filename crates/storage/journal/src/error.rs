@@ -11,7 +11,7 @@ use flamelake_object_storage::StorageError;
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum JournalError {
     /// Too many pushes, or too many bytes, are already queued.
-    #[error("the queue of the write-ahead log is full ({limit}): try again")]
+    #[error("the queue of the write-ahead log is full: try again. If this persists, check for slow storage or raise the setting `{limit}`")]
     QueueFull {
         /// The configuration key of the limit that was reached.
         limit: &'static str,
@@ -130,7 +130,7 @@ pub enum JournalError {
     },
     /// An operation on a log file failed.
     #[error(
-        "a file operation of the write-ahead log failed, so check the disk and the permissions of the log's folder: {failure} {}",
+        "the write-ahead log {failure} {} (check the disk and the permissions of the log's folder)",
         path.display()
     )]
     Io {
@@ -143,7 +143,7 @@ pub enum JournalError {
         source: Arc<std::io::Error>,
     },
     /// A request to the object store failed.
-    #[error("cannot access the write-ahead log in the object store")]
+    #[error("a request to the bucket that holds the write-ahead log failed")]
     Storage(#[source] Arc<StorageError>),
 }
 

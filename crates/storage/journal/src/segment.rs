@@ -85,7 +85,7 @@ pub enum LogSegmentDecodeError {
         part: &'static str,
     },
     /// The checksums match, but the content is invalid.
-    #[error("the log segment is malformed: {what}")]
+    #[error("a segment (batch of pushes) in the write-ahead log is malformed and cannot be read: {what}")]
     Malformed {
         /// What is wrong with the content.
         what: &'static str,

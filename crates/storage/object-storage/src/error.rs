@@ -48,7 +48,7 @@ pub enum StorageError {
     /// The service that chooses between concurrent writers of an object (`log.arbiter`) failed to make a decision. The write may or may not
     /// have taken effect.
     #[error(
-        "cannot confirm that object {key} was created, because etcd (`log.arbiter`) did not decide which writer may create it. If this persists, check that etcd is healthy and reachable"
+        "cannot confirm that object {key} was created, because a request to etcd, which coordinates writes to the bucket (`log.arbiter`), failed. If this persists, check that etcd is healthy and reachable"
     )]
     Undecided {
         /// Key of the object.
@@ -59,7 +59,7 @@ pub enum StorageError {
     },
     /// The cleanup after interrupted writes could not list the keys that the arbiter reserves.
     #[error(
-        "cannot list the object names that are reserved in etcd (`log.arbiter`). If this persists, check that etcd is healthy and reachable"
+        "cannot clean up after interrupted writes to the bucket, because their records in etcd (`log.arbiter`) could not be listed. If this persists, check that etcd is healthy and reachable"
     )]
     ArbiterListing {
         /// The arbiter's error.

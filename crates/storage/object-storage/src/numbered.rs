@@ -126,7 +126,7 @@ impl<T: Serialize + DeserializeOwned> VersionedTenantDocument<T> {
             }
         }
         Err(StatusError::unavailable(format!(
-            "cannot read the {}: on every attempt, the newest version that the object store listed could not be found. Other writers may be replacing it; try again",
+            "cannot read the {}: the stored file disappeared from the bucket during each attempt, probably because other requests keep replacing it. Try again",
             self.what
         )))
     }

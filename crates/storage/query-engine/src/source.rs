@@ -54,7 +54,7 @@ pub struct PartitionInfo {
 #[derive(Debug, thiserror::Error)]
 pub enum ProfileSourceError {
     /// A block is damaged or missing. The query can still be answered from the other blocks and the ingesters.
-    #[error("cannot read the profile data of {name}: {reason}")]
+    #[error("cannot read profiles from the block or in-memory data `{name}`: {reason}")]
     Damaged {
         /// Name of the block.
         name: String,

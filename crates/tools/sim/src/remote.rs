@@ -178,7 +178,7 @@ impl IngesterQueryApi for RemoteIngester {
         let world = &self.remote.world;
         if world.is_old_version(&self.remote.name) || world.is_old_version(&self.to) {
             return Err(StatusError::unimplemented(
-                "the simulated older release cannot answer queries in place of an unreachable ingester",
+                "this query for an unreachable ingester's profiles was sent to another ingester, but the sender or receiver simulates an older release without that feature",
             ));
         }
         let name = missing.to_owned();

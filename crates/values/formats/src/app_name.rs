@@ -74,11 +74,11 @@ pub fn quote_label_value(value: &str) -> Cow<'_, str> {
 
 fn checked_app(app: &str) -> Result<&str, String> {
     if app.is_empty() {
-        return Err("name: service name is required".to_owned());
+        return Err("the parameter `name` has no service name: set it, as in name=my-service{env=prod}".to_owned());
     }
     match app.chars().find(|c| !(c.is_ascii_alphanumeric() || "_./-".contains(*c))) {
         Some(c) => {
-            Err(format!("name: invalid service name: {}: character is not allowed: {c:?}", truncate_for_error(app)))
+            Err(format!("invalid service name `{}` in the parameter `name`: {c:?} is not allowed. Use only A-Z, a-z, 0-9 and _ . / -", truncate_for_error(app)))
         }
         None => Ok(app),
     }
@@ -86,11 +86,11 @@ fn checked_app(app: &str) -> Result<&str, String> {
 
 fn checked_label(name: &str) -> Result<&str, String> {
     if name.is_empty() {
-        return Err("name: label name is required".to_owned());
+        return Err("a label in the parameter `name` has no key: write labels as in name=my-service{env=prod}".to_owned());
     }
     match name.chars().find(|c| !(c.is_ascii_alphanumeric() || "_.".contains(*c))) {
         Some(c) => {
-            Err(format!("name: invalid label name: {}: character is not allowed: {c:?}", truncate_for_error(name)))
+            Err(format!("invalid label name `{}` in the parameter `name`: {c:?} is not allowed. Use only A-Z, a-z, 0-9, underscores and dots", truncate_for_error(name)))
         }
         None => Ok(name),
     }
@@ -138,10 +138,10 @@ mod tests {
 
     #[test]
     fn what_is_none_is_refused() {
-        assert_eq!(parse(""), Err("name: service name is required".to_owned()));
-        assert_eq!(parse("{a=b}"), Err("name: service name is required".to_owned()));
-        assert_eq!(parse("a b"), Err("name: invalid service name: a b: character is not allowed: ' '".to_owned()));
-        assert_eq!(parse("a{=b}"), Err("name: label name is required".to_owned()));
-        assert_eq!(parse("a{ö=b}"), Err("name: invalid label name: ö: character is not allowed: 'ö'".to_owned()));
+        assert_eq!(parse(""), Err("the parameter `name` has no service name: set it, as in name=my-service{env=prod}".to_owned()));
+        assert_eq!(parse("{a=b}"), Err("the parameter `name` has no service name: set it, as in name=my-service{env=prod}".to_owned()));
+        assert_eq!(parse("a b"), Err("invalid service name `a b` in the parameter `name`: ' ' is not allowed. Use only A-Z, a-z, 0-9 and _ . / -".to_owned()));
+        assert_eq!(parse("a{=b}"), Err("a label in the parameter `name` has no key: write labels as in name=my-service{env=prod}".to_owned()));
+        assert_eq!(parse("a{ö=b}"), Err("invalid label name `ö` in the parameter `name`: 'ö' is not allowed. Use only A-Z, a-z, 0-9, underscores and dots".to_owned()));
     }
 }

@@ -215,7 +215,7 @@ impl FetchedBytes {
         });
         rest.ok_or_else(|| {
             ParquetError::General(format!(
-                "the Parquet decoder needs the byte at offset {start}, which is outside the ranges that were fetched for this read"
+                "the Parquet file refers to data at an unexpected position (byte {start}). Check the block with `flamelake admin blocks verify`; if it is intact, report this as a bug"
             ))
         })
     }

@@ -32,7 +32,7 @@ pub(super) fn create_durable(path: &Path) -> Result<(), JournalError> {
 /// Makes the entries of a folder durable.
 pub(super) fn sync_folder(path: &Path) -> Result<(), JournalError> {
     let sync = || File::open(path)?.sync_all();
-    sync().map_err(|error| JournalError::io("cannot sync the folder", path, error))
+    sync().map_err(|error| JournalError::io("cannot flush (fsync) the folder", path, error))
 }
 
 /// Returns the sorted names of the subfolders. A missing folder counts as empty.
@@ -81,7 +81,7 @@ pub(super) fn preserve_damaged(root: &Path, log: &LogId, file: &Path) -> Result<
     match fs::hard_link(file, &kept) {
         Ok(()) => sync_folder(&folder)?,
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-        Err(error) => return Err(JournalError::io("cannot preserve the damaged file", file, error)),
+        Err(error) => return Err(JournalError::io("cannot keep a copy of the damaged file", file, error)),
     }
     Ok(kept)
 }

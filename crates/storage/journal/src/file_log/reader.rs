@@ -196,7 +196,7 @@ fn report_torn_tail(shared: &Shared, id: &LogId, path: &Path, offset: usize, new
     shared.metrics.damaged_records.inc();
     // Make a copy first: a hard link would be truncated together with this file.
     let kept = path.with_extension("damaged");
-    fs::copy(path, &kept).map_err(|error| JournalError::io("cannot preserve the damaged file", path, error))?;
+    fs::copy(path, &kept).map_err(|error| JournalError::io("cannot keep a copy of the damaged file", path, error))?;
     let kept_as = folder::preserve_damaged(&shared.root, id, &kept)?;
     fs::remove_file(&kept).map_err(|error| JournalError::io("cannot delete the temporary copy of", path, error))?;
     tracing::error!(log = %id.name(), file = %path.display(), offset, kept = %kept_as.display(), "a completely written file of the write-ahead log is damaged at its end, so acknowledged pushes may be lost; a copy of the file was kept");

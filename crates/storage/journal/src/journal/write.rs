@@ -109,7 +109,7 @@ impl Writer {
     }
 
     fn end(&mut self, id: LogId, last: u64, error: &JournalError) {
-        tracing::error!(log = %id.name(), last, error = error as &dyn std::error::Error, "a write failed, so the current write-ahead log accepts no more writes");
+        tracing::error!(log = %id.name(), last, error = error as &dyn std::error::Error, "cannot write to the write-ahead log; pushes to this ingester fail until it has started a new log, which it attempts automatically");
         self.shared.ended.lock().push((id, last));
         self.state = State::Ended { error: error.clone(), tried_at: None };
         if !self.shared.store.can_restart_epoch() {
