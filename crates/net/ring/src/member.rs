@@ -203,19 +203,19 @@ impl ClusterMemberRecord {
         let mut member: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if member.format > MEMBER_FORMAT_VERSION {
             return Err(format!(
-                "the member record has format {}, which is newer than the supported format {MEMBER_FORMAT_VERSION}",
+                "cluster member {id} registered in etcd with format {}, but this release reads only formats up to {MEMBER_FORMAT_VERSION}. Upgrade Flamelake on this server",
                 member.format
             ));
         }
         if member.id != *id {
             return Err(format!(
-                "the member record contains the id {}, which differs from the id in its key",
+                "the etcd entry of cluster member {id} contains a different id, {}. Check whether the entry was copied or edited",
                 member.id
             ));
         }
         if member.tokens.len() > RING_TOKENS_PER_MEMBER_MAX {
             return Err(format!(
-                "the member record has {} tokens (positions on the hash ring), more than the maximum of {RING_TOKENS_PER_MEMBER_MAX}",
+                "the etcd entry of cluster member {id} has {} tokens (positions on the hash ring), but at most {RING_TOKENS_PER_MEMBER_MAX} are allowed. Check whether the entry was edited",
                 member.tokens.len()
             ));
         }
@@ -259,11 +259,11 @@ mod tests {
         let error = |text: &str| ClusterMemberRecord::from_json(&id("a-0"), text.as_bytes()).unwrap_err();
         assert_eq!(
             error(&STORED.replace(":1,\"id", ":2,\"id")),
-            "the member record has format 2, which is newer than the supported format 1"
+            "cluster member a-0 registered in etcd with format 2, but this release reads only formats up to 1. Upgrade Flamelake on this server"
         );
         assert_eq!(
             error(&STORED.replace("a-0\",\"inc", "b\",\"inc")),
-            "the member record contains the id b, which differs from the id in its key"
+            "the etcd entry of cluster member a-0 contains a different id, b. Check whether the entry was copied or edited"
         );
         assert!(!error("{}").is_empty());
     }

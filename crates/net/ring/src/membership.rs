@@ -241,7 +241,7 @@ impl Registrar {
             let mut own = self.own.lock().await;
             match self.register(&mut own, true).await {
                 Err(RingError::Store(error @ MemberStoreError::Unavailable { .. })) => {
-                    warn!(%error, "cannot register this process in the ring; retrying");
+                    warn!(%error, "this process cannot join the cluster, because etcd is unavailable; retrying. If this continues, check etcd and ring.etcd.endpoints");
                 }
                 outcome => return outcome,
             }
@@ -412,7 +412,7 @@ impl Registrar {
         let view = self.view().await?;
         let id = own.id().clone();
         let Some(stored) = view.members.get(&id) else {
-            warn!(member = %id, "this process is missing from the ring (another member removed it as dead, or etcd lost its data); registering again");
+            warn!(member = %id, "this process is missing from the cluster's member list, so it is registering again. Either it seemed to be down and was removed, or etcd lost its data");
             return self.register(own, false).await;
         };
         if stored.value.incarnation != own.instance.incarnation {
@@ -516,12 +516,12 @@ impl Registrar {
         };
         match self.store.commit(transaction).await {
             Ok(true) => {
-                warn!(member = %member.id, "restored the registration of a member that etcd had lost; that member is shown as down until it registers again itself")
+                warn!(member = %member.id, "a server had vanished from the cluster's member list in etcd, so this process added it back. That server counts as down until it contacts etcd itself")
             }
             // Another member changed the ring first.
             Ok(false) => {}
             Err(error) => {
-                warn!(member = %member.id, %error, "cannot restore the registration of a member that etcd has lost; will retry")
+                warn!(member = %member.id, %error, "a server has vanished from the cluster's member list in etcd, and adding it back failed; will retry")
             }
         }
     }
@@ -543,7 +543,7 @@ impl Registrar {
                 }
                 Ok(false) => {}
                 Err(error) => {
-                    warn!(member = %member.id, %error, "cannot remove a dead member from the ring; will retry");
+                    warn!(member = %member.id, %error, "cannot remove a server that is down from the cluster's member list in etcd; will retry");
                     return;
                 }
             }

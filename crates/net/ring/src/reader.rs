@@ -97,7 +97,7 @@ impl Reader {
                     Some(Ok(batch)) => held = self.apply(view, batch),
                     Some(Err(error)) => return error,
                     None => {
-                        let message = "etcd closed the watch stream".to_owned();
+                        let message = "etcd stopped sending updates of the cluster's member list. If this keeps happening, check etcd and the network connection to it".to_owned();
                         return MemberStoreError::Unavailable { action: "watch members", message };
                     }
                 },

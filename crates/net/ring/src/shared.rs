@@ -152,7 +152,7 @@ impl Shared {
         if let Some(doubt) = doubt {
             let since = *state.held_since.get_or_insert_with(|| {
                 self.metrics.refused_total.inc();
-                warn!(doubt, grace = ?self.config.drop_grace, "the member list in etcd changed implausibly, as if etcd had lost data; using the previous list for up to ring.drop-grace");
+                warn!(doubt, grace = ?self.config.drop_grace, "etcd may have lost data: most cluster members suddenly seem down or missing, or the member list is an older version. This process keeps the previous list for at most the time set in ring.drop-grace");
                 now
             });
             let left = self.config.drop_grace.saturating_sub(now.saturating_sub(since));
@@ -161,7 +161,7 @@ impl Shared {
             }
             warn!(
                 doubt,
-                "the member list in etcd still looks as if etcd had lost data, but the waiting time (ring.drop-grace) has passed; using that list now"
+                "the cluster's member list in etcd did not return to normal in the time set in ring.drop-grace, so this process now uses it as it is. Check that all servers are running and can reach etcd"
             );
         }
         state.held_since = None;

@@ -82,7 +82,7 @@ fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemoryAccount) 
         ));
     }
     if body.trim_ascii_start().first() != Some(&b'{') {
-        return Err(StatusError::invalid_argument("payload is not a JSON object"));
+        return Err(StatusError::invalid_argument("the request body is not a JSON object: it must start with {"));
     }
     metered::reserve_memory_for_json(body, memory, metered::STEP_BYTES)?;
     serde_json::from_slice(body).or_else(|error| {

@@ -356,7 +356,7 @@ impl Compactor {
                     Ok(_) => {}
                     Err(error) => {
                         self.metrics.merge_failures_total.inc();
-                        warn!(%tenant, error = &error as &dyn std::error::Error, "merge failed; it will be retried in the next round");
+                        warn!(%tenant, error = &error as &dyn std::error::Error, "cannot merge the tenant's blocks (files of stored profiles) into larger ones; the compactor will try again in its next round");
                     }
                 }
             })

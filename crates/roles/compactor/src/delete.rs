@@ -68,10 +68,10 @@ impl Compactor {
         // The delete request is durable from here on. Failures of the next two steps are only logged, because a later round of the
         // compactor completes the request anyway.
         if let Err(error) = notices::put(&self.deps.bucket, tenant, id).await {
-            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "cannot store the object that announces a new delete request to other compactors; the request may complete later than usual");
+            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete request is saved, but notifying the other compactors failed. The request will still run, but may finish later than usual");
         }
         if let Err(error) = self.fence(tenant, &folder).await {
-            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete request cannot start until all ingesters have written their recent profiles into blocks; this will be retried");
+            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete request is saved, but its first step failed: making all ingesters write their recent profiles to storage. The compactor will retry; if this continues, check the ingesters and the bucket");
         }
         // Start the delete in this process at once, without waiting for the next round of the compactor that is responsible for the tenant.
         self.new_delete_tenants.lock().insert(tenant.clone());

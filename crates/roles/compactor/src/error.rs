@@ -24,7 +24,7 @@ pub enum MergeError {
     /// A block cannot be converted into hourly sums. The conversion first queries when the block's profiles were pushed, and that query
     /// failed.
     #[error(
-        "cannot convert the old profiles of a block into one sum per hour, because reading their timestamps failed"
+        "cannot replace old profiles with hourly summaries, because reading their timestamps failed"
     )]
     Hourly(#[from] ProfileSourceError),
     /// The merged block cannot be encoded.
@@ -40,7 +40,7 @@ pub enum MergeError {
         source: StorageError,
     },
     /// The catalog cannot be read, or the outcome of the commit is unknown. The next round reloads the catalog and sees the outcome.
-    #[error("cannot read or update the catalog")]
+    #[error("cannot read or update the tenant's list of blocks (its catalog)")]
     Catalog(#[from] CatalogError),
     /// The pending deletes cannot be read, so it is unknown which blocks may be merged.
     #[error("cannot read the pending delete requests, which decide which blocks may be merged")]
@@ -48,7 +48,7 @@ pub enum MergeError {
     /// The source blocks belong to different shards (subsets of the tenant's services), or only some of them hold hourly sums, so one block
     /// cannot represent them.
     #[error(
-        "cannot merge the blocks, because they hold different subsets of services (shards), or some hold hourly sums and others individual profiles. The compactor leaves them unmerged. It should not plan such a merge, so please report this"
+        "internal error: the compactor tried to merge blocks that must stay separate (different shards, or hourly summaries and individual profiles). The blocks are unchanged; please report this bug"
     )]
     MixedShards,
     /// The thread that encodes the block panicked or was stopped.
@@ -104,7 +104,7 @@ pub enum ProfileDeletionError {
     },
     /// An ingester failed to flush or to purge its log.
     #[error(
-        "the delete request cannot continue, because ingester {name} failed to write its recent profiles into blocks or to clear its write-ahead log: {error}"
+        "the delete request is delayed, because ingester {name} may still hold matching profiles in memory or in its write-ahead log. Check that ingester, which failed with: {error}"
     )]
     Ingester {
         /// The ingester's name in the ring.
@@ -121,7 +121,7 @@ pub enum ProfileDeletionError {
     #[error("cannot rewrite a block to remove the deleted profiles from it")]
     Rewrite(#[from] MergeError),
     /// The catalog cannot be read or updated.
-    #[error("cannot read or update the catalog")]
+    #[error("cannot read or update the tenant's list of blocks (its catalog)")]
     Catalog(#[from] CatalogError),
     /// The tenant has too many unfinished deletes.
     #[error(
@@ -133,7 +133,7 @@ pub enum ProfileDeletionError {
     },
     /// Concurrent commits kept changing the blocks during the rewrite.
     #[error(
-        "concurrent merges or removals kept changing the blocks that a delete request was rewriting; the request will be retried"
+        "the delete request is delayed, because other background work kept changing the same stored data. It will be retried automatically"
     )]
     Contention,
 }

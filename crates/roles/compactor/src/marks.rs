@@ -51,7 +51,7 @@ impl Compactor {
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
         let failed = members.iter().zip(flushed).find_map(|(member, outcome)| Some((&member.name, outcome.err()?)));
         if let Some((ingester, error)) = &failed {
-            warn!(%tenant, ingester, %error, "an ingester failed to write its recent profiles into blocks after the tenant's catalog was repaired; until a retry succeeds, the tenant's queries are sent to all ingesters");
+            warn!(%tenant, ingester, %error, "cannot finish repairing the tenant's list of blocks, because an ingester failed to store its recent profiles; will retry. Until then, the tenant's queries go to all ingesters and may be slower. If this continues, check that ingester");
         }
         // An empty list of ingesters means that this process has not read the cluster's member list yet. It does not show that all
         // ingesters have flushed.

@@ -126,7 +126,7 @@ impl Compactor {
 
     async fn evict(&self, tenant: &TenantId, due: &[Ulid]) -> Result<usize, CatalogError> {
         if !due.is_empty() {
-            warn!(%tenant, blocks = due.len(), "the disk is nearly full: blocks past their retention are destroyed without a grace period");
+            warn!(%tenant, blocks = due.len(), "the disk is nearly full, so profiles past their retention period are being permanently deleted now, without waiting for compactor.retention-grace. Free some space, or enlarge the disk");
         }
         self.deps.catalog.delete_expired_blocks_now(tenant, due).await
     }

@@ -225,7 +225,7 @@ impl Compactor {
             let of_singles = self.find_summable_blocks(tenant, &state).await?;
             if let Err(error) = Box::pin(self.sum_on_full_disk(tenant)).await {
                 self.metrics.cleanup_failures_total.inc();
-                warn!(%tenant, error = &error as &dyn std::error::Error, "the disk is nearly full, and replacing old profiles with one sum per hour to make room has failed: free some space, or enlarge the disk");
+                warn!(%tenant, error = &error as &dyn std::error::Error, "the disk is nearly full: free some space, or enlarge the disk. The compactor tried to make room by replacing old profiles with hourly summaries, but failed");
             }
             let waits = [BlockRemovalCondition::Expired, BlockRemovalCondition::Summable]
                 .map(|condition| self.deps.catalog.grace_periods_need_update(tenant, condition));
@@ -283,7 +283,7 @@ impl Compactor {
         for (meta, delete) in &report.to_rewrite {
             if let Err(error) = self.rewrite_unlisted(tenant, meta, *delete).await {
                 self.metrics.delete_failures_total.inc();
-                warn!(%tenant, block = %meta.ulid, error = &error as &dyn std::error::Error, "cannot remove deleted rows from a block that is not listed in the catalog; this will be retried");
+                warn!(%tenant, block = %meta.ulid, error = &error as &dyn std::error::Error, "profiles that a user asked to delete are still stored in a block that queries do not read. Removing them failed, and will be retried");
             }
         }
         let ingesters = self.deps.ingesters.all_ingesters();

@@ -111,7 +111,7 @@ impl Compactor {
                 // One damaged catalog must not cause the disk to fill up for all tenants.
                 Err(error) => {
                     self.metrics.cleanup_failures_total.inc();
-                    warn!(%tenant, error = &error as &dyn std::error::Error, "cannot read or update the tenant's catalog; to stay below compactor.retention-size, old blocks are deleted from the other tenants only");
+                    warn!(%tenant, error = &error as &dyn std::error::Error, "cannot delete this tenant's oldest profiles, because its list of blocks cannot be read or updated. Until you fix this error, other tenants may lose more of their old profiles to keep storage below compactor.retention-size");
                 }
             }
         }

@@ -376,7 +376,7 @@ impl Pipeline<'_> {
         }
         if shed > 0 {
             let message = format!(
-                "{shed} labels that describe the machine were left out of the profile, because a series may have at most {} labels (max_label_names_per_series)",
+                "{shed} informational labels, such as os.* or telemetry.*, were left out of the profile, because a series may have at most {} labels. To keep them, raise max_label_names_per_series",
                 limits.names_max
             );
             self.tally.dropped_parts.push(DroppedData::new(DiscardReason::MaxLabelNamesPerSeries, 0, message));
@@ -418,8 +418,8 @@ impl Pipeline<'_> {
         if self.tools.series.admit(tenant, limits, &series)? == Admission::WithoutThreadLabels {
             split.groups.iter_mut().for_each(|group| thread_labels.remove_from(&mut group.labels));
             let message = format!(
-                "sample labels that name a thread, a CPU core or a message, such as thread.id, were left out, because with them the active series would exceed \
-                 {THREAD_ROOM_PERCENT} % of {} (max_global_series_per_tenant); all samples are stored",
+                "all samples are stored, but detail labels, such as thread.id, were left out. With them, the tenant would use more than \
+                 {THREAD_ROOM_PERCENT} % of its limit of {} series (label combinations). To keep them, raise max_global_series_per_tenant",
                 limits.series_max
             );
             self.tally.dropped_parts.push(DroppedData::new(DiscardReason::ThreadLabels, 0, message));

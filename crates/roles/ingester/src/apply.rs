@@ -62,7 +62,7 @@ impl CommittedEntryListener for HeadApplier {
         let Some(log) = self.epochs.lock().last().map(|epoch| epoch.log.clone()) else {
             error!(
                 seq,
-                "internal error: a log segment was applied before its log was opened, so its rows are skipped; please report this"
+                "internal error: profiles were skipped, because they arrived before the ingester had opened its write-ahead log. They may be missing from query results; please report this bug"
             );
             return;
         };
@@ -116,7 +116,7 @@ impl HeadApplier {
 
     pub(crate) fn apply_tenant(&self, tenant: &TenantId, log: &str, seq: u64, frames: &[impl Borrow<ProfileFrame>]) {
         let Some(head) = self.head.tenant(tenant) else {
-            error!(%tenant, log, seq, "internal error: a log segment has rows of a tenant that is not loaded, so they are skipped; please report this");
+            error!(%tenant, log, seq, "internal error: profiles in the write-ahead log were skipped, because the ingester had not loaded their tenant. They may be missing from query results; please report this bug");
             return;
         };
         if !frames.is_empty() {

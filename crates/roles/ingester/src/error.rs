@@ -39,7 +39,7 @@ pub enum IngesterError {
     },
     /// The log of another ingester does not fit into the memory that is available for it.
     #[error(
-        "ingester {ingester} is unreachable, and its write-ahead log is too large to be loaded by another ingester: query again after that ingester has restarted or its log has been recovered"
+        "ingester {ingester} is unreachable, and its recent profiles are too large for another ingester to serve in its place. Restart it, or wait until the cluster has recovered those profiles automatically, then query again"
     )]
     LogTooLarge {
         /// The ingester that wrote the log.

@@ -114,7 +114,7 @@ async fn commit_blocks(
             // The commit was refused. Either a block id is older than the oldest that the catalog still accepts, or another process has
             // committed some of these rows meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
             other => {
-                warn!(%tenant, blocks = ids, outcome = ?other, "cannot add a newly written block to the tenant's catalog, because it conflicts with the catalog's current state; the block will be rebuilt")
+                warn!(%tenant, blocks = ids, outcome = ?other, "a new block of profiles was out of date before it could be added to the tenant's list of blocks. The ingester will write it again; no action is needed unless this keeps happening")
             }
         }
     }

@@ -45,7 +45,7 @@ pub(crate) async fn open_and_maintain(
         Err(error) if error.code() == ErrorCode::ResourceExhausted => {
             error!(
                 error = &error as &dyn std::error::Error,
-                "no log can be opened, because the storage of the write-ahead log is full: pushes are refused until space is freed"
+                "the storage for the write-ahead log is full, so no log can be opened. This ingester refuses pushes until you free some space there"
             );
             shared.log.set(LogState::Opening(error));
         }
@@ -113,7 +113,7 @@ impl LogKeeper {
                         return std::future::pending().await;
                     }
                 };
-                error!(log = %journal.log_name(), error = &error as &dyn std::error::Error, "the write-ahead log has failed, or another process has permanently closed (sealed) it; opening a new log");
+                error!(log = %journal.log_name(), error = &error as &dyn std::error::Error, "this ingester can no longer write to its write-ahead log, and is opening a new log. Pushes to this ingester may fail until the new log is open");
                 self.shared.log.set(LogState::Opening(error));
                 // When this returns, the rows of every log segment that is known to be durable are in memory.
                 journal.close().await;

@@ -107,7 +107,7 @@ fn tls(config: &EtcdConfig) -> Result<TlsOptions, MemberStoreError> {
 }
 
 fn read_file(key: &str, path: &str) -> Result<Vec<u8>, MemberStoreError> {
-    std::fs::read(path).map_err(|error| MemberStoreError::Config(format!("{key}: cannot read {path}: {error}")))
+    std::fs::read(path).map_err(|error| MemberStoreError::Config(format!("{key}: cannot read {path}: {error}. This setting must name a readable PEM file for the TLS connection to etcd")))
 }
 
 impl std::fmt::Debug for Settings {

@@ -58,7 +58,7 @@ impl Keys {
     fn parse(&self, key: &[u8], value: Option<(&[u8], MemberStoreRevision)>) -> Result<MemberStoreKeyChange, String> {
         let key = std::str::from_utf8(key).map_err(|error| error.to_string())?;
         let name =
-            key.strip_prefix(&self.root).ok_or("the etcd key does not start with the value of ring.etcd.prefix")?;
+            key.strip_prefix(&self.root).ok_or("the key is outside ring.etcd.prefix, so it does not belong to this cluster")?;
         match name.split_once('/') {
             None if name == "epoch" => Ok(MemberStoreKeyChange::Epoch(stored(value, number)?)),
             None if name == "origin" => Ok(MemberStoreKeyChange::Origin(stored(value, ulid)?)),
@@ -72,7 +72,7 @@ impl Keys {
                 Ok(MemberStoreKeyChange::Alive(MemberId::parse(id)?, alive))
             }
             Some(("forget", id)) => Ok(MemberStoreKeyChange::Forget(MemberId::parse(id)?, value.is_some())),
-            _ => Err("this release of Flamelake does not recognise the name of the etcd key".to_owned()),
+            _ => Err("this Flamelake release does not know this key. Check whether a newer release or another program writes under ring.etcd.prefix".to_owned()),
         }
     }
 }
