@@ -145,6 +145,6 @@ test('a private CA must be named', async ({ provider, request, server }) => {
   const untrusting = await startServerOf(provider, await freePort(), '', []);
   const answer = await request.get(`${untrusting.url}/auth/login`, { maxRedirects: 0 });
   await untrusting.stop();
-  expect(await answer.text()).toContain('name its certificate in auth.oidc.tls-ca-path');
+  expect(await answer.text()).toContain('set auth.oidc.tls-ca-path to a PEM file');
   await expect(startServerOf(provider, await freePort(), '', ['--auth.oidc.tls-ca-path=tokens'])).rejects.toThrow(/tls-ca-path tokens does not contain a certificate/);
 });

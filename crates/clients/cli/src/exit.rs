@@ -21,7 +21,7 @@ pub enum ErrorWithExitCode {
     #[error("{0}")]
     Kept(String),
     /// The signal with this number ended the command.
-    #[error("the command was ended by a signal")]
+    #[error("flamelake was stopped by signal {0} before it finished")]
     Signal(u8),
 }
 

@@ -52,12 +52,12 @@ pub(crate) struct Credentials {
 pub(crate) enum FetchError {
     #[error("the program to be profiled cannot be reached ({0}): check that it is running and listens on this address")]
     Down(String),
-    #[error("the program did not answer within {0}")]
+    #[error("the program to be profiled did not answer within {0}: check whether it is overloaded or hanging")]
     Slow(String),
     #[error("the program to be profiled does not serve a pprof profile at this URL (result of the request: {0})")]
     Missing(String),
     #[error(
-        "the program refused the request ({0}): specify its token with --target-token-file, or in the file of targets"
+        "the program to be profiled denied access ({0}). Specify a bearer token that it accepts with --target-token-file, or with token_file in the targets file of flamelake scrape"
     )]
     Denied(StatusCode),
     /// A Go program can take only one CPU profile at a time.
@@ -68,7 +68,7 @@ pub(crate) enum FetchError {
     /// The program or a proxy does not allow a CPU profile of the requested duration. Before Go 1.23, the duration must be shorter than the
     /// `WriteTimeout` of the program's HTTP server.
     #[error(
-        "the requested CPU profile takes longer than the `WriteTimeout` of the program's HTTP server, or the timeout of a proxy, allows: raise that timeout, or request a shorter profile"
+        "the duration of the CPU profile exceeds a timeout: the `WriteTimeout` of the program's HTTP server, or the timeout of a proxy. Raise that timeout, or request a shorter profile"
     )]
     TooLong,
     #[error("{0}")]
@@ -172,7 +172,7 @@ impl Endpoint {
         let target = url[..Position::AfterQuery].trim_end_matches('?');
         let mut request = self.client.get(target).timeout(timeout);
         if let Some(token) = self.token().map_err(|error| {
-            FetchError::Failed(format!("the program was not contacted, because its token cannot be read: {error:#}"))
+            FetchError::Failed(format!("cannot read the bearer token for the program to be profiled, so no profile was requested: {error:#}"))
         })? {
             request = request.bearer_auth(token.expose());
         }

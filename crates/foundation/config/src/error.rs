@@ -79,7 +79,7 @@ pub enum ConfigError {
     },
     /// A `${` lacks its closing brace or a valid name.
     #[error(
-        "{key} in {origin} has a malformed variable reference in {text:?}; write ${{VAR}} or ${{VAR:default}}, and $${{ for a plain ${{"
+        "{key} in {origin} has a malformed variable reference in {text:?}. Write ${{VAR}} or ${{VAR:default}}. If you do not mean an environment variable, double the dollar sign: $${{"
     )]
     BrokenVariable {
         /// The configuration key whose value has the malformed variable reference.

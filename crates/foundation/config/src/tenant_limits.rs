@@ -133,7 +133,7 @@ impl TenantLimits {
         };
         if spec.secret {
             return Err(format!(
-                "the limit {} is a secret, and the admin API does not store secrets in readable form: set it in runtime-config.file",
+                "the setting {} is a secret, so it cannot be changed through the admin API. Set it for the tenant in the file that runtime-config.file names",
                 spec.field
             ));
         }

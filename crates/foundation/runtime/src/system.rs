@@ -29,7 +29,7 @@ pub fn warn_of_unreported_system_values() {
     }
     if open_files_limit().is_none() {
         tracing::warn!(
-            "the system reports no open-file limit, so the number of connections cannot be limited based on it"
+            "the open-file limit (`ulimit -n`) is unlimited or unknown, so the server uses its default connection limit. No action is needed unless you see \"too many open files\" errors"
         );
     }
     if usage().threads.is_none() {

@@ -76,7 +76,7 @@ impl Writer {
             }
             if number != open_list {
                 if seen >> number & 1 == 1 {
-                    return Err("a protobuf field of the profile occurs twice");
+                    return Err("the encoded profile repeats a protobuf field in a way that cannot be converted to JSON");
                 }
                 self.close_list(open_list);
                 let is_list = matches!(kind, Numbers { .. } | Messages(_) | Texts);

@@ -270,7 +270,7 @@ fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
     let mut words = line.split_ascii_whitespace();
     let (Some(digits), Some(tenants), Some(rights)) = (words.next(), words.next(), words.next()) else {
         return Err(
-            "expected a SHA-256, tenants and rights, separated by spaces: generate the line with `flamelake token`"
+            "expected the SHA-256 hash of a token (or group:NAME), tenants and rights, separated by spaces. `flamelake token` generates a token and its line for auth.tokens-file"
                 .to_owned(),
         );
     };
@@ -425,7 +425,7 @@ mod tests {
         let told = |line: &str| parse(&format!("#\n{line}")).unwrap_err().to_string();
         assert!(told("flk_s3cret team-a push").starts_with("auth.tokens-file line 2: the first word is not a SHA-256"));
         assert!(!told("flk_s3cret team-a push").contains("s3cret"));
-        assert!(told(ABC).contains("expected a SHA-256, tenants and rights"));
+        assert!(told(ABC).contains("expected the SHA-256 hash of a token"));
         assert!(told(&format!("{ABC} team/a push")).contains("tenants \"team/a\""));
         assert!(told(&format!("{ABC} a read")).contains("right \"read\" is unknown: use push, query, admin"));
         assert!(

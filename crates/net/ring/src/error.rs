@@ -17,14 +17,14 @@ pub enum MemberStoreError {
     },
     /// A watch cannot start, because the store has discarded (compacted) the history of changes after this revision. List the keys again.
     #[error(
-        "cannot watch the member list from revision {after}: etcd has compacted that revision, so the whole list must be read again"
+        "etcd no longer has the changes to the list of cluster members since revision {after}, so this process has to read the whole list again. This is normal after etcd compacts its history"
     )]
     Compacted {
         /// The revision after which the watch was to start.
         after: i64,
     },
     /// The store rejected the user, password or certificate, or the user lacks permissions on the prefix.
-    #[error("cannot {action}: not allowed: {message}; check the etcd credentials (ring.etcd.*) and their permissions")]
+    #[error("cannot {action}, because etcd denied access ({message}). Check the etcd credentials (ring.etcd.*) and their permissions")]
     Denied {
         /// The operation that failed.
         action: &'static str,
@@ -43,7 +43,7 @@ pub enum RingError {
     #[error("ring: {0}")]
     Store(#[from] MemberStoreError),
     /// Another process registered under the same id; this one must stop writing.
-    #[error("ring: another process registered as {id}: give each process its own ring.instance-id")]
+    #[error("another process registered in the cluster under the same id, {id}, and replaced this process. Give each process its own ring.instance-id")]
     Superseded {
         /// The id that both processes use.
         id: MemberId,

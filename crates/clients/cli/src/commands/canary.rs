@@ -172,7 +172,7 @@ enum Fault {
     Push(#[source] CallError),
     #[error("the canary's query for its test profile failed")]
     Query(#[source] CallError),
-    #[error("the server acknowledged the {} profile of {}, but a query does not find it: the canary's test profile may be lost", .age.word(), crate::time::format_utc(*.at_ms))]
+    #[error("the server accepted the {} test profile with timestamp {}, but a query does not find it: the server may have lost the profile", .age.word(), crate::time::format_utc(*.at_ms))]
     Missing { age: Age, at_ms: i64 },
     #[error("the canary's {} test profile from {} was read back with a wrong value: the canary pushed {value}, but the query returned {found}", .age.word(), crate::time::format_utc(*.at_ms))]
     Wrong { age: Age, at_ms: i64, value: i64, found: i64 },
@@ -332,7 +332,7 @@ async fn listen(address: &str) -> anyhow::Result<TcpListener> {
 
 async fn post(url: &str) -> anyhow::Result<()> {
     let (server, path) =
-        url.rsplit_once('/').context("expected a URL with a path, such as http://localhost:15020/quitquitquit")?;
+        url.rsplit_once('/').context("this value is not a full URL: write it as http://HOST:PORT/PATH")?;
     let client = Client::new(&ClientOptions { url: server.to_owned(), ..ClientOptions::default() })?;
     client.post_body(path, "text/plain", Bytes::new()).await?;
     Ok(())

@@ -117,7 +117,7 @@ fn format_parser() -> impl TypedValueParser<Value = ProfileFileFormat> {
     let words = PossibleValuesParser::new(ProfileFileFormat::ALL.map(ProfileFileFormat::name));
     words.try_map(|word| {
         ProfileFileFormat::from_name(&word.to_ascii_lowercase())
-            .ok_or("unknown format: --help lists the supported profile formats")
+            .ok_or("this value is not the name of a supported profile format: --help lists the names")
     })
 }
 
@@ -223,7 +223,7 @@ impl PushInput {
         let load = |path: &PathBuf| {
             let (_, plain) = self
                 .subtractable(path, read(path)?.1)
-                .context("cannot subtract the previous profile file of the same process, because that file changed while it was being pushed")?;
+                .with_context(|| format!("this profile has cumulative values, so the earlier profile {} must be subtracted from it, but that file changed during the push. Push files only after they are completely written", path.display()))?;
             anyhow::Ok((name(path), decode(&plain)?))
         };
         let earlier = self.earlier.as_ref().map(load).transpose()?;

@@ -48,7 +48,7 @@ impl Ring {
 /// Adds a hint to a 404 error. If a server has an admin port, it lists the members of the cluster only there, and not on its public port.
 fn suggest_admin_port(error: anyhow::Error) -> anyhow::Error {
     if error.to_string().starts_with("404 page not found") {
-        error.context("this port does not list the members of the cluster: give the admin port in --url, which is 4041 in Kubernetes")
+        error.context("the list of cluster members is not available at this address. Set --url to the server's admin port (4041 in Kubernetes)")
     } else {
         error
     }

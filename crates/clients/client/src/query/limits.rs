@@ -80,7 +80,7 @@ impl TimeRangeLimits {
             return Ok(());
         }
         Err(format!(
-            "the range is more than {PIECES_MAX} times as long as the server allows for one query ({}): use a shorter range",
+            "the time range is too long: the server allows {} per query, and this command splits a range into at most {PIECES_MAX} queries. Use a shorter range",
             self.max_query_length
         ))
     }

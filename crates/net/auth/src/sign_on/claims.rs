@@ -23,7 +23,7 @@ pub(super) enum NoGroup {
     )]
     MissingClaim { claim: String, sent: String },
     #[error(
-        "the OpenID Connect claim {claim} holds no list of the user's groups, but the provider sent a list inside a JSON object. To read the groups from that list, \
+        "cannot read the user's groups from the OpenID Connect claim {claim}, because the provider sent a list inside a JSON object instead. To use that nested list, \
          set auth.oidc.groups-claim to {paths}"
     )]
     NestedClaim { claim: String, paths: String },
@@ -39,11 +39,11 @@ pub(super) enum NoGroup {
     #[error("the claim {claim} is empty: add the user to a group at the OpenID Connect provider")]
     EmptyClaim { claim: String },
     #[error(
-        "the email address {address} cannot give the user rights, because the OpenID Connect provider has not verified it (`email_verified` is not true): verify the address at the provider, then sign in again"
+        "access is granted by the email address {address}, but the OpenID Connect provider has not verified it (`email_verified` is not true). Verify the address at the provider, then sign in again"
     )]
     UnverifiedAddress { address: String },
     #[error(
-        "the user has no rights, because group names must match exactly. The OpenID Connect provider names the group {sent}, but auth.tokens-file names it {listed}; \
+        "the user has no rights, because a group name is spelled in two ways. The OpenID Connect provider names the group {sent}, but auth.tokens-file names it {listed}; \
          if they are the same group, write group:{line} in that file"
     )]
     OtherSpelling { sent: String, listed: String, line: String },

@@ -176,7 +176,7 @@ impl Provider {
             return Ok(claims);
         }
         let current = self.fetch_info().await?;
-        verify(&current).context("the provider's ID token is not accepted")
+        verify(&current).context("Flamelake rejected the ID token from the OpenID Connect provider")
     }
 
     /// Makes the next sign-in fetch the metadata and keys again.
@@ -242,7 +242,7 @@ fn explain_unreachable(error: reqwest::Error) -> anyhow::Error {
     // Detect an untrusted CA by the error's text. The TLS error cannot be matched by type, because it is wrapped in I/O errors.
     if format!("{error:#}").contains("UnknownIssuer") {
         return error.context(
-            "the CA of the OpenID Connect provider is not trusted: name its certificate in auth.oidc.tls-ca-path",
+            "the OpenID Connect provider's TLS certificate is signed by an unknown certificate authority (CA): set auth.oidc.tls-ca-path to a PEM file with that CA's certificate",
         );
     }
     error.context("the OpenID Connect provider cannot be reached")

@@ -205,7 +205,7 @@ impl Remove {
             TenantDetails::deserialize(&tenant)?
                 .row
                 .removal
-                .context("the tenant was not removed: another operator has undone the removal")?;
+                .with_context(|| format!("tenant {} still exists, because another operator cancelled its removal while this command was waiting", self.name))?;
             SystemClock::shared().sleep(backoff.next_pause()).await;
             match api.get(&path, &[]).await {
                 // Ignore a limited number of failed polls, because the server may be restarting.

@@ -80,7 +80,7 @@ impl Usage {
         // If the count of the newest profiles failed, report that only after printing the rows. A failure for one tenant then does not
         // block billing for the others.
         counted.context(
-            "some rows of the usage report are estimates, because the newest profiles could not be counted (--quick skips that count)",
+            "some rows of the usage report are estimates, because the exact count of the newest profiles failed. Try again, or use --quick to accept estimates",
         )
     }
 }

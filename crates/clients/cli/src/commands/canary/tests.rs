@@ -108,7 +108,7 @@ fn counted(outcome: &str) -> Vec<String> {
 async fn a_profile_comes_back_once_or_it_is_told() {
     let of = async |copies| Case::new(Server { copies, ..Server::default() }).await.round().await;
     assert_eq!(of(1).await, (Ok(()), counted("found")));
-    let missing = "the server acknowledged the new profile of 2026-11-22 15:00:00, but a query does not find it: the canary's test profile may be lost";
+    let missing = "the server accepted the new test profile with timestamp 2026-11-22 15:00:00, but a query does not find it: the server may have lost the profile";
     assert_eq!(of(0).await, (Err(missing.to_owned()), counted("missing")));
     let doubled = "the canary's new test profile from 2026-11-22 15:00:00 was read back with a wrong value: the canary pushed 10600123, but the query returned 21200246";
     assert_eq!(of(2).await, (Err(doubled.to_owned()), counted("wrong")));

@@ -59,7 +59,7 @@ pub(super) fn read(file: &Path) -> anyhow::Result<Vec<u8>> {
         return Ok(bytes);
     }
     let text = String::from_utf8_lossy(&bytes);
-    let url = find_map_url(&text).context("the script changed during the upload and no longer has a source map")?;
+    let url = find_map_url(&text).with_context(|| format!("the JavaScript file {} changed during the upload and no longer has a source map: upload again after the build has finished", file.display()))?;
     let (head, data) = url.split_once(',').context("the inline source map has no data: its data URL lacks a comma")?;
     let data: Vec<u8> = percent_decode_str(data).collect();
     if !head.to_ascii_lowercase().ends_with(";base64") {

@@ -119,7 +119,7 @@ impl<'a> StoredRuns<'a> {
                 let has_same_unit = setup.unit.is_empty() || setup.unit == report.unit;
                 ensure!(
                     has_same_unit,
-                    "cannot compare different units: {path} has values in {}, but other files in {}",
+                    "cannot compare profiles with different units: the unit of {path} is {}, but the unit of other files is {}. Record all profiles with the same profiler and settings",
                     report.unit,
                     setup.unit
                 );
@@ -148,7 +148,7 @@ impl<'a> StoredRuns<'a> {
             let has_samples = builds[side].iter().any(|run| run.filtered.total() > 0);
             ensure!(
                 has_samples,
-                "{} has no samples of this profile type that pass the stack filter",
+                "the profiles in {} have no samples to compare: check the profile type, and any flags that filter call stacks",
                 self.folders[side].display()
             );
         }

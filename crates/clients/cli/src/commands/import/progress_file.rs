@@ -63,7 +63,7 @@ impl ProgressFile {
             None => {}
             Some(first) => {
                 let known: Value = serde_json::from_str(&first)
-                    .with_context(|| format!("the progress file --state {name} was not written by flamelake import"))?;
+                    .with_context(|| format!("{name} is not a progress file of flamelake import: set --state to the file of an earlier import, or to a new path"))?;
                 if known != *what {
                     bail!(
                         "the progress file --state {name} belongs to another import ({known}): use the arguments of that import, or start a new import with \
@@ -106,7 +106,7 @@ impl ProgressFile {
     fn record(&self, unit: &Unit, at: i64, done: bool) -> anyhow::Result<()> {
         let line = serde_json::to_string(&Line { unit: unit.to_string(), at, done })? + "\n";
         let mut state = self.state.lock();
-        state.0.write_all(line.as_bytes()).with_context(|| format!("cannot write {}", self.path.display()))
+        state.0.write_all(line.as_bytes()).with_context(|| format!("cannot save the progress of the import to the --state file {}", self.path.display()))
     }
 }
 

@@ -50,8 +50,8 @@ impl DuckDbInstallation {
         }
         let found = if old.is_empty() { "neither was found".to_owned() } else { old.join(", ") };
         bail!(
-            "flamelake sql requires DuckDB {MAJOR_VERSION_MIN}.0 or later, as the program duckdb or as a module of python3 ({found}): \
-             pip install 'duckdb>={MAJOR_VERSION_MIN}', or see https://duckdb.org. To use a DuckDB that is installed elsewhere, get the SQL of the views with flamelake sql --print"
+            "flamelake sql requires DuckDB {MAJOR_VERSION_MIN}.0 or later, as the duckdb program or the python3 module, but {found}. \
+             Run pip install 'duckdb>={MAJOR_VERSION_MIN}', or see https://duckdb.org. For a DuckDB installed elsewhere, flamelake sql --print prints the setup SQL"
         )
     }
 
