@@ -109,7 +109,7 @@ mod tests {
         assert_eq!(of("5h"), [[0, 5 * HOUR]]);
         assert_eq!(of("0"), [[0, 5 * HOUR]]);
         assert_eq!(of("2h"), [[0, 2 * HOUR - 1], [2 * HOUR, 4 * HOUR - 1], [4 * HOUR, 5 * HOUR]]);
-        assert!(limits("1h", "0").pieces([0, 401 * HOUR], 1).unwrap_err().contains("(1h)"));
+        assert!(limits("1h", "0").pieces([0, 401 * HOUR], 1).unwrap_err().contains("allows 1h per query"));
         assert_eq!(TimeRangeLimits::default().pieces([0, i64::MAX], 1).unwrap().len(), 1);
     }
 

@@ -39,7 +39,7 @@ pub(super) enum NoGroup {
     #[error("the claim {claim} is empty: add the user to a group at the OpenID Connect provider")]
     EmptyClaim { claim: String },
     #[error(
-        "access is granted by the email address {address}, but the OpenID Connect provider has not verified it (`email_verified` is not true). Verify the address at the provider, then sign in again"
+        "the email address {address} cannot be used to grant access, because the OpenID Connect provider has not verified it (`email_verified` is not true). Verify the address at the provider, then sign in again"
     )]
     UnverifiedAddress { address: String },
     #[error(

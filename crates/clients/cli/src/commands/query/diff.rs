@@ -64,7 +64,7 @@ pub(super) async fn show(
             let of = format!("{} from {}", queries.selector, show_range(queries.range));
             ensure!(
                 gate.fail_over.is_none(),
-                "the growth limit of `--fail-over` was not checked, because the {name} side of the comparison has no profiles. Check the selector and time range of that side, which are {of}"
+                "the growth limit of `--fail-over` was not checked, because the {name} has no profiles to compare. Check the selector and time range of that side of the comparison, which are {of}"
             );
             print_to_stderr(&format!("flamelake: the {name} has no profiles: {of}"));
         }
