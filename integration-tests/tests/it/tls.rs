@@ -110,7 +110,7 @@ async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> 
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     // The server sets the metric before it logs the error.
-    let message = "cannot reload an invalid file; its last valid version stays in use";
+    let message = "its last valid version stays in use until you fix the file";
     wait_until("the error is logged", async || Ok(server.log().contains(message))).await?;
     ensure!(!server.log().contains("PRIVATE KEY"));
 

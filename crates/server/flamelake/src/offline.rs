@@ -290,8 +290,8 @@ impl Offline {
         );
         ensure!(
             kept.is_empty(),
-            "queries do not read {} blocks that are in the bucket but not in the tenant's catalog. Flamelake cannot safely add or delete them, \
-             for the reasons listed above. For the fix for each reason, see docs/runbooks/compactor.md#flamelakeblockskept",
+            "{} blocks in the bucket are missing from tenant {tenant}'s list of blocks, so queries ignore them. Flamelake cannot safely \
+             add them to that list or delete them, for the reasons shown above. To fix this, see docs/runbooks/compactor.md#flamelakeblockskept",
             kept.len()
         );
         Ok(())

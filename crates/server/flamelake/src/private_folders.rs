@@ -29,7 +29,7 @@ pub(crate) fn restrict(settings: &ServerSettings) {
                 // kubelet already keeps other users of the node out of it.
                 Err(error) if error.kind() == ErrorKind::PermissionDenied && is_in_pod() => {}
                 Err(error) => {
-                    warn!(what, folder = %folder.display(), %error, "cannot restrict the data folder, so every user of this machine can read the data: run `chmod 700` on it");
+                    warn!(what, folder = %folder.display(), %error, "the data folder is open to every user of this machine, and the server cannot change its permissions. As its owner or root, run `chmod 700 {}`", folder.display());
                 }
             }
         }

@@ -145,7 +145,7 @@ impl Reloader {
                         error!(
                             file = *name,
                             error = text,
-                            "cannot reload an invalid file; its last valid version stays in use"
+                            "cannot reload a configuration file ({name}); its last valid version stays in use until you fix the file"
                         );
                         *last_error = text;
                     }

@@ -52,7 +52,8 @@ pub(crate) fn check(settings: &ServerSettings, values: &ConfiguredValues) -> any
     }
     ensure!(
         !settings.has_peers(),
-        "compactor.retention-size works only on a single server: in a cluster, use retention_period and max_stored_bytes"
+        "compactor.retention-size works only on a single server, not in a cluster. Remove it, and limit each tenant's data \
+         by age with retention-period or by size with distributor.max-stored-bytes"
     );
     ensure!(
         !values.is_explicitly_set("log.bytes-max") || settings.journal.bytes_max.0 <= size.0 / 4,

@@ -91,12 +91,12 @@ impl Takeover {
         ingester
             .recover_orphaned_wals(name)
             .await
-            .context("cannot take over the write-ahead logs that were written under an earlier ring.instance-id")?;
+            .context("cannot start: the profiles left in write-ahead logs under a previous server name (ring.instance-id) cannot be recovered")?;
         if self.has_earlier_disks {
             match ingester.flush(None).await {
                 Ok(()) => self.ownership.record(Vec::from_iter(self.own_disk)).await?,
                 Err(error) => {
-                    warn!(%error, "cannot write the profiles from the write-ahead log at the previous log.url into blocks: do not delete that log's folder")
+                    warn!(%error, "log.url has changed, and the profiles in the old write-ahead log could not be saved to long-term storage. Keep the old log's folder, fix the error, and restart the server to try again")
                 }
             }
         }
@@ -110,8 +110,8 @@ pub(crate) async fn abandon_logs(bucket: &Bucket, clock: &SharedClock) -> anyhow
     let (number, previous) = ServerRecord::newest(bucket).await?;
     if previous.disks.is_empty() {
         bail!(
-            "there is nothing to abandon: this storage has no record of a write-ahead log left on a separate disk. \
-         If a server told you to run this command, use the same --storage.* flags as that server"
+            "`log abandon` changed nothing: a server that uses this storage needs no write-ahead log from another disk to start. \
+             If a server told you to run this command, run it again with that server's --storage.* flags"
         );
     }
     Ownership::new(bucket.clone(), Arc::clone(clock), number, true).record(Vec::new()).await?;
@@ -131,8 +131,8 @@ fn is_same(folder: &Path, canonical: &Path) -> bool {
 fn explain_lock(error: JournalError) -> anyhow::Error {
     match error {
         JournalError::Locked { path } => anyhow::anyhow!(
-            "cannot start: {} is in use by another process, so another server runs on the same storage or write-ahead log. Stop that process, \
-             give the new server its own `storage.filesystem.dir` and `log.url`, or run both as a cluster with `ring.etcd.endpoints`",
+            "cannot start: another server runs on the same data and has locked {}. Stop that server, or give this one its own \
+             storage (`storage.filesystem.dir`) and write-ahead log (`log.url`), or run both as a cluster (`ring.etcd.endpoints`)",
             path.display()
         ),
         error => error.into(),

@@ -60,8 +60,8 @@ fn resolve(name: &str) -> anyhow::Result<Vec<ClusterRole>> {
                 let hint =
                     find_most_similar(one, known).map(|near| format!("; did you mean {near}?")).unwrap_or_default();
                 bail!(
-                    "--target accepts all, write, read, backend, distributor, ingester, store-gateway, querier and compactor, \
-                     but target {one:?} is unknown{hint}"
+                    "target {one:?} is unknown{hint} (valid values of --target: all, write, read, backend, distributor, ingester, \
+                     store-gateway, querier, compactor)"
                 );
             }
         },
@@ -89,8 +89,8 @@ mod tests {
         let error = |text: &str| Roles::parse(text, false).unwrap_err().to_string();
         Roles::parse("read,write,backend", false).unwrap();
         assert!(error("ingester").ends_with("set ring.etcd.endpoints, or use --target=all"));
-        assert!(error("injester").ends_with("target \"injester\" is unknown; did you mean ingester?"));
-        assert!(error("zzz").ends_with("target \"zzz\" is unknown"));
+        assert!(error("injester").starts_with("target \"injester\" is unknown; did you mean ingester?"));
+        assert!(error("zzz").starts_with("target \"zzz\" is unknown (valid values"));
         assert!(error("").ends_with("use --target=all to run every role"));
     }
 }

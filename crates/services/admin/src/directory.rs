@@ -182,7 +182,8 @@ impl TenantDirectory {
             Some(why) if state.damage.is_none() => {
                 error!(
                     why,
-                    "the directory of tenants and tokens is damaged: pushes and queries are refused, and nothing is deleted"
+                    "the stored list of tenants and tokens is damaged. Until you repair it, this process refuses pushes and queries, \
+                     and pauses all deletion of data: see docs/runbooks/storage.md#flamelakedirectoryunreadable"
                 )
             }
             Some(_) => {}

@@ -183,8 +183,8 @@ impl AdminService {
     fn forget(&self, tenant: &TenantId) -> Result<(), StatusError> {
         if self.deps.directory.state_of(tenant)? < TenantState::Erasing || !(self.deps.forget_head)(tenant) {
             return Err(StatusError::unavailable(format!(
-                "cannot erase the data of the removed tenant {tenant} yet. This cluster member still holds the tenant's profiles in memory, \
-                 or has not yet learned that the erasure has begun. The erasure is retried automatically"
+                "cannot erase the data of the removed tenant {tenant} yet, because a server still has its profiles in memory \
+                 or an outdated list of tenants. Flamelake retries automatically"
             )));
         }
         self.deps.catalog.clear_in_memory_tenant_state(tenant);

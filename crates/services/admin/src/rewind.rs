@@ -161,7 +161,8 @@ impl TenantsAndTokensRollback<'_> {
             return Ok(());
         }
         Err(StatusError::invalid_argument(format!(
-            "cannot restore the token {label:?} with `--undo`: one of the token's tenants was removed, and that name may now belong to another customer. To restore the tenant too, add `--undo tenant:NAME`"
+            "cannot restore the token {label:?}: one of its tenants was removed, and another customer may now use that tenant's name. \
+             Only if it is still the same customer, add `--undo tenant:NAME` to restore the tenant too"
         )))
     }
 }

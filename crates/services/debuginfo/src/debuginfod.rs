@@ -68,7 +68,7 @@ pub struct DebuginfodClient {
 /// Why a fetch failed.
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
-    #[error("the request to {url} failed")]
+    #[error("the download from the debuginfod server at {url} failed")]
     Http {
         url: String,
         #[source]

@@ -153,7 +153,7 @@ impl Table {
         };
         let first_addresses: Option<Vec<u64>> = metadata.metadata().row_groups().iter().map(first).collect();
         let first_addresses = first_addresses.ok_or_else(|| {
-            ParquetError::General("a row group of the symbol table has no statistics for its start address".to_owned())
+            ParquetError::General("the stored symbol table is damaged: part of its address index is missing".to_owned())
         })?;
         Ok(Self { bytes, metadata, first_addresses })
     }
@@ -173,7 +173,7 @@ impl Table {
             .next()
             .transpose()?;
         let batch =
-            reader.ok_or_else(|| ParquetError::General(format!("row group {group} of the symbol table is empty")))?;
+            reader.ok_or_else(|| ParquetError::General(format!("the stored symbol table is damaged: its part {group} has no rows")))?;
         Ok(RowGroup::of(&batch)?)
     }
 
@@ -215,7 +215,7 @@ impl RowGroup {
         let column = |name: &str| {
             batch
                 .column_by_name(name)
-                .ok_or_else(|| ArrowError::SchemaError(format!("column {name} is missing from the symbol table")))
+                .ok_or_else(|| ArrowError::SchemaError(format!("the stored symbol table is damaged: its column {name} is missing")))
         };
         let other =
             |name: &str| ArrowError::SchemaError(format!("column {name} of the symbol table has an unexpected type"));

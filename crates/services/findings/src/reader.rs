@@ -83,7 +83,7 @@ pub(crate) async fn run_blocking<T: Send + 'static>(
 ) -> Result<T, StatusError> {
     let done = flamelake_runtime::spawn_blocking(work).await;
     done.map_err(|error| {
-        StatusError::internal(format!("internal error: a check for findings ended unexpectedly: {error}"))
+        StatusError::internal(format!("internal error: the analysis of profiles for regressions and leaks ended unexpectedly ({error}); please report this"))
     })
 }
 
@@ -274,7 +274,7 @@ impl ProfileReader {
             drop(reply.send(Box::pin(self.read_tree(profile_type, &part)).await?));
         }
         result.await.map_err(|_| {
-            StatusError::internal("internal error: a check for findings ended unexpectedly; please report this")
+            StatusError::internal("internal error: the analysis of profiles for regressions and leaks ended unexpectedly; please report this")
         })
     }
 

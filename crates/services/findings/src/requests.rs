@@ -91,7 +91,8 @@ fn parse_answer(status: StatusCode, body: &[u8]) -> Result<Vec<RequestRateSeries
         _ if !answer["warnings"][0].is_null() => {
             Err(format!("the Prometheus response has a warning and may be incomplete: {}", answer["warnings"][0]))
         }
-        _ if answer["isPartial"] == true => Err("the Prometheus response is marked as incomplete".to_owned()),
+        _ if answer["isPartial"] == true => Err("Prometheus marked its response to findings.requests-query as incomplete, so profiles are analysed without request rates. \
+         Check whether one of its data sources is down".to_owned()),
         series if series.is_empty() => {
             Err("the Prometheus query returned no series: check findings.requests-query".to_owned())
         }

@@ -82,7 +82,7 @@ impl FindingsService {
             span.intersection(TimeSpan::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
         if span.until_ms.saturating_sub(span.from_ms) > REFRESH_DAYS_MAX * DAY_MS {
             return Err(StatusError::invalid_argument(format!(
-                "a refresh of findings can cover at most {REFRESH_DAYS_MAX} days: shorten the range"
+                "one request can analyse at most {REFRESH_DAYS_MAX} days of profiles for problems such as regressions and leaks: shorten the time range"
             )));
         }
         if !self.refreshing.lock().insert(tenant.clone()) {
@@ -131,7 +131,7 @@ impl FindingsService {
             let result = Inspection { reader, known, service, inventory, span, occasion }.run(&mut changes).await;
             self.metrics.checks.with_label_values(&[if result.is_ok() { "ok" } else { "failed" }]).inc();
             if let Err(error) = result {
-                warn!(%tenant, service, %error, "a service could not be checked for findings");
+                warn!(%tenant, service, %error, "cannot analyse this service's profiles for problems such as regressions and leaks");
                 failure.get_or_insert_with(|| {
                     StatusError::new(error.code, format!("service {service:?} could not be checked: {}", error.message))
                 });

@@ -105,7 +105,7 @@ impl ProfileRemovalListener for FindingStore {
             // A damaged document must not block a delete, so discard it. Later checks recreate the findings that still
             // apply.
             Err(error) if error.code == ErrorCode::DataLoss => {
-                tracing::warn!(%tenant, %error, "the stored findings are damaged, so the request to delete profiles discards all findings of the tenant, including the record of which ones were dismissed");
+                tracing::warn!(%tenant, %error, "discarding all of the tenant's findings (detected regressions, leaks and similar problems), because their file is damaged and blocks a request to delete profiles. Findings that you dismissed may reappear");
                 self.delete_states(tenant, 0).await?;
                 self.change(tenant, erase).await?;
             }

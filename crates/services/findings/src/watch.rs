@@ -108,7 +108,7 @@ impl FindingsService {
             let is_marked = agenda.marked.contains(&tenant);
             let notes = agenda.tenants.entry(tenant.clone()).or_insert_with(new);
             if let Err(error) = Box::pin(self.visit(&tenant, notes, is_marked)).await {
-                warn!(%tenant, %error, "cannot check a tenant for findings; will retry in the next round");
+                warn!(%tenant, %error, "cannot analyse this tenant's profiles for problems such as regressions and leaks; will retry automatically");
             }
         }
         Ok(())

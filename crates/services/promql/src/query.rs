@@ -76,7 +76,7 @@ pub async fn evaluate_instant_query(
     let kind = request.query.root.kind();
     if kind != Kind::Vector {
         return Err(StatusError::invalid_argument(format!(
-            "expected type instant vector, got {}: the expression must return one value per series. Use, for example, a series selector without a range such as [5m]",
+            "expected type instant vector, got {}: the expression must return one value per series. If it ends in a range such as [5m], remove the range",
             kind.name()
         )));
     }

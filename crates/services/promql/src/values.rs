@@ -301,8 +301,8 @@ pub fn check_sample_limit(sample_count: usize, samples_max: usize) -> Result<(),
         return Ok(());
     }
     Err(StatusError::resource_exhausted(format!(
-        "query processing would load too many samples into memory: more than {samples_max} (querier.promql-samples-max): add matchers, \
-         shorten the range, use a larger step or sum by fewer labels"
+        "query processing would load too many samples into memory (the setting querier.promql-samples-max allows {samples_max}). \
+         Add label filters, shorten the time range, use a larger step or sum by fewer labels"
     )))
 }
 

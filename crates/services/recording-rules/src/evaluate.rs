@@ -148,12 +148,13 @@ impl Evaluator {
             let left_out = excluded.join("; ");
             if !accept_gaps {
                 return Err(StatusError::unavailable(format!(
-                    "the recording rule's result is incomplete, because this data cannot be read: {left_out}"
+                    "cannot evaluate the recording rule {}, because some of the profiles that it needs cannot be read: {left_out}",
+                    rule.id
                 )));
             }
             // Accept the partial result. Earlier attempts have already waited for unreachable cluster members, and waiting does not help
             // with damaged data.
-            tracing::warn!(%tenant, rule = rule.id, left_out, "a recording rule uses an incomplete result, because some data still cannot be read after retries");
+            tracing::warn!(%tenant, rule = rule.id, left_out, "this recording rule's values for one interval may be wrong: they omit profiles that still cannot be read after retries (see `left_out`)");
         }
         Ok(value)
     }

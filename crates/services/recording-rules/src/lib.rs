@@ -94,7 +94,8 @@ pub enum RulesConfigError {
     },
     /// A header name or value is invalid.
     #[error(
-        "the value of {key} is not valid in an HTTP header: check it for control characters and invalid header names"
+        "the setting {key} cannot be used in an HTTP header: remove line breaks and other control characters. \
+         If it lists headers, write each as `Name: value`. A header name must not contain spaces"
     )]
     Header {
         /// The configuration key that sets the header.

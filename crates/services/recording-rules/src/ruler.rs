@@ -254,7 +254,7 @@ impl Ruler {
         if skipped_ms > 0 && !delivered.may_be_behind {
             let windows = skipped_ms / self.schedule.interval_ms;
             self.metrics.skipped_windows.inc_by(u64::try_from(windows).unwrap_or_default());
-            warn!(%tenant, windows, "recording rules are not evaluated for missed intervals that are older than recording-rules.catch-up; their metrics will have a gap");
+            warn!(%tenant, windows, "the metrics of recording rules will have a gap: evaluation fell too far behind, so the oldest intervals are skipped. To catch up after longer outages in future, raise recording-rules.catch-up");
         }
         let due: Vec<Rule> = rules.into_values().filter(|rule| rule.created_at_ms < span.end_ms).collect();
         let window = {
@@ -331,7 +331,7 @@ impl Ruler {
             self.send(tenant, &window).await?;
         } else if is_retry {
             self.metrics.skipped_windows.inc();
-            warn!(%tenant, "dropping the results of recording rules for one interval, because they could not be sent within recording-rules.catch-up");
+            warn!(%tenant, "the metrics of recording rules will have a gap: one interval's results could not be sent before the time limit (recording-rules.catch-up), and are dropped. Check the receiver at recording-rules.remote-write-url");
         }
         let delivered = DeliveredWindow::from_window(place, &window);
         Ok(DeliveredWindow { may_be_behind: delivered.open_series.is_empty(), ..delivered })

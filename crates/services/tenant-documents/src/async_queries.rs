@@ -135,7 +135,7 @@ impl AsyncQueries {
             biased;
             () = self.shared.tasks.wait() => {}
             () = self.shared.clock.sleep(MARK_WITHIN) => {
-                warn!(running = self.shared.tasks.len(), "shutting down before all asynchronous queries were marked as stopped; polls will report them as failed after a minute");
+                warn!(running = self.shared.tasks.len(), "this server is shutting down with unfinished asynchronous queries. Clients will see these queries fail after about a minute, and must submit them again");
             }
         }
     }

@@ -96,7 +96,7 @@ impl BlockCounter<'_> {
                             error @ (ReadError::Damaged { .. }
                             | ReadError::Storage { source: StorageError::NotFound { .. }, .. }),
                         ) => {
-                            warn!(%tenant, error = &error as &dyn std::error::Error, "the number of profiles in the usage report is an estimate for one day, because a block cannot be read");
+                            warn!(%tenant, error = &error as &dyn std::error::Error, "block {} is damaged or missing, so the usage report can only estimate how many profiles it holds", block.ulid);
                             damaged.insert(block.ulid, *block);
                         }
                         Err(error) => {

@@ -88,7 +88,7 @@ impl AdminService {
     async fn read_statement(&self, month: Month, life: &TenantLife) -> Result<Option<Statement>, StatusError> {
         match self.deps.directory.statements(month, life).read_newest(&life.tenant).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
-                warn!(tenant = %life.tenant, error = error.message, "a monthly usage record is damaged: delete the damaged object from the bucket to fall back to the previous version of the record");
+                warn!(tenant = %life.tenant, error = error.message, "the tenant's usage record for a month is damaged. To fall back to its previous version, delete the object named in `error` from the bucket");
                 Ok(None)
             }
             found => Ok(Some(found?.unwrap_or_default().1)),

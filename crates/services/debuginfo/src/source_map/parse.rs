@@ -176,7 +176,7 @@ fn add_numbers(segment: &str, sums: &mut [i64; 5]) -> Result<usize, &'static str
         if digit & 31 != 0 {
             bits |= (shift <= 30)
                 .then(|| i64::from(digit & 31) << shift)
-                .ok_or("a number in the field `mappings` is too large")?;
+                .ok_or("a number in the source map's `mappings` field is too large: generate the source map again")?;
         }
         shift = shift.saturating_add(5);
         if digit < 32 {

@@ -162,8 +162,8 @@ fn to_verdict(judged: &[RolloutResult]) -> ReleaseVerdictInEnvironment {
             let doubt = judged.iter().map(|it| &it.rollout.doubt).find(|doubt| !doubt.is_empty());
             let doubt = doubt.map(|doubt| format!("{doubt} Apart from that, no")).unwrap_or_else(|| "No".to_owned());
             let reason = format!(
-                "{doubt} function costs clearly more {names} for the same work. In most functions, a regression of {} % of the service's \
-                 {first} would have been seen.{caveat}",
+                "{doubt} function costs clearly more {names} for the same work. In most functions, this check can detect \
+                 an increase as small as {} % of the service's total {first}.{caveat}",
                 (detectable * 100.0).ceil()
             );
             ReleaseVerdictInEnvironment { detectable: Some(*detectable), ..verdict(ReleaseVerdict::Pass, reason) }
@@ -173,7 +173,8 @@ fn to_verdict(judged: &[RolloutResult]) -> ReleaseVerdictInEnvironment {
         }
         (None, Some((_, obstacle))) => verdict(ReleaseVerdict::NotJudged, obstacle.to_string()),
         (None, None) => {
-            let reason = "This release has no CPU, wall time or allocation profiles, or its service has too many versions or environments to check.";
+            let reason = "This version of the service was not checked for regressions. Either it has no CPU, wall time or allocation profiles, \
+             or the service has more versions or environments than Flamelake can compare.";
             verdict(ReleaseVerdict::NotJudged, reason.to_owned())
         }
     }
