@@ -172,7 +172,9 @@ impl Endpoint {
         let target = url[..Position::AfterQuery].trim_end_matches('?');
         let mut request = self.client.get(target).timeout(timeout);
         if let Some(token) = self.token().map_err(|error| {
-            FetchError::Failed(format!("cannot read the bearer token for the program to be profiled, so no profile was requested: {error:#}"))
+            FetchError::Failed(format!(
+                "cannot read the bearer token for the program to be profiled, so no profile was requested: {error:#}"
+            ))
         })? {
             request = request.bearer_auth(token.expose());
         }

@@ -76,7 +76,9 @@ impl Writer {
             }
             if number != open_list {
                 if seen >> number & 1 == 1 {
-                    return Err("the encoded profile repeats a protobuf field in a way that cannot be converted to JSON");
+                    return Err(
+                        "the encoded profile repeats a protobuf field in a way that cannot be converted to JSON",
+                    );
                 }
                 self.close_list(open_list);
                 let is_list = matches!(kind, Numbers { .. } | Messages(_) | Texts);

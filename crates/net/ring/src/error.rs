@@ -24,7 +24,9 @@ pub enum MemberStoreError {
         after: i64,
     },
     /// The store rejected the user, password or certificate, or the user lacks permissions on the prefix.
-    #[error("cannot {action}, because etcd denied access ({message}). Check the etcd credentials (ring.etcd.*) and their permissions")]
+    #[error(
+        "cannot {action}, because etcd denied access ({message}). Check the etcd credentials (ring.etcd.*) and their permissions"
+    )]
     Denied {
         /// The operation that failed.
         action: &'static str,
@@ -43,7 +45,9 @@ pub enum RingError {
     #[error("ring: {0}")]
     Store(#[from] MemberStoreError),
     /// Another process registered under the same id; this one must stop writing.
-    #[error("another process registered in the cluster under the same id, {id}, and replaced this process. Give each process its own ring.instance-id")]
+    #[error(
+        "another process registered in the cluster under the same id, {id}, and replaced this process. Give each process its own ring.instance-id"
+    )]
     Superseded {
         /// The id that both processes use.
         id: MemberId,

@@ -1,4 +1,5 @@
-//! A local copy of the member store's keys, and the check whether a new state of the store is plausible.
+//! Keeps a local copy of the list of cluster members that is stored in etcd. It also detects when most members vanish from that list at
+//! once, which more likely means a fault of etcd than of these members.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

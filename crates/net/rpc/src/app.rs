@@ -123,7 +123,10 @@ fn rpc_routes(router: RpcRouter, config: &ServerConfig, tenancy: TenancyMode, me
 async fn not_found(request: Request) -> Response {
     match ContentType::parse(request.headers()).map(|content_type| content_type.protocol) {
         Some(Protocol::Grpc | Protocol::GrpcWeb) => {
-            let error = StatusError::unimplemented(format!("unknown method {}: this server has no such gRPC method. Check its name and the server address", request.uri().path()));
+            let error = StatusError::unimplemented(format!(
+                "unknown method {}: this server has no such gRPC method. Check its name and the server address",
+                request.uri().path()
+            ));
             connect::error_response(&error, request.headers())
         }
         Some(Protocol::Connect) | None => (StatusCode::NOT_FOUND, "404 page not found\n").into_response(),

@@ -360,7 +360,9 @@ impl CompressionProvider for OtherEncoding {
 /// The error returned if the engine (the `connectrpc` library) requests a streaming decompressor. That should not happen, because every
 /// codec here implements `decompress_with_limit`.
 fn streaming_unsupported() -> ConnectError {
-    ConnectError::internal("internal error: the server failed to decompress the request. Send it uncompressed, and please report this bug")
+    ConnectError::internal(
+        "internal error: the server failed to decompress the request. Send it uncompressed, and please report this bug",
+    )
 }
 
 /// Decompresses a message, and then counts its size against the request's memory limit. The memory that is not yet counted stays bounded,

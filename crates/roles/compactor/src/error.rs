@@ -23,9 +23,7 @@ pub enum MergeError {
     },
     /// A block cannot be converted into hourly sums. The conversion first queries when the block's profiles were pushed, and that query
     /// failed.
-    #[error(
-        "cannot replace old profiles with hourly summaries, because reading their timestamps failed"
-    )]
+    #[error("cannot replace old profiles with hourly summaries, because reading their timestamps failed")]
     Hourly(#[from] ProfileSourceError),
     /// The merged block cannot be encoded.
     #[error("cannot write the merged block")]

@@ -264,7 +264,9 @@ impl ExceededLimit {
     fn into_error(self, largest: Option<DistinctLabelValueCount>) -> PushError {
         let Self { reason, active, new, max } = self;
         let (what, key, advice) = match reason {
-            DiscardReason::ServiceLimit => ("services", "max_services_per_tenant", "raise that limit, or keep ids out of service_name"),
+            DiscardReason::ServiceLimit => {
+                ("services", "max_services_per_tenant", "raise that limit, or keep ids out of service_name")
+            }
             _ => ("series", "max_global_series_per_tenant", "raise that limit, or give labels fewer values"),
         };
         let cause = largest.map_or_else(String::new, |DistinctLabelValueCount { name, values, is_estimate }| {

@@ -131,7 +131,9 @@ impl Registration {
         loop {
             match work().await {
                 Ok(()) | Err(RingError::Superseded { .. }) => return,
-                Err(error) => warn!(%error, "cannot update this process's entry in the list of cluster members; retrying. If this continues, check the connection to etcd"),
+                Err(error) => {
+                    warn!(%error, "cannot update this process's entry in the list of cluster members; retrying. If this continues, check the connection to etcd")
+                }
             }
             self.clock.sleep(PAUSE).await;
         }

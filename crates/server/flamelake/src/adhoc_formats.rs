@@ -106,8 +106,8 @@ fn parsed_bytes_estimate(plain: &[u8]) -> usize {
     containers * JSON_CONTAINER_BYTES + memchr::memchr_iter(b',', plain).count() * JSON_VALUE_BYTES
 }
 
-/// Estimates the worst-case memory for decoding a file, without decoding it. Each frame of a text format can become a tree node and then an
-/// entry of a profile. Other formats grow in proportion to their size.
+/// Estimates the worst-case memory for decoding a file, without decoding it. A text file, such as folded stacks, needs a fixed amount
+/// for each stack frame that it lists, so the frames are counted. Other formats need a multiple of their size.
 fn decoded_bytes_estimate(plain: &[u8]) -> usize {
     let mut start = plain.iter().take(TEXT_PROBE_BYTES);
     let is_text = start.all(|byte| *byte >= b' ' || byte.is_ascii_whitespace());

@@ -82,7 +82,11 @@ impl AdminService {
         self.metrics.failures.with_label_values(&[work]).inc_by(u64::from(outcome.is_err()));
         outcome
             .inspect_err(|error| {
-                warn!(work, error = error.message, "the admin API's background task {work:?} failed, and will be retried automatically")
+                warn!(
+                    work,
+                    error = error.message,
+                    "the admin API's background task {work:?} failed, and will be retried automatically"
+                )
             })
             .is_ok()
     }

@@ -172,8 +172,9 @@ impl Table {
             .build()?
             .next()
             .transpose()?;
-        let batch =
-            reader.ok_or_else(|| ParquetError::General(format!("the stored symbol table is damaged: its part {group} has no rows")))?;
+        let batch = reader.ok_or_else(|| {
+            ParquetError::General(format!("the stored symbol table is damaged: its part {group} has no rows"))
+        })?;
         Ok(RowGroup::of(&batch)?)
     }
 
@@ -213,9 +214,9 @@ impl StringColumn {
 impl RowGroup {
     fn of(batch: &RecordBatch) -> Result<Self, ArrowError> {
         let column = |name: &str| {
-            batch
-                .column_by_name(name)
-                .ok_or_else(|| ArrowError::SchemaError(format!("the stored symbol table is damaged: its column {name} is missing")))
+            batch.column_by_name(name).ok_or_else(|| {
+                ArrowError::SchemaError(format!("the stored symbol table is damaged: its column {name} is missing"))
+            })
         };
         let other =
             |name: &str| ArrowError::SchemaError(format!("column {name} of the symbol table has an unexpected type"));

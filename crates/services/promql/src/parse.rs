@@ -401,24 +401,34 @@ fn check_binary(binary: &Binary, has_matching: bool) -> Result<(), String> {
     let right = binary.right.kind();
     if [left, right].iter().any(|kind| !matches!(kind, Kind::Scalar | Kind::Vector)) {
         return Err("binary expression must contain only scalar and instant vector types, not a range or a string. \
-         Wrap a range such as x[5m] in a function, for example sum_over_time(x[5m])".to_owned());
+         Wrap a range such as x[5m] in a function, for example sum_over_time(x[5m])"
+            .to_owned());
     }
     let scalars = [left, right].iter().filter(|kind| **kind == Kind::Scalar).count();
     if binary.bool && !binary.op.is_comparison() {
         return Err("bool modifier can only be used on comparison operators".to_owned());
     }
     if binary.op.is_comparison() && scalars == 2 && !binary.bool {
-        return Err("comparisons between scalars must use BOOL modifier: write `bool` after the operator, as in `1 > bool 2`".to_owned());
+        return Err(
+            "comparisons between scalars must use BOOL modifier: write `bool` after the operator, as in `1 > bool 2`"
+                .to_owned(),
+        );
     }
     if has_matching && scalars > 0 {
         return Err("vector matching only allowed between instant vectors".to_owned());
     }
     if binary.op.is_set() && scalars > 0 {
-        return Err(format!("set operator {:?} not allowed in binary scalar expression: both sides must be series, not plain numbers. \
-         Wrap a number in vector(), as in vector(1)", binary.op.name()));
+        return Err(format!(
+            "set operator {:?} not allowed in binary scalar expression: both sides must be series, not plain numbers. \
+         Wrap a number in vector(), as in vector(1)",
+            binary.op.name()
+        ));
     }
     if binary.op.is_set() && binary.matching.many.is_some() {
-        return Err(format!("no grouping allowed for {:?} operation: remove group_left or group_right", binary.op.name()));
+        return Err(format!(
+            "no grouping allowed for {:?} operation: remove group_left or group_right",
+            binary.op.name()
+        ));
     }
     Ok(())
 }

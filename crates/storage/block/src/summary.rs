@@ -86,9 +86,9 @@ impl TryFrom<String> for BlockBloomFilter {
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let bytes = BASE64.decode(text).ok().filter(|bytes| !bytes.is_empty());
-        bytes
-            .map(|bytes| Self(bytes.into()))
-            .ok_or("the stored index of a block's services is damaged: its Bloom filter is empty or is not valid Base64")
+        bytes.map(|bytes| Self(bytes.into())).ok_or(
+            "the stored index of a block's services is damaged: its Bloom filter is empty or is not valid Base64",
+        )
     }
 }
 

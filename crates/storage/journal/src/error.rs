@@ -11,7 +11,9 @@ use flamelake_object_storage::StorageError;
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum JournalError {
     /// Too many pushes, or too many bytes, are already queued.
-    #[error("the queue of the write-ahead log is full: try again. If this persists, check for slow storage or raise the setting `{limit}`")]
+    #[error(
+        "the queue of the write-ahead log is full: try again. If this persists, check for slow storage or raise the setting `{limit}`"
+    )]
     QueueFull {
         /// The configuration key of the limit that was reached.
         limit: &'static str,

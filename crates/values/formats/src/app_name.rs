@@ -77,21 +77,25 @@ fn checked_app(app: &str) -> Result<&str, String> {
         return Err("the parameter `name` has no service name: set it, as in name=my-service{env=prod}".to_owned());
     }
     match app.chars().find(|c| !(c.is_ascii_alphanumeric() || "_./-".contains(*c))) {
-        Some(c) => {
-            Err(format!("invalid service name `{}` in the parameter `name`: {c:?} is not allowed. Use only A-Z, a-z, 0-9 and _ . / -", truncate_for_error(app)))
-        }
+        Some(c) => Err(format!(
+            "invalid service name `{}` in the parameter `name`: {c:?} is not allowed. Use only A-Z, a-z, 0-9 and _ . / -",
+            truncate_for_error(app)
+        )),
         None => Ok(app),
     }
 }
 
 fn checked_label(name: &str) -> Result<&str, String> {
     if name.is_empty() {
-        return Err("a label in the parameter `name` has no key: write labels as in name=my-service{env=prod}".to_owned());
+        return Err(
+            "a label in the parameter `name` has no key: write labels as in name=my-service{env=prod}".to_owned()
+        );
     }
     match name.chars().find(|c| !(c.is_ascii_alphanumeric() || "_.".contains(*c))) {
-        Some(c) => {
-            Err(format!("invalid label name `{}` in the parameter `name`: {c:?} is not allowed. Use only A-Z, a-z, 0-9, underscores and dots", truncate_for_error(name)))
-        }
+        Some(c) => Err(format!(
+            "invalid label name `{}` in the parameter `name`: {c:?} is not allowed. Use only A-Z, a-z, 0-9, underscores and dots",
+            truncate_for_error(name)
+        )),
         None => Ok(name),
     }
 }
@@ -138,10 +142,19 @@ mod tests {
 
     #[test]
     fn what_is_none_is_refused() {
-        assert_eq!(parse(""), Err("the parameter `name` has no service name: set it, as in name=my-service{env=prod}".to_owned()));
-        assert_eq!(parse("{a=b}"), Err("the parameter `name` has no service name: set it, as in name=my-service{env=prod}".to_owned()));
+        assert_eq!(
+            parse(""),
+            Err("the parameter `name` has no service name: set it, as in name=my-service{env=prod}".to_owned())
+        );
+        assert_eq!(
+            parse("{a=b}"),
+            Err("the parameter `name` has no service name: set it, as in name=my-service{env=prod}".to_owned())
+        );
         assert_eq!(parse("a b"), Err("invalid service name `a b` in the parameter `name`: ' ' is not allowed. Use only A-Z, a-z, 0-9 and _ . / -".to_owned()));
-        assert_eq!(parse("a{=b}"), Err("a label in the parameter `name` has no key: write labels as in name=my-service{env=prod}".to_owned()));
+        assert_eq!(
+            parse("a{=b}"),
+            Err("a label in the parameter `name` has no key: write labels as in name=my-service{env=prod}".to_owned())
+        );
         assert_eq!(parse("a{ö=b}"), Err("invalid label name `ö` in the parameter `name`: 'ö' is not allowed. Use only A-Z, a-z, 0-9, underscores and dots".to_owned()));
     }
 }

@@ -217,7 +217,9 @@ pub enum FormatError {
     )]
     UnknownType(String),
     /// The body is an OTLP export. The caller passes it to [`otlp::decode_export_request`] with its memory budget.
-    #[error("the body is an OpenTelemetry (OTLP) export, which is not accepted here: send it to /v1development/profiles")]
+    #[error(
+        "the body is an OpenTelemetry (OTLP) export, which is not accepted here: send it to /v1development/profiles"
+    )]
     Otlp {
         /// The decompressed body.
         plain: bytes::Bytes,

@@ -69,11 +69,14 @@ impl<'a> Reader<'a> {
             // A function's key is a tuple of file, line and name. Skip keys that have only one item: they are markers, such as the one that
             // Python's sampling profiler writes.
             if self.document.items(*key).is_none_or(|key| key.len() != 1) {
-                self.read_function(*key, *value)
-                    .ok_or("a function's record is malformed. Write the file again with `python -m cProfile -o FILE SCRIPT`")?;
+                self.read_function(*key, *value).ok_or(
+                    "a function's record is malformed. Write the file again with `python -m cProfile -o FILE SCRIPT`",
+                )?;
             }
             if self.graph.calls.len() > self.calls_max {
-                return Err("the file seems damaged, because it lists too many calls for its size. Record the profile again");
+                return Err(
+                    "the file seems damaged, because it lists too many calls for its size. Record the profile again",
+                );
             }
         }
         Ok(())

@@ -102,7 +102,10 @@ fn bad_texts_and_trees_are_told() {
     let huge = [&[0xff; 9][..], &[1]].concat();
     assert!(told(tree::tree(&huge, limits)).starts_with("tree node name length 18446744073709551615 exceeds maximum"));
     assert!(tree::trie(&huge, limits).is_err());
-    assert_eq!(told(tree::tree(&[0, 0, 4], small())), "tree node children count 4 exceeds maximum 3: a function in the profile has too many direct callees. Send shorter profiles, or raise the limit max_profile_stacktrace_samples");
+    assert_eq!(
+        told(tree::tree(&[0, 0, 4], small())),
+        "tree node children count 4 exceeds maximum 3: a function in the profile has too many direct callees. Send shorter profiles, or raise the limit max_profile_stacktrace_samples"
+    );
     assert!(tree::trie(&TRIE[..7], limits).is_err());
     assert!(told(folded::parse_lines(&"a".repeat(70_000), limits)).contains("is longer than"));
 }

@@ -23,13 +23,17 @@ fn record<'a>(reader: &mut ProtobufReader<'a>, limits: Option<DecodeLimits>) -> 
     let fault = |what| FormatError::malformed(format!("the body is not valid in the format `tree` or `trie`: {what}"));
     let length = reader.varint().map_err(fault)?;
     if let Some(max) = limits.map(|limits| limits.name_bytes_max as u64).filter(|max| length > *max) {
-        return Err(FormatError::malformed(format!("tree node name length {length} exceeds maximum {max}: a function name in the profile has too many bytes. Shorten it, or raise the limit max_profile_symbol_value_length")));
+        return Err(FormatError::malformed(format!(
+            "tree node name length {length} exceeds maximum {max}: a function name in the profile has too many bytes. Shorten it, or raise the limit max_profile_symbol_value_length"
+        )));
     }
     let name = reader.take(length).map_err(fault)?;
     let value = reader.varint().map_err(fault)?;
     let children = reader.varint().map_err(fault)?;
     if let Some(max) = limits.map(|limits| limits.samples_max as u64).filter(|max| children > *max) {
-        return Err(FormatError::malformed(format!("tree node children count {children} exceeds maximum {max}: a function in the profile has too many direct callees. Send shorter profiles, or raise the limit max_profile_stacktrace_samples")));
+        return Err(FormatError::malformed(format!(
+            "tree node children count {children} exceeds maximum {max}: a function in the profile has too many direct callees. Send shorter profiles, or raise the limit max_profile_stacktrace_samples"
+        )));
     }
     Ok(Record { name, value, children })
 }

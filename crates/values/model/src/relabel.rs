@@ -160,9 +160,9 @@ fn check(config: &RelabelConfig) -> Result<(), &'static str> {
         HashMod if config.modulus == 0 => {
             Err("modulus is missing or 0, but the relabel action hashmod requires a positive modulus")
         }
-        LabelMap if config.replacement.is_empty() => {
-            Err("the field `replacement` is empty, but the relabel action labelmap requires it: set it to the new label name, such as `$1`")
-        }
+        LabelMap if config.replacement.is_empty() => Err(
+            "the field `replacement` is empty, but the relabel action labelmap requires it: set it to the new label name, such as `$1`",
+        ),
         _ => Ok(()),
     }
 }

@@ -246,7 +246,9 @@ impl<'a> ProtobufReader<'a> {
                 let depth = depth.checked_sub(1).ok_or("protobuf groups are nested too deeply")?;
                 match self.read_tag()? {
                     (end, WIRE_TYPE_GROUP_END) if end == number => return Ok(()),
-                    (_, WIRE_TYPE_GROUP_END) => return Err("the data is damaged or not protobuf (unmatched end-of-group marker)"),
+                    (_, WIRE_TYPE_GROUP_END) => {
+                        return Err("the data is damaged or not protobuf (unmatched end-of-group marker)");
+                    }
                     (inner, wire) => self.skip_nested(inner, wire, depth)?,
                 }
             },

@@ -89,8 +89,8 @@ fn step(text: &str) -> Result<Duration, String> {
 
 impl Import {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
-        let step_ms =
-            i64::try_from(self.step.as_millis()).context("the duration in --step is too large: use one such as 15s or 1m")?;
+        let step_ms = i64::try_from(self.step.as_millis())
+            .context("the duration in --step is too large: use one such as 15s or 1m")?;
         let [start, end] = range("", &self.from, &self.until)?;
         // Round the start down to a multiple of `--step`. A repeated import with another `--from` then divides time at the same boundaries.
         let start = start - start.rem_euclid(step_ms);

@@ -57,8 +57,9 @@ impl Keys {
 
     fn parse(&self, key: &[u8], value: Option<(&[u8], MemberStoreRevision)>) -> Result<MemberStoreKeyChange, String> {
         let key = std::str::from_utf8(key).map_err(|error| error.to_string())?;
-        let name =
-            key.strip_prefix(&self.root).ok_or("the key is outside ring.etcd.prefix, so it does not belong to this cluster")?;
+        let name = key
+            .strip_prefix(&self.root)
+            .ok_or("the key is outside ring.etcd.prefix, so it does not belong to this cluster")?;
         match name.split_once('/') {
             None if name == "epoch" => Ok(MemberStoreKeyChange::Epoch(stored(value, number)?)),
             None if name == "origin" => Ok(MemberStoreKeyChange::Origin(stored(value, ulid)?)),

@@ -105,7 +105,9 @@ impl Querier {
     ) -> Result<Vec<String>, StatusError> {
         let types::LabelValuesRequest { start, end, ref matchers, name, .. } = request;
         let named = || match name.is_empty() {
-            true => Err(StatusError::invalid_argument("name is required: set the request field `name` to a label name, such as service_name")),
+            true => Err(StatusError::invalid_argument(
+                "name is required: set the request field `name` to a label name, such as service_name",
+            )),
             false => Ok(()),
         };
         let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, named)).await?;

@@ -231,7 +231,8 @@ impl<'a> Parser<'a> {
         };
         for (at, word) in words.enumerate() {
             let cost = number(word).ok_or_else(|| format!("{:?} is not a whole number", truncate_for_error(word)))?;
-            let column = *self.columns.get(at).ok_or("there are more measured values than event names in the `events:` line")?;
+            let column =
+                *self.columns.get(at).ok_or("there are more measured values than event names in the `events:` line")?;
             sums.resize(sums.len().max(column + 1), 0);
             sums[column] = sums[column].saturating_add(cost);
         }

@@ -58,7 +58,10 @@ fn damage_is_reported() {
         ("events: A\nfn=f\n0 3\ncf", "f 3\nline 4 is incomplete and was left out"),
         ("events: A\nfn=f\n0 3\nfn=g\n0 -1\n", "f 3\n1 negative self costs of the event A were left out"),
         ("events: A\nfn=f\n0 1,300\n0 1\n", "line 3: \"1,300\" is not a whole number"),
-        ("events: A\nfn=f\n0 1 2\n0 1\n", "line 3: there are more measured values than event names in the `events:` line"),
+        (
+            "events: A\nfn=f\n0 1 2\n0 1\n",
+            "line 3: there are more measured values than event names in the `events:` line",
+        ),
         ("events: A\nfn=(4)\n0 1\n", "line 2: the function id (4) is used before a line defines its name"),
         ("events: A\n0 1\nfn=f\n", "line 2: costs appear before the first `fn=` line"),
         (&format!("events:{many}\nfn=f\n"), "more than the limit of 64 event types: record fewer event types"),

@@ -36,8 +36,11 @@ pub(super) fn flatten(text: &str) -> Result<Option<String>, &'static str> {
     while let Some(at) = rest.find(['"', '{', '}', '[', ']', ',']) {
         let (before, token) = rest.split_at(at);
         flat.text(before);
-        let length =
-            if token.starts_with('"') { string_len(token).ok_or("a JSON string has no closing quote: check that the file is complete")? } else { 1 };
+        let length = if token.starts_with('"') {
+            string_len(token).ok_or("a JSON string has no closing quote: check that the file is complete")?
+        } else {
+            1
+        };
         let (token, after) = token.split_at(length);
         rest = flat.token(token, after)?;
     }

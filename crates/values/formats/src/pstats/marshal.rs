@@ -89,7 +89,9 @@ impl<'a> Reader<'a> {
     fn value(&mut self, depth: usize) -> Result<Value, String> {
         self.count += 1;
         if self.count > VALUES_MAX {
-            return Err(format!("the file is too large to read: it has more than {VALUES_MAX} values (numbers, strings and containers). Profile a smaller part of the program"));
+            return Err(format!(
+                "the file is too large to read: it has more than {VALUES_MAX} values (numbers, strings and containers). Profile a smaller part of the program"
+            ));
         }
         if depth > DEPTH_MAX {
             return Err("the Python values in the file are nested too deeply".to_owned());

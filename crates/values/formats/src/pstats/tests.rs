@@ -63,7 +63,11 @@ fn only_data_is_read() {
     assert!(with(&b")\x01".repeat(100_000)).ends_with("the Python values in the file are nested too deeply"));
     assert!(with(b"(\xff\xff\xff\x7fN").ends_with("unknown type 0x30"));
     assert!(with(b"s\xff\xff\xff\x7f").ends_with("it is cut short"));
-    assert!(with(b"N").ends_with("a function's record is malformed. Write the file again with `python -m cProfile -o FILE SCRIPT`"));
+    assert!(
+        with(b"N").ends_with(
+            "a function's record is malformed. Write the file again with `python -m cProfile -o FILE SCRIPT`"
+        )
+    );
 }
 
 proptest! {

@@ -151,7 +151,5 @@ fn check(count: usize, max: usize, limit_and_advice: impl FnOnce() -> String) ->
         return Ok(());
     }
     let limit_and_advice = limit_and_advice();
-    Err(StatusError::resource_exhausted(format!(
-        "the query result is too large. It has more than {limit_and_advice}"
-    )))
+    Err(StatusError::resource_exhausted(format!("the query result is too large. It has more than {limit_and_advice}")))
 }

@@ -294,9 +294,7 @@ fn one_source_holds_as_much_as_two() {
     let refusal = one.unwrap_err();
     assert_eq!(refusal.code, ErrorCode::ResourceExhausted);
     assert!(
-        refusal.message.starts_with(
-            "the query result is too large. It has more than 24 points or 1000000 profiles"
-        ),
+        refusal.message.starts_with("the query result is too large. It has more than 24 points or 1000000 profiles"),
         "{refusal}"
     );
 }
@@ -334,7 +332,12 @@ fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
     };
     let error = merged(&queries[3], ResultSizeLimits::for_memory_limit(u64::MAX), [profile(b"a"), profile(b"damaged")])
         .unwrap_err();
-    assert_eq!(error, StatusError::internal("internal error: the query failed because one part of its result could not be merged as a pprof profile; please report this. Cause: no stacks"));
+    assert_eq!(
+        error,
+        StatusError::internal(
+            "internal error: the query failed because one part of its result could not be merged as a pprof profile; please report this. Cause: no stacks"
+        )
+    );
 }
 
 #[test]

@@ -127,7 +127,12 @@ impl<'a> Translator<'a> {
         while let Some(char) = translator.next() {
             repeated = translator.token(char, repeated)?;
         }
-        if translator.depth > 0 { Err("missing closing ) in the regular expression: add it, or escape a literal `(` with a backslash".to_owned()) } else { Ok(translator.out) }
+        if translator.depth > 0 {
+            Err("missing closing ) in the regular expression: add it, or escape a literal `(` with a backslash"
+                .to_owned())
+        } else {
+            Ok(translator.out)
+        }
     }
 
     fn next(&mut self) -> Option<char> {
@@ -271,12 +276,17 @@ impl<'a> Translator<'a> {
     fn unicode_class(&mut self) -> Result<(), String> {
         let mut negated = self.next() == Some('P');
         let name = if self.take("{") {
-            let (name, rest) = self.rest.split_once('}').ok_or("incomplete Unicode class in the regular expression: write it like `\\pL` or `\\p{Greek}`")?;
+            let (name, rest) = self
+                .rest
+                .split_once('}')
+                .ok_or("incomplete Unicode class in the regular expression: write it like `\\pL` or `\\p{Greek}`")?;
             self.rest = rest;
             negated ^= name.starts_with('^');
             name.trim_start_matches('^').to_owned()
         } else {
-            self.next().ok_or("incomplete Unicode class in the regular expression: write it like `\\pL` or `\\p{Greek}`")?.to_string()
+            self.next()
+                .ok_or("incomplete Unicode class in the regular expression: write it like `\\pL` or `\\p{Greek}`")?
+                .to_string()
         };
         self.out.extend([if negated { r"\P{" } else { r"\p{" }, &name, "}"]);
         Ok(())
@@ -335,7 +345,10 @@ impl<'a> Translator<'a> {
         let mut first = true;
         while first || !self.rest.starts_with(']') {
             if self.rest.is_empty() {
-                return Err("missing closing ] in the regular expression: add it, or escape a literal `[` with a backslash".to_owned());
+                return Err(
+                    "missing closing ] in the regular expression: add it, or escape a literal `[` with a backslash"
+                        .to_owned(),
+                );
             }
             self.class_item()?;
             first = false;
@@ -378,7 +391,10 @@ impl<'a> Translator<'a> {
     }
 
     fn class_char(&mut self) -> Result<char, String> {
-        match self.next().ok_or("missing closing ] in the regular expression: add it, or escape a literal `[` with a backslash")? {
+        match self
+            .next()
+            .ok_or("missing closing ] in the regular expression: add it, or escape a literal `[` with a backslash")?
+        {
             '\\' => self.escaped_char(),
             char => Ok(char),
         }

@@ -106,7 +106,9 @@ impl ProgressFile {
     fn record(&self, unit: &Unit, at: i64, done: bool) -> anyhow::Result<()> {
         let line = serde_json::to_string(&Line { unit: unit.to_string(), at, done })? + "\n";
         let mut state = self.state.lock();
-        state.0.write_all(line.as_bytes()).with_context(|| format!("cannot save the progress of the import to the --state file {}", self.path.display()))
+        state.0.write_all(line.as_bytes()).with_context(|| {
+            format!("cannot save the progress of the import to the --state file {}", self.path.display())
+        })
     }
 }
 

@@ -44,7 +44,10 @@ pub(super) async fn pprof(queries: &QueryClient, output: &Path) -> anyhow::Resul
         bail!(ErrorWithExitCode::Empty(explain_empty(queries).await))
     };
     if let Some(average) = fetch_average(queries, &profile_type).await? {
-        profile = scale_to(Profile::decode(profile).context("the server's response to the query is not a valid pprof profile")?, average);
+        profile = scale_to(
+            Profile::decode(profile).context("the server's response to the query is not a valid pprof profile")?,
+            average,
+        );
     }
     if output == Path::new("-") {
         return save(output, &[&PIPE_PADDING, &profile[..]].concat());
@@ -61,7 +64,9 @@ pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations:
     let profile = queries.fetch_merged_pprof(&cpu_type(queries).await?, selector).await?;
     show_warnings(queries.client());
     ensure!(!profile.is_empty(), ErrorWithExitCode::Empty(explain_empty(queries).await));
-    let refusal = go_pgo_rejection_reason(&Profile::decode(&profile[..]).context("the server's response to the query is not a valid pprof profile")?);
+    let refusal = go_pgo_rejection_reason(
+        &Profile::decode(&profile[..]).context("the server's response to the query is not a valid pprof profile")?,
+    );
     match refusal {
         Some(why) => bail!(why),
         None => save(output, &pack(&profile)?),
