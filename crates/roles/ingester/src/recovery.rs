@@ -232,8 +232,8 @@ pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64)
     Ok(false)
 }
 
-/// Loads a tenant's catalog, and remembers up to which segment each log is in blocks. [`is_covered`] can then often answer without a
-/// request.
+/// Loads a tenant's catalog. For each write-ahead log, it remembers the last segment whose profiles have been written to blocks.
+/// [`is_covered`] can then often answer without reading the bucket again.
 pub(crate) async fn load_catalog(
     shared: &IngesterState,
     tenant: &TenantId,

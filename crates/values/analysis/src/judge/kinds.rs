@@ -66,8 +66,8 @@ impl RatioScatter {
 }
 
 impl<'a> CostHistory<'a> {
-    /// Builds a history from groups of consecutive time slices, one group per version of the code. Each slice comes with the total running
-    /// time of its processes, in milliseconds. With a single slice, no kinds of request can be told apart.
+    /// Builds a history from runs of consecutive time slices, one run per version of the code. Each slice comes with the total running
+    /// time of its processes, in milliseconds. Kinds of request are found from how costs vary between slices, so this needs several slices.
     pub(crate) fn from_runs(runs: impl IntoIterator<Item = Vec<(&'a CostColumn, i64)>>) -> Self {
         let mut history = Self::default();
         for run in runs {
