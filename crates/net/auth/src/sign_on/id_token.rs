@@ -56,7 +56,7 @@ impl KeySet {
     pub(super) fn verify(&self, token: &str, expected: ExpectedClaims<'_>) -> anyhow::Result<Map<String, Value>> {
         // This also fails if the header names an algorithm that `jsonwebtoken` does not know, such as `none`.
         let header = jsonwebtoken::decode_header(token)
-            .context("cannot read the ID token's header, which is malformed or names an unknown signing algorithm. Configure the OpenID Connect provider to issue unencrypted JWTs signed with RS256 or ES256")?;
+            .context("the ID token is not a JWT, or its algorithm is not supported. Configure the OpenID Connect provider to issue unencrypted JWTs signed with RS256 or ES256")?;
         let key = self.find(&header).context("the ID token is signed by a key that the provider does not list")?;
         let decoded = jsonwebtoken::decode(token, &key.for_algorithm(header.alg)?, &signature_only(header.alg));
         let decoded = decoded.map_err(|error| match error.kind() {

@@ -148,7 +148,7 @@ impl<'a> StoredRuns<'a> {
             let has_samples = builds[side].iter().any(|run| run.filtered.total() > 0);
             ensure!(
                 has_samples,
-                "the profiles in {} have no samples to compare: check the profile type, and any flags that filter call stacks",
+                "{} has no samples to compare: check the profile type, and any flags that filter call stacks",
                 self.folders[side].display()
             );
         }
