@@ -303,6 +303,7 @@ pub struct Release {
 /// `pending`. It is `not_judged` instead if the service has no version label, or is not checked for findings in the background.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
+#[schemars(rename = "ReleaseList")]
 pub struct ReleasesResponse {
     /// The newest release comes first.
     pub releases: Vec<Release>,
