@@ -32,18 +32,10 @@ pub use self::request::DeleteRequest;
 use crate::Compactor;
 use crate::config::TENANTS_AT_ONCE;
 use crate::error::ProfileDeletionError;
+use crate::service::DeleteRequestFilter;
 
 /// A number of delete requests that are not done yet.
 pub type PendingDeleteCount = usize;
-
-/// Which delete requests a compactor works on in one round.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum DeleteRequestFilter {
-    /// Only the requests of tenants for which this process has just accepted a request.
-    NewlyAccepted,
-    /// Also the pending requests of all tenants that this compactor is responsible for.
-    AllOwnedTenants,
-}
 
 impl Compactor {
     /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. If all ingesters respond, it also sets the fence:

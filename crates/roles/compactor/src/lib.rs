@@ -39,12 +39,10 @@ mod metrics;
 
 pub use compact::{CommittedMergeCount, MergeOutcome};
 pub use config::CompactorConfig;
-pub use delete::{
-    BlockAfterDelete, BlockRewrite, DeleteRequest, DeleteRequestFilter, PendingDeleteCount, delete_api_routes,
-};
+pub use delete::{BlockAfterDelete, BlockRewrite, DeleteRequest, PendingDeleteCount, delete_api_routes};
 pub use error::{MergeError, ProfileDeletionError};
 pub use merge::ProfileIdsBySeries;
 pub use ownership::{CompactorIndexAndCount, SingleCompactorOwnership, TenantOwnership};
 pub use plan::{MergeInputs, MergePlanLimits, MergeTask, plan_merges, plan_sharded_merges};
-pub use service::{Compactor, CompactorDeps};
+pub use service::{Compactor, CompactorDeps, DeleteRequestFilter};
 pub use status::{CompactorStatusRpcHandler, compactor_status_grpc_service, compactor_status_routes};

@@ -23,7 +23,6 @@ use tracing::warn;
 use crate::active_merges::ActiveMerges;
 use crate::agenda::{Agenda, CatalogSummary};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
-use crate::delete::DeleteRequestFilter;
 use crate::metrics::Metrics;
 use crate::ownership::TenantOwnership;
 use crate::shared_tenants::SharedTenants;
@@ -79,6 +78,15 @@ pub struct Compactor {
     pub(crate) shared: SharedTenants,
     /// Limits the number of concurrent merges. The semaphore is fair, so tenants take turns.
     pub(crate) merge_permits: Semaphore,
+}
+
+/// Which delete requests a compactor works on in one round.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DeleteRequestFilter {
+    /// Only the requests of tenants for which this process has just accepted a request.
+    NewlyAccepted,
+    /// Also the pending requests of all tenants that this compactor is responsible for.
+    AllOwnedTenants,
 }
 
 impl Compactor {

@@ -27,7 +27,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::log::{LogId, LogStore, WritableLog, is_ingester_name};
-use crate::segment::BODY_BYTES_MAX;
+use crate::segment::{BODY_BYTES_MAX, SegmentNumber};
 use crate::{JournalConfig, JournalEntry, JournalError, ReplayableLogHandle};
 use uncovered::UncoveredBytes;
 
@@ -40,9 +40,6 @@ const APPLY_QUEUE: usize = 4;
 
 /// The name of a write-ahead log: `<ingester>/<epoch>`.
 pub type LogName = String;
-
-/// The sequence number of a segment within its write-ahead log.
-pub type SegmentNumber = u64;
 
 /// Identifies one segment of one write-ahead log.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -30,12 +30,10 @@ pub use combined::MultiLocationLogStore;
 pub use config::JournalConfig;
 pub use error::JournalError;
 pub use file_log::FileLogStore;
-pub use journal::{
-    CommittedEntryListener, DecodedEntryPayload, Journal, LogName, LogPosition, SegmentNumber, UnconfirmedSegment,
-};
+pub use journal::{CommittedEntryListener, DecodedEntryPayload, Journal, LogName, LogPosition, UnconfirmedSegment};
 pub use log::{LogId, LogStore};
 pub use metrics::JournalMetrics;
 pub use object_log::BucketLogStore;
 pub use old_epoch::{LogDeletionOutcome, ReplayableLogHandle, SegmentStream, open_replayable_logs};
 pub use open::{LogLocation, open_log_store};
-pub use segment::{JournalEntry, LogSegmentDecodeError, WriteAheadLogSegment};
+pub use segment::{JournalEntry, LogSegmentDecodeError, SegmentNumber, WriteAheadLogSegment};

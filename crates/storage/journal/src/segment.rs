@@ -9,7 +9,8 @@ use bytes::{BufMut, Bytes, BytesMut};
 use flamelake_model::TenantId;
 use ulid::Ulid;
 
-use crate::SegmentNumber;
+/// The sequence number of a segment within its write-ahead log.
+pub type SegmentNumber = u64;
 
 /// Size of a segment's header in bytes.
 pub(crate) const HEADER_BYTES: usize = 44;
