@@ -66,7 +66,8 @@ pub struct AdminService {
 }
 
 impl AdminService {
-    /// Creates the service. Call [`load_tenants_and_tokens`](Self::load_tenants_and_tokens) and then [`run`](Self::run) to begin its work.
+    /// Creates the service. Call [`load_tenants_and_tokens`](Self::load_tenants_and_tokens) and then
+    /// [`run_background_tasks`](Self::run_background_tasks) to begin its work.
     pub fn new(deps: AdminServiceDeps) -> Arc<Self> {
         let bucket = deps.directory.bucket.clone();
         let run_id = format!("{:032x}", deps.directory.clock.random());
