@@ -4,17 +4,27 @@ import { defineConfig } from '@playwright/test';
 import { executable } from './e2e/browser.mjs';
 import { STEP_TIMEOUT_MS } from './e2e/timeouts.mjs';
 
-if (!executable()) throw new Error('Chromium was not found: run `apt-get install chromium-headless-shell`, or set CHROMIUM to its path');
+if (!executable())
+  throw new Error('Chromium was not found: run `apt-get install chromium-headless-shell`, or set CHROMIUM to its path');
 
 const specs = (...names) => names.map((name) => `${name}.spec.mjs`);
 const launchOptions = { executablePath: executable() };
 const crossSite = {
   testMatch: specs('cross-site'),
   // These names exist only in this browser. It treats them as plain HTTP sites, unlike localhost, which it trusts.
-  use: { launchOptions: { ...launchOptions, args: ['--host-resolver-rules=MAP profiles.example 127.0.0.1, MAP other.example 127.0.0.1'] } },
+  use: {
+    launchOptions: {
+      ...launchOptions,
+      args: ['--host-resolver-rules=MAP profiles.example 127.0.0.1, MAP other.example 127.0.0.1'],
+    },
+  },
 };
 const projects = [
-  { name: 'many-services', testMatch: specs('services', 'explore', 'trend', 'compare', 'changes', 'heatmap', 'spans', 'functions'), use: { extraServices: process.env.FLAMELAKE_FULL_TESTS ? 10_000 : 1_200 } },
+  {
+    name: 'many-services',
+    testMatch: specs('services', 'explore', 'trend', 'compare', 'changes', 'heatmap', 'spans', 'functions'),
+    use: { extraServices: process.env.FLAMELAKE_FULL_TESTS ? 10_000 : 1_200 },
+  },
   { name: 'tasks', testMatch: specs('tasks', 'numbers', 'rhythms', 'fleet') },
   { name: 'cross-site', ...crossSite },
   { name: 'cross-site-password', ...crossSite, use: { ...crossSite.use, storedPassword: true } },
@@ -30,7 +40,12 @@ export default defineConfig({
   reporter: 'list',
   timeout: 5 * STEP_TIMEOUT_MS,
   expect: { timeout: STEP_TIMEOUT_MS, toPass: { timeout: STEP_TIMEOUT_MS } },
-  use: { launchOptions, viewport: { width: 1280, height: 860 }, actionTimeout: STEP_TIMEOUT_MS, navigationTimeout: STEP_TIMEOUT_MS },
+  use: {
+    launchOptions,
+    viewport: { width: 1280, height: 860 },
+    actionTimeout: STEP_TIMEOUT_MS,
+    navigationTimeout: STEP_TIMEOUT_MS,
+  },
   // The last project takes all other files, so a new file cannot be left out.
   projects: [...projects, { name: 'few-services', testIgnore: projects.flatMap(({ testMatch }) => testMatch) }],
 });

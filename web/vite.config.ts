@@ -4,10 +4,21 @@ import { defineConfig } from 'vite';
 // The API of a running server while developing; the built page asks where it came from.
 const server = process.env.FLAMELAKE_URL ?? 'http://127.0.0.1:4040';
 const proxy = Object.fromEntries(
-  ['/querier.v1.QuerierService', '/push.v1.PusherService', '/adhocprofiles.v1.AdHocProfileService', '/ingest', '/pyroscope', '/prometheus', '/api', '/auth', '/ready'].map((path) => [path, { target: server }]),
+  [
+    '/querier.v1.QuerierService',
+    '/push.v1.PusherService',
+    '/adhocprofiles.v1.AdHocProfileService',
+    '/ingest',
+    '/pyroscope',
+    '/prometheus',
+    '/api',
+    '/auth',
+    '/ready',
+  ].map((path) => [path, { target: server }]),
 );
 
-const POLICY = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'";
+const POLICY =
+  "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'";
 
 export default defineConfig({
   // Relative addresses: the page works below any path of a proxy.

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Runs the linters and type checkers for everything except Rust. The linters also check tests, while the type checkers check only non-test code.
+# Runs the linters and type checkers for everything except Rust, and checks the format of the web UI.
+# The linters also check tests, while the type checkers check only non-test code.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."
@@ -26,4 +27,5 @@ if [ ! -d lint/node_modules ] || [ lint/package-lock.json -nt lint/node_modules/
   (cd lint && npm ci --silent --no-progress)
 fi
 node lint/wire-types.mjs --check
+lint/node_modules/.bin/prettier --check --log-level warn . || { echo 'to format the web UI, run: cd web && npm run format'; exit 1; }
 lint/node_modules/.bin/eslint --config lint/eslint.config.js --max-warnings 0 .

@@ -15,7 +15,12 @@ function wire(tree: FlameTree): WireFlameGraph {
     const values: string[] = [];
     let end = 0;
     for (let node = tree.levelStart[level]; node < tree.levelStart[level + 1]; node++) {
-      values.push(String(tree.x[node] - end), String(tree.total[node]), String(tree.self[node]), String(tree.name[node]));
+      values.push(
+        String(tree.x[node] - end),
+        String(tree.total[node]),
+        String(tree.self[node]),
+        String(tree.name[node]),
+      );
       end = tree.x[node] + tree.total[node];
     }
     levels.push({ values });
@@ -43,7 +48,14 @@ export function bench(nodes: number): Record<string, { median: number; worst: nu
   const context = canvas.getContext('2d', { alpha: false })!;
   const shapes = rectangles();
   const widths = new Float32Array(tree.names.length);
-  const look = { palette: palette('dark'), buckets: nameBuckets(tree.names, 'package'), diff: null, found: null, marked: -1, rowHeight: 20 };
+  const look = {
+    palette: palette('dark'),
+    buckets: nameBuckets(tree.names, 'package'),
+    diff: null,
+    found: null,
+    marked: -1,
+    rowHeight: 20,
+  };
   const view = { width: 1440, height: 900, scroll: 0, rowHeight: 20, orientation: 'icicle' as const };
   const frame = (focus: number, scroll = 0) => {
     layout(tree, focus, { ...view, scroll }, shapes);
@@ -71,13 +83,25 @@ export async function frames(nodes: number): Promise<number> {
   const context = canvas.getContext('2d', { alpha: false })!;
   const shapes = rectangles();
   const widths = new Float32Array(tree.names.length);
-  const look = { palette: palette('dark'), buckets: nameBuckets(tree.names, 'package'), diff: null, found: null, marked: -1, rowHeight: 20 };
+  const look = {
+    palette: palette('dark'),
+    buckets: nameBuckets(tree.names, 'package'),
+    diff: null,
+    found: null,
+    marked: -1,
+    rowHeight: 20,
+  };
   const next = () => new Promise<number>((done) => requestAnimationFrame(done));
   const start = await next();
   let now = start;
   let count = 0;
   for (; now - start < 3000; count++) {
-    layout(tree, 0, { width: 1440, height: 900, scroll: (count % 40) * 8, rowHeight: 20, orientation: 'icicle' }, shapes);
+    layout(
+      tree,
+      0,
+      { width: 1440, height: 900, scroll: (count % 40) * 8, rowHeight: 20, orientation: 'icicle' },
+      shapes,
+    );
     draw(context, tree, shapes, look, widths, 1440, 900);
     now = await next();
   }

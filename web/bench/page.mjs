@@ -69,7 +69,9 @@ if (browser) {
   await uploadLarge(large);
   for (const how of ['none', 'zoom', 'pan', 'scroll']) {
     const ms = (await move(large, how)).map((each) => each.ms);
-    console.log(`flame graph of 200,000 nodes, ${how}: ${((ms.length / ms.reduce((a, b) => a + b, 0)) * 1000).toFixed(0)} frames a second, ${told(ms)}`);
+    console.log(
+      `flame graph of 200,000 nodes, ${how}: ${((ms.length / ms.reduce((a, b) => a + b, 0)) * 1000).toFixed(0)} frames a second, ${told(ms)}`,
+    );
   }
   await browser.close();
 }

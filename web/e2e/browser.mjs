@@ -4,7 +4,13 @@ import { existsSync } from 'node:fs';
 import { chromium } from '@playwright/test';
 
 /** The one without windows first: it opens a page in half the time. */
-const PLACES = [process.env.CHROMIUM, '/usr/bin/chromium-headless-shell', '/usr/bin/chromium', '/usr/bin/chromium-browser', '/usr/bin/google-chrome'];
+const PLACES = [
+  process.env.CHROMIUM,
+  '/usr/bin/chromium-headless-shell',
+  '/usr/bin/chromium',
+  '/usr/bin/chromium-browser',
+  '/usr/bin/google-chrome',
+];
 
 export function executable() {
   return PLACES.find((path) => path && existsSync(path)) ?? null;

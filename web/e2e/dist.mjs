@@ -7,9 +7,15 @@ import { fileURLToPath } from 'node:url';
 
 /** `DIST` can name another folder by its absolute path. */
 const DIST = isAbsolute(process.env.DIST ?? '') ? process.env.DIST : fileURLToPath(new URL('../dist', import.meta.url));
-const TYPES = { '.html': 'text/html; charset=utf-8', '.js': 'text/javascript; charset=utf-8', '.css': 'text/css; charset=utf-8', '.svg': 'image/svg+xml' };
+const TYPES = {
+  '.html': 'text/html; charset=utf-8',
+  '.js': 'text/javascript; charset=utf-8',
+  '.css': 'text/css; charset=utf-8',
+  '.svg': 'image/svg+xml',
+};
 /** As crates/services/web sends it. */
-const POLICY = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'";
+const POLICY =
+  "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'";
 
 /** Address of a front of `server`. */
 export async function front(server) {
@@ -19,14 +25,21 @@ export async function front(server) {
     const file = join(DIST, { '/': 'index.html', '/admin': 'admin.html' }[path] ?? path);
     if (asked.method === 'GET' && TYPES[extname(file)] && existsSync(file)) {
       const zipped = existsSync(`${file}.gz`);
-      answer.writeHead(200, { 'content-type': TYPES[extname(file)], 'content-security-policy': POLICY, ...(zipped ? { 'content-encoding': 'gzip' } : {}) });
+      answer.writeHead(200, {
+        'content-type': TYPES[extname(file)],
+        'content-security-policy': POLICY,
+        ...(zipped ? { 'content-encoding': 'gzip' } : {}),
+      });
       answer.end(readFileSync(zipped ? `${file}.gz` : file));
       return;
     }
-    const passed = request({ host: target.hostname, port: target.port, path: asked.url, method: asked.method, headers: asked.headers }, (from) => {
-      answer.writeHead(from.statusCode, from.headers);
-      from.pipe(answer);
-    });
+    const passed = request(
+      { host: target.hostname, port: target.port, path: asked.url, method: asked.method, headers: asked.headers },
+      (from) => {
+        answer.writeHead(from.statusCode, from.headers);
+        from.pipe(answer);
+      },
+    );
     passed.on('error', () => answer.destroy());
     answer.on('close', () => passed.destroy());
     asked.pipe(passed);

@@ -17,8 +17,24 @@ export const FLAGS = ['--validation.reject-older-than=0'];
 
 /** Each kind of request, with the stacks below it and their cores. */
 const requests = (service) => [
-  [own(`${service}.(*Handler).List`), [['encoding/json.Marshal', 0.12], ['database/sql.(*DB).Query', 0.08], ['sort.Slice', 0.04], [own('render.Page'), 0.05]]],
-  [own(`${service}.(*Handler).Update`), [['encoding/json.Unmarshal', 0.1], ['database/sql.(*Tx).Commit', 0.07], [own('audit.Record'), 0.05], [own('rules.Validate'), 0.06]]],
+  [
+    own(`${service}.(*Handler).List`),
+    [
+      ['encoding/json.Marshal', 0.12],
+      ['database/sql.(*DB).Query', 0.08],
+      ['sort.Slice', 0.04],
+      [own('render.Page'), 0.05],
+    ],
+  ],
+  [
+    own(`${service}.(*Handler).Update`),
+    [
+      ['encoding/json.Unmarshal', 0.1],
+      ['database/sql.(*Tx).Commit', 0.07],
+      [own('audit.Record'), 0.05],
+      [own('rules.Validate'), 0.06],
+    ],
+  ],
 ];
 
 /** Eight hours of CPU profiles. `further(pod, hoursAgo)` returns the pod's version, and further stacks of the second kind of request. */
@@ -29,9 +45,15 @@ function cpu(service, pods, now, random, further) {
     for (let pod = 1; pod <= pods; pod++) {
       const [version, more] = further(pod, (now - timeMs) / HOUR);
       const samples = requests(service).flatMap(([handler, stacks], kind) =>
-        [...stacks, ...(kind ? more : [])].map(([path, cores]) => ({ stack: `${SERVE};${handler};${path}`.split(';'), values: [Math.round(cores * loads[kind] * (0.98 + 0.04 * random()) * 60_000) * 1e7] })),
+        [...stacks, ...(kind ? more : [])].map(([path, cores]) => ({
+          stack: `${SERVE};${handler};${path}`.split(';'),
+          values: [Math.round(cores * loads[kind] * (0.98 + 0.04 * random()) * 60_000) * 1e7],
+        })),
       );
-      series.push({ labels: { __name__: 'process_cpu', service_name: service, version, pod: `${service}-${pod}` }, profile: pprof({ types: [['cpu', 'nanoseconds']], samples, timeMs, duration: STEP * 1e6 }) });
+      series.push({
+        labels: { __name__: 'process_cpu', service_name: service, version, pod: `${service}-${pod}` },
+        profile: pprof({ types: [['cpu', 'nanoseconds']], samples, timeMs, duration: STEP * 1e6 }),
+      });
     }
   }
   return series;
@@ -43,9 +65,19 @@ function heaps(now, random) {
   for (let timeMs = now - 30 * HOUR; timeMs < now; timeMs += STEP) {
     for (let pod = 1; pod <= 6; pod++) {
       const age = ((timeMs - now) / HOUR + 36 + 2 * pod) % 12;
-      const stacks = [[`${own('sessions.(*Handler).Login')};${LEAKING}`, pod < 6 ? 1 + 38 * age : 1], [own('sessions.(*Handler).Read', 'render.Page'), 40 + 20 * random()], ['bufio.NewReaderSize', 20 + 5 * random()]];
-      const samples = stacks.map(([path, mib]) => ({ stack: `${SERVE};${path}`.split(';'), values: [Math.round(mib * MIB)] }));
-      series.push({ labels: { __name__: 'memory', service_name: 'sessions', version: '1.4.2', pod: `sessions-${pod}` }, profile: pprof({ types: [['inuse_space', 'bytes']], samples, timeMs, duration: 0, period: 1 << 19 }) });
+      const stacks = [
+        [`${own('sessions.(*Handler).Login')};${LEAKING}`, pod < 6 ? 1 + 38 * age : 1],
+        [own('sessions.(*Handler).Read', 'render.Page'), 40 + 20 * random()],
+        ['bufio.NewReaderSize', 20 + 5 * random()],
+      ];
+      const samples = stacks.map(([path, mib]) => ({
+        stack: `${SERVE};${path}`.split(';'),
+        values: [Math.round(mib * MIB)],
+      }));
+      series.push({
+        labels: { __name__: 'memory', service_name: 'sessions', version: '1.4.2', pod: `sessions-${pod}` },
+        profile: pprof({ types: [['inuse_space', 'bytes']], samples, timeMs, duration: 0, period: 1 << 19 }),
+      });
     }
   }
   return series;
@@ -55,7 +87,9 @@ function heaps(now, random) {
 export async function seedFindings(url, seededAt) {
   const [now, random] = [Math.floor(seededAt / STEP) * STEP, generator(1)];
   const all = [
-    ...cpu('checkout', 4, now, random, (_, ago) => (ago > 3 ? ['1.41.0', [[SLOWER, 0.08]]] : ['1.42.0', [[SLOWER, 0.16]]])),
+    ...cpu('checkout', 4, now, random, (_, ago) =>
+      ago > 3 ? ['1.41.0', [[SLOWER, 0.08]]] : ['1.42.0', [[SLOWER, 0.16]]],
+    ),
     ...cpu('search', 5, now, random, (pod, ago) => ['2.7.1', [[ODD, pod === 3 && ago <= 3 ? 0.5 : 0.01]]]),
     ...cpu('gateway', 3, now, random, () => ['5.0.3', [[`${WASTEFUL};regexp.MustCompile;regexp.compile`, 0.07]]]),
     ...cpu('catalog', 3, now, random, (_, ago) => [ago > 4 ? '0.9.0' : '0.10.0', []]),

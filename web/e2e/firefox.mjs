@@ -18,8 +18,11 @@ export function fillByKeys(page) {
 export async function takeDownload() {
   const folder = process.env.FIREFOX_DOWNLOADS;
   // Firefox creates an empty file, writes a `.part` file beside it, and then renames that.
-  const isComplete = (name) => !name.endsWith('.part') && statSync(join(folder, name), { throwIfNoEntry: false })?.size > 0;
-  await expect.poll(() => readdirSync(folder).map(isComplete), { message: 'Firefox has saved one file' }).toEqual([true]);
+  const isComplete = (name) =>
+    !name.endsWith('.part') && statSync(join(folder, name), { throwIfNoEntry: false })?.size > 0;
+  await expect
+    .poll(() => readdirSync(folder).map(isComplete), { message: 'Firefox has saved one file' })
+    .toEqual([true]);
   const [name] = readdirSync(folder);
   const bytes = readFileSync(join(folder, name));
   rmSync(join(folder, name));

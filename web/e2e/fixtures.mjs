@@ -14,14 +14,19 @@ export { expect };
 /** Options of a fixture that starts a server once for all tests of a worker. After a failure, Playwright starts a new worker and so a new server. */
 export const PER_WORKER = { scope: 'worker', timeout: 3 * STEP_TIMEOUT_MS };
 /** Seeding exceeds the default rate limit. On a slow machine, its oldest profiles also become too old while it runs. */
-const FAST_PUSHES = ['--distributor.ingestion-rate-limit-mb=1000', '--distributor.ingestion-burst-size-mb=2000', '--validation.reject-older-than=0'];
+const FAST_PUSHES = [
+  '--distributor.ingestion-rate-limit-mb=1000',
+  '--distributor.ingestion-burst-size-mb=2000',
+  '--validation.reject-older-than=0',
+];
 
 /** The address of a server's web UI. With DIST=1, the UI comes from `web/dist` instead of the binary. */
 export const uiOf = (url) => (process.env.DIST ? front(url) : url);
 
 /** Skips the running test, and adds it to the summary of skips that `make test` prints (scripts/lib/skips.py). */
 export function skipWithoutSharedData(reason) {
-  if (process.env.FLAMELAKE_SKIPS) appendFileSync(process.env.FLAMELAKE_SKIPS, `shared\t${base.info().titlePath.join(' ')}\t${reason}\n`);
+  if (process.env.FLAMELAKE_SKIPS)
+    appendFileSync(process.env.FLAMELAKE_SKIPS, `shared\t${base.info().titlePath.join(' ')}\t${reason}\n`);
   base.skip(true, reason);
 }
 
@@ -42,7 +47,10 @@ export const test = base.extend({
   /** How many services with a single profile the server has besides the shop. */
   extraServices: [200, { scope: 'worker', option: true }],
 
-  server: [({ extraServices }, use) => provideServer((url, now) => seed(url, { now, services: extraServices }), use), PER_WORKER],
+  server: [
+    ({ extraServices }, use) => provideServer((url, now) => seed(url, { now, services: extraServices }), use),
+    PER_WORKER,
+  ],
 
   baseURL: ({ server }, use) => use(server.ui),
 
@@ -64,9 +72,16 @@ export const test = base.extend({
       const page = await context.newPage();
       if (isFirefox(page)) fillByKeys(page);
       page.on('pageerror', (error) => problems.push(`error: ${error.message}`));
-      page.on('console', (message) => message.type() === 'error' && !/status of (4|5)\d\d/.test(message.text()) && problems.push(`console: ${message.text()}`));
+      page.on(
+        'console',
+        (message) =>
+          message.type() === 'error' &&
+          !/status of (4|5)\d\d/.test(message.text()) &&
+          problems.push(`console: ${message.text()}`),
+      );
       page.on('request', (request) => {
-        if (!request.url().startsWith(at) && !/^(data|blob):/.test(request.url())) problems.push(`request to ${request.url()}`);
+        if (!request.url().startsWith(at) && !/^(data|blob):/.test(request.url()))
+          problems.push(`request to ${request.url()}`);
       });
       // With `null`, the test sets up its routes first and then navigates.
       if (query !== null) await page.goto(`${at}/${query ? `?${query}` : ''}`);

@@ -17,10 +17,16 @@ export const lastMinutes = ({ seededAt }, minutes) => ({ from: seededAt - minute
 export const toQuery = (parameters) => new URLSearchParams(parameters).toString();
 
 /** Cores of each function, by version. */
-const LOAD = { '1.9.0': { parse: 0.2, render: 0.1, collect: 0.05 }, '2.0.0': { parse: 0.2, render: 0.1, collect: 0.05, price: 0.25 } };
+const LOAD = {
+  '1.9.0': { parse: 0.2, render: 0.1, collect: 0.05 },
+  '2.0.0': { parse: 0.2, render: 0.1, collect: 0.05, price: 0.25 },
+};
 
 function cpu(timeMs, cores) {
-  const samples = Object.entries(cores).map(([name, each]) => ({ stack: ['main.serve', `acme/${name}.Run`], values: [Math.round(each * EVERY_S * 1e9)] }));
+  const samples = Object.entries(cores).map(([name, each]) => ({
+    stack: ['main.serve', `acme/${name}.Run`],
+    values: [Math.round(each * EVERY_S * 1e9)],
+  }));
   return pprof({ types: [['cpu', 'nanoseconds']], samples, timeMs, duration: EVERY_S * 1e9 });
 }
 
@@ -34,20 +40,39 @@ async function seed(url, now) {
     const series = Array.from({ length: 5 }, (_, pod) => {
       const factor = spike * (pod === 3 ? 2 : 1);
       const cores = Object.fromEntries(Object.entries(LOAD[version]).map(([name, each]) => [name, each * factor]));
-      return { labels: { __name__: 'process_cpu', service_name: SERVICE, pod: `api-${pod}`, version }, profile: cpu(time, cores) };
+      return {
+        labels: { __name__: 'process_cpu', service_name: SERVICE, pod: `api-${pod}`, version },
+        profile: cpu(time, cores),
+      };
     });
-    series.push({ labels: { __name__: 'process_cpu', service_name: KNOWN }, profile: cpu(time, { half: 0.5, quarter: 0.25 }) });
+    series.push({
+      labels: { __name__: 'process_cpu', service_name: KNOWN },
+      profile: cpu(time, { half: 0.5, quarter: 0.25 }),
+    });
     if (ago % 60 === 0) {
-      const heap = [{ stack: ['main.serve', 'acme/cache.Put'], values: [48 * 2 ** 20] }, { stack: ['main.serve', 'acme/buffer.Grow'], values: [16 * 2 ** 20] }];
-      series.push({ labels: { __name__: 'memory', service_name: KNOWN }, profile: pprof({ types: [['inuse_space', 'bytes']], samples: heap, timeMs: time, period: 524288 }) });
+      const heap = [
+        { stack: ['main.serve', 'acme/cache.Put'], values: [48 * 2 ** 20] },
+        { stack: ['main.serve', 'acme/buffer.Grow'], values: [16 * 2 ** 20] },
+      ];
+      series.push({
+        labels: { __name__: 'memory', service_name: KNOWN },
+        profile: pprof({ types: [['inuse_space', 'bytes']], samples: heap, timeMs: time, period: 524288 }),
+      });
     }
     jobs.push(series);
   }
-  await Promise.all([0, 1, 2, 3].map(async (from) => { for (let i = from; i < jobs.length; i += 4) await push(url, '', jobs[i]); }));
+  await Promise.all(
+    [0, 1, 2, 3].map(async (from) => {
+      for (let i = from; i < jobs.length; i += 4) await push(url, '', jobs[i]);
+    }),
+  );
   await fetch(`${url}/adhocprofiles.v1.AdHocProfileService/Upload`, {
     method: 'POST',
     headers: { 'content-type': 'application/json', 'X-Requested-With': 'XMLHttpRequest' },
-    body: JSON.stringify({ name: 'from-a-colleague.folded', profile: Buffer.from('main;slow 9\nmain;fast 1\n').toString('base64') }),
+    body: JSON.stringify({
+      name: 'from-a-colleague.folded',
+      profile: Buffer.from('main;slow 9\nmain;fast 1\n').toString('base64'),
+    }),
   });
 }
 

@@ -10,12 +10,18 @@ export const LARGE = `view=files&nodes=${NODES}&pane=flame`;
 /** Uploads the profile in a page that shows `LARGE`, and waits until all of it is there. */
 export async function uploadLarge(page) {
   await openUpload(page);
-  await page.locator('input[type=file]').setInputFiles({ name: 'large.pb', mimeType: 'application/octet-stream', buffer: Buffer.from(largeProfile(NODES)) });
+  await page.locator('input[type=file]').setInputFiles({
+    name: 'large.pb',
+    mimeType: 'application/octet-stream',
+    buffer: Buffer.from(largeProfile(NODES)),
+  });
   await page.getByRole('button', { name: 'Upload', exact: true }).click();
   await page.waitForURL(/file=/);
   await page.locator('.flame-scroll canvas').first().waitFor();
   await page.getByRole('button', { name: 'Display' }).click();
-  const nodes = Number((await page.getByText(/nodes shown/).innerText()).replace(/nodes shown.*/, '').replace(/\D/g, ''));
+  const nodes = Number(
+    (await page.getByText(/nodes shown/).innerText()).replace(/nodes shown.*/, '').replace(/\D/g, ''),
+  );
   await page.keyboard.press('Escape');
   assert.ok(nodes > NODES * 0.95, `${nodes} nodes`);
 }

@@ -19,10 +19,12 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.mi
 /** The parameters in the page's address. */
 export const state = (page) => new URL(page.url()).searchParams;
 export const graph = (page) => page.locator('.flame-scroll canvas').first();
-export const functionNames = async (page) => (await page.locator('.table-row [data-name]').evaluateAll((all) => all.map((each) => each.dataset.name))).sort();
+export const functionNames = async (page) =>
+  (await page.locator('.table-row [data-name]').evaluateAll((all) => all.map((each) => each.dataset.name))).sort();
 
 /** Waits until the callbacks that the page has scheduled for its next frame have run. */
-export const nextFrame = (page) => page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+export const nextFrame = (page) =>
+  page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
 
 /**
  * Waits until the page shows the results for its current address, including an element that matches `selector`.
@@ -34,11 +36,21 @@ export async function settled(page, selector = 'main') {
   const isSettled = async (selector) => {
     for (let frame = 0; frame < 3; frame++) {
       await new Promise((done) => requestAnimationFrame(done));
-      if (!document.querySelector('main[aria-busy=false]') || document.querySelector('.stale, .skeleton') || !document.querySelector(selector)) return false;
+      if (
+        !document.querySelector('main[aria-busy=false]') ||
+        document.querySelector('.stale, .skeleton') ||
+        !document.querySelector(selector)
+      )
+        return false;
     }
     return true;
   };
-  await expect.poll(() => page.evaluate(isSettled, selector), { message: `the page has loaded and shows ${selector}`, intervals: [50] }).toBe(true);
+  await expect
+    .poll(() => page.evaluate(isSettled, selector), {
+      message: `the page has loaded and shows ${selector}`,
+      intervals: [50],
+    })
+    .toBe(true);
 }
 
 /** Waits until the page shows the flame graph for its current address. */
@@ -80,7 +92,12 @@ export async function expectAccessible(page, name, options = {}) {
   // Outdated results are dimmed, which would count as low contrast.
   await settled(page);
   await page.evaluate(AXE);
-  const { violations } = await page.evaluate((options) => window.axe.run(document, { resultTypes: ['violations'], ...options }), options);
+  const { violations } = await page.evaluate(
+    (options) => window.axe.run(document, { resultTypes: ['violations'], ...options }),
+    options,
+  );
   const serious = violations.filter((each) => each.impact === 'serious' || each.impact === 'critical');
-  expect(serious.map((each) => `${name}: ${each.id}: ${each.nodes.map((node) => node.html.slice(0, 140)).join(' | ')}`)).toEqual([]);
+  expect(
+    serious.map((each) => `${name}: ${each.id}: ${each.nodes.map((node) => node.html.slice(0, 140)).join(' | ')}`),
+  ).toEqual([]);
 }

@@ -19,19 +19,61 @@ const versions = 'left.filter=version%3D%222.3.1%22&right.filter=version%3D%222.
 
 export const SHOTS = [
   { name: 'findings-light', scheme: 'light', query: 'from=now-6h', height: 610, hasFindings: true },
-  { name: 'leak-dark', scheme: 'dark', query: '', height: 720, hasFindings: true, before: async (page) => { await page.getByRole('link', { name: /^sessions/ }).click(); await page.locator('.flame-scroll canvas').first().waitFor(); } },
-  { name: 'overview-light', scheme: 'light', query: 'service=checkout&view=overview&from=now-13m', height: 720, hasIncidents: true },
-  { name: 'trace-dark', scheme: 'dark', query: `find=${readRecording().requests.computing.trace}`, height: 390, hasIncidents: true },
+  {
+    name: 'leak-dark',
+    scheme: 'dark',
+    query: '',
+    height: 720,
+    hasFindings: true,
+    before: async (page) => {
+      await page.getByRole('link', { name: /^sessions/ }).click();
+      await page.locator('.flame-scroll canvas').first().waitFor();
+    },
+  },
+  {
+    name: 'overview-light',
+    scheme: 'light',
+    query: 'service=checkout&view=overview&from=now-13m',
+    height: 720,
+    hasIncidents: true,
+  },
+  {
+    name: 'trace-dark',
+    scheme: 'dark',
+    query: `find=${readRecording().requests.computing.trace}`,
+    height: 390,
+    hasIncidents: true,
+  },
   { name: 'call-graph-light', scheme: 'light', query: 'service=catalog&pane=calls', height: 720, hasIncidents: true },
-  { name: 'labels-dark', scheme: 'dark', query: base, before: async (page) => { await page.keyboard.press('v'); await page.getByRole('region', { name: 'region' }).getByRole('listitem').nth(1).waitFor(); } },
+  {
+    name: 'labels-dark',
+    scheme: 'dark',
+    query: base,
+    before: async (page) => {
+      await page.keyboard.press('v');
+      await page.getByRole('region', { name: 'region' }).getByRole('listitem').nth(1).waitFor();
+    },
+  },
   { name: 'explore-light', scheme: 'light', query: base },
   { name: 'explore-dark', scheme: 'dark', query: `${base}&group=version` },
   { name: 'search-dark', scheme: 'dark', query: `${base}&search=json&pane=flame` },
   { name: 'sandwich-light', scheme: 'light', query: `${base}&pane=sandwich&func=runtime.mallocgc` },
   { name: 'diff-light', scheme: 'light', query: `${base}&view=compare&${versions}` },
-  { name: 'changes-light', scheme: 'light', query: `${base}&view=compare&${versions}&pane=changes&from=now-30m&until=now-25m&func=regexp.(*machine).backtrack` },
+  {
+    name: 'changes-light',
+    scheme: 'light',
+    query: `${base}&view=compare&${versions}&pane=changes&from=now-30m&until=now-25m&func=regexp.(*machine).backtrack`,
+  },
   { name: 'heatmap-light', scheme: 'light', query: `${base}&view=heatmap` },
-  { name: 'spans-dark', scheme: 'dark', query: `${base}&view=spans`, height: 700, before: async (page) => { for (const i of [0, 2, 4]) await page.locator('.exemplars tbody tr').nth(i).click(); } },
+  {
+    name: 'spans-dark',
+    scheme: 'dark',
+    query: `${base}&view=spans`,
+    height: 700,
+    before: async (page) => {
+      for (const i of [0, 2, 4]) await page.locator('.exemplars tbody tr').nth(i).click();
+    },
+  },
   { name: 'functions-light', scheme: 'light', query: 'view=functions&find=regexp&func=regexp.(*machine).backtrack' },
   { name: 'over-time-light', scheme: 'light', query: `${base}&pane=trend` },
   { name: 'phone-light', scheme: 'light', query: base, width: 360, height: 780 },
@@ -57,12 +99,19 @@ if (browser) {
     if (hasIncidents) incidents ??= await startIncidents();
     const own = hasFindings ? fleet : hasIncidents && incidents;
     const at = !own ? url : url === server ? own.url : await front(own.url);
-    const page = await browser.newPage({ viewport: { width, height }, colorScheme: scheme, deviceScaleFactor: width < 500 ? 2 : 1 });
+    const page = await browser.newPage({
+      viewport: { width, height },
+      colorScheme: scheme,
+      deviceScaleFactor: width < 500 ? 2 : 1,
+    });
     page.on('console', (message) => message.type() === 'error' && console.log(name, message.text()));
     page.on('pageerror', (error) => console.log(name, error.message));
     await page.goto(`${at}/?${query}`);
     await page.waitForLoadState('networkidle');
-    await page.locator('main[aria-busy=false]').filter({ hasNot: page.locator('.skeleton') }).waitFor();
+    await page
+      .locator('main[aria-busy=false]')
+      .filter({ hasNot: page.locator('.skeleton') })
+      .waitFor();
     await before?.(page);
     await page.locator('main[aria-busy=false]').waitFor();
     await page.waitForFunction(() => !document.querySelector('[aria-busy=true], .stale'));

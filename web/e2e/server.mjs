@@ -17,7 +17,9 @@ const LOG_TAIL_CHARS = 8_000;
 export async function freePort() {
   for (let port = 10_000 + (process.pid % 1_000) * 22; port < 32_000; port++) {
     const held = createSocket('udp4');
-    const free = await new Promise((done) => held.once('error', () => done(false)).bind({ port, address: '127.0.0.1' }, () => done(true)));
+    const free = await new Promise((done) =>
+      held.once('error', () => done(false)).bind({ port, address: '127.0.0.1' }, () => done(true)),
+    );
     if (free && (await takes(port))) {
       held.unref();
       return port;
@@ -30,7 +32,9 @@ export async function freePort() {
 /** Whether a server could listen there. */
 function takes(port) {
   const probe = createServer();
-  return new Promise((done) => probe.once('error', () => done(false)).listen(port, '127.0.0.1', () => probe.close(() => done(true))));
+  return new Promise((done) =>
+    probe.once('error', () => done(false)).listen(port, '127.0.0.1', () => probe.close(() => done(true))),
+  );
 }
 
 /** The path of the server's binary, which is also the command line client. */
@@ -41,7 +45,11 @@ export function binary() {
 
 /** Generates a token, and its line for the tokens file. */
 export function generateToken(tenants, rights) {
-  const [token, line] = execFileSync(binary(), ['token', '--for', tenants, '--right', rights, '--name', 'e2e'], { encoding: 'utf8' }).trim().split('\n');
+  const [token, line] = execFileSync(binary(), ['token', '--for', tenants, '--right', rights, '--name', 'e2e'], {
+    encoding: 'utf8',
+  })
+    .trim()
+    .split('\n');
   return { token, line };
 }
 
@@ -50,7 +58,8 @@ async function launch(url, folder, flags) {
   const child = spawn(binary(), flags, { cwd: folder, stdio: ['ignore', 'pipe', 'pipe'] });
   await once(child, 'spawn');
   let log = '';
-  for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => (log = (log + data).slice(-LOG_TAIL_CHARS)));
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (data) => (log = (log + data).slice(-LOG_TAIL_CHARS)));
   const closed = once(child, 'close');
   const kill = () => child.kill('SIGKILL');
   process.on('exit', kill);
@@ -60,7 +69,12 @@ async function launch(url, folder, flags) {
     await closed;
   };
   const deadline = Date.now() + STEP_TIMEOUT_MS;
-  while (!(await fetch(`${url}/ready`).then((answer) => answer.ok, () => false))) {
+  while (
+    !(await fetch(`${url}/ready`).then(
+      (answer) => answer.ok,
+      () => false,
+    ))
+  ) {
     if (Date.now() > deadline || child.exitCode !== null) {
       await end();
       throw new Error(`the server did not become ready:\n${log}`);
@@ -75,7 +89,12 @@ export async function startServer({ port, flags = [], files = {} } = {}) {
   port ??= await freePort();
   const folder = mkdtempSync(join(tmpdir(), 'flamelake-e2e-'));
   for (const [name, content] of Object.entries(files)) writeFileSync(join(folder, name), content);
-  const common = ['--target=all', '--server.http-listen-address=127.0.0.1', `--server.http-listen-port=${port}`, `--storage.filesystem.dir=${join(folder, 'data')}`];
+  const common = [
+    '--target=all',
+    '--server.http-listen-address=127.0.0.1',
+    `--server.http-listen-port=${port}`,
+    `--storage.filesystem.dir=${join(folder, 'data')}`,
+  ];
   const url = `http://127.0.0.1:${port}`;
   const remove = () => rmSync(folder, { recursive: true, force: true });
   const start = () =>
@@ -93,7 +112,11 @@ export async function startServer({ port, flags = [], files = {} } = {}) {
 
 /** Starts `flamelake demo` with `folder` for its temporary files. */
 export async function startDemo(folder = tmpdir()) {
-  const child = spawn(binary(), ['demo', '--no-browser'], { cwd: folder, env: { ...process.env, TMPDIR: folder }, stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(binary(), ['demo', '--no-browser'], {
+    cwd: folder,
+    env: { ...process.env, TMPDIR: folder },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const closed = once(child, 'exit');
   process.on('exit', () => child.kill());
   for await (const line of createInterface(child.stdout)) {

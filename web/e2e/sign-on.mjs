@@ -12,16 +12,51 @@ import { binary } from './server.mjs';
 export function createCertificates(folder) {
   const create = (name, ...more) => {
     const files = ['-keyout', `${name}.key`, '-out', `${name}.crt`];
-    execFileSync('openssl', ['req', '-x509', '-newkey', 'ec', '-pkeyopt', 'ec_paramgen_curve:P-256', '-nodes', '-days', '2', '-subj', `/CN=${name}`, ...files, ...more], { cwd: folder, stdio: 'pipe' });
+    execFileSync(
+      'openssl',
+      [
+        'req',
+        '-x509',
+        '-newkey',
+        'ec',
+        '-pkeyopt',
+        'ec_paramgen_curve:P-256',
+        '-nodes',
+        '-days',
+        '2',
+        '-subj',
+        `/CN=${name}`,
+        ...files,
+        ...more,
+      ],
+      { cwd: folder, stdio: 'pipe' },
+    );
   };
   create('ca');
-  create('provider', '-CA', 'ca.crt', '-CAkey', 'ca.key', '-addext', 'basicConstraints=CA:FALSE', '-addext', 'subjectAltName=DNS:localhost,IP:127.0.0.1');
+  create(
+    'provider',
+    '-CA',
+    'ca.crt',
+    '-CAkey',
+    'ca.key',
+    '-addext',
+    'basicConstraints=CA:FALSE',
+    '-addext',
+    'subjectAltName=DNS:localhost,IP:127.0.0.1',
+  );
   return { ca: join(folder, 'ca.crt'), certificate: join(folder, 'provider.crt'), key: join(folder, 'provider.key') };
 }
 
 /** Pushes a profile of the service `vault`, with the function `guarded`, to the tenant `team-a`. */
 export async function pushGuardedProfile(server, token) {
-  const profile = pprof({ types: [['samples', 'count'], ['cpu', 'nanoseconds']], samples: [{ stack: ['main', 'guarded'], values: [5, 5e7] }], timeMs: Date.now() - 60_000 });
+  const profile = pprof({
+    types: [
+      ['samples', 'count'],
+      ['cpu', 'nanoseconds'],
+    ],
+    samples: [{ stack: ['main', 'guarded'], values: [5, 5e7] }],
+    timeMs: Date.now() - 60_000,
+  });
   await push(server.url, 'team-a', [{ labels: { __name__: 'process_cpu', service_name: 'vault' }, profile }], token);
 }
 
@@ -36,7 +71,17 @@ export async function startSignIn(context, server, search = 'guarded') {
 
 /** The status of an RPC that the page sends for a tenant. */
 export const statusOf = (page, path, tenant = 'team-a') =>
-  page.evaluate(async ([path, tenant]) => (await fetch(path, { method: 'POST', headers: { 'content-type': 'application/json', 'X-Scope-OrgID': tenant }, body: '{}' })).status, [path, tenant]);
+  page.evaluate(
+    async ([path, tenant]) =>
+      (
+        await fetch(path, {
+          method: 'POST',
+          headers: { 'content-type': 'application/json', 'X-Scope-OrgID': tenant },
+          body: '{}',
+        })
+      ).status,
+    [path, tenant],
+  );
 
 /** Runs `flamelake login` with a page that is signed in at the provider. Checks that commands work until the session is deleted. */
 export async function expectCommandLineSignIn(page, server) {

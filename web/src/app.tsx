@@ -121,45 +121,77 @@ export function App() {
   const isUnread = obstacle !== null;
   // An address without a service lists them all, and the chosen one opens in the view of the address.
   const isOneService = state.service !== '' && state.service !== ALL;
-  const isList = state.view === 'services' || (state.view === 'overview' && !isOneService) || (!state.service && state.view !== 'functions' && !isStandalone);
-  const known = useQuery('services', isStandalone || isUnread ? null : `services|${span}`, (signal, progress) => services(range, { tenant: state.tenant, signal, progress }));
-  const serviceOptions = useMemo(() => (known.data && known.data.length > 1 ? [ALL, ...known.data] : (known.data ?? NO_NAMES)), [known.data]);
+  const isList =
+    state.view === 'services' ||
+    (state.view === 'overview' && !isOneService) ||
+    (!state.service && state.view !== 'functions' && !isStandalone);
+  const known = useQuery('services', isStandalone || isUnread ? null : `services|${span}`, (signal, progress) =>
+    services(range, { tenant: state.tenant, signal, progress }),
+  );
+  const serviceOptions = useMemo(
+    () => (known.data && known.data.length > 1 ? [ALL, ...known.data] : (known.data ?? NO_NAMES)),
+    [known.data],
+  );
   // A service or a function may have an id as a part of its name.
-  const pasted = (isList || state.view === 'functions') && !known.data?.some((name) => name.includes(state.find.trim())) && !/[.:_]\w/.test(state.find.replace(/(trace|span)_id/gi, '')) ? requestIn(state.find) : '';
+  const pasted =
+    (isList || state.view === 'functions') &&
+    !known.data?.some((name) => name.includes(state.find.trim())) &&
+    !/[.:_]\w/.test(state.find.replace(/(trace|span)_id/gi, ''))
+      ? requestIn(state.find)
+      : '';
   const request = pasted || (state.service ? '' : requestIn(state.span || state.trace));
   const isFleet = isList || state.view === 'functions';
   const kindsSelector = selector(isFleet ? ALL : state.service, '');
-  const types = useQuery('profile types', isStandalone || isUnread ? null : `kinds|${span}|${kindsSelector}`, async (signal) => {
-    const kinds = await kindsOf(kindsSelector, range, { tenant: state.tenant, signal });
-    return { selector: kindsSelector, kinds, ids: kinds.flatMap((kind) => kind.types) };
-  });
+  const types = useQuery(
+    'profile types',
+    isStandalone || isUnread ? null : `kinds|${span}|${kindsSelector}`,
+    async (signal) => {
+      const kinds = await kindsOf(kindsSelector, range, { tenant: state.tenant, signal });
+      return { selector: kindsSelector, kinds, ids: kinds.flatMap((kind) => kind.types) };
+    },
+  );
   // While the range changes, the kinds of the previous range stay, and so does the result that is shown.
-  const kinds = types.data?.selector === kindsSelector ? types.data.kinds : types.error || types.cancelled ? NO_KINDS : null;
+  const kinds =
+    types.data?.selector === kindsSelector ? types.data.kinds : types.error || types.cancelled ? NO_KINDS : null;
   const ids = types.stale ? undefined : types.data?.ids;
-  const ever = useQuery('the state of the server', known.data?.length === 0 ? `stats|${span}` : null, (signal) => stats({ tenant: state.tenant, signal }));
+  const ever = useQuery('the state of the server', known.data?.length === 0 ? `stats|${span}` : null, (signal) =>
+    stats({ tenant: state.tenant, signal }),
+  );
 
   const longest = useQuery('', `limits|${state.tenant}`, (signal) => longestRange({ tenant: state.tenant, signal }));
 
   const recent = useRefusals(state.tenant, now, known.data !== undefined);
   const refusals = useMemo(() => ({ recent, show: () => setDialog('refusals') }), [recent]);
 
-  const findings = useFindingsOf(state.tenant, isList && !isUnread ? (state.findings === 'all' ? 'all' : 'open') : null);
+  const findings = useFindingsOf(
+    state.tenant,
+    isList && !isUnread ? (state.findings === 'all' ? 'all' : 'open') : null,
+  );
   const isQuiet = findings.error !== null || findings.cancelled || (!findings.stale && findings.data?.total === 0);
 
   // Of one service there is nothing to choose, unless it has findings.
   useEffect(() => {
-    if (!state.service && !pasted && state.view === 'explore' && known.data?.length === 1 && !known.stale && isQuiet) update({ service: known.data[0] }, 'replace');
+    if (!state.service && !pasted && state.view === 'explore' && known.data?.length === 1 && !known.stale && isQuiet)
+      update({ service: known.data[0] }, 'replace');
   }, [known.data, known.stale, isQuiet, pasted, state.service, state.view, update]);
   useEffect(() => {
     if (isFleet || !ids?.length || ids.includes(state.type)) return;
     // A link may name the type as another profiler does, or by the name of its kind.
-    const type = state.type ? (kinds?.find(({ name }) => name === state.type)?.id ?? closestType(ids, state.type)) : preferredType(ids);
+    const type = state.type
+      ? (kinds?.find(({ name }) => name === state.type)?.id ?? closestType(ids, state.type))
+      : preferredType(ids);
     if (type) update({ type }, 'replace');
   }, [ids, kinds, state.type, isFleet, update]);
 
   const share = useCallback(() => {
     const link = `${location.origin}${location.pathname}${fixedLink(state, now)}`;
-    void copy(link).then(() => notify(isStandalone || isUnread ? 'Link copied' : `Link copied. It always shows ${dateTime(range.start).slice(0, 16)} to ${localTime(range.end, 1e12)} ${zoneName(range.end)}`));
+    void copy(link).then(() =>
+      notify(
+        isStandalone || isUnread
+          ? 'Link copied'
+          : `Link copied. It always shows ${dateTime(range.start).slice(0, 16)} to ${localTime(range.end, 1e12)} ${zoneName(range.end)}`,
+      ),
+    );
   }, [notify, state, now, range, isStandalone, isUnread]);
   const show = (view: View, byHand = false) => {
     if (view === 'overview' && !isOneService) return notify('Choose a service to see its overview');
@@ -168,11 +200,24 @@ export function App() {
     if (lacksService && known.data?.length === 0) notify('There are no profiles in this range to show');
     // Such a view begins with all services, unless there is only one.
     const service = names.length === 1 ? { service: names[0] } : { service: ALL, group: 'service_name' };
-    update({ view, focus: '', ...(isList || view === 'services' ? { find: '' } : {}), ...(lacksService && known.data?.length !== 0 ? service : {}) });
+    update({
+      view,
+      focus: '',
+      ...(isList || view === 'services' ? { find: '' } : {}),
+      ...(lacksService && known.data?.length !== 0 ? service : {}),
+    });
     // Who clicked goes on to type; who pressed a key may press the next one.
     if (byHand && view === 'functions') requestAnimationFrame(() => document.getElementById('search')?.focus());
   };
-  useShortcuts({ show, refresh, share, toggleTheme, help: () => setDialog('help'), upload: () => setDialog('upload'), cancel: cancelAll });
+  useShortcuts({
+    show,
+    refresh,
+    share,
+    toggleTheme,
+    help: () => setDialog('help'),
+    upload: () => setDialog('upload'),
+    cancel: cancelAll,
+  });
   const dropping = useDrop((files) => {
     setDropped(files);
     setDialog('upload');
@@ -182,26 +227,59 @@ export function App() {
     document.title = [isFleet ? '' : serviceLabel(state.service), 'Flamelake'].filter(Boolean).join(' · ');
   }, [state.service, isFleet]);
 
-  const page = useMemo<Page>(() => ({ state, update, now, kinds, refresh, notify }), [state, update, now, kinds, refresh, notify]);
+  const page = useMemo<Page>(
+    () => ({ state, update, now, kinds, refresh, notify }),
+    [state, update, now, kinds, refresh, notify],
+  );
   const empty = known.data?.length === 0 && !known.loading && !state.service;
   // Without a type there is nothing that a view could ask.
-  const lacks = !isFleet && state.view !== 'compare' && state.view !== 'overview' && state.type !== '' && ids !== undefined && ids.length > 0 && !ids.includes(state.type);
+  const lacks =
+    !isFleet &&
+    state.view !== 'compare' &&
+    state.view !== 'overview' &&
+    state.type !== '' &&
+    ids !== undefined &&
+    ids.length > 0 &&
+    !ids.includes(state.type);
   const bare = !isFleet && state.service !== '' && state.type === '' && ids?.length === 0;
-  const newest = useQuery('the newest profile', bare && longest.data !== undefined ? `newest|${span}|${state.service}` : null, (signal) => newestOf(state.service, now, longest.data ?? NO_LIMIT, { tenant: state.tenant, signal }));
-  const goTo = (time: number | undefined) => (time ? { text: 'Show the newest', run: () => update(hourOf(time, now)) } : undefined);
+  const newest = useQuery(
+    'the newest profile',
+    bare && longest.data !== undefined ? `newest|${span}|${state.service}` : null,
+    (signal) => newestOf(state.service, now, longest.data ?? NO_LIMIT, { tenant: state.tenant, signal }),
+  );
+  const goTo = (time: number | undefined) =>
+    time ? { text: 'Show the newest', run: () => update(hourOf(time, now)) } : undefined;
   const current = isList || state.view === 'finding' ? 'services' : state.view;
   const refused = known.error && barred(known.code, known.error);
-  const spans = useQuery('', isFleet || isStandalone || isUnread || state.service === ALL || !ids?.includes(state.type) ? null : `has spans|${state.tenant}|${state.service}|${state.type}`, async (signal) => {
-    const slots = await heatmap({ type: state.type, selector: kindsSelector, start: range.end - SPANS_SECONDS * 1000, end: range.end }, SPANS_SECONDS, true, { tenant: state.tenant, signal });
-    return slots.some(({ counts }) => counts.some(Boolean));
-  });
-  const isOnTop = (view: View) => view === current || !RARE_VIEWS.includes(view) || (view === 'spans' && !isFleet && spans.data === true);
+  const spans = useQuery(
+    '',
+    isFleet || isStandalone || isUnread || state.service === ALL || !ids?.includes(state.type)
+      ? null
+      : `has spans|${state.tenant}|${state.service}|${state.type}`,
+    async (signal) => {
+      const slots = await heatmap(
+        { type: state.type, selector: kindsSelector, start: range.end - SPANS_SECONDS * 1000, end: range.end },
+        SPANS_SECONDS,
+        true,
+        { tenant: state.tenant, signal },
+      );
+      return slots.some(({ counts }) => counts.some(Boolean));
+    },
+  );
+  const isOnTop = (view: View) =>
+    view === current || !RARE_VIEWS.includes(view) || (view === 'spans' && !isFleet && spans.data === true);
   const views = VIEWS.filter(({ value }) => value !== 'overview' || isOneService);
   const settings = useQuery('', state.tenant.includes('|') ? null : `settings|${state.tenant}`, async (signal) => {
-    const { settings: all = [] } = await rpc<{ settings?: { name: string; value?: string }[] }>('settings.v1.SettingsService/Get', {}, { tenant: state.tenant, signal });
+    const { settings: all = [] } = await rpc<{ settings?: { name: string; value?: string }[] }>(
+      'settings.v1.SettingsService/Get',
+      {},
+      { tenant: state.tenant, signal },
+    );
     return new Map(all.map(({ name, value = '' }) => [name, value]));
   });
-  const [banner, template] = ['banner', TRACE_URL_SETTING].map((name) => (!settings.stale && settings.data?.get(name)) || '');
+  const [banner, template] = ['banner', TRACE_URL_SETTING].map(
+    (name) => (!settings.stale && settings.data?.get(name)) || '',
+  );
   const traceUrl = useMemo(() => ({ template, reload: settings.retry }), [template, settings.retry]);
   const actions = [
     { text: 'Upload files', key: 'u', run: () => setDialog('upload') },
@@ -211,30 +289,70 @@ export function App() {
   const isCompact = state.view === 'compare' && state.controls === 'few' && !isList;
   const content = (
     <>
-      <a className="skip" href="#content">Skip to the profile</a>
+      <a className="skip" href="#content">
+        Skip to the profile
+      </a>
       <header className="top">
-        <a className="brand" href="./" aria-label="Flamelake" onClick={(event) => { event.preventDefault(); update({ ...OF_SERVICE, view: 'services', service: '', search: '', find: '' }); }}>
-          <svg viewBox="0 0 16 16" width="18" height="18" aria-hidden="true"><g fill="currentColor"><rect x="1" y="2" width="14" height="3" rx=".8" /><rect x="1" y="6.5" width="9" height="3" rx=".8" /><rect x="1" y="11" width="5" height="3" rx=".8" /></g></svg>
+        <a
+          className="brand"
+          href="./"
+          aria-label="Flamelake"
+          onClick={(event) => {
+            event.preventDefault();
+            update({ ...OF_SERVICE, view: 'services', service: '', search: '', find: '' });
+          }}
+        >
+          <svg viewBox="0 0 16 16" width="18" height="18" aria-hidden="true">
+            <g fill="currentColor">
+              <rect x="1" y="2" width="14" height="3" rx=".8" />
+              <rect x="1" y="6.5" width="9" height="3" rx=".8" />
+              <rect x="1" y="11" width="5" height="3" rx=".8" />
+            </g>
+          </svg>
           <span>Flamelake</span>
         </a>
         <nav aria-label="Views">
-          {views.map((view) => isOnTop(view.value) && (
-            <button type="button" key={view.value} aria-current={current === view.value ? 'page' : undefined} aria-keyshortcuts={view.key} onClick={(event) => show(view.value, event.detail > 0)}>
-              {view.text}
-            </button>
-          ))}
+          {views.map(
+            (view) =>
+              isOnTop(view.value) && (
+                <button
+                  type="button"
+                  key={view.value}
+                  aria-current={current === view.value ? 'page' : undefined}
+                  aria-keyshortcuts={view.key}
+                  onClick={(event) => show(view.value, event.detail > 0)}
+                >
+                  {view.text}
+                </button>
+              ),
+          )}
           <ViewMenu view={current} views={views.filter(({ value }) => !isOnTop(value))} show={show} actions={actions} />
         </nav>
         <ViewMenu view={current} views={views} show={show} actions={actions} />
         <span className="spacer" />
         <RefusalsMark />
         <Access isAsked={Boolean(refused || barred(longest.code, ''))} />
-        <button type="button" className="button quiet" aria-label="Copy a link to what is shown" aria-keyshortcuts="y" title="Copy link (y)" onClick={share}><Icon name="link" /></button>
+        <button
+          type="button"
+          className="button quiet"
+          aria-label="Copy a link to what is shown"
+          aria-keyshortcuts="y"
+          title="Copy link (y)"
+          onClick={share}
+        >
+          <Icon name="link" />
+        </button>
       </header>
-      {banner && <p className="banner" role="note">{banner}</p>}
+      {banner && (
+        <p className="banner" role="note">
+          {banner}
+        </p>
+      )}
       <IgnoredNotice />
       {isFiles ? (
-        <Suspense fallback={<Loading />}><Files theme={theme} upload={() => setDialog('upload')} barred={barred} /></Suspense>
+        <Suspense fallback={<Loading />}>
+          <Files theme={theme} upload={() => setDialog('upload')} barred={barred} />
+        </Suspense>
       ) : state.view === 'finding' ? (
         <main id="content" className="evidence" aria-busy={busy} tabIndex={-1}>
           <FindingView theme={theme} />
@@ -242,7 +360,14 @@ export function App() {
       ) : state.view === 'usage' ? (
         <main id="content" aria-busy={busy} tabIndex={-1}>
           <h1 className="sr-only">Usage and limits</h1>
-          <Suspense><Usage tenant={state.tenant} month={state.month} chooseMonth={(month) => update({ month })} barred={barred} /></Suspense>
+          <Suspense>
+            <Usage
+              tenant={state.tenant}
+              month={state.month}
+              chooseMonth={(month) => update({ month })}
+              barred={barred}
+            />
+          </Suspense>
         </main>
       ) : isStandalone ? (
         <main id="content" aria-busy={busy} tabIndex={-1}>
@@ -261,41 +386,127 @@ export function App() {
               <FunctionSearch />
             ) : (
               <>
-                <Picker id="service" label="Service" shortcut="p" placeholder="choose" value={state.service} options={serviceOptions} text={serviceLabel} note={() => ''} loading={known.loading} choose={(service) => update({ ...OF_SERVICE, service, ...(service === ALL ? { group: 'service_name', view: state.view === 'overview' ? 'explore' : state.view } : {}) })} />
-                {state.view !== 'overview' && <KindPicker label="Type" kinds={kinds ?? NO_KINDS} value={state.type} loading={types.loading} choose={(type) => update({ type, focus: '', profile: '', span: '', trace: '' })} />}
+                <Picker
+                  id="service"
+                  label="Service"
+                  shortcut="p"
+                  placeholder="choose"
+                  value={state.service}
+                  options={serviceOptions}
+                  text={serviceLabel}
+                  note={() => ''}
+                  loading={known.loading}
+                  choose={(service) =>
+                    update({
+                      ...OF_SERVICE,
+                      service,
+                      ...(service === ALL
+                        ? { group: 'service_name', view: state.view === 'overview' ? 'explore' : state.view }
+                        : {}),
+                    })
+                  }
+                />
+                {state.view !== 'overview' && (
+                  <KindPicker
+                    label="Type"
+                    kinds={kinds ?? NO_KINDS}
+                    value={state.type}
+                    loading={types.loading}
+                    choose={(type) => update({ type, focus: '', profile: '', span: '', trace: '' })}
+                  />
+                )}
                 {!isUnread && !isCompact && state.view !== 'overview' && <LabelValues />}
-                {isCompact && !state.filter ? <span className="spacer" /> : <LabelFilter id="filter" value={state.filter} service={state.service} tenant={state.tenant} range={range} apply={(filter) => update({ filter, focus: '' })} />}
+                {isCompact && !state.filter ? (
+                  <span className="spacer" />
+                ) : (
+                  <LabelFilter
+                    id="filter"
+                    value={state.filter}
+                    service={state.service}
+                    tenant={state.tenant}
+                    range={range}
+                    apply={(filter) => update({ filter, focus: '' })}
+                  />
+                )}
               </>
             )}
-            <TimePicker id="time" value={state} now={now} longest={longest.data ?? NO_LIMIT} apply={(next) => update({ ...next })} />
+            <TimePicker
+              id="time"
+              value={state}
+              now={now}
+              longest={longest.data ?? NO_LIMIT}
+              apply={(next) => update({ ...next })}
+            />
             <Refresh now={now} refresh={refresh} isLive={state.until === 'now'} isCompact={isCompact} />
           </div>
           <main id="content" className={current} aria-busy={busy} tabIndex={-1}>
-            {!obstacle && !refused && !request && (isList ? (known.data?.length || findings.data?.total ? <Findings answer={findings} /> : null) : <FindingBanner />)}
+            {!obstacle &&
+              !refused &&
+              !request &&
+              (isList ? (
+                known.data?.length || findings.data?.total ? (
+                  <Findings answer={findings} />
+                ) : null
+              ) : (
+                <FindingBanner />
+              ))}
             {obstacle ? (
               <ObstacleNotice obstacle={obstacle} />
             ) : refused ? (
               refused
             ) : known.error && (known.data === undefined || known.code === 'invalid_argument') ? (
-              <Notice tone="error" title={known.code ? 'The server refused the request' : 'The server did not answer'} action={known.code === 'invalid_argument' ? { text: 'Last hour', run: () => update({ from: 'now-1h', until: 'now' }) } : { text: 'Try again', run: known.retry }}>{known.error}</Notice>
+              <Notice
+                tone="error"
+                title={known.code ? 'The server refused the request' : 'The server did not answer'}
+                action={
+                  known.code === 'invalid_argument'
+                    ? { text: 'Last hour', run: () => update({ from: 'now-1h', until: 'now' }) }
+                    : { text: 'Try again', run: known.retry }
+                }
+              >
+                {known.error}
+              </Notice>
             ) : request ? (
-              <Suspense fallback={<Loading />}><Trace id={request} /></Suspense>
+              <Suspense fallback={<Loading />}>
+                <Trace id={request} />
+              </Suspense>
             ) : empty && ever.data?.ingested ? (
-              <Notice title="No profiles in this range" action={goTo(ever.data.newest)}>There are profiles at other times, the newest from {dateTime(ever.data.newest)}.<RefusedHint /></Notice>
+              <Notice title="No profiles in this range" action={goTo(ever.data.newest)}>
+                There are profiles at other times, the newest from {dateTime(ever.data.newest)}.<RefusedHint />
+              </Notice>
             ) : types.error && (state.type === '' || isFleet) ? (
-              <Notice tone="error" title="The profile types could not be read" action={{ text: 'Try again', run: types.retry }}>{types.error}</Notice>
+              <Notice
+                tone="error"
+                title="The profile types could not be read"
+                action={{ text: 'Try again', run: types.retry }}
+              >
+                {types.error}
+              </Notice>
             ) : bare ? (
               <Notice title="No profiles in this range" action={goTo(newest.data) ?? lastDay(state, update)}>
-                {state.service === ALL ? 'No service has any' : `${state.service} has none`} here. {newest.data ? `The newest profile is from ${dateTime(newest.data).slice(0, 16)}.` : newest.loading ? 'Looking for the newest profile…' : 'Choose another range or another service.'}
+                {state.service === ALL ? 'No service has any' : `${state.service} has none`} here.{' '}
+                {newest.data
+                  ? `The newest profile is from ${dateTime(newest.data).slice(0, 16)}.`
+                  : newest.loading
+                    ? 'Looking for the newest profile…'
+                    : 'Choose another range or another service.'}
                 <RefusedHint service={state.service} />
               </Notice>
             ) : lacks ? (
-              <Notice title={`${state.service === ALL ? 'No service has' : `${state.service} has no`} ${typeLabel(state.type)} profiles in this range`}>
+              <Notice
+                title={`${state.service === ALL ? 'No service has' : `${state.service} has no`} ${typeLabel(state.type)} profiles in this range`}
+              >
                 <WhyEmpty query={{ ...range, type: state.type, selector: kindsSelector }} offersTypes />
                 <span className="offers">
                   <span>Show instead:</span>
                   {kinds?.map(({ id, label }) => (
-                    <button type="button" key={id} className="chip" title={id} onClick={() => update({ type: id, focus: '', profile: '', span: '', trace: '' })}>
+                    <button
+                      type="button"
+                      key={id}
+                      className="chip"
+                      title={id}
+                      onClick={() => update({ type: id, focus: '', profile: '', span: '', trace: '' })}
+                    >
                       {label}
                     </button>
                   ))}
@@ -303,17 +514,25 @@ export function App() {
                 <RefusedHint service={state.service} />
               </Notice>
             ) : empty ? (
-              <Suspense><Welcome upload={() => setDialog('upload')} /></Suspense>
+              <Suspense>
+                <Welcome upload={() => setDialog('upload')} />
+              </Suspense>
             ) : isList ? (
               <Services />
             ) : state.view === 'overview' ? (
               <Overview />
             ) : state.view === 'compare' ? (
-              <Suspense fallback={<Loading />}><Compare theme={theme} services={known.data ?? NO_NAMES} /></Suspense>
+              <Suspense fallback={<Loading />}>
+                <Compare theme={theme} services={known.data ?? NO_NAMES} />
+              </Suspense>
             ) : state.view === 'heatmap' ? (
-              <Suspense fallback={<Loading />}><Heatmap theme={theme} /></Suspense>
+              <Suspense fallback={<Loading />}>
+                <Heatmap theme={theme} />
+              </Suspense>
             ) : state.view === 'spans' ? (
-              <Suspense fallback={<Loading />}><Spans theme={theme} /></Suspense>
+              <Suspense fallback={<Loading />}>
+                <Spans theme={theme} />
+              </Suspense>
             ) : state.view === 'functions' ? (
               <Functions range={range} />
             ) : (
@@ -325,9 +544,23 @@ export function App() {
       <Progress />
       {dialog === 'help' && <Help close={() => setDialog(null)} />}
       {dialog === 'refusals' && <RefusalsDialog close={() => setDialog(null)} />}
-      {dialog === 'upload' && <Upload dropped={dropped} close={() => { setDialog(null); setDropped([]); }} />}
-      {dropping && <div className="dropping" aria-hidden="true">Drop profiles to upload them</div>}
-      <p className={toast ? 'toast shown' : 'toast'} role="status">{toast?.text}</p>
+      {dialog === 'upload' && (
+        <Upload
+          dropped={dropped}
+          close={() => {
+            setDialog(null);
+            setDropped([]);
+          }}
+        />
+      )}
+      {dropping && (
+        <div className="dropping" aria-hidden="true">
+          Drop profiles to upload them
+        </div>
+      )}
+      <p className={toast ? 'toast shown' : 'toast'} role="status">
+        {toast?.text}
+      </p>
     </>
   );
   return (
@@ -340,7 +573,17 @@ export function App() {
 }
 
 /** When what is shown was asked for, and how often it is asked again. */
-function Refresh({ now, refresh, isLive, isCompact = false }: { now: number; refresh: () => void; isLive: boolean; isCompact?: boolean }) {
+function Refresh({
+  now,
+  refresh,
+  isLive,
+  isCompact = false,
+}: {
+  now: number;
+  refresh: () => void;
+  isLive: boolean;
+  isCompact?: boolean;
+}) {
   const every = useSetting('refresh');
   useEffect(() => {
     if (!every || !isLive) return;
@@ -348,9 +591,17 @@ function Refresh({ now, refresh, isLive, isCompact = false }: { now: number; ref
     const timer = setInterval(() => !document.hidden && refresh(), Number(every) * 1000);
     return () => clearInterval(timer);
   }, [every, isLive, refresh]);
-  const words = (seconds: string) => (!seconds ? 'off' : Number(seconds) < 60 ? `${seconds} s` : `${Number(seconds) / 60} min`);
+  const words = (seconds: string) =>
+    !seconds ? 'off' : Number(seconds) < 60 ? `${seconds} s` : `${Number(seconds) / 60} min`;
   const button = (
-    <button type="button" className="button" aria-label={`Refresh, as of ${localTime(now, 1e12)}`} aria-keyshortcuts="." title={`Refresh (.). Last loaded ${dateTime(now)} ${zoneName(now)}`} onClick={refresh}>
+    <button
+      type="button"
+      className="button"
+      aria-label={`Refresh, as of ${localTime(now, 1e12)}`}
+      aria-keyshortcuts="."
+      title={`Refresh (.). Last loaded ${dateTime(now)} ${zoneName(now)}`}
+      onClick={refresh}
+    >
       <Icon name="refresh" /> <span className="as-of">{localTime(now, 1e12)}</span>
     </button>
   );
@@ -358,12 +609,26 @@ function Refresh({ now, refresh, isLive, isCompact = false }: { now: number; ref
   return (
     <span className="refresh">
       {button}
-      <Popover label={`Automatic refresh: ${words(every)}`} align="right" className="button" button={every && isLive ? <span>{words(every)}</span> : <Icon name="chevron" />}>
+      <Popover
+        label={`Automatic refresh: ${words(every)}`}
+        align="right"
+        className="button"
+        button={every && isLive ? <span>{words(every)}</span> : <Icon name="chevron" />}
+      >
         {(close) => (
           <div className="choices">
             <p className="panel-title">Automatic refresh{!isLive && ' (only for ranges that end now)'}</p>
             {REFRESHES.map((seconds) => (
-              <button type="button" key={seconds} className="option" aria-pressed={seconds === every} onClick={() => { setSetting('refresh', seconds); close(); }}>
+              <button
+                type="button"
+                key={seconds}
+                className="option"
+                aria-pressed={seconds === every}
+                onClick={() => {
+                  setSetting('refresh', seconds);
+                  close();
+                }}
+              >
                 {seconds ? `Every ${words(seconds)}` : 'Off'}
               </button>
             ))}
@@ -413,7 +678,16 @@ function ViewMenu({ view, views, show, actions }: ViewMenuProps) {
           ))}
           <hr />
           {actions.map(({ text, key, run }) => (
-            <button type="button" key={key} className="option" aria-keyshortcuts={key} onClick={() => { close(); run(); }}>
+            <button
+              type="button"
+              key={key}
+              className="option"
+              aria-keyshortcuts={key}
+              onClick={() => {
+                close();
+                run();
+              }}
+            >
               <span className="option-text">{text}</span>
               <kbd aria-hidden="true">{key}</kbd>
             </button>
@@ -452,7 +726,7 @@ function useDrop(take: (files: File[]) => void): boolean {
       removeEventListener('dragleave', leave);
       removeEventListener('drop', drop);
     };
-  // eslint-disable-next-line react-hooks/exhaustive-deps -- the files go where the first render says
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- the files go where the first render says
   }, []);
   return over;
 }

@@ -29,30 +29,59 @@ describe('an axis', () => {
 });
 
 describe('releases', () => {
-  const group = (minute: number, labels: Record<string, string>) => ({ labels: { service_name: 'shop', ...labels }, first_ms: minute * MINUTE });
+  const group = (minute: number, labels: Record<string, string>) => ({
+    labels: { service_name: 'shop', ...labels },
+    first_ms: minute * MINUTE,
+  });
   const version = (minute: number, value: string) => group(minute, { version: value });
-  const released = (groups: ReturnType<typeof group>[], before: ReturnType<typeof group>[] = []) => pickVersions(['version'], groups, before, 0).releases.map(({ value, first }) => `${value}@${first / MINUTE}`);
-  it('are not the version that already ran', () => expect(released([version(20, '2'), version(0, '1')], [version(-60, '1')])).toEqual(['2@20']));
-  it('are not a version that ran before the range and sends seldom', () => expect(released([version(0, '1'), version(9, 'canary')], [version(-60, '1'), version(-1, 'canary')])).toEqual([]));
-  it('may be the first version in the range', () => expect(released([version(0.1, '2')], [version(-60, '1')])).toEqual(['2@0.1']));
-  it('are not the versions with which a service began', () => expect(released([version(10, '1'), version(10.2, '2'), version(30, '3')])).toEqual(['3@30']));
-  it('include the first version that has the label', () => expect(released([group(0, {}), version(5, '1')])).toEqual(['1@5']));
+  const released = (groups: ReturnType<typeof group>[], before: ReturnType<typeof group>[] = []) =>
+    pickVersions(['version'], groups, before, 0).releases.map(({ value, first }) => `${value}@${first / MINUTE}`);
+  it('are not the version that already ran', () =>
+    expect(released([version(20, '2'), version(0, '1')], [version(-60, '1')])).toEqual(['2@20']));
+  it('are not a version that ran before the range and sends seldom', () =>
+    expect(released([version(0, '1'), version(9, 'canary')], [version(-60, '1'), version(-1, 'canary')])).toEqual([]));
+  it('may be the first version in the range', () =>
+    expect(released([version(0.1, '2')], [version(-60, '1')])).toEqual(['2@0.1']));
+  it('are not the versions with which a service began', () =>
+    expect(released([version(10, '1'), version(10.2, '2'), version(30, '3')])).toEqual(['3@30']));
+  it('include the first version that has the label', () =>
+    expect(released([group(0, {}), version(5, '1')])).toEqual(['1@5']));
   it('come from the label that changed', () => {
     const groups = [group(0, { version: '1', service_git_ref: 'a' }), group(5, { version: '1', service_git_ref: 'b' })];
-    expect(pickVersions(['version', 'service_git_ref'], groups, [], 0)).toMatchObject({ label: 'service_git_ref', releases: [{ value: 'b' }] });
+    expect(pickVersions(['version', 'service_git_ref'], groups, [], 0)).toMatchObject({
+      label: 'service_git_ref',
+      releases: [{ value: 'b' }],
+    });
   });
   it('are told apart by service', () => {
-    const versions = pickVersions(['version'], [version(0, '1'), group(9, { service_name: 'cart', version: '7' }), group(20, { service_name: 'cart', version: '1' })], [], 0);
+    const versions = pickVersions(
+      ['version'],
+      [
+        version(0, '1'),
+        group(9, { service_name: 'cart', version: '7' }),
+        group(20, { service_name: 'cart', version: '1' }),
+      ],
+      [],
+      0,
+    );
     expect(versions.releases.map(releaseNamer(versions))).toEqual(['cart 1']);
   });
-  it('are found for a selection of one version too', () => expect(withAllVersions('{service_name="a\\"b", version="2", pod!="x"}')).toBe('{service_name="a\\"b", pod!="x"}'));
+  it('are found for a selection of one version too', () =>
+    expect(withAllVersions('{service_name="a\\"b", version="2", pod!="x"}')).toBe('{service_name="a\\"b", pod!="x"}'));
   it('share a mark where they are close', () => {
     const releases = [-5, 100, 104, 109, 111, 500, 1001].map((first) => ({ service: '', value: String(first), first }));
-    expect(placeMarks(releases, { start: 0, end: 1000 }, 1000).map(({ x, releases: { length } }) => [Math.round(x), length])).toEqual([[100, 3], [111, 1], [500, 1]]);
+    expect(
+      placeMarks(releases, { start: 0, end: 1000 }, 1000).map(({ x, releases: { length } }) => [Math.round(x), length]),
+    ).toEqual([
+      [100, 3],
+      [111, 1],
+      [500, 1],
+    ]);
   });
 });
 
 describe('the line of a week earlier', () => {
   const line = { unit: 'cores', stepMs: 10, times: [5, 15, 25], values: [1, null, 3] };
-  it('has the value of the step that holds a time', () => expect([-9, 1, 9, 15, 29, 31].map((time) => earlierValueAt(line, time))).toEqual([null, 1, 1, null, 3, null]));
+  it('has the value of the step that holds a time', () =>
+    expect([-9, 1, 9, 15, 29, 31].map((time) => earlierValueAt(line, time))).toEqual([null, 1, 1, null, 3, null]));
 });

@@ -1,6 +1,14 @@
 import { describe, expect, it } from 'vitest';
 import { withTime } from '../src/data/proto';
-import { chosenValues, parseMatchers, selector, wantedAt, withMatcher, withoutLabel, withValues } from '../src/data/selector';
+import {
+  chosenValues,
+  parseMatchers,
+  selector,
+  wantedAt,
+  withMatcher,
+  withoutLabel,
+  withValues,
+} from '../src/data/selector';
 import { describeRange, earlier, parseTime, rangeProblem, resolve, step, zoomRange } from '../src/data/time';
 import { closestType, preferredType, typeLabel } from '../src/data/types';
 import { columnFormat, formatChance, formatChange, formatShare, formatValue } from '../src/data/units';
@@ -25,12 +33,30 @@ describe('units', () => {
     [0.0284, 'cores', '0.0284 cores'],
   ])('%d %s is %s', (value, unit, wanted) => expect(formatValue(value, unit)).toBe(wanted));
   it('shares', () => {
-    expect([formatShare(1, 3), formatShare(5, 100), formatShare(1, 1e9), formatShare(1, 0), formatShare(3, 3)]).toEqual(['33.3 %', '5.00 %', '<0.01 %', '0 %', '100 %']);
+    expect([formatShare(1, 3), formatShare(5, 100), formatShare(1, 1e9), formatShare(1, 0), formatShare(3, 3)]).toEqual(
+      ['33.3 %', '5.00 %', '<0.01 %', '0 %', '100 %'],
+    );
     expect([formatChance(0.0123), formatChance(0.00034), formatChance(1e-9)]).toEqual(['0.012', '0.0003', '<0.0001']);
     const column = columnFormat(4 * 60e9, 'nanoseconds');
-    expect([column(4 * 60e9), column(102e9), column(1.234e9), column(1e6), column(0)]).toEqual(['240.0 s', '102.0 s', '1.2 s', '<0.1 s', '0 s']);
-    expect([columnFormat(3.2 * 2 ** 30, 'bytes')(2 ** 29), columnFormat(12e6, 'count')(3e5), columnFormat(0.5, 'cores')(0.0284), columnFormat(2e15, 'nanoseconds')(3.6e12)]).toEqual(['0.50 GiB', '0.3M', '0.028 cores', '1.0 h']);
-    expect([columnFormat(12, 'count')(3), columnFormat(0, 'bytes')(0), columnFormat(900, 'bytes')(12), columnFormat(3e4, '/s')(1500)]).toEqual(['3', '0 B', '12 B', '1.5k/s']);
+    expect([column(4 * 60e9), column(102e9), column(1.234e9), column(1e6), column(0)]).toEqual([
+      '240.0 s',
+      '102.0 s',
+      '1.2 s',
+      '<0.1 s',
+      '0 s',
+    ]);
+    expect([
+      columnFormat(3.2 * 2 ** 30, 'bytes')(2 ** 29),
+      columnFormat(12e6, 'count')(3e5),
+      columnFormat(0.5, 'cores')(0.0284),
+      columnFormat(2e15, 'nanoseconds')(3.6e12),
+    ]).toEqual(['0.50 GiB', '0.3M', '0.028 cores', '1.0 h']);
+    expect([
+      columnFormat(12, 'count')(3),
+      columnFormat(0, 'bytes')(0),
+      columnFormat(900, 'bytes')(12),
+      columnFormat(3e4, '/s')(1500),
+    ]).toEqual(['3', '0 B', '12 B', '1.5k/s']);
     expect([formatChange(1.239), formatChange(-12.34), formatChange(0.001)]).toEqual(['+1.24', '−12.3', '0']);
   });
 });
@@ -47,7 +73,8 @@ describe('time', () => {
     ['yesteryear', Number.NaN],
     ['', Number.NaN],
   ])('%s', (text, wanted) => expect(parseTime(text, NOW)).toBe(wanted));
-  it('resolves what cannot be read to a valid range, which the page does not show', () => expect(resolve({ from: 'x', until: 'y' }, NOW)).toEqual({ start: NOW - 3.6e6, end: NOW }));
+  it('resolves what cannot be read to a valid range, which the page does not show', () =>
+    expect(resolve({ from: 'x', until: 'y' }, NOW)).toEqual({ start: NOW - 3.6e6, end: NOW }));
   it('says what is wrong', () => {
     expect(rangeProblem('now', 'now-1h', NOW)).toMatch(/before/);
     expect(rangeProblem('x', 'now', NOW)).toMatch(/Start/);
@@ -65,18 +92,25 @@ describe('time', () => {
     ['2027-01-15 07:00:10', '2027-01-15 07:10', '07:00:10 – 07:10:00'],
     ['2027-01-13 23:30', '2027-01-14 00:30', '01-13 23:30 – 01-14 00:30'],
     ['2026-12-31 23:30', '2027-01-01 00:30', '2026-12-31 23:30 – 2027-01-01 00:30'],
-  ])('%s until %s is called %s', (from, until, wanted) => expect(describeRange({ from, until }, Date.parse('2027-01-15T12:00'))).toBe(wanted));
+  ])('%s until %s is called %s', (from, until, wanted) =>
+    expect(describeRange({ from, until }, Date.parse('2027-01-15T12:00'))).toBe(wanted),
+  );
   it.each([
     [{ from: 'now-1h', until: 'now' }, '1d', { from: 'now-1h1d', until: 'now-1d' }],
     [{ from: 'now-90m', until: 'now-30m' }, '', { from: 'now-90m3600s', until: 'now-30m3600s' }],
-    [{ from: String(NOW - 1000), until: String(NOW) }, '1w', { from: String(NOW - 1000 - 6.048e8), until: String(NOW - 6.048e8) }],
+    [
+      { from: String(NOW - 1000), until: String(NOW) },
+      '1w',
+      { from: String(NOW - 1000 - 6.048e8), until: String(NOW - 6.048e8) },
+    ],
   ])('%j is earlier by %s as %j', (range, by, wanted) => {
     expect(earlier(range, by, NOW)).toEqual(wanted);
     const [now, then] = [resolve(range, NOW), resolve(wanted, NOW)];
     expect(then.end - then.start).toBe(now.end - now.start);
     expect(now.start - then.start).toBeGreaterThan(0);
   });
-  it('never zooms into the future', () => expect(Number(zoomRange({ start: NOW - 1000, end: NOW }, 4, NOW).until)).toBeLessThanOrEqual(NOW));
+  it('never zooms into the future', () =>
+    expect(Number(zoomRange({ start: NOW - 1000, end: NOW }, 4, NOW).until)).toBeLessThanOrEqual(NOW));
 });
 
 describe('selectors', () => {
@@ -90,7 +124,13 @@ describe('selectors', () => {
       ],
     });
   });
-  it.each([['a', /operator/], ['a=', /value is missing/], ['="x"', /name/], ['a="x', /quote .* not closed/], ['a=~"("', /not a valid regular expression/]])('%s is refused', (text, wanted) => {
+  it.each([
+    ['a', /operator/],
+    ['a=', /value is missing/],
+    ['="x"', /name/],
+    ['a="x', /quote .* not closed/],
+    ['a=~"("', /not a valid regular expression/],
+  ])('%s is refused', (text, wanted) => {
     expect((parseMatchers(text) as { error: string }).error).toMatch(wanted);
   });
   it('take values without quotes', () => {
@@ -120,7 +160,8 @@ describe('selectors', () => {
     expect(selector('my "app"', 'k8s.pod="a\\\\b"')).toBe('{service_name="my \\"app\\"", "k8s.pod"="a\\\\b"}');
     expect(selector('', '')).toBe('{}');
   });
-  it('take one matcher a name', () => expect(withMatcher('a="1", b="2"', { name: 'a', op: '=', value: '3' })).toBe('b="2", a="3"'));
+  it('take one matcher a name', () =>
+    expect(withMatcher('a="1", b="2"', { name: 'a', op: '=', value: '3' })).toBe('b="2", a="3"'));
   it.each([
     ['', 0, { kind: 'name', prefix: '', from: 0, to: 0 }],
     ['re', 2, { kind: 'name', prefix: 're', from: 0, to: 2 }],
@@ -136,13 +177,38 @@ describe('links', () => {
   it('of the defaults are empty', () => expect(format(DEFAULTS)).toBe(''));
   it('read back to the same state', () => {
     const state = {
-      ...DEFAULTS, view: 'compare' as const, tenant: 'a|b', service: 'shop & co', part: '0.25-0.5', trace: 'ab', cell: '1800000000000.12', above: '2.x', below: '3.y', by: 'total' as const, top: 20, pane: 'changes' as const, sure: 99.9, least: 0.5, find: 'a b', file: 'x-1', against: 'y-2', filter: 'a="x", b=~"y+"', collapse: true, nodes: 65536, sort: 'p' as const,
-      left: { service: 'cart', type: 'a:b:c:d:e', filter: 'v="1"', from: 'now-2h', until: 'now-1h' }, right: { service: '', type: '', filter: 'v="2"', from: '', until: '' },
+      ...DEFAULTS,
+      view: 'compare' as const,
+      tenant: 'a|b',
+      service: 'shop & co',
+      part: '0.25-0.5',
+      trace: 'ab',
+      cell: '1800000000000.12',
+      above: '2.x',
+      below: '3.y',
+      by: 'total' as const,
+      top: 20,
+      pane: 'changes' as const,
+      sure: 99.9,
+      least: 0.5,
+      find: 'a b',
+      file: 'x-1',
+      against: 'y-2',
+      filter: 'a="x", b=~"y+"',
+      collapse: true,
+      nodes: 65536,
+      sort: 'p' as const,
+      left: { service: 'cart', type: 'a:b:c:d:e', filter: 'v="1"', from: 'now-2h', until: 'now-1h' },
+      right: { service: '', type: '', filter: 'v="2"', from: '', until: '' },
     };
     expect(parse(format(state))).toEqual(state);
   });
   it('of spans in the heatmap lead to their view', () => expect(parse('?view=heatmap&heat=spans').view).toBe('spans'));
-  it('of before the sides had services have them in common', () => expect(parse('?view=compare&service=shop&left.filter=a&right.from=now-1h')).toMatchObject({ left: { service: '', type: '', filter: 'a' }, right: { service: '', from: 'now-1h' } }));
+  it('of before the sides had services have them in common', () =>
+    expect(parse('?view=compare&service=shop&left.filter=a&right.from=now-1h')).toMatchObject({
+      left: { service: '', type: '', filter: 'a' },
+      right: { service: '', from: 'now-1h' },
+    }));
   it('hold no token', () => expect(Object.keys(DEFAULTS)).not.toContain('token'));
   it('drop what they do not know', () => expect(parse('?view=evil&nodes=7&sort=x&foo=1')).toEqual(DEFAULTS));
 });
@@ -152,15 +218,28 @@ describe('types', () => {
     expect(typeLabel('process_cpu:cpu:nanoseconds:cpu:nanoseconds')).toBe('CPU');
     expect(typeLabel('otel:off_cpu:nanoseconds::')).toBe('otel off cpu');
   });
-  it('start with CPU', () => expect(preferredType(['memory:x:y:z:', 'process_cpu:cpu:nanoseconds:cpu:nanoseconds'])).toMatch(/^process_cpu/));
+  it('start with CPU', () =>
+    expect(preferredType(['memory:x:y:z:', 'process_cpu:cpu:nanoseconds:cpu:nanoseconds'])).toMatch(/^process_cpu/));
   it('start with memory in use where there is no CPU', () =>
-    expect(preferredType(['memory:alloc_objects:count:space:bytes', 'memory:alloc_space:bytes:space:bytes', 'memory:inuse_objects:count:space:bytes', 'memory:inuse_space:bytes:space:bytes'])).toBe('memory:inuse_space:bytes:space:bytes'));
+    expect(
+      preferredType([
+        'memory:alloc_objects:count:space:bytes',
+        'memory:alloc_space:bytes:space:bytes',
+        'memory:inuse_objects:count:space:bytes',
+        'memory:inuse_space:bytes:space:bytes',
+      ]),
+    ).toBe('memory:inuse_space:bytes:space:bytes'));
   it.each([
-    [['memory:a:bytes:b:c', 'process_cpu:cpu:nanoseconds:cpu:nanoseconds'], 'process_cpu:cpu:nanoseconds:cpu:nanoseconds'],
+    [
+      ['memory:a:bytes:b:c', 'process_cpu:cpu:nanoseconds:cpu:nanoseconds'],
+      'process_cpu:cpu:nanoseconds:cpu:nanoseconds',
+    ],
     [['block:delay:nanoseconds:b:c', 'process_cpu:cpu:nanoseconds::'], 'process_cpu:cpu:nanoseconds::'],
     [['ebpf:cpu:nanoseconds::', 'ebpf:cpu:count::'], 'ebpf:cpu:nanoseconds::'],
     [['block:delay:nanoseconds:b:c', 'process_cpu:cpu:count::'], ''],
-  ])('of %j CPU is %s', (ids, wanted) => expect(closestType(ids, 'process_cpu:cpu:nanoseconds:cpu:nanoseconds')).toBe(wanted));
+  ])('of %j CPU is %s', (ids, wanted) =>
+    expect(closestType(ids, 'process_cpu:cpu:nanoseconds:cpu:nanoseconds')).toBe(wanted),
+  );
 });
 
 describe('protobuf', () => {

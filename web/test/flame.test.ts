@@ -33,7 +33,12 @@ describe('levels', () => {
   it('become absolute places and parents', () => {
     const tree = fromLevels({
       names: ['total', 'e', 'a', 'd', 'b', 'c'],
-      levels: [{ values: ['0', '307', '0', '0'] }, { values: ['0', '303', '0', '2', '0', '4', '4', '1'] }, { values: ['0', '3', '2', '4', '0', '300', '300', '3'] }, { values: ['2', '1', '1', '5'] }],
+      levels: [
+        { values: ['0', '307', '0', '0'] },
+        { values: ['0', '303', '0', '2', '0', '4', '4', '1'] },
+        { values: ['0', '3', '2', '4', '0', '300', '300', '3'] },
+        { values: ['2', '1', '1', '5'] },
+      ],
     });
     expect(text(tree)).toBe('total 307(0)@0 / a 303(0)@0 e 4(4)@303 / b 3(2)@0 d 300(300)@3 / c 1(1)@2');
     expect([...tree.parent]).toEqual([-1, 0, 0, 1, 1, 3]);
@@ -44,7 +49,11 @@ describe('levels', () => {
   it('of a diff become shares of either side', () => {
     const tree = fromDiffLevels({
       names: ['total', 'a', 'c', 'b'],
-      levels: [{ values: [0, 3, 0, 0, 12, 0, 0] }, { values: [0, 3, 0, 0, 12, 0, 1] }, { values: [0, 1, 1, 0, 4, 4, 3, 0, 2, 2, 0, 8, 8, 2] }],
+      levels: [
+        { values: [0, 3, 0, 0, 12, 0, 0] },
+        { values: [0, 3, 0, 0, 12, 0, 1] },
+        { values: [0, 1, 1, 0, 4, 4, 3, 0, 2, 2, 0, 8, 8, 2] },
+      ],
       leftTicks: '3',
       rightTicks: 12,
     });
@@ -67,9 +76,14 @@ describe('levels', () => {
 
 describe('transformations', () => {
   it('put all callees of a function together', () => {
-    expect(text(callees(treeOf('m;f;x 2\nn;f;x 3\nn;f 1\nm;f;f;y 4'), treeOf('m;f;x 2\nn;f;x 3\nn;f 1\nm;f;f;y 4').names.indexOf('f')))).toBe(
-      'f 10(1)@0 / x 5(5)@1 y 4(4)@6',
-    );
+    expect(
+      text(
+        callees(
+          treeOf('m;f;x 2\nn;f;x 3\nn;f 1\nm;f;f;y 4'),
+          treeOf('m;f;x 2\nn;f;x 3\nn;f 1\nm;f;f;y 4').names.indexOf('f'),
+        ),
+      ),
+    ).toBe('f 10(1)@0 / x 5(5)@1 y 4(4)@6');
   });
 
   it('turn the callers of a function upside down', () => {
@@ -88,7 +102,11 @@ describe('transformations', () => {
 describe('functions', () => {
   it('count a function above itself once', () => {
     const rows = sortRows(functions(treeOf('f;g;f 3\nf 1\nh;f 2')), 'total', true);
-    expect(rows.map((row) => [row.label, row.self, row.total])).toEqual([['f', 6, 6], ['g', 0, 3], ['h', 0, 2]]);
+    expect(rows.map((row) => [row.label, row.self, row.total])).toEqual([
+      ['f', 6, 6],
+      ['g', 0, 3],
+      ['h', 0, 2],
+    ]);
   });
 
   it('know their heaviest node', () => {
@@ -128,12 +146,18 @@ describe('layout', () => {
   const tree = treeOf('a;b 50\na;c 25\nd 25');
   const boxes = (focus: number, more: Partial<Viewport> = {}) => {
     const out = layout(tree, focus, { ...view, ...more }, rectangles(2));
-    return Array.from({ length: out.count }, (_, i) => `${tree.names[tree.name[out.node[i]]]} ${out.x[i]},${out.y[i]}+${out.width[i]}${out.above[i] ? ' above' : ''}`);
+    return Array.from(
+      { length: out.count },
+      (_, i) =>
+        `${tree.names[tree.name[out.node[i]]]} ${out.x[i]},${out.y[i]}+${out.width[i]}${out.above[i] ? ' above' : ''}`,
+    );
   };
-  it('of an icicle hangs down', () => expect(boxes(0)).toEqual(['total 0,0+100', 'a 0,10+75', 'd 75,10+25', 'b 0,20+50', 'c 50,20+25']));
+  it('of an icicle hangs down', () =>
+    expect(boxes(0)).toEqual(['total 0,0+100', 'a 0,10+75', 'd 75,10+25', 'b 0,20+50', 'c 50,20+25']));
   it('of a flame stands on the ground', () => expect(boxes(0, { orientation: 'flame' })[0]).toBe('total 0,90+100'));
   it('of a focused node fills the width', () => expect(boxes(2)).toEqual(['total 0,0+100 above', 'd 0,10+100']));
-  it('leaves out rows that are scrolled away', () => expect(boxes(0, { scroll: 10, height: 10 })).toEqual(['a 0,0+75', 'd 75,0+25']));
+  it('leaves out rows that are scrolled away', () =>
+    expect(boxes(0, { scroll: 10, height: 10 })).toEqual(['a 0,0+75', 'd 75,0+25']));
   it('finds the node at a point', () => {
     expect(nodeAt(tree, spanOf(tree, 0), view, 60, 25)).toBe(4);
     expect(nodeAt(tree, spanOf(tree, 0), view, 90, 25)).toBe(-1);
@@ -171,7 +195,10 @@ describe('any part as wide as the screen', () => {
   const whole = { from: 0, to: 100 };
   it('is laid out, with what is cut at its edges', () => {
     const out = layout(tree, 0, view, rectangles(), { from: 40, to: 60 });
-    const boxes = Array.from({ length: out.count }, (_, i) => `${tree.names[tree.name[out.node[i]]]} ${out.x[i]}+${out.width[i]}`);
+    const boxes = Array.from(
+      { length: out.count },
+      (_, i) => `${tree.names[tree.name[out.node[i]]]} ${out.x[i]}+${out.width[i]}`,
+    );
     expect(boxes).toEqual(['total 0+100', 'a 0+100', 'b 0+50', 'c 50+50']);
   });
   it('knows where a node lies, or that it does not', () => {
@@ -183,7 +210,10 @@ describe('any part as wide as the screen', () => {
     expect(zoomAt(whole, whole, 0.5, 0.5)).toEqual({ from: 25, to: 75 });
     expect(zoomAt({ from: 25, to: 75 }, whole, 0.5, 0)).toEqual({ from: 25, to: 50 });
     expect(zoomAt({ from: 0, to: 50 }, whole, 4, 0.5)).toEqual(whole);
-    const deep = Array.from({ length: 200 }).reduce<{ from: number; to: number }>((span) => zoomAt(span, whole, 0.5, 0.3), whole);
+    const deep = Array.from({ length: 200 }).reduce<{ from: number; to: number }>(
+      (span) => zoomAt(span, whole, 0.5, 0.3),
+      whole,
+    );
     expect(deep.to - deep.from).toBeGreaterThan(0);
   });
   it('is moved, and stops at the edges', () => {
@@ -199,7 +229,11 @@ describe('any part as wide as the screen', () => {
   it('stands in links', () => {
     expect(formatSpan(whole, whole)).toBe('');
     expect(formatSpan({ from: 25, to: 50 }, whole)).toBe('0.25-0.5');
-    for (const span of [{ from: 1 / 3, to: 2 / 3 }, { from: 33.333333333, to: 33.333333334 }, { from: 0, to: 1e-5 }])
+    for (const span of [
+      { from: 1 / 3, to: 2 / 3 },
+      { from: 33.333333333, to: 33.333333334 },
+      { from: 0, to: 1e-5 },
+    ])
       expect(same(parseSpan(formatSpan(span, whole), whole)!, span)).toBe(true);
     for (const text of ['', '0.5-0.25', '0.5', 'x-y', '0-2', '-1-1']) expect(parseSpan(text, whole)).toBeNull();
   });
@@ -211,7 +245,15 @@ describe('any part as wide as the screen', () => {
 
 describe('drawing', () => {
   const colors = palette('light');
-  const look = (tree: FlameTree, more: Partial<Look> = {}): Look => ({ palette: colors, buckets: nameBuckets(tree.names, 'package'), diff: null, found: null, marked: -1, rowHeight: 20, ...more });
+  const look = (tree: FlameTree, more: Partial<Look> = {}): Look => ({
+    palette: colors,
+    buckets: nameBuckets(tree.names, 'package'),
+    diff: null,
+    found: null,
+    marked: -1,
+    rowHeight: 20,
+    ...more,
+  });
   const wide: Viewport = { ...view, width: 600, height: 80, rowHeight: 20 };
   const paint = (tree: FlameTree, more: Partial<Look> = {}, focus = 0) => {
     const { context, drawn } = canvas();
@@ -220,14 +262,19 @@ describe('drawing', () => {
     // The first is the ground.
     return { ...drawn, bars: drawn.bars.slice(1) };
   };
-  const tree = treeOf('net/http.serve;json.Marshal 50\nnet/http.serve;json.Unmarshal 25\nnet/http.serve;net/http.write 24\nmain.x 1');
+  const tree = treeOf(
+    'net/http.serve;json.Marshal 50\nnet/http.serve;json.Unmarshal 25\nnet/http.serve;net/http.write 24\nmain.x 1',
+  );
 
   it('fills each bar once, with a gap to the next, in the colour of its package', () => {
     const { bars } = paint(tree);
     expect(bars.length).toBe(6);
     const at = (y: number) => bars.filter((bar) => bar.y === y).sort((a, b) => a.x - b.x);
     expect(at(0)).toEqual([{ x: 0, y: 0, width: 599, height: 19, color: colors.plain }]);
-    expect(at(20).map(({ x, width }) => [x, width])).toEqual([[0, 5], [6, 593]]);
+    expect(at(20).map(({ x, width }) => [x, width])).toEqual([
+      [0, 5],
+      [6, 593],
+    ]);
     const [marshal, unmarshal, write] = at(40);
     expect(marshal.color).toBe(unmarshal.color);
     expect(write.color).toBe(at(20)[1].color);
@@ -235,7 +282,13 @@ describe('drawing', () => {
   });
   it('writes names where they fit, and measures each once', () => {
     const { texts, measured } = paint(tree);
-    expect(texts.map(({ text }) => text)).toEqual(['total', 'net/http.serve', 'json.Marshal', 'json.Unmarshal', 'net/http.write']);
+    expect(texts.map(({ text }) => text)).toEqual([
+      'total',
+      'net/http.serve',
+      'json.Marshal',
+      'json.Unmarshal',
+      'net/http.write',
+    ]);
     expect(new Set(measured).size).toBe(measured.length);
   });
   it('fades what stands above the focus', () => {
@@ -249,12 +302,19 @@ describe('drawing', () => {
     const { bars } = paint(tree, { found });
     expect(bars.filter((bar) => bar.color === colors.match).map((bar) => bar.y)).toEqual([40, 40]);
     const many = treeOf(Array.from({ length: 3000 }, (_, i) => `f${String(i).padStart(4, '0')} 1`).join('\n'));
-    const lit = paint(many, { found: search(many, '"f1500"')!.names }).bars.filter((bar) => bar.color === colors.runMatch);
+    const lit = paint(many, { found: search(many, '"f1500"')!.names }).bars.filter(
+      (bar) => bar.color === colors.runMatch,
+    );
     expect(lit.length).toBe(1);
     expect(Math.abs(lit[0].x - 300)).toBeLessThan(8);
   });
   it('paints a diff by its changes', () => {
-    const diff = fromDiffLevels({ names: ['total', 'a', 'b'], levels: [{ values: [0, 10, 0, 0, 10, 0, 0] }, { values: [0, 8, 8, 0, 2, 2, 1, 0, 2, 2, 0, 8, 8, 2] }], leftTicks: 10, rightTicks: 10 });
+    const diff = fromDiffLevels({
+      names: ['total', 'a', 'b'],
+      levels: [{ values: [0, 10, 0, 0, 10, 0, 0] }, { values: [0, 8, 8, 0, 2, 2, 1, 0, 2, 2, 0, 8, 8, 2] }],
+      leftTicks: 10,
+      rightTicks: 10,
+    });
     const changes = diffPalette('light');
     const { bars } = paint(diff, { buckets: diffBuckets(diff), diff: changes });
     expect(bars.map(({ color }) => color).sort()).toEqual([changes[0], changes[6], changes[12]].sort());
@@ -270,7 +330,19 @@ describe('drawing', () => {
 });
 
 describe('flamebearer documents', () => {
-  const document = (metadata: object, more: object = {}) => JSON.stringify({ version: 1, flamebearer: { names: ['total', 'a'], levels: [[0, 3, 0, 0], [0, 3, 3, 1]] }, metadata, ...more });
+  const document = (metadata: object, more: object = {}) =>
+    JSON.stringify({
+      version: 1,
+      flamebearer: {
+        names: ['total', 'a'],
+        levels: [
+          [0, 3, 0, 0],
+          [0, 3, 3, 1],
+        ],
+      },
+      metadata,
+      ...more,
+    });
   it.each([
     [{ format: 'single', units: 'samples', sampleRate: 1e9 }, 'nanoseconds'],
     [{ format: 'single', units: 'samples', sampleRate: 100 }, 'count'],
@@ -282,8 +354,16 @@ describe('flamebearer documents', () => {
     expect([text(read.tree), read.unit]).toEqual(['total 3(0)@0 / a 3(3)@0', unit]);
   });
   it('of two sides are diffs', () => {
-    const levels = [[0, 3, 0, 0, 1, 0, 0], [0, 3, 3, 0, 1, 1, 1]];
-    const { tree } = fromFlamebearer(document({ format: 'double', units: 'bytes' }, { flamebearer: { names: ['total', 'a'], levels }, leftTicks: 3, rightTicks: 1 }));
+    const levels = [
+      [0, 3, 0, 0, 1, 0, 0],
+      [0, 3, 3, 0, 1, 1, 1],
+    ];
+    const { tree } = fromFlamebearer(
+      document(
+        { format: 'double', units: 'bytes' },
+        { flamebearer: { names: ['total', 'a'], levels }, leftTicks: 3, rightTicks: 1 },
+      ),
+    );
     expect([tree.sides?.leftTicks, tree.sides?.rightTotal[1]]).toEqual([3, 1]);
   });
   it('of nothing are empty', () => expect(fromFlamebearer('{}').tree.x.length).toBe(0));
@@ -313,11 +393,21 @@ describe('exports', () => {
   it('walks parents before children', () => {
     const tree = synthetic(500);
     const place = new Map([...depthFirst(tree)].map((node, i) => [node, i]));
-    for (let node = 1; node < tree.x.length; node++) expect(place.get(node)!).toBeGreaterThan(place.get(tree.parent[node])!);
+    for (let node = 1; node < tree.x.length; node++)
+      expect(place.get(node)!).toBeGreaterThan(place.get(tree.parent[node])!);
   });
   it('SVG escapes names', () => {
     const tree = treeOf('<b>&"x" 1');
-    const out = svg(tree, { title: 'a<b', width: 800, focus: 0, orientation: 'icicle', theme: 'light', colorBy: 'package', found: null, describe: (node) => tree.names[tree.name[node]] });
+    const out = svg(tree, {
+      title: 'a<b',
+      width: 800,
+      focus: 0,
+      orientation: 'icicle',
+      theme: 'light',
+      colorBy: 'package',
+      found: null,
+      describe: (node) => tree.names[tree.name[node]],
+    });
     expect(out).toContain('<title>a&lt;b</title>');
     expect(out).toContain('&lt;b&gt;&amp;&quot;x&quot;');
     expect(out).not.toContain('<b>');
@@ -347,11 +437,18 @@ describe('colour', () => {
   it.each(['light', 'dark'] as const)('of a change is told apart without red or green, %s', (theme) => {
     const changes = diffPalette(theme);
     // How far a weak, a middle and a strong change are from their opposites; eyes with all colours see 0.07, 0.14 and 0.23.
-    for (const eyes of [PROTANOPIA, DEUTERANOPIA]) for (const [step, apart] of [[1, 0.04], [3, 0.09], [6, 0.15]]) expect(distance(changes[6 - step], changes[6 + step], eyes)).toBeGreaterThan(apart);
+    for (const eyes of [PROTANOPIA, DEUTERANOPIA])
+      for (const [step, apart] of [
+        [1, 0.04],
+        [3, 0.09],
+        [6, 0.15],
+      ])
+        expect(distance(changes[6 - step], changes[6 + step], eyes)).toBeGreaterThan(apart);
   });
   it.each(['light', 'dark'] as const)('lets names be read, %s', (theme) => {
     const { fill, faded, plain, plainFaded, match, text, textFaded } = palette(theme);
-    for (const color of [...fill, plain, match, ...diffPalette(theme)]) expect(contrast(text, color), color).toBeGreaterThan(4.5);
+    for (const color of [...fill, plain, match, ...diffPalette(theme)])
+      expect(contrast(text, color), color).toBeGreaterThan(4.5);
     for (const color of [...faded, plainFaded]) expect(contrast(textFaded, color), color).toBeGreaterThan(4.5);
   });
   it('comes from OKLCH', () => {
@@ -390,18 +487,44 @@ describe('texts on bars', () => {
 });
 
 /** What eyes without one kind of cones see of linear RGB (Machado, Oliveira and Fernandes, 2009). */
-const PROTANOPIA = [[0.152286, 1.052583, -0.204868], [0.114503, 0.786281, 0.099216], [-0.003882, -0.048116, 1.051998]];
-const DEUTERANOPIA = [[0.367322, 0.860646, -0.227968], [0.280085, 0.672501, 0.047413], [-0.01182, 0.04294, 0.968881]];
+const PROTANOPIA = [
+  [0.152286, 1.052583, -0.204868],
+  [0.114503, 0.786281, 0.099216],
+  [-0.003882, -0.048116, 1.051998],
+];
+const DEUTERANOPIA = [
+  [0.367322, 0.860646, -0.227968],
+  [0.280085, 0.672501, 0.047413],
+  [-0.01182, 0.04294, 0.968881],
+];
 
-const linear = (color: string) => [1, 3, 5].map((at) => Number.parseInt(color.slice(at, at + 2), 16) / 255).map((part) => (part <= 0.04045 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4));
+const linear = (color: string) =>
+  [1, 3, 5]
+    .map((at) => Number.parseInt(color.slice(at, at + 2), 16) / 255)
+    .map((part) => (part <= 0.04045 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4));
 
 /** How far two colours are apart in OKLab. */
 function distance(one: string, two: string, eyes: number[][]): number {
-  const times = (matrix: number[][], vector: number[]) => matrix.map((row) => row.reduce((sum, each, i) => sum + each * vector[i], 0));
+  const times = (matrix: number[][], vector: number[]) =>
+    matrix.map((row) => row.reduce((sum, each, i) => sum + each * vector[i], 0));
   const lab = (color: string) => {
     const seen = times(eyes, linear(color)).map((part) => Math.max(0, Math.min(1, part)));
-    const cones = times([[0.4122214708, 0.5363325363, 0.0514459929], [0.2119034982, 0.6806995451, 0.1073969566], [0.0883024619, 0.2817188376, 0.6299787005]], seen).map(Math.cbrt);
-    return times([[0.2104542553, 0.793617785, -0.0040720468], [1.9779984951, -2.428592205, 0.4505937099], [0.0259040371, 0.7827717662, -0.808675766]], cones);
+    const cones = times(
+      [
+        [0.4122214708, 0.5363325363, 0.0514459929],
+        [0.2119034982, 0.6806995451, 0.1073969566],
+        [0.0883024619, 0.2817188376, 0.6299787005],
+      ],
+      seen,
+    ).map(Math.cbrt);
+    return times(
+      [
+        [0.2104542553, 0.793617785, -0.0040720468],
+        [1.9779984951, -2.428592205, 0.4505937099],
+        [0.0259040371, 0.7827717662, -0.808675766],
+      ],
+      cones,
+    );
   };
   const [a, b] = [lab(one), lab(two)];
   return Math.hypot(...a.map((part, i) => part - b[i]));

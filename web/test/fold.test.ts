@@ -12,7 +12,13 @@ const stacksOf = (text: string, own?: string[]) => {
 };
 
 test('middleware is folded up to the frame that divides its cost, and keeps its small callees', () => {
-  expect(stacksOf('a;own.log;b;c;mux;own.x 50\na;own.log;b;c;mux;own.y 45\na;own.log;print 5', ['own.log', 'own.x', 'own.y'])).toEqual(['⋯ 4;mux;own.x 50', '⋯ 4;mux;own.y 45', '⋯ 4;print 5']);
+  expect(
+    stacksOf('a;own.log;b;c;mux;own.x 50\na;own.log;b;c;mux;own.y 45\na;own.log;print 5', [
+      'own.log',
+      'own.x',
+      'own.y',
+    ]),
+  ).toEqual(['⋯ 4;mux;own.x 50', '⋯ 4;mux;own.y 45', '⋯ 4;print 5']);
 });
 
 test('a handler that has all the cost stays, with what it calls', () => {
@@ -25,5 +31,10 @@ test('short chains, and those that lead to no own code, stay', () => {
 });
 
 test('an inverted graph leaves out the callers of tiny costs, but not the costs', () => {
-  expect(folded(invert(treeOf('a;b 99\na;c;d 1'), 0.05)).trim().split('\n').sort()).toEqual(['b;a 99', 'd 1']);
+  expect(
+    folded(invert(treeOf('a;b 99\na;c;d 1'), 0.05))
+      .trim()
+      .split('\n')
+      .sort(),
+  ).toEqual(['b;a 99', 'd 1']);
 });

@@ -12,7 +12,8 @@ import { timelines } from '../src/data/timeline';
 import { fromDiffLevels, scaled, scaledSides, type FlameTree } from '../src/flame/tree';
 import { treeOf } from './trees';
 
-const STACKS = 'main.run;runtime.mallocgc;runtime.scan 3\nmain.run;shop/cart.Add;runtime.memmove 2\nmain.run;shop/cart.Add;shop/cart.Load 4\nmain.idle 1\n';
+const STACKS =
+  'main.run;runtime.mallocgc;runtime.scan 3\nmain.run;shop/cart.Add;runtime.memmove 2\nmain.run;shop/cart.Add;shop/cart.Load 4\nmain.idle 1\n';
 const tree = treeOf(STACKS);
 
 describe('frames', () => {
@@ -26,14 +27,24 @@ describe('frames', () => {
   });
   it('keep the rules of old links', () => {
     const link = new URLSearchParams({ frames: '?x\n~\n~@runtime\n-@package:net/http\n+f', frame: 'file' });
-    expect(parse(String(link)).stacks).toBe('hide=origin:runtime ignore=package:net/http focus=name:f granularity=file');
+    expect(parse(String(link)).stacks).toBe(
+      'hide=origin:runtime ignore=package:net/http focus=name:f granularity=file',
+    );
   });
   it('in the table are those of the focused block', () => {
     const node = tree.names.indexOf('shop/cart.Add');
     const at = [...tree.name].indexOf(node);
-    expect(functions(tree, at).map(({ label, self, total }) => [label, self, total])).toEqual([['shop/cart.Add', 0, 6], ['runtime.memmove', 2, 2], ['shop/cart.Load', 4, 4]]);
+    expect(functions(tree, at).map(({ label, self, total }) => [label, self, total])).toEqual([
+      ['shop/cart.Add', 0, 6],
+      ['runtime.memmove', 2, 2],
+      ['shop/cart.Load', 4, 4],
+    ]);
     const nested = treeOf('f;g;f;h 3');
-    expect(functions(nested, 2).map(({ label, total }) => [label, total])).toEqual([['f', 3], ['g', 3], ['h', 3]]);
+    expect(functions(nested, 2).map(({ label, total }) => [label, total])).toEqual([
+      ['f', 3],
+      ['g', 3],
+      ['h', 3],
+    ]);
   });
   it('are found by package', () => {
     const wanted = matcher('package:shop/cart')!;
@@ -51,9 +62,19 @@ describe('siblings', () => {
 });
 
 describe('packages', () => {
-  it('stand by what they cost', () => expect(packages(tree)).toEqual([{ name: 'shop/cart', cost: 4 }, { name: 'runtime', cost: 5 }, { name: 'main', cost: 1 }].sort((a, b) => b.cost - a.cost)));
+  it('stand by what they cost', () =>
+    expect(packages(tree)).toEqual(
+      [
+        { name: 'shop/cart', cost: 4 },
+        { name: 'runtime', cost: 5 },
+        { name: 'main', cost: 1 },
+      ].sort((a, b) => b.cost - a.cost),
+    ));
   it('keep their colour, whatever else a graph has', () => {
-    const [alone, among] = [['total', 'shop/cart.Add'], ['total', 'runtime.gc', 'main.run', 'shop/cart.Sum']].map((names) => nameBuckets(names, 'package').at(-1));
+    const [alone, among] = [
+      ['total', 'shop/cart.Add'],
+      ['total', 'runtime.gc', 'main.run', 'shop/cart.Sum'],
+    ].map((names) => nameBuckets(names, 'package').at(-1));
     expect(alone).toBe(among);
   });
 });
@@ -61,7 +82,10 @@ describe('packages', () => {
 describe('scales', () => {
   it('make means of sums', () => expect(folded(scaled(treeOf('a 30\na;b 60'), 0.1))).toBe('a 3\na;b 6\n'));
   it('of a diff are costs, or shares', () => {
-    const levels = [{ values: [0, 100, 0, 0, 400, 0, 0] }, { values: [0, 100, 100, 0, 100, 100, 1, 0, 0, 0, 0, 300, 300, 2] }];
+    const levels = [
+      { values: [0, 100, 0, 0, 400, 0, 0] },
+      { values: [0, 100, 100, 0, 100, 100, 1, 0, 0, 0, 0, 300, 300, 2] },
+    ];
     const raw = fromDiffLevels({ names: ['total', 'same', 'new'], levels, leftTicks: 100, rightTicks: 400 });
     // The right side was looked at for four times as long: it costs the same, and half of that is new.
     const cost = scaledSides(raw, 1, 0.5, false);
@@ -73,7 +97,8 @@ describe('scales', () => {
 });
 
 /** The little of protobuf that a test writes; numbers below 128 alone. */
-const field = (number: number, value: number | number[]): number[] => (typeof value === 'number' ? [number << 3, value] : [(number << 3) | 2, value.length, ...value]);
+const field = (number: number, value: number | number[]): number[] =>
+  typeof value === 'number' ? [number << 3, value] : [(number << 3) | 2, value.length, ...value];
 const text = (value: string) => [...new TextEncoder().encode(value)];
 
 describe('profiles', () => {
@@ -95,10 +120,14 @@ describe('profiles', () => {
   });
   it('become means', () => {
     const half = parseProfile(scaledProfile(named, 0.5));
-    expect(half.samples).toEqual([{ locations: [1, 2], value: 4 }, { locations: [2], value: 5 }]);
+    expect(half.samples).toEqual([
+      { locations: [1, 2], value: 4 },
+      { locations: [2], value: 5 },
+    ]);
     expect(half.functions).toEqual(parseProfile(named).functions);
   });
-  it('that are broken end early', () => expect(parseProfile(Uint8Array.of(18, 200, 1, 2)).samples.length).toBeLessThan(2));
+  it('that are broken end early', () =>
+    expect(parseProfile(Uint8Array.of(18, 200, 1, 2)).samples.length).toBeLessThan(2));
 });
 
 describe('source code', () => {
@@ -114,15 +143,43 @@ describe('source code', () => {
 
 describe('files that know the time', () => {
   const bytes = (file: unknown) => new Blob([new TextEncoder().encode(JSON.stringify(file))]).stream();
-  const blocks = (tree: FlameTree) => [...tree.x].map((x, node) => `${tree.names[tree.name[node]]}@${x}+${tree.total[node]}(${tree.self[node]})`).join(' ');
+  const blocks = (tree: FlameTree) =>
+    [...tree.x]
+      .map((x, node) => `${tree.names[tree.name[node]]}@${x}+${tree.total[node]}(${tree.self[node]})`)
+      .join(' ');
   const shared = { frames: [{ name: 'main' }, { name: 'read' }, { name: 'parse' }] };
   it('of speedscope keep the order, a thread each', async () => {
     const found = await timelines(
       bytes({
         shared,
         profiles: [
-          { type: 'sampled', name: 'worker', unit: 'milliseconds', startValue: 0, endValue: 10, samples: [[0, 1], [0, 1], [0, 2], [0, 1]], weights: [2, 3, 4, 1] },
-          { type: 'evented', name: '', unit: 'none', startValue: 5, endValue: 9, events: [{ type: 'O', at: 5, frame: 0 }, { type: 'O', at: 6, frame: 2 }, { type: 'C', at: 8, frame: 2 }, { type: 'C', at: 9, frame: 0 }] },
+          {
+            type: 'sampled',
+            name: 'worker',
+            unit: 'milliseconds',
+            startValue: 0,
+            endValue: 10,
+            samples: [
+              [0, 1],
+              [0, 1],
+              [0, 2],
+              [0, 1],
+            ],
+            weights: [2, 3, 4, 1],
+          },
+          {
+            type: 'evented',
+            name: '',
+            unit: 'none',
+            startValue: 5,
+            endValue: 9,
+            events: [
+              { type: 'O', at: 5, frame: 0 },
+              { type: 'O', at: 6, frame: 2 },
+              { type: 'C', at: 8, frame: 2 },
+              { type: 'C', at: 9, frame: 0 },
+            ],
+          },
         ],
       }),
     );
@@ -133,15 +190,28 @@ describe('files that know the time', () => {
     expect(folded(leftHeavy(found[0].tree))).toBe('main;read 6\nmain;parse 4\n');
   });
   it('of browsers do too', async () => {
-    const nodes = [{ id: 1, callFrame: { functionName: '(root)' }, children: [2] }, { id: 2, callFrame: { functionName: 'a' }, children: [3] }, { id: 3, callFrame: { functionName: '' } }];
+    const nodes = [
+      { id: 1, callFrame: { functionName: '(root)' }, children: [2] },
+      { id: 2, callFrame: { functionName: 'a' }, children: [3] },
+      { id: 3, callFrame: { functionName: '' } },
+    ];
     const [found] = await timelines(bytes({ nodes, samples: [2, 3, 2], timeDeltas: [0, 10, 5, 5] }));
     expect(blocks(found.tree)).toBe('total@0+20(0) a@0+20(15) (anonymous)@10+5(5)');
   });
   it('are read from packed files too', async () => {
-    const packed = bytes({ nodes: [{ id: 1, children: [2] }, { id: 2, callFrame: { functionName: 'a' } }], samples: [2, 2], timeDeltas: [0, 10] }).pipeThrough(new CompressionStream('gzip'));
+    const packed = bytes({
+      nodes: [
+        { id: 1, children: [2] },
+        { id: 2, callFrame: { functionName: 'a' } },
+      ],
+      samples: [2, 2],
+      timeDeltas: [0, 10],
+    }).pipeThrough(new CompressionStream('gzip'));
     expect((await timelines(packed)).map(({ tree }) => blocks(tree))).toEqual(['total@0+10(0) a@0+10(10)']);
   });
-  it.each(['{"profiles": 1}', '{"a": ', 'main;work 1', '{"nodes": []}'])('are not %s', async (text) => expect(await timelines(new Blob([text]).stream())).toEqual([]));
+  it.each(['{"profiles": 1}', '{"a": ', 'main;work 1', '{"nodes": []}'])('are not %s', async (text) =>
+    expect(await timelines(new Blob([text]).stream())).toEqual([]),
+  );
 });
 
 describe('packages of functions whose file is apart from their name', () => {
@@ -157,7 +227,10 @@ describe('packages of functions whose file is apart from their name', () => {
   it('come from the file, for colours and search', () => {
     const tree = treeOf('main.run;decode 4\nSession.get 3\n_find_and_load 2\nmain.run 1');
     expect(packages(tree, files).map(({ name }) => name)).toEqual(['json', 'requests', 'importlib', 'main']);
-    expect([undefined, files].map((known) => nameBuckets(['total', 'decode'], 'package', known)[1] >= 0)).toEqual([false, true]);
+    expect([undefined, files].map((known) => nameBuckets(['total', 'decode'], 'package', known)[1] >= 0)).toEqual([
+      false,
+      true,
+    ]);
     expect(matcher('package:requests', files)?.('Session.get')).toBe(true);
   });
 });

@@ -13,7 +13,9 @@ function importsOf(path: string, sources: Sources): string[] {
   return [...sources[path].matchAll(RELATIVE_IMPORT)].flatMap(([, specifier]) => {
     if (/\.(css|json|html\?raw)$/.test(specifier)) return [];
     const stem = new URL(specifier, `file://${path}`).pathname.replace(/\/$/, '');
-    const found = ['', '.ts', '.tsx', '/index.ts', '/index.tsx'].map((ending) => stem + ending).find((each) => each in sources);
+    const found = ['', '.ts', '.tsx', '/index.ts', '/index.tsx']
+      .map((ending) => stem + ending)
+      .find((each) => each in sources);
     if (!found) throw new Error(`${path} imports ${specifier}, which is not a module of src`);
     return [found];
   });

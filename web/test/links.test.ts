@@ -11,7 +11,11 @@ interface Case {
   ms: number | null;
 }
 
-const { now_ms: NOW, local, ...inUtc } = JSON.parse(moments) as { now_ms: number } & Record<'offsets' | 'numbers' | 'dates' | 'local' | 'invalid', Case[]>;
+const {
+  now_ms: NOW,
+  local,
+  ...inUtc
+} = JSON.parse(moments) as { now_ms: number } & Record<'offsets' | 'numbers' | 'dates' | 'local' | 'invalid', Case[]>;
 const HOUR = 3.6e6;
 const DAY = 24 * HOUR;
 
@@ -28,9 +32,16 @@ describe('a range', () => {
     expect(resolve(state, NOW)).toEqual({ start: NOW - 1.5 * HOUR, end: NOW });
     expect(describeRange(state, NOW)).toBe('Last 1.5 hours');
   });
-  it('keeps a plus that the address turned into a space', () => expect(resolve(parse('?from=2026-11-22T15:00+01:00&until=now+5m'), NOW)).toEqual({ start: NOW - HOUR, end: NOW + 3e5 }));
-  it('of 7 and of 30 days is offered', () => expect(PRESETS.slice(-2).map(({ from }) => (NOW - parseTime(from, NOW)) / DAY)).toEqual([7, 30]));
-  it.each([0, 51, 946_684_800_000, NOW])('reads %d back as milliseconds', (time) => expect(parseTime(timeText(time), NOW)).toBe(time));
+  it('keeps a plus that the address turned into a space', () =>
+    expect(resolve(parse('?from=2026-11-22T15:00+01:00&until=now+5m'), NOW)).toEqual({
+      start: NOW - HOUR,
+      end: NOW + 3e5,
+    }));
+  it('of 7 and of 30 days is offered', () =>
+    expect(PRESETS.slice(-2).map(({ from }) => (NOW - parseTime(from, NOW)) / DAY)).toEqual([7, 30]));
+  it.each([0, 51, 946_684_800_000, NOW])('reads %d back as milliseconds', (time) =>
+    expect(parseTime(timeText(time), NOW)).toBe(time),
+  );
   it('that was typed stays relative only if it moves with the clock', () => {
     expect(['2h ago', '-1d', 'NOW'].map((text) => fixed(text, NOW))).toEqual(['2h ago', '-1d', 'NOW']);
     for (const text of ['yesterday', '10:30']) expect(fixed(text, NOW)).toBe(String(parseTime(text, NOW)));
@@ -52,7 +63,11 @@ describe('a range', () => {
     expect(zoomedOut(zoomed)).toEqual({ from: state.from, until: 'now', zoomed: '' });
     expect(parse(fixedLink(zoomed, NOW)).zoomed).toBe(`${NOW - HOUR}~${NOW}`);
   });
-  it('of a side takes its missing end from the common range', () => expect(parse(fixedLink(parse('?view=compare&left.from=now-3h&until=now-10m'), NOW)).left).toMatchObject({ from: String(NOW - 3 * HOUR), until: String(NOW - 6e5) }));
+  it('of a side takes its missing end from the common range', () =>
+    expect(parse(fixedLink(parse('?view=compare&left.from=now-3h&until=now-10m'), NOW)).left).toMatchObject({
+      from: String(NOW - 3 * HOUR),
+      until: String(NOW - 6e5),
+    }));
   it('that cannot be read is neither named nor copied as another one', () => {
     const state = parse('?from=now/d');
     expect(describeRange(state, NOW)).toBe('now/d to now');
@@ -78,7 +93,14 @@ describe('a link that selects nothing valid', () => {
     expect(obstacle?.text).toContain(words);
     expect(findObstacle({ ...state, ...obstacle?.repair.patch }, NOW)).toBeNull();
   });
-  it.each(['', 'from=&until=', 'from=yesterday&until=today', 'view=files&from=x', 'left.from=x', 'view=compare&left.from=2h ago'])('%j is no such link', (query) => expect(findObstacle(parse(query), NOW)).toBeNull());
+  it.each([
+    '',
+    'from=&until=',
+    'from=yesterday&until=today',
+    'view=files&from=x',
+    'left.from=x',
+    'view=compare&left.from=2h ago',
+  ])('%j is no such link', (query) => expect(findObstacle(parse(query), NOW)).toBeNull());
 });
 
 describe('ignored parameters', () => {
@@ -92,12 +114,26 @@ describe('ignored parameters', () => {
     ['left=a', '“left=a” is not a parameter.'],
     ['from=now-2h&from=now-3h', '“from=now-3h” repeats a parameter; the first value is used.'],
     ['span=a&trace=b', '“trace=b” cannot be combined with “span”.'],
-    ...['part=2-1', 'frames=main', 'group=stack:[', 'cell=x', 'thread=main', 'focus=main', 'zoomed=now'].map((query) => [query, `“${query}” cannot be read.`]),
+    ...['part=2-1', 'frames=main', 'group=stack:[', 'cell=x', 'thread=main', 'focus=main', 'zoomed=now'].map(
+      (query) => [query, `“${query}” cannot be read.`],
+    ),
   ])('%s is named', (query, sentence) => expect(ignoredParameters(query)).toEqual([sentence]));
   it('are not in a link that the page wrote, nor in an old one', () => {
-    const state = { ...DEFAULTS, sure: 99.9, heavy: true, part: '0.25-0.5', stacks: 'own ignore=f', group: 'stack:["a"]', focus: '3.1z', cell: '17.2', zoomed: 'now-1h~now', left: { ...DEFAULTS.left, filter: 'a="1"' } };
+    const state = {
+      ...DEFAULTS,
+      sure: 99.9,
+      heavy: true,
+      part: '0.25-0.5',
+      stacks: 'own ignore=f',
+      group: 'stack:["a"]',
+      focus: '3.1z',
+      cell: '17.2',
+      zoomed: 'now-1h~now',
+      left: { ...DEFAULTS.left, filter: 'a="1"' },
+    };
     expect(ignoredParameters(format(state))).toEqual([]);
     expect(ignoredParameters('view=heatmap&heat=spans&nodes=')).toEqual([]);
   });
-  it('do not include true and false', () => expect(parse('heavy=true&collapse=false')).toMatchObject({ heavy: true, collapse: false }));
+  it('do not include true and false', () =>
+    expect(parse('heavy=true&collapse=false')).toMatchObject({ heavy: true, collapse: false }));
 });

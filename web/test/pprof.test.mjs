@@ -14,10 +14,19 @@ import { treeOf } from './trees';
 const read = (name) => String(gunzipSync(readFileSync(new URL(`pprof/${name}.gz`, import.meta.url))));
 const dot = read('shop.dot');
 /** Each stack with its last frame first. */
-const traces = read('shop.traces').split(/^-+\+-+\n/m).slice(1, -1).map((text) => {
-  const [, value, frames] = text.match(/^ +(\d+) {3}([\s\S]*)/m);
-  return { value, frames: frames.trim().split(/\n +/).map((frame) => frame.replace(' (inline)', '')) };
-});
+const traces = read('shop.traces')
+  .split(/^-+\+-+\n/m)
+  .slice(1, -1)
+  .map((text) => {
+    const [, value, frames] = text.match(/^ +(\d+) {3}([\s\S]*)/m);
+    return {
+      value,
+      frames: frames
+        .trim()
+        .split(/\n +/)
+        .map((frame) => frame.replace(' (inline)', '')),
+    };
+  });
 const tree = treeOf(traces.map(({ value, frames }) => `${frames.toReversed().join(';')} ${value}`).join('\n'));
 const sortedLines = (text) => text.split('\n').sort();
 
@@ -30,9 +39,15 @@ test('the call graph has the boxes and arrows of pprof', () => {
   // pprof rounds its limits down to whole samples.
   const share = (fraction) => (Math.floor(fraction * tree.total[0]) - 0.5) / tree.total[0];
   const { nodes, edges } = callGraph(tree, { nodes: 1000, nodeShare: share(0.03), edgeShare: share(0.01) });
-  const boxes = [...dot.matchAll(/^N\d+ \[label=".*?\\n(\d+)(?: \(| of ).*? tooltip="(.*?) \((\d+)\)"/gm)].map(([, self, name, total]) => `${name} ${self} ${total}`);
+  const boxes = [...dot.matchAll(/^N\d+ \[label=".*?\\n(\d+)(?: \(| of ).*? tooltip="(.*?) \((\d+)\)"/gm)].map(
+    ([, self, name, total]) => `${name} ${self} ${total}`,
+  );
   expect(nodes.map(({ label, self, total }) => `${label} ${self} ${total}`).sort()).toEqual(boxes.sort());
   const arrows = [...dot.matchAll(/^N\d+ -> .*? tooltip="(.*?)"/gm)].map(([, text]) => text);
-  expect(edges.map(({ caller, callee, isIndirect, value }) => `${caller} ${isIndirect ? '...' : '->'} ${callee} (${value})`).sort()).toEqual(arrows.sort());
+  expect(
+    edges
+      .map(({ caller, callee, isIndirect, value }) => `${caller} ${isIndirect ? '...' : '->'} ${callee} (${value})`)
+      .sort(),
+  ).toEqual(arrows.sort());
   expect(Math.min(boxes.length, arrows.length)).toBeGreaterThan(50);
 });

@@ -29,7 +29,9 @@ function place(root: Node): FlameTree {
   for (;;) {
     const level = levels[levels.length - 1];
     const next = level.flatMap(({ node }, i) =>
-      [...node.children.values()].sort((a, b) => (a.name < b.name ? -1 : 1)).map((child) => ({ node: child, parent: start + i })),
+      [...node.children.values()]
+        .sort((a, b) => (a.name < b.name ? -1 : 1))
+        .map((child) => ({ node: child, parent: start + i })),
     );
     if (!next.length) break;
     start += level.length;
@@ -38,7 +40,11 @@ function place(root: Node): FlameTree {
   const index = new Map<string, number>();
   const flat = levels.flat();
   for (const { node } of flat) if (!index.has(node.name)) index.set(node.name, index.size);
-  const tree = allocate([...index.keys()], levels.map((level) => level.length), false);
+  const tree = allocate(
+    [...index.keys()],
+    levels.map((level) => level.length),
+    false,
+  );
   flat.forEach(({ node, parent }, i) => {
     tree.name[i] = index.get(node.name)!;
     tree.parent[i] = parent;
@@ -59,7 +65,16 @@ export function synthetic(nodes: number): FlameTree {
   };
   const root: Node = { name: 'total', self: 0, children: new Map() };
   const all: { node: Node; depth: number }[] = [{ node: root, depth: 0 }];
-  const packages = ['net/http', 'runtime', 'encoding/json', 'github.com/acme/shop/cart', 'database/sql', 'crypto/tls', 'sync', 'os'];
+  const packages = [
+    'net/http',
+    'runtime',
+    'encoding/json',
+    'github.com/acme/shop/cart',
+    'database/sql',
+    'crypto/tls',
+    'sync',
+    'os',
+  ];
   while (all.length < nodes) {
     // Rather deep than wide, as stacks are.
     const at = all[Math.floor(all.length * (1 - random() ** 3 * 0.999))] ?? all[0];

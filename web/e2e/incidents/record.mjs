@@ -13,18 +13,31 @@ import { freePort } from '../server.mjs';
 import { readPush, SERVICES, writeRecording } from './recording.mjs';
 
 const MINUTE = 60_000;
-const PACKAGES = ['flask', 'opentelemetry-sdk', 'opentelemetry-instrumentation-flask', 'pyroscope-io', 'pyroscope-otel'];
+const PACKAGES = [
+  'flask',
+  'opentelemetry-sdk',
+  'opentelemetry-instrumentation-flask',
+  'pyroscope-io',
+  'pyroscope-otel',
+];
 /** What the overview recommends for Python. A second service follows it. */
 const ADVICE = JSON.stringify({ oncpu: false, gil_only: false });
 
 const folder = mkdtempSync(join(tmpdir(), 'flamelake-incidents-'));
 const python = join(folder, 'venv/bin/python');
-execFileSync('go', ['build', '-trimpath', '-o', folder, './checkout', './catalog'], { cwd: SERVICES, stdio: 'inherit' });
+execFileSync('go', ['build', '-trimpath', '-o', folder, './checkout', './catalog'], {
+  cwd: SERVICES,
+  stdio: 'inherit',
+});
 execFileSync('python3', ['-m', 'venv', join(folder, 'venv')]);
 execFileSync(python, ['-m', 'pip', '--quiet', 'install', ...PACKAGES], { stdio: 'inherit' });
 const pythonHome = execFileSync(python, ['-c', 'import sys; print(sys.base_prefix, end="")'], { encoding: 'utf8' });
 /** The paths of this machine, and what the recording has in their place. */
-const paths = [[realpathSync(folder), '/app'], [SERVICES, '/app'], [pythonHome, '/usr/local']];
+const paths = [
+  [realpathSync(folder), '/app'],
+  [SERVICES, '/app'],
+  [pythonHome, '/usr/local'],
+];
 
 const requests = [];
 const server = createServer(async (request, response) => {
@@ -55,9 +68,26 @@ async function startPod(command, labels, load) {
   return { call, stop: () => child.kill() };
 }
 
-const checkout = (number) => startPod([join(folder, 'checkout')], { POD: `checkout-${number}`, VERSION: '2.3.1' }, [['/cart', 500, 1], ['/pay', 500, 1], ['/reserve', 5000, 5]]);
-const catalog = (version, number) => startPod([join(folder, 'catalog')], { POD: `catalog-${version}-${number}`, VERSION: version }, [['/search', 330, 1], ['/list', 500, 1]]);
-const recs = (service, advice) => startPod([python, join(SERVICES, 'recs/app.py')], { SERVICE: service, POD: `${service}-1`, VERSION: '7', ADVICE: advice }, [['/similar', 1800, 1], ['/personal', 3000, 1]]);
+const checkout = (number) =>
+  startPod([join(folder, 'checkout')], { POD: `checkout-${number}`, VERSION: '2.3.1' }, [
+    ['/cart', 500, 1],
+    ['/pay', 500, 1],
+    ['/reserve', 5000, 5],
+  ]);
+const catalog = (version, number) =>
+  startPod([join(folder, 'catalog')], { POD: `catalog-${version}-${number}`, VERSION: version }, [
+    ['/search', 330, 1],
+    ['/list', 500, 1],
+  ]);
+const recs = (service, advice) =>
+  startPod(
+    [python, join(SERVICES, 'recs/app.py')],
+    { SERVICE: service, POD: `${service}-1`, VERSION: '7', ADVICE: advice },
+    [
+      ['/similar', 1800, 1],
+      ['/personal', 3000, 1],
+    ],
+  );
 
 const checkouts = [await checkout(1), await checkout(2)];
 const catalogs = [await catalog('1.4.0', 1), await catalog('1.4.0', 2)];
@@ -69,7 +99,10 @@ await sleep(3 * MINUTE);
 await checkouts[1].call('/cron');
 await sleep(2 * MINUTE);
 const computing = await checkouts[0].call('/pay?coupons=25');
-const [waiting] = await Promise.all([sleep(100).then(() => checkouts[0].call('/reserve')), ...Array.from({ length: 6 }, () => checkouts[0].call('/reserve'))]);
+const [waiting] = await Promise.all([
+  sleep(100).then(() => checkouts[0].call('/reserve')),
+  ...Array.from({ length: 6 }, () => checkouts[0].call('/reserve')),
+]);
 for (const [i, pod] of catalogs.entries()) {
   pod.stop();
   await catalog('1.5.0', i + 1);

@@ -35,7 +35,8 @@ function fieldsOf(message) {
   return fields;
 }
 
-const valuesOf = (message, wanted) => fieldsOf(message).flatMap(({ field, value }) => (field === wanted ? [value] : []));
+const valuesOf = (message, wanted) =>
+  fieldsOf(message).flatMap(({ field, value }) => (field === wanted ? [value] : []));
 const unzipped = (data) => (data[0] === 0x1f && data[1] === 0x8b ? gunzipSync(data) : data);
 
 /** Takes the time out of a profile, and replaces the beginnings of paths. */
@@ -43,7 +44,11 @@ function portable(pprof, paths) {
   const fields = fieldsOf(unzipped(pprof));
   const rewrite = (text) => paths.reduce((path, [from, to]) => path.replace(from, to), text);
   const kept = fields.filter(({ field }) => field !== TIME_NANOS);
-  const profile = Buffer.concat(kept.map(({ field, value, whole }) => (field === STRING_TABLE ? Buffer.from(bytes(field, [...Buffer.from(rewrite(String(value)))])) : whole)));
+  const profile = Buffer.concat(
+    kept.map(({ field, value, whole }) =>
+      field === STRING_TABLE ? Buffer.from(bytes(field, [...Buffer.from(rewrite(String(value)))])) : whole,
+    ),
+  );
   return { profile, timeMs: Number(fields.find(({ field }) => field === TIME_NANOS).value / 1_000_000n) };
 }
 
@@ -54,16 +59,28 @@ export async function readPush({ url, headers, body }, paths) {
     const form = await new Response(body, { headers }).formData();
     const { from, until, ...parameters } = Object.fromEntries(searchParams);
     const lengthMs = Number((BigInt(until) - BigInt(from)) / 1_000_000n);
-    return [{ parameters, lengthMs, config: await form.get('sample_type_config')?.text(), ...portable(Buffer.from(await form.get('profile').arrayBuffer()), paths) }];
+    return [
+      {
+        parameters,
+        lengthMs,
+        config: await form.get('sample_type_config')?.text(),
+        ...portable(Buffer.from(await form.get('profile').arrayBuffer()), paths),
+      },
+    ];
   }
   return valuesOf(unzipped(body), 1).flatMap((series) => {
-    const labels = Object.fromEntries(valuesOf(series, 1).map((pair) => fieldsOf(pair).map(({ value }) => String(value))));
+    const labels = Object.fromEntries(
+      valuesOf(series, 1).map((pair) => fieldsOf(pair).map(({ value }) => String(value))),
+    );
     return valuesOf(series, 2).map((sample) => ({ labels, ...portable(valuesOf(sample, 1)[0], paths) }));
   });
 }
 
 export function writeRecording(facts, pushes) {
-  const list = JSON.stringify({ ...facts, pushes: pushes.map(({ profile, ...rest }) => ({ ...rest, size: profile.length })) });
+  const list = JSON.stringify({
+    ...facts,
+    pushes: pushes.map(({ profile, ...rest }) => ({ ...rest, size: profile.length })),
+  });
   const content = Buffer.concat([Buffer.from(`${list}\n`), ...pushes.map(({ profile }) => profile)]);
   writeFileSync(FILE, brotliCompressSync(content, { params: { [constants.BROTLI_PARAM_LGWIN]: 24 } }));
 }
@@ -84,7 +101,10 @@ async function send(url, { labels, parameters, lengthMs, config, profile, timeMs
   const form = new FormData();
   form.set('profile', new Blob([timed]));
   if (config) form.set('sample_type_config', new Blob([config]));
-  const response = await fetch(`${url}/ingest?${new URLSearchParams({ ...parameters, from, until: from + lengthMs })}`, { method: 'POST', body: form });
+  const response = await fetch(
+    `${url}/ingest?${new URLSearchParams({ ...parameters, from, until: from + lengthMs })}`,
+    { method: 'POST', body: form },
+  );
   if (!response.ok) throw new Error(`ingest: ${response.status} ${await response.text()}`);
 }
 

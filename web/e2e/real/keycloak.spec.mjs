@@ -12,14 +12,26 @@ import { ADMIN, START_TIMEOUT_MS, startKeycloak } from './keycloak.mjs';
 
 const MANUAL = readFileSync(new URL('../../../docs/sign-on.md', import.meta.url), 'utf8');
 const PASSWORD = 'correct horse';
-const person = (username, more) => ({ username, enabled: true, email: `${username}@example.org`, firstName: username, lastName: 'Test', credentials: [{ type: 'password', value: PASSWORD }], ...more });
+const person = (username, more) => ({
+  username,
+  enabled: true,
+  email: `${username}@example.org`,
+  firstName: username,
+  lastName: 'Test',
+  credentials: [{ type: 'password', value: PASSWORD }],
+  ...more,
+});
 /** What a company has before it installs Flamelake. */
 const REALM = {
   realm: 'main',
   enabled: true,
   groups: [{ name: 'team-a' }, { name: 'choir' }],
   roles: { realm: [{ name: 'team-a' }] },
-  users: [person('ann', { groups: ['/team-a', '/choir'], realmRoles: ['team-a'], emailVerified: true }), person('bob', { groups: ['/choir'] }), person('cat')],
+  users: [
+    person('ann', { groups: ['/team-a', '/choir'], realmRoles: ['team-a'], emailVerified: true }),
+    person('bob', { groups: ['/choir'] }),
+    person('cat'),
+  ],
 };
 
 const test = base.extend({
@@ -30,7 +42,9 @@ const test = base.extend({
       const [keycloak, port] = [await startKeycloak(folder), await freePort()];
       const block = (language) => {
         const [, indent, text] = new RegExp(`^( *)\`\`\`${language}\n(.*?)^\\1\`\`\``, 'ms').exec(MANUAL);
-        const local = text.replaceAll('https://profiles.example.org', `http://127.0.0.1:${port}`).replaceAll('https://sso.example.org', keycloak.url);
+        const local = text
+          .replaceAll('https://profiles.example.org', `http://127.0.0.1:${port}`)
+          .replaceAll('https://sso.example.org', keycloak.url);
         return local.replace(/\/secrets|\/etc\/flamelake/g, folder).replace(new RegExp(`^${indent}`, 'gm'), '');
       };
       try {
@@ -40,7 +54,11 @@ const test = base.extend({
         copyFileSync(keycloak.ca, join(folder, 'sso-ca.crt'));
         const signIn = `kcadm.sh config credentials --server ${keycloak.adminUrl} --realm master --user ${ADMIN.username} --password '${ADMIN.password}'`;
         // The tool stores its session in the home folder.
-        const env = { ...process.env, PATH: `${keycloak.home}/bin:${process.env.PATH}`, KC_OPTS: `-Duser.home=${folder}` };
+        const env = {
+          ...process.env,
+          PATH: `${keycloak.home}/bin:${process.env.PATH}`,
+          KC_OPTS: `-Duser.home=${folder}`,
+        };
         execFileSync('bash', ['-ec', `${signIn}\n${block('sh,norun')}`], { env, stdio: 'pipe' });
         await use({ ...keycloak, folder, port, block });
       } finally {
@@ -58,7 +76,11 @@ const test = base.extend({
       await server?.stop();
       const { token, line } = generateToken('team-a', 'push');
       writeFileSync(join(keycloak.folder, 'tokens'), `${line}\n${keycloak.block('text')}${lines}`);
-      server = await startServer({ port: keycloak.port, files: { 'config.yaml': keycloak.block('yaml') }, flags: ['--config.file=config.yaml', ...flags] });
+      server = await startServer({
+        port: keycloak.port,
+        files: { 'config.yaml': keycloak.block('yaml') },
+        flags: ['--config.file=config.yaml', ...flags],
+      });
       await pushGuardedProfile(server, token);
       return server;
     });
@@ -83,21 +105,28 @@ async function signIn(context, server, name) {
   return enterPassword(await startSignIn(context, server), server, name);
 }
 
-const expectRefusal = async (context, server, name, text) => expect((await signIn(context, server, name)).locator('body')).toContainText(text);
+const expectRefusal = async (context, server, name, text) =>
+  expect((await signIn(context, server, name)).locator('body')).toContainText(text);
 
 /** Changes the settings of a mapper while `check` runs. `owner` is the path of a client or client scope. */
 async function withMapper(keycloak, owner, name, change, check) {
   const mapper = (await keycloak.admin('GET', `${owner}/protocol-mappers/models`)).find((each) => each.name === name);
-  const store = (config) => keycloak.admin('PUT', `${owner}/protocol-mappers/models/${mapper.id}`, { ...mapper, config });
+  const store = (config) =>
+    keycloak.admin('PUT', `${owner}/protocol-mappers/models/${mapper.id}`, { ...mapper, config });
   await store({ ...mapper.config, ...change });
   await check();
   await store(mapper.config);
 }
 
-const clientPath = async (keycloak) => `/main/clients/${(await keycloak.admin('GET', '/main/clients?clientId=flamelake'))[0].id}`;
-const scopePath = async (keycloak, name) => `/main/client-scopes/${(await keycloak.admin('GET', '/main/client-scopes')).find((scope) => scope.name === name).id}`;
+const clientPath = async (keycloak) =>
+  `/main/clients/${(await keycloak.admin('GET', '/main/clients?clientId=flamelake'))[0].id}`;
+const scopePath = async (keycloak, name) =>
+  `/main/client-scopes/${(await keycloak.admin('GET', '/main/client-scopes')).find((scope) => scope.name === name).id}`;
 
-test('a person signs in to the web UI and the command line, with the rights of the group', async ({ context, serve }) => {
+test('a person signs in to the web UI and the command line, with the rights of the group', async ({
+  context,
+  serve,
+}) => {
   const server = await serve();
   const page = await signIn(context, server, 'ann');
   await drawn(page);
@@ -112,7 +141,10 @@ test('a person signs in to the web UI and the command line, with the rights of t
 
 test('two tabs sign in', async ({ context, serve }) => {
   const server = await serve();
-  const tabs = { first: await startSignIn(context, server, 'first'), second: await startSignIn(context, server, 'second') };
+  const tabs = {
+    first: await startSignIn(context, server, 'first'),
+    second: await startSignIn(context, server, 'second'),
+  };
   // Keycloak completes the other tab by itself.
   await enterPassword(tabs.first, server, 'ann');
   for (const [search, page] of Object.entries(tabs)) {
@@ -127,7 +159,12 @@ test('a new signing key is accepted at once', async ({ context, keycloak, serve 
   await drawn(await signIn(context, server, 'ann'));
   const activeKey = async () => (await keycloak.admin('GET', '/main/keys')).active.RS256;
   const before = await activeKey();
-  await keycloak.admin('POST', '/main/components', { name: 'next', providerId: 'rsa-generated', providerType: 'org.keycloak.keys.KeyProvider', config: { priority: ['1000'] } });
+  await keycloak.admin('POST', '/main/components', {
+    name: 'next',
+    providerId: 'rsa-generated',
+    providerType: 'org.keycloak.keys.KeyProvider',
+    config: { priority: ['1000'] },
+  });
   expect(await activeKey()).not.toBe(before);
   await drawn(await signIn(context, server, 'ann'));
 });
@@ -146,14 +183,30 @@ test('a group with its full path needs that path in its line', async ({ context,
 });
 
 test('realm roles serve as groups', async ({ context, keycloak, serve }) => {
-  await withMapper(keycloak, await scopePath(keycloak, 'roles'), 'realm roles', { 'id.token.claim': 'true' }, async () => {
-    await expectRefusal(context, await serve({ flags: ['--auth.oidc.groups-claim=roles'] }), 'ann', 'set auth.oidc.groups-claim to realm_access.roles');
-    await drawn(await signIn(context, await serve({ flags: ['--auth.oidc.groups-claim=realm_access.roles'] }), 'ann'));
-  });
+  await withMapper(
+    keycloak,
+    await scopePath(keycloak, 'roles'),
+    'realm roles',
+    { 'id.token.claim': 'true' },
+    async () => {
+      await expectRefusal(
+        context,
+        await serve({ flags: ['--auth.oidc.groups-claim=roles'] }),
+        'ann',
+        'set auth.oidc.groups-claim to realm_access.roles',
+      );
+      await drawn(
+        await signIn(context, await serve({ flags: ['--auth.oidc.groups-claim=realm_access.roles'] }), 'ann'),
+      );
+    },
+  );
 });
 
 test('only a verified address serves as a group', async ({ context, serve }) => {
-  const server = await serve({ flags: ['--auth.oidc.groups-claim=email'], lines: 'group:ann@example.org team-a query\ngroup:bob@example.org team-a query' });
+  const server = await serve({
+    flags: ['--auth.oidc.groups-claim=email'],
+    lines: 'group:ann@example.org team-a query\ngroup:bob@example.org team-a query',
+  });
   await expectRefusal(context, server, 'bob', 'has not verified it');
   await drawn(await signIn(context, server, 'ann'));
 });

@@ -28,9 +28,19 @@ test('switches the tenant, keeps it in the address and remembers it', async ({ o
 
 test('works where the server wants tenants and tokens', async ({ open, server }) => {
   const { token, line } = generateToken('team-a,team-b', 'push,query');
-  const guarded = await startServer({ files: { tokens: `${line}\n` }, flags: ['--auth.multitenancy-enabled=true', '--auth.tokens-file=tokens'] });
+  const guarded = await startServer({
+    files: { tokens: `${line}\n` },
+    flags: ['--auth.multitenancy-enabled=true', '--auth.tokens-file=tokens'],
+  });
   try {
-    const profile = pprof({ types: [['samples', 'count'], ['cpu', 'nanoseconds']], samples: [{ stack: ['main', 'guarded'], values: [5, 5e7] }], timeMs: server.seededAt - 60_000 });
+    const profile = pprof({
+      types: [
+        ['samples', 'count'],
+        ['cpu', 'nanoseconds'],
+      ],
+      samples: [{ stack: ['main', 'guarded'], values: [5, 5e7] }],
+      timeMs: server.seededAt - 60_000,
+    });
     await push(guarded.url, 'team-a', [{ labels: { __name__: 'process_cpu', service_name: 'vault' }, profile }], token);
     const page = await open('', { at: await uiOf(guarded.url) });
     await page.getByText('This server requires a token').first().waitFor();
@@ -63,7 +73,13 @@ test('works where the server wants tenants and tokens', async ({ open, server })
 
 test('asks for a tenant where the server wants one', async ({ open }) => {
   const page = await open(null);
-  await page.route('**/querier.v1.QuerierService/*', (route) => route.fulfill({ status: 401, contentType: 'application/json', body: '{"code":"unauthenticated","message":"no org id"}' }));
+  await page.route('**/querier.v1.QuerierService/*', (route) =>
+    route.fulfill({
+      status: 401,
+      contentType: 'application/json',
+      body: '{"code":"unauthenticated","message":"no org id"}',
+    }),
+  );
   await page.goto('/');
   await page.getByRole('button', { name: 'Tenant and token' }).click();
   await page.getByLabel('Tenant', { exact: true }).waitFor();

@@ -4,14 +4,25 @@ import { expect, test } from '../fixtures.mjs';
 import { drawn, expectAccessible, graph, moveGraph, nextFrame, settled, SHOP, state } from '../page.mjs';
 
 test('is usable at 360 px', { tag: '@chromium' }, async ({ open }) => {
-  for (const query of [SHOP, `${SHOP}&view=compare`, `${SHOP}&view=compare&pane=changes`, `${SHOP}&view=heatmap`, `${SHOP}&view=spans`, `${SHOP}&pane=sandwich`, `${SHOP}&pane=table`]) {
+  for (const query of [
+    SHOP,
+    `${SHOP}&view=compare`,
+    `${SHOP}&view=compare&pane=changes`,
+    `${SHOP}&view=heatmap`,
+    `${SHOP}&view=spans`,
+    `${SHOP}&pane=sandwich`,
+    `${SHOP}&pane=table`,
+  ]) {
     const page = await open(query, { viewport: { width: 360, height: 740 }, hasTouch: true });
     await settled(page, 'main canvas');
     const wide = await page.evaluate(() => document.documentElement.scrollWidth);
     expect(wide, `${query} is ${wide} px wide`).toBeLessThanOrEqual(360);
     // Nothing lies over the tools.
     const head = await page.locator('.table-head, .changes-head, .exemplars, .verdict').first().boundingBox();
-    expect(head.height > 0 && (await page.locator('.table, .change-scroll, .exemplars').first().boundingBox()).height > 150, `${query}: no room for the table`).toBe(true);
+    expect(
+      head.height > 0 && (await page.locator('.table, .change-scroll, .exemplars').first().boundingBox()).height > 150,
+      `${query}: no room for the table`,
+    ).toBe(true);
     expect(head.y, `${query}: the table is at ${head.y}`).toBeGreaterThan(120);
     await page.context().close();
   }
@@ -23,7 +34,14 @@ test('is usable at 360 px', { tag: '@chromium' }, async ({ open }) => {
   // Two fingers zoom, as a hand does it.
   const box = await graph(page).boundingBox();
   const touch = await page.context().newCDPSession(page);
-  const fingers = (type, apart) => touch.send('Input.dispatchTouchEvent', { type, touchPoints: apart === null ? [] : [-1, 1].map((side, id) => ({ id, x: box.x + box.width / 2 + side * apart, y: box.y + 60 })) });
+  const fingers = (type, apart) =>
+    touch.send('Input.dispatchTouchEvent', {
+      type,
+      touchPoints:
+        apart === null
+          ? []
+          : [-1, 1].map((side, id) => ({ id, x: box.x + box.width / 2 + side * apart, y: box.y + 60 })),
+    });
   await page.evaluate((top) => scrollBy(0, top), box.y - 300);
   await nextFrame(page);
   box.y = 300;
@@ -47,9 +65,24 @@ test('is usable at 360 px', { tag: '@chromium' }, async ({ open }) => {
 });
 
 test('axe finds nothing serious', { tag: '@chromium' }, async ({ open, server }) => {
-  const queries = { services: 'view=services', explore: SHOP, grouped: `${SHOP}&group=version`, sandwich: `${SHOP}&pane=sandwich`, compare: `${SHOP}&view=compare`, changes: `${SHOP}&view=compare&pane=changes`, heatmap: `${SHOP}&view=heatmap`, spans: `${SHOP}&view=spans`, files: 'view=files', search: `${SHOP}&search=json&pane=table` };
+  const queries = {
+    services: 'view=services',
+    explore: SHOP,
+    grouped: `${SHOP}&group=version`,
+    sandwich: `${SHOP}&pane=sandwich`,
+    compare: `${SHOP}&view=compare`,
+    changes: `${SHOP}&view=compare&pane=changes`,
+    heatmap: `${SHOP}&view=heatmap`,
+    spans: `${SHOP}&view=spans`,
+    files: 'view=files',
+    search: `${SHOP}&search=json&pane=table`,
+  };
   const file = JSON.stringify({ name: 'run.folded', profile: btoa('main;work 1') });
-  const uploaded = await fetch(`${server.url}/adhocprofiles.v1.AdHocProfileService/Upload`, { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: file });
+  const uploaded = await fetch(`${server.url}/adhocprofiles.v1.AdHocProfileService/Upload`, {
+    method: 'POST',
+    headers: { 'Content-Type': 'application/json' },
+    body: file,
+  });
   expect(uploaded.status).toBe(200);
   for (const [name, query] of Object.entries(queries)) {
     const page = await open(query, { colorScheme: 'light' });

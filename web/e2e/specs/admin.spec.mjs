@@ -24,18 +24,48 @@ async function avoidMidnight() {
 async function provideService({}, use) {
   await avoidMidnight();
   const root = generateToken('*', 'admin');
-  const { url, folder, stop } = await startServer({ files: { tokens: root.line }, flags: ['--auth.multitenancy-enabled=true', '--auth.tokens-file=tokens', '--findings.enabled=false'] });
+  const { url, folder, stop } = await startServer({
+    files: { tokens: root.line },
+    flags: ['--auth.multitenancy-enabled=true', '--auth.tokens-file=tokens', '--findings.enabled=false'],
+  });
   try {
-    const call = async (method, path, body) => (await fetch(`${url}/api/v1/admin/${path}`, { method, headers: { authorization: `Bearer ${root.token}` }, body: JSON.stringify(body) })).json();
+    const call = async (method, path, body) =>
+      (
+        await fetch(`${url}/api/v1/admin/${path}`, {
+          method,
+          headers: { authorization: `Bearer ${root.token}` },
+          body: JSON.stringify(body),
+        })
+      ).json();
     await call('PUT', 'tenants/acme', { title: HTML, limits: { max_stored_bytes: '1GiB', price_currency: HTML } });
-    const { token } = await call('PUT', `tokens/${encodeURIComponent(HTML)}`, { tenants: ['acme', 'beta', 'gone'], rights: ['push', 'query'] });
-    const profile = pprof({ types: [['cpu', 'nanoseconds']], samples: [{ stack: ['main'], values: [1e9] }], timeMs: Date.now() });
-    for (const [tenant, ...services] of [['acme', HTML, 'shop'], ['beta', 'cart'], ['gone', 'cart']]) {
-      await push(url, tenant, services.map((name) => ({ labels: { __name__: 'process_cpu', service_name: name }, profile })), token);
+    const { token } = await call('PUT', `tokens/${encodeURIComponent(HTML)}`, {
+      tenants: ['acme', 'beta', 'gone'],
+      rights: ['push', 'query'],
+    });
+    const profile = pprof({
+      types: [['cpu', 'nanoseconds']],
+      samples: [{ stack: ['main'], values: [1e9] }],
+      timeMs: Date.now(),
+    });
+    for (const [tenant, ...services] of [
+      ['acme', HTML, 'shop'],
+      ['beta', 'cart'],
+      ['gone', 'cart'],
+    ]) {
+      await push(
+        url,
+        tenant,
+        services.map((name) => ({ labels: { __name__: 'process_cpu', service_name: name }, profile })),
+        token,
+      );
     }
     await call('POST', 'tenants/acme/recount');
     await call('DELETE', 'tenants/gone');
-    for (const tenant of ['gone', HTML]) await fetch(`${url}/ingest`, { method: 'POST', headers: { authorization: `Bearer ${token}`, 'X-Scope-OrgID': tenant } });
+    for (const tenant of ['gone', HTML])
+      await fetch(`${url}/ingest`, {
+        method: 'POST',
+        headers: { authorization: `Bearer ${token}`, 'X-Scope-OrgID': tenant },
+      });
     for (let i = 3; i < 10_000; i++) {
       mkdirSync(join(folder, `data/tenants/t${i}`));
       writeFileSync(join(folder, `data/tenants/t${i}/note`), '');
@@ -46,7 +76,9 @@ async function provideService({}, use) {
   }
 }
 
-const test = base.extend({ server: [provideService, { ...PER_WORKER, timeout: PER_WORKER.timeout + MIDNIGHT_MARGIN_MS }] });
+const test = base.extend({
+  server: [provideService, { ...PER_WORKER, timeout: PER_WORKER.timeout + MIDNIGHT_MARGIN_MS }],
+});
 const rowsOf = (page, name) => page.getByRole('region', { name, exact: true }).locator('tbody tr');
 
 for (const colorScheme of ['light', 'dark']) {
@@ -59,7 +91,10 @@ for (const colorScheme of ['light', 'dark']) {
       if (!isFirefox(page)) await page.screenshot({ path: info.outputPath(`${name}.png`) });
     };
     await page.goto(`${server.ui}/admin`);
-    for (const [said, token] of [['These pages are for operators', server.token], ['lacks the right admin', server.root]]) {
+    for (const [said, token] of [
+      ['These pages are for operators', server.token],
+      ['lacks the right admin', server.root],
+    ]) {
       await page.getByText(said).waitFor();
       await page.getByLabel('Token').fill(token);
       await page.keyboard.press('Enter');
@@ -72,7 +107,8 @@ for (const colorScheme of ['light', 'dark']) {
     await expect(rowsOf(page, 'Tenants')).toHaveText([/^t9999/]);
     await page.getByLabel('Find a tenant').fill('onerror');
     await page.getByRole('link', { name: 'acme' }).click();
-    for (const table of ['Tokens', 'Limits', 'By service']) await expect(rowsOf(page, table).filter({ hasText: HTML })).toHaveCount(1);
+    for (const table of ['Tokens', 'Limits', 'By service'])
+      await expect(rowsOf(page, table).filter({ hasText: HTML })).toHaveCount(1);
     await check('tenant');
     await page.getByRole('button', { name: 'Refused', exact: true }).click();
     await expect(page.getByRole('row').filter({ hasText: 'gone was removed' })).toContainText(HTML);
@@ -87,7 +123,10 @@ for (const colorScheme of ['light', 'dark']) {
 
 test('shows a tenant its usage, and several tenants together', async ({ open, server }) => {
   const page = await open(null, { viewport: { width: 360, height: 740 } });
-  await page.addInitScript((token) => location.protocol === 'http:' && sessionStorage.setItem('flamelake.token', token), server.token);
+  await page.addInitScript(
+    (token) => location.protocol === 'http:' && sessionStorage.setItem('flamelake.token', token),
+    server.token,
+  );
   await page.goto(`${server.ui}/?tenant=acme&view=usage`);
   await expect(rowsOf(page, 'Usage').getByRole('cell').nth(1)).toHaveText('2');
   await expect(rowsOf(page, 'Limits').filter({ hasText: 'max_stored_bytes' })).toContainText('1GiB');

@@ -54,7 +54,11 @@ test('lists its keys', async ({ open }) => {
 test('opens panels by key, which Escape closes', async ({ open }) => {
   const page = await open();
   await drawn(page);
-  for (const [key, name] of [['r', /^Time/], ['v', /^Labels|^Values/], ['p', 'Service']]) {
+  for (const [key, name] of [
+    ['r', /^Time/],
+    ['v', /^Labels|^Values/],
+    ['p', 'Service'],
+  ]) {
     await page.keyboard.press(key);
     const panel = page.getByRole('dialog', { name });
     await panel.waitFor();
@@ -67,6 +71,11 @@ test('opens panels by key, which Escape closes', async ({ open }) => {
 test('its scripts are within the budget', async ({ open }) => {
   const page = await open();
   await drawn(page);
-  const bytes = await page.evaluate(() => performance.getEntriesByType('resource').filter((each) => each.name.endsWith('.js')).reduce((sum, each) => sum + each.encodedBodySize, 0));
+  const bytes = await page.evaluate(() =>
+    performance
+      .getEntriesByType('resource')
+      .filter((each) => each.name.endsWith('.js'))
+      .reduce((sum, each) => sum + each.encodedBodySize, 0),
+  );
   expect(bytes > 0 && bytes <= SCRIPT_BYTES_MAX, `${bytes} bytes`).toBe(true);
 });

@@ -16,11 +16,31 @@ test('lists labels by their number of values, and says when the limit is reached
   await page.waitForURL(/view=cardinality/);
   await page.getByText('No profiles arrived recently').waitFor();
 
-  const profile = pprof({ types: [['cpu', 'nanoseconds']], samples: [{ stack: ['main'], values: [1] }], timeMs: Date.now() });
-  const series = (i) => ({ labels: { __name__: 'process_cpu', service_name: `shop-${i % 2}`, pod: `pod-${i % 3}`, request_id: String(i) }, profile });
-  await push(server.url, '', Array.from({ length: 12 }, (_, i) => series(i)));
+  const profile = pprof({
+    types: [['cpu', 'nanoseconds']],
+    samples: [{ stack: ['main'], values: [1] }],
+    timeMs: Date.now(),
+  });
+  const series = (i) => ({
+    labels: { __name__: 'process_cpu', service_name: `shop-${i % 2}`, pod: `pod-${i % 3}`, request_id: String(i) },
+    profile,
+  });
+  await push(
+    server.url,
+    '',
+    Array.from({ length: 12 }, (_, i) => series(i)),
+  );
   await page.getByRole('button', { name: /^Refresh/ }).click();
-  await expect(page.getByRole('cell')).toHaveText(['request_id', '12', 'pod', '3', 'service_name', '2', '__name__', '1']);
+  await expect(page.getByRole('cell')).toHaveText([
+    'request_id',
+    '12',
+    'pod',
+    '3',
+    'service_name',
+    '2',
+    '__name__',
+    '1',
+  ]);
   await expect(page.getByRole('definition')).toHaveText([/^2 of 50.000$/, '12 of 12']);
   await expect(page.getByRole('alert')).toContainText('New series are refused');
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);

@@ -12,7 +12,10 @@ test('says which functions changed beyond the noise', async ({ open }) => {
   await page.waitForURL(/pane=changes/);
   const table = page.getByRole('table', { name: 'Functions that changed' });
   await table.waitFor();
-  await expect(page.locator('.verdict')).toHaveText(/of \d+ functions changed beyond the noise[\s\S]*regexp\.\(\*machine\)\.backtrack[\s\S]*at most 5 %/, RENDERED);
+  await expect(page.locator('.verdict')).toHaveText(
+    /of \d+ functions changed beyond the noise[\s\S]*regexp\.\(\*machine\)\.backtrack[\s\S]*at most 5 %/,
+    RENDERED,
+  );
   const rows = table.locator('.changes-row');
   await expect(rows.first()).toHaveText(/backtrack[\s\S]*\+\d[\d.]*\s+\+1\d\d %[\s\S]*<0.0001/, RENDERED);
   await drawn(page);
@@ -30,18 +33,28 @@ test('says which functions changed beyond the noise', async ({ open }) => {
   if (!isFirefox(page)) await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
   await page.getByRole('button', { name: 'Markdown' }).click();
   await page.getByText('Copied as Markdown').first().waitFor();
-  expect(await page.evaluate(() => navigator.clipboard.readText())).toMatch(/^### \d+ of \d+ functions changed[\s\S]*\| `regexp\.\(\*machine\)\.backtrack` \|/);
+  expect(await page.evaluate(() => navigator.clipboard.readText())).toMatch(
+    /^### \d+ of \d+ functions changed[\s\S]*\| `regexp\.\(\*machine\)\.backtrack` \|/,
+  );
   await page.getByLabel('Smallest change').selectOption({ label: '≥ 1 % of the total' });
   await page.waitForURL(/least=1/);
-  await page.getByText(/by 1 percentage point or more beyond/).first().waitFor();
+  await page
+    .getByText(/by 1 percentage point or more beyond/)
+    .first()
+    .waitFor();
   await settled(page);
   expect(await rows.count()).toBeLessThan(all);
   // Two halves of the same program; so sure that chance does not fail this.
   await page.goto(`/?${SHOP}&${FULL_COMPARE}&pane=changes&sure=99.9&least=1`);
   await page.getByText('No function changed by 1 percentage point or more beyond the noise').first().waitFor();
-  await page.goto(`/?${SHOP}&${FULL_COMPARE}&pane=changes&from=now-30m&until=${encodeURIComponent('now-29m40s')}&${versions.replaceAll('version', 'pod').replace('2.3.1', 'checkout-7d9f-a').replace('2.4.0', 'checkout-84c2-a')}`);
+  await page.goto(
+    `/?${SHOP}&${FULL_COMPARE}&pane=changes&from=now-30m&until=${encodeURIComponent('now-29m40s')}&${versions.replaceAll('version', 'pod').replace('2.3.1', 'checkout-7d9f-a').replace('2.4.0', 'checkout-84c2-a')}`,
+  );
   await page.getByText('Too few profiles for a result').first().waitFor();
-  await page.getByText(/The baseline has \d profiles/).first().waitFor();
+  await page
+    .getByText(/The baseline has \d profiles/)
+    .first()
+    .waitFor();
   // A long test can be stopped.
   await page.route('**/api/v1/compare', () => {});
   await page.goto(`/?${SHOP}&${FULL_COMPARE}&pane=changes&sure=99`);

@@ -4,10 +4,18 @@ import { expect, test } from '../fixtures.mjs';
 import { download, drawn, FULL_COMPARE, MEMORY, RENDERED, SHOP, state } from '../page.mjs';
 
 test('compares two versions', async ({ open }) => {
-  const page = await open(`${SHOP}&${FULL_COMPARE}&left.filter=${encodeURIComponent('version="2.3.1"')}&right.filter=${encodeURIComponent('version="2.4.0"')}`);
+  const page = await open(
+    `${SHOP}&${FULL_COMPARE}&left.filter=${encodeURIComponent('version="2.3.1"')}&right.filter=${encodeURIComponent('version="2.4.0"')}`,
+  );
   await drawn(page);
-  await expect(page.locator('.headline')).toHaveText(/Total \+1\d %.*This is a regression: \S*pricing\.matchRule costs/, RENDERED);
-  await expect(page.locator('.table-row').filter({ hasText: 'pricing.matchRule' })).toHaveText(/\+0\.\d+\s+\+\d+ %/, RENDERED);
+  await expect(page.locator('.headline')).toHaveText(
+    /Total \+1\d %.*This is a regression: \S*pricing\.matchRule costs/,
+    RENDERED,
+  );
+  await expect(page.locator('.table-row').filter({ hasText: 'pricing.matchRule' })).toHaveText(
+    /\+0\.\d+\s+\+\d+ %/,
+    RENDERED,
+  );
   await page.getByRole('radio', { name: 'Share', exact: true }).click();
   await page.waitForURL(/scale=share/);
   await drawn(page);
@@ -63,15 +71,24 @@ test('compares two services, and types of one unit', async ({ open, server }) =>
   // Only half of the pods run the slower version, so it could be chance. The pods of that version differ for sure.
   await expect(page.getByRole('list', { name: 'Differences that may be chance' })).toContainText('backtrack');
   await page.goto(`${page.url()}&right.filter=version%3D2.4.0`);
-  await page.locator('.verdict').getByText(/functions changed beyond the noise/).first().waitFor();
+  await page
+    .locator('.verdict')
+    .getByText(/functions changed beyond the noise/)
+    .first()
+    .waitFor();
   await drawn(page);
   // Its file is called by both.
   expect((await download(page, /^PNG/)).name).toBe('shop-catalog-cpu-shop-checkout-cpu.png');
   // Types: those of the other side's unit are offered, and those of another one have no diff.
-  await page.goto(`/?service=${encodeURIComponent('shop/checkout')}&type=${encodeURIComponent(MEMORY)}&${FULL_COMPARE}`);
+  await page.goto(
+    `/?service=${encodeURIComponent('shop/checkout')}&type=${encodeURIComponent(MEMORY)}&${FULL_COMPARE}`,
+  );
   await drawn(page);
   await side.getByRole('button', { name: /^Type/ }).click();
-  await expect(page.getByRole('listbox').getByRole('option').locator('.option-text')).toHaveText(['Memory allocated', 'Memory in use']);
+  await expect(page.getByRole('listbox').getByRole('option').locator('.option-text')).toHaveText([
+    'Memory allocated',
+    'Memory in use',
+  ]);
   await page.getByRole('option', { name: 'Memory in use' }).click();
   await page.waitForURL(/right\.type=memory%3Ainuse_space/);
   await drawn(page);
@@ -80,7 +97,9 @@ test('compares two services, and types of one unit', async ({ open, server }) =>
   await page.goto(`/?${SHOP}&${FULL_COMPARE}&right.type=${encodeURIComponent(MEMORY)}`);
   await page.getByText('CPU is measured in nanoseconds, Memory allocated in bytes').first().waitFor();
   // A service without the common type says so.
-  await page.goto(`/?service=${encodeURIComponent('shop/checkout')}&type=${encodeURIComponent(MEMORY)}&${FULL_COMPARE}&left.service=${encodeURIComponent('edge/auth')}`);
+  await page.goto(
+    `/?service=${encodeURIComponent('shop/checkout')}&type=${encodeURIComponent(MEMORY)}&${FULL_COMPARE}&left.service=${encodeURIComponent('edge/auth')}`,
+  );
   await page.getByText('edge/auth has no Memory allocated profiles here').first().waitFor();
   // What is only on one side is no change.
   await page.getByText('The baseline has no profiles').first().waitFor();

@@ -15,7 +15,10 @@ async function chooseView(page, name) {
   await page.locator('.choices').getByRole('button', { name, exact: true }).click();
 }
 
-for (const [first, query] of [['the start page', ''], ['the files', 'view=files']]) {
+for (const [first, query] of [
+  ['the start page', ''],
+  ['the files', 'view=files'],
+]) {
   test(`every tab and its key open the view from ${first}`, async ({ open }) => {
     const page = await open(query);
     await settled(page);
@@ -53,16 +56,22 @@ function addProbe() {
     // The fading of a toast must not pass for the effect of the next control.
     toast = document.querySelector('.toast').textContent || toast;
     const texts = [...document.querySelectorAll('#root > :not(.toast)')].map((each) => each.innerText);
-    const states = [...document.querySelectorAll('[aria-expanded], [aria-pressed], [aria-sort], :checked')].map((each) => [each.textContent, each.ariaExpanded, each.ariaPressed, each.ariaSort]);
+    const states = [...document.querySelectorAll('[aria-expanded], [aria-pressed], [aria-sort], :checked')].map(
+      (each) => [each.textContent, each.ariaExpanded, each.ariaPressed, each.ariaSort],
+    );
     return JSON.stringify([location.search, toast, texts, states, performance.getEntriesByType('resource').length]);
   };
   const tried = new Set();
-  const nameOf = (element) => `${element.closest('section')?.ariaLabel ?? ''} ${(element.ariaLabel ?? element.textContent).split(/[:,]/)[0]}`;
+  const nameOf = (element) =>
+    `${element.closest('section')?.ariaLabel ?? ''} ${(element.ariaLabel ?? element.textContent).split(/[:,]/)[0]}`;
   /** Clicks a control that has not been tried, or returns null. Of the rows of a list, the first stands for all. */
   window.tryControl = () => {
     const isChosen = (element) => element.matches(':disabled, .skip, [aria-checked=true], [aria-current]');
-    const isRepeated = (element) => element.closest(':is(li, tbody tr, [role=rowgroup] [role=row], .kind):not(:first-child)');
-    const control = [...document.querySelectorAll('a[href], button, input[type=checkbox]')].find((each) => each.checkVisibility() && !isChosen(each) && !isRepeated(each) && !tried.has(nameOf(each)));
+    const isRepeated = (element) =>
+      element.closest(':is(li, tbody tr, [role=rowgroup] [role=row], .kind):not(:first-child)');
+    const control = [...document.querySelectorAll('a[href], button, input[type=checkbox]')].find(
+      (each) => each.checkVisibility() && !isChosen(each) && !isRepeated(each) && !tried.has(nameOf(each)),
+    );
     if (!control) return null;
     const before = { name: nameOf(control), description: window.describePage() };
     tried.add(before.name);
@@ -77,8 +86,10 @@ for (const [name, query] of Object.entries(FIRST_STATES)) {
     await settled(page);
     const first = page.url();
     await page.evaluate(addProbe);
-    for (let before; (before = await page.evaluate('tryControl()')); ) {
-      await expect.poll(() => page.evaluate('describePage()'), { message: `“${before.name}” changes the page`, intervals: [20] }).not.toBe(before.description);
+    for (let before; (before = await page.evaluate('tryControl()'));) {
+      await expect
+        .poll(() => page.evaluate('describePage()'), { message: `“${before.name}” changes the page`, intervals: [20] })
+        .not.toBe(before.description);
       // Back to the first state, without the cost of loading the page again.
       if (await page.locator('.panel, dialog[open]').count()) await page.keyboard.press('Escape');
       await page.evaluate((address) => {

@@ -39,9 +39,20 @@ const test = base.extend({
 
   server: [
     async ({ storedPassword }, use) => {
-      const { token = '', line } = storedPassword ? generateToken('anonymous', 'push,query,write-settings,delete,admin') : {};
-      const { url, stop } = await startServer(token ? { files: { tokens: `${line}\n` }, flags: ['--auth.tokens-file=tokens'] } : {});
-      const profile = pprof({ types: [['samples', 'count'], ['cpu', 'nanoseconds']], samples: [{ stack: ['main', 'own'], values: [5, 5e7] }], timeMs: Date.now() - 60_000 });
+      const { token = '', line } = storedPassword
+        ? generateToken('anonymous', 'push,query,write-settings,delete,admin')
+        : {};
+      const { url, stop } = await startServer(
+        token ? { files: { tokens: `${line}\n` }, flags: ['--auth.tokens-file=tokens'] } : {},
+      );
+      const profile = pprof({
+        types: [
+          ['samples', 'count'],
+          ['cpu', 'nanoseconds'],
+        ],
+        samples: [{ stack: ['main', 'own'], values: [5, 5e7] }],
+        timeMs: Date.now() - 60_000,
+      });
       await push(url, '', [{ labels: { __name__: 'process_cpu', service_name: 'own' }, profile }], token);
       await use({ url, token, authorization: token ? { authorization: `Bearer ${token}` } : {} });
       await stop();
@@ -63,17 +74,22 @@ function proxy(server, { replacesHost }) {
   const target = new URL(server.url);
   return listen((incoming, response) => {
     const headers = { ...incoming.headers, ...(replacesHost ? { host: target.host } : {}) };
-    const passed = request({ host: target.hostname, port: target.port, path: incoming.url, method: incoming.method, headers }, (from) => {
-      response.writeHead(from.statusCode, from.headers);
-      from.pipe(response);
-    });
+    const passed = request(
+      { host: target.hostname, port: target.port, path: incoming.url, method: incoming.method, headers },
+      (from) => {
+        response.writeHead(from.statusCode, from.headers);
+        from.pipe(response);
+      },
+    );
     passed.on('error', () => response.destroy());
     incoming.pipe(passed);
   });
 }
 
-const call = (server, path, options = {}) => fetch(server.url + path, { ...options, headers: { ...server.authorization, ...options.headers } });
-const post = (server, path, body) => call(server, path, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
+const call = (server, path, options = {}) =>
+  fetch(server.url + path, { ...options, headers: { ...server.authorization, ...options.headers } });
+const post = (server, path, body) =>
+  call(server, path, { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) });
 const getJson = async (server, path) => (await call(server, path)).json();
 
 async function sumMetric(server, pattern) {
@@ -84,25 +100,39 @@ const countRefusals = (server) => sumMetric(server, /^flamelake_request_duration
 const countFlushes = (server) => sumMetric(server, /^flamelake_ingester_flushes_total/);
 
 test.describe('another site', () => {
-  test.use({ httpCredentials: ({ server }, use) => use(server.token ? { username: 'operator', password: server.token } : undefined) });
+  test.use({
+    httpCredentials: ({ server }, use) =>
+      use(server.token ? { username: 'operator', password: server.token } : undefined),
+  });
 
   for (const host of ['127.0.0.1', 'localhost', 'other.example']) {
     test(`a page of ${host} changes nothing`, async ({ page, server }) => {
       // After this request, the browser sends the password by itself.
-      if (server.token) expect((await page.goto(`${server.url}/ring`)).status(), 'the browser knows the password').toBe(200);
+      if (server.token)
+        expect((await page.goto(`${server.url}/ring`)).status(), 'the browser knows the password').toBe(200);
       const [refusals, flushes] = [await countRefusals(server), await countFlushes(server)];
-      const port = await listen((_, response) => response.writeHead(200, { 'content-type': 'text/html' }).end(foreignPage(server.url)));
+      const port = await listen((_, response) =>
+        response.writeHead(200, { 'content-type': 'text/html' }).end(foreignPage(server.url)),
+      );
       await page.goto(`http://${host}:${port}/`);
       await expect(page).toHaveTitle('done');
-      await expect.poll(() => countRefusals(server), 'every request is refused').toBeGreaterThanOrEqual(refusals + SENT);
+      await expect
+        .poll(() => countRefusals(server), 'every request is refused')
+        .toBeGreaterThanOrEqual(refusals + SENT);
       await page.close();
       expect(await countFlushes(server), 'a flush').toBe(flushes);
       expect(await getJson(server, '/api/v1/delete')).toEqual({ deletes: [] });
       expect(await getJson(server, '/ingester/prepare-shutdown')).toEqual({ prepared: false });
       expect(await getJson(server, '/ingester/prepare-instance-ring-downscale')).toEqual({ timestamp: 0 });
-      const services = await post(server, '/querier.v1.QuerierService/LabelValues', { name: 'service_name', start: Date.now() - 3.6e6, end: Date.now() + 6e4 });
+      const services = await post(server, '/querier.v1.QuerierService/LabelValues', {
+        name: 'service_name',
+        start: Date.now() - 3.6e6,
+        end: Date.now() + 6e4,
+      });
       expect(await services.json(), 'a push').toEqual({ names: ['own'] });
-      expect(await (await post(server, '/settings.v1.SettingsService/Get', {})).text(), 'a setting').not.toContain('foreign');
+      expect(await (await post(server, '/settings.v1.SettingsService/Get', {})).text(), 'a setting').not.toContain(
+        'foreign',
+      );
     });
   }
 });
@@ -110,18 +140,34 @@ test.describe('another site', () => {
 for (const [how, addressOf] of [
   ['directly', (server) => server.url],
   ['behind a proxy', async (server) => `http://127.0.0.1:${await proxy(server, { replacesHost: false })}`],
-  ['behind a proxy that names itself', async (server) => `http://127.0.0.1:${await proxy(server, { replacesHost: true })}`],
-  ['behind a proxy by a name on plain HTTP', async (server) => `http://${NAME}:${await proxy(server, { replacesHost: false })}`],
-  ['behind a proxy by a name that it does not pass on', async (server) => `http://${NAME}:${await proxy(server, { replacesHost: true })}`],
+  [
+    'behind a proxy that names itself',
+    async (server) => `http://127.0.0.1:${await proxy(server, { replacesHost: true })}`,
+  ],
+  [
+    'behind a proxy by a name on plain HTTP',
+    async (server) => `http://${NAME}:${await proxy(server, { replacesHost: false })}`,
+  ],
+  [
+    'behind a proxy by a name that it does not pass on',
+    async (server) => `http://${NAME}:${await proxy(server, { replacesHost: true })}`,
+  ],
 ]) {
   test(`the page works ${how}`, async ({ page, server }) => {
-    if (server.token) await page.addInitScript((value) => sessionStorage.setItem('flamelake.token', value), server.token);
+    if (server.token)
+      await page.addInitScript((value) => sessionStorage.setItem('flamelake.token', value), server.token);
     await page.goto(await addressOf(server));
     await graph(page).waitFor();
     // The UI's own requests may change things, too.
     const status = await page.evaluate(async (authorization) => {
       const headers = { 'content-type': 'application/json', 'X-Requested-With': 'XMLHttpRequest', ...authorization };
-      return (await fetch('/settings.v1.SettingsService/Set', { method: 'POST', headers, body: '{"setting":{"name":"own","value":"1"}}' })).status;
+      return (
+        await fetch('/settings.v1.SettingsService/Set', {
+          method: 'POST',
+          headers,
+          body: '{"setting":{"name":"own","value":"1"}}',
+        })
+      ).status;
     }, server.authorization);
     expect(status).toBe(200);
   });

@@ -10,10 +10,14 @@ const GRAPH = /\/api\/v1\/readings\?.*include=tree/;
 
 test('an older server is told apart from an empty one', async ({ open }) => {
   const page = await open(null);
-  await page.route(/\/api\/v1\/functions|include=function_series/, (route) => route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }));
+  await page.route(/\/api\/v1\/functions|include=function_series/, (route) =>
+    route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }),
+  );
   await page.goto(`/?${SHOP}&pane=trend`);
   await page.getByText('This server does not support this view yet').first().waitFor();
-  await page.route('**/api/v1/compare', (route) => route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }));
+  await page.route('**/api/v1/compare', (route) =>
+    route.fulfill({ status: 404, contentType: 'text/plain', body: '404 page not found' }),
+  );
   await page.goto(`/?${SHOP}&view=compare&pane=changes`);
   await page.getByText('This server does not support this view yet').first().waitFor();
   await page.goto('/?view=functions&find=json');
@@ -52,7 +56,9 @@ test('a slow query shows progress and can be cancelled', async ({ open }) => {
 
 test('a failed refresh keeps the graph, and no page of a proxy is shown', async ({ open }) => {
   const { page, answer } = await openIntercepted(open);
-  answer((route) => route.fulfill({ status: 502, contentType: 'text/html', body: '<html><h1>Bad Gateway</h1></html>' }));
+  answer((route) =>
+    route.fulfill({ status: 502, contentType: 'text/html', body: '<html><h1>Bad Gateway</h1></html>' }),
+  );
   await page.keyboard.press('.');
   const told = page.getByRole('alert').filter({ hasText: 'The query failed' });
   await expect(told).toHaveText(/a proxy answered with status 502[\s\S]*still shown/, RENDERED);

@@ -92,8 +92,16 @@ test('a link shows the same to somebody else', async ({ open }) => {
 });
 
 test('a native program without symbols has addresses, and says how it gets names', async ({ open, server }) => {
-  const types = [['samples', 'count'], ['cpu', 'nanoseconds']];
-  const profile = pprof({ types, samples: [{ stack: ['a', 'b'], values: [5, 5e7] }], timeMs: server.seededAt - 60_000, binary: '/usr/bin/shop' });
+  const types = [
+    ['samples', 'count'],
+    ['cpu', 'nanoseconds'],
+  ];
+  const profile = pprof({
+    types,
+    samples: [{ stack: ['a', 'b'], values: [5, 5e7] }],
+    timeMs: server.seededAt - 60_000,
+    binary: '/usr/bin/shop',
+  });
   await push(server.url, '', [{ labels: { __name__: 'process_cpu', service_name: 'native/shop' }, profile }]);
   const page = await open('service=native%2Fshop');
   await drawn(page);
@@ -124,7 +132,9 @@ test('exports PNG, SVG, folded stacks and pprof', async ({ open }) => {
 });
 
 test('a link with a type that the service lacks offers those that it has', async ({ open }) => {
-  const page = await open(`service=${encodeURIComponent('shop/checkout')}&type=goroutine%3Agoroutine%3Acount%3Agoroutine%3Acount`);
+  const page = await open(
+    `service=${encodeURIComponent('shop/checkout')}&type=goroutine%3Agoroutine%3Acount%3Agoroutine%3Acount`,
+  );
   await page.getByText('shop/checkout has no Goroutines profiles in this range').first().waitFor();
   await page.getByRole('button', { name: 'Memory in use' }).click();
   await drawn(page);

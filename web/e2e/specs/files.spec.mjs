@@ -11,8 +11,13 @@ test('uploads a file into a service', async ({ open }) => {
   const page = await open(SHOP, { realTime: true });
   await drawn(page);
   await page.keyboard.press('u');
-  await page.locator('input[type=file]').setInputFiles({ name: 'my tool.folded', mimeType: 'text/plain', buffer: Buffer.from(FOLDED) });
-  await page.getByText(/^\d+ B$/).first().waitFor();
+  await page
+    .locator('input[type=file]')
+    .setInputFiles({ name: 'my tool.folded', mimeType: 'text/plain', buffer: Buffer.from(FOLDED) });
+  await page
+    .getByText(/^\d+ B$/)
+    .first()
+    .waitFor();
   await page.getByRole('radio', { name: 'Store in a service' }).click();
   await page.getByRole('button', { name: 'Upload', exact: true }).click();
   await page.waitForURL(/service=my-tool/);
@@ -24,12 +29,15 @@ test('looks at files that are dropped, shares and compares them', async ({ open 
   const page = await open();
   await drawn(page);
   // Dropped, as a person does it.
-  const data = await page.evaluateHandle(([one, two]) => {
-    const files = new DataTransfer();
-    files.items.add(new File([one], 'before.folded', { type: 'text/plain' }));
-    files.items.add(new File([two], 'after.folded', { type: 'text/plain' }));
-    return files;
-  }, [FOLDED, FOLDED.replace('parse 30', 'parse 60')]);
+  const data = await page.evaluateHandle(
+    ([one, two]) => {
+      const files = new DataTransfer();
+      files.items.add(new File([one], 'before.folded', { type: 'text/plain' }));
+      files.items.add(new File([two], 'after.folded', { type: 'text/plain' }));
+      return files;
+    },
+    [FOLDED, FOLDED.replace('parse 30', 'parse 60')],
+  );
   await page.dispatchEvent('body', 'dragover', { dataTransfer: data });
   await page.getByText('Drop profiles to upload them').first().waitFor();
   await page.dispatchEvent('body', 'drop', { dataTransfer: data });
@@ -39,7 +47,10 @@ test('looks at files that are dropped, shares and compares them', async ({ open 
   await drawn(page);
   await expect(page.locator('.table-row').first()).toHaveText(/parse[\s\S]*\+\d/, RENDERED);
   // By shares, the functions that did not change would seem to have shrunk.
-  await expect(page.locator('.table-row').filter({ hasText: 'report' })).toHaveText(/^report\s+(\S+)\s+\1\s+0\s*$/, RENDERED);
+  await expect(page.locator('.table-row').filter({ hasText: 'report' })).toHaveText(
+    /^report\s+(\S+)\s+\1\s+0\s*$/,
+    RENDERED,
+  );
   await page.getByRole('button', { name: 'Swap' }).click();
   await expect(page.locator('.table-row').first()).toHaveText(/−\d/, RENDERED);
   await page.goBack();
@@ -48,18 +59,42 @@ test('looks at files that are dropped, shares and compares them', async ({ open 
   await other.getByRole('heading', { name: 'before.folded → after.folded' }).waitFor();
   await other.context().close();
   await page.getByRole('button', { name: 'All files' }).click();
-  await page.getByRole('region', { name: 'Files, scrolls' }).getByRole('button', { name: 'before.folded' }).first().click();
+  await page
+    .getByRole('region', { name: 'Files, scrolls' })
+    .getByRole('button', { name: 'before.folded' })
+    .first()
+    .click();
   await page.waitForURL((url) => url.searchParams.has('file') && !url.searchParams.has('against'));
   await drawn(page);
   await expect.poll(() => functionNames(page)).toEqual(['load', 'main', 'parse', 'read', 'report']);
 });
 
 test('anonymous functions of a file are told apart, and have lines', async ({ open }) => {
-  const frame = (id, lineNumber, children = []) => ({ id, children, callFrame: { functionName: id === 1 ? '(root)' : '', url: id === 1 ? '' : 'file:///app/server.js', lineNumber, columnNumber: 0, scriptId: '1' } });
-  const file = { nodes: [frame(1, -1, [2, 3]), frame(2, 9), frame(3, 19)], startTime: 0, endTime: 4000, samples: [2, 2, 2, 3], timeDeltas: [0, 1000, 1000, 1000] };
+  const frame = (id, lineNumber, children = []) => ({
+    id,
+    children,
+    callFrame: {
+      functionName: id === 1 ? '(root)' : '',
+      url: id === 1 ? '' : 'file:///app/server.js',
+      lineNumber,
+      columnNumber: 0,
+      scriptId: '1',
+    },
+  });
+  const file = {
+    nodes: [frame(1, -1, [2, 3]), frame(2, 9), frame(3, 19)],
+    startTime: 0,
+    endTime: 4000,
+    samples: [2, 2, 2, 3],
+    timeDeltas: [0, 1000, 1000, 1000],
+  };
   const page = await open('view=files');
   await openUpload(page);
-  await chooseFile(page, { name: 'run.cpuprofile', mimeType: 'application/json', buffer: Buffer.from(JSON.stringify(file)) });
+  await chooseFile(page, {
+    name: 'run.cpuprofile',
+    mimeType: 'application/json',
+    buffer: Buffer.from(JSON.stringify(file)),
+  });
   await page.getByRole('button', { name: 'Upload', exact: true }).click();
   await drawn(page);
   await expect.poll(() => functionNames(page)).toEqual(['(anonymous) server.js:10', '(anonymous) server.js:20']);
@@ -71,11 +106,27 @@ test('shows a file of speedscope in order of time, a thread each', async ({ open
   const page = await open('view=files');
   const file = {
     shared: { frames: [{ name: 'main' }, { name: 'read' }, { name: 'parse' }] },
-    profiles: ['first', 'second'].map((name) => ({ type: 'sampled', name, unit: 'milliseconds', startValue: 0, endValue: 9, samples: [[0, 1], [0, 2], [0, 1]], weights: [3, 4, 2] })),
+    profiles: ['first', 'second'].map((name) => ({
+      type: 'sampled',
+      name,
+      unit: 'milliseconds',
+      startValue: 0,
+      endValue: 9,
+      samples: [
+        [0, 1],
+        [0, 2],
+        [0, 1],
+      ],
+      weights: [3, 4, 2],
+    })),
     $schema: 'https://www.speedscope.app/file-format-schema.json',
   };
   await openUpload(page);
-  await page.locator('input[type=file]').setInputFiles({ name: 'run.speedscope.json', mimeType: 'application/json', buffer: Buffer.from(JSON.stringify(file)) });
+  await page.locator('input[type=file]').setInputFiles({
+    name: 'run.speedscope.json',
+    mimeType: 'application/json',
+    buffer: Buffer.from(JSON.stringify(file)),
+  });
   await page.getByRole('button', { name: 'Upload', exact: true }).click();
   await page.waitForURL(/file=/);
   await drawn(page);
@@ -97,7 +148,16 @@ test('shows a file of speedscope in order of time, a thread each', async ({ open
 test('shows real profiles: uploads the corpus', async ({ open }) => {
   const corpus = `${process.env.FLAMELAKE_SHARED ?? fileURLToPath(new URL('../../../../shared', import.meta.url))}/corpus`;
   if (!existsSync(corpus)) skipWithoutSharedData(`no real profiles in ${corpus} (FLAMELAKE_SHARED)`);
-  const files = ['pprof/go-cpu-small.pb.gz', 'pprof/go-heap-large.pb.gz', 'pprof/java-cpu.pb.gz', 'pprof/python-cpu.pb.gz', 'pprof/rust-cpu.pb.gz', 'pprof/nodejs-wall.pb.gz', 'jfr/kafka-cpu.jfr.gz', 'speedscope/simple.speedscope.json'];
+  const files = [
+    'pprof/go-cpu-small.pb.gz',
+    'pprof/go-heap-large.pb.gz',
+    'pprof/java-cpu.pb.gz',
+    'pprof/python-cpu.pb.gz',
+    'pprof/rust-cpu.pb.gz',
+    'pprof/nodejs-wall.pb.gz',
+    'jfr/kafka-cpu.jfr.gz',
+    'speedscope/simple.speedscope.json',
+  ];
   const page = await open(SHOP, { realTime: true });
   await drawn(page);
   for (const file of files) {
@@ -107,7 +167,9 @@ test('shows real profiles: uploads the corpus', async ({ open }) => {
     await page.getByRole('radio', { name: 'Store in a service' }).click();
     await page.getByLabel('Service name').fill(service);
     await page.getByRole('button', { name: 'Upload', exact: true }).click();
-    await page.waitForURL((url) => url.searchParams.get('service') === service && Boolean(url.searchParams.get('type')));
+    await page.waitForURL(
+      (url) => url.searchParams.get('service') === service && Boolean(url.searchParams.get('type')),
+    );
     await drawn(page);
     await expect.poll(() => page.locator('.table-row').count(), file).toBeGreaterThanOrEqual(2);
     const [, , unit] = (state(page).get('type') ?? '').split(':');
@@ -122,7 +184,11 @@ test('shows real profiles: uploads the corpus', async ({ open }) => {
   await page.keyboard.press('/');
   await page.keyboard.type('runtime');
   await expect(page.locator('.search-share')).toHaveText(/ %/, RENDERED);
-  for (const file of ['pprof/go-heap-large.pb.gz', 'jfr/kafka-cpu-lock-alloc.jfr.gz', 'speedscope/two-sampled.speedscope.json']) {
+  for (const file of [
+    'pprof/go-heap-large.pb.gz',
+    'jfr/kafka-cpu-lock-alloc.jfr.gz',
+    'speedscope/two-sampled.speedscope.json',
+  ]) {
     await openUpload(page);
     await chooseFile(page, `${corpus}/${file}`);
     await page.getByRole('button', { name: 'Upload', exact: true }).click();
@@ -136,7 +202,11 @@ test('refuses a file that is no profile', async ({ open }) => {
   const page = await open();
   await drawn(page);
   await page.keyboard.press('u');
-  await page.locator('input[type=file]').setInputFiles({ name: 'photo.png', mimeType: 'image/png', buffer: Buffer.from([0x89, 0x50, 0x4e, 0x47, 0, 1, 2]) });
+  await page.locator('input[type=file]').setInputFiles({
+    name: 'photo.png',
+    mimeType: 'image/png',
+    buffer: Buffer.from([0x89, 0x50, 0x4e, 0x47, 0, 1, 2]),
+  });
   await page.getByRole('button', { name: 'Upload', exact: true }).click();
   await expect(page.getByRole('alert')).toHaveText(/this is a picture/, RENDERED);
   await page.keyboard.press('Escape');

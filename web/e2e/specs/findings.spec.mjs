@@ -20,16 +20,24 @@ test('the start page leads with findings by urgency, and one click opens each ki
   const follow = async (kind, name) => {
     await row(page, kind).getByRole('link').click();
     await drawn(page);
-    await expect(page.getByRole('region', { name: 'Finding', exact: true }).locator('code')).toHaveAttribute('title', name);
+    await expect(page.getByRole('region', { name: 'Finding', exact: true }).locator('code')).toHaveAttribute(
+      'title',
+      name,
+    );
     // The table of advice lists only the function that the rule matched.
     if (kind !== 'advice') await expect(marked(page)).toHaveAttribute('data-name', name);
   };
 
   await follow('regression', SLOWER);
-  expect(['left.filter', 'right.filter'].map((name) => state(page).get(name))).toEqual(['version="1.41.0"', 'version="1.42.0"']);
+  expect(['left.filter', 'right.filter'].map((name) => state(page).get(name))).toEqual([
+    'version="1.41.0"',
+    'version="1.42.0"',
+  ]);
   expect(page.url()).not.toContain('now');
   await expect(page.locator('.headline')).toHaveText(/^Regression.*regression.*applyDiscounts/);
-  await expect(page.locator('.finding-banner')).toContainText(/for all pods[\s\S]*Measured per pod: .*applyDiscounts cost/);
+  await expect(page.locator('.finding-banner')).toContainText(
+    /for all pods[\s\S]*Measured per pod: .*applyDiscounts cost/,
+  );
   await page.goBack();
 
   await follow('outlier', ODD);
@@ -63,43 +71,79 @@ test('a link from the command line opens the evidence, also in the dark on a pho
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
 });
 
-test('the command line and MCP report the same findings, and the exit code of a release is its verdict', async ({ server }) => {
+test('the command line and MCP report the same findings, and the exit code of a release is its verdict', async ({
+  server,
+}) => {
   const run = (...words) => spawnSync(binary(), [...words, '--url', server.url], { encoding: 'utf8' });
   const { findings } = await (await fetch(`${server.url}/api/v1/findings`)).json();
   const listed = run('findings').stdout;
-  for (const { id, summary, cost_text: cost } of findings) for (const text of [`finding=${id}`, summary, cost, '$0.0425 per core-hour']) expect(listed).toContain(text);
-  expect(JSON.parse(run('findings', 'sessions', '--kind', 'LEAK', '--output', 'json').stdout).findings).toMatchObject([{ function: LEAKING }]);
-  expect(run('findings', 'catalog', '--fail-if-empty')).toMatchObject({ status: 3, stdout: expect.stringMatching(/^No open findings\./) });
+  for (const { id, summary, cost_text: cost } of findings)
+    for (const text of [`finding=${id}`, summary, cost, '$0.0425 per core-hour']) expect(listed).toContain(text);
+  expect(JSON.parse(run('findings', 'sessions', '--kind', 'LEAK', '--output', 'json').stdout).findings).toMatchObject([
+    { function: LEAKING },
+  ]);
+  expect(run('findings', 'catalog', '--fail-if-empty')).toMatchObject({
+    status: 3,
+    stdout: expect.stringMatching(/^No open findings\./),
+  });
   expect(run('findings', '--dismiss', findings[0].id).stdout).toContain(', dismissed,');
   expect(run('findings').stdout).not.toContain(findings[0].id);
   expect(run('findings', '--restore', findings[0].id).status).toBe(0);
 
-  expect(run('release', 'checkout', '1.42.0', '--wait', '--output', 'markdown')).toMatchObject({ status: 4, stdout: expect.stringContaining('applyDiscounts') });
-  expect(run('release', 'catalog', '0.10.0', '--wait')).toMatchObject({ status: 0, stdout: expect.stringMatching(/^catalog 0\.10\.0: pass, after 0\.9\.0/) });
+  expect(run('release', 'checkout', '1.42.0', '--wait', '--output', 'markdown')).toMatchObject({
+    status: 4,
+    stdout: expect.stringContaining('applyDiscounts'),
+  });
+  expect(run('release', 'catalog', '0.10.0', '--wait')).toMatchObject({
+    status: 0,
+    stdout: expect.stringMatching(/^catalog 0\.10\.0: pass, after 0\.9\.0/),
+  });
   expect(run('release', 'catalog', '0.9.0').status).toBe(3);
-  expect(run('release', 'catalog', '0.11.0', '--wait', '--timeout', '200ms')).toMatchObject({ status: 3, stderr: expect.stringContaining('within --timeout 200ms') });
+  expect(run('release', 'catalog', '0.11.0', '--wait', '--timeout', '200ms')).toMatchObject({
+    status: 3,
+    stderr: expect.stringContaining('within --timeout 200ms'),
+  });
   expect(run('release', 'catalog', '').status).toBe(2);
   expect(run('release', 'checkout').stdout).toContain('checkout 1.42.0: fail');
 
-  const body = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name: 'list_findings', arguments: {} } });
-  const answer = await fetch(`${server.url}/mcp`, { method: 'POST', headers: { 'content-type': 'application/json', accept: 'application/json, text/event-stream' }, body });
-  expect((await answer.json()).result.structuredContent.findings.map((each) => each.function)).toEqual(findings.map((each) => each.function));
+  const body = JSON.stringify({
+    jsonrpc: '2.0',
+    id: 1,
+    method: 'tools/call',
+    params: { name: 'list_findings', arguments: {} },
+  });
+  const answer = await fetch(`${server.url}/mcp`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', accept: 'application/json, text/event-stream' },
+    body,
+  });
+  expect((await answer.json()).result.structuredContent.findings.map((each) => each.function)).toEqual(
+    findings.map((each) => each.function),
+  );
 });
 
-test('releases have verdicts, findings can be dismissed and restored, and a quiet page says what was checked', async ({ open }) => {
+test('releases have verdicts, findings can be dismissed and restored, and a quiet page says what was checked', async ({
+  open,
+}) => {
   const page = await open('findings=releases');
   await expect(row(page, 'fail')).toContainText('checkout 1.42.0');
   await expect(row(page, 'pass')).toContainText('catalog 0.10.0');
   await page.getByText('Open', { exact: true }).click();
   for (let left = 4; left > 0; left--) {
     await expect(page.getByRole('button', { name: /^Dismiss/ })).toHaveCount(left);
-    await page.getByRole('button', { name: /^Dismiss/ }).first().click();
+    await page
+      .getByRole('button', { name: /^Dismiss/ })
+      .first()
+      .click();
   }
   await expect(page.locator('.findings-head')).toContainText(/No open findings\. .*5 services.*Checked up to/);
   await page.getByText('History', { exact: true }).click();
   for (let left = 4; left > 0; left--) {
     await expect(page.getByRole('button', { name: /^Restore/ })).toHaveCount(left);
-    await page.getByRole('button', { name: /^Restore/ }).first().click();
+    await page
+      .getByRole('button', { name: /^Restore/ })
+      .first()
+      .click();
   }
   await settled(page);
   await expect(page.locator('.finding.open')).toHaveCount(4);

@@ -8,7 +8,9 @@ import { binary, startDemo, startServer } from '../server.mjs';
 
 const EXAMPLE = fileURLToPath(new URL('../../../docs/examples/shop.pb.gz', import.meta.url));
 
-test('the demo leads to the line of its regression in two clicks, has a lock and a slow trace, and leaves nothing', async ({ open }, { outputDir }) => {
+test('the demo leads to the line of its regression in two clicks, has a lock and a slow trace, and leaves nothing', async ({
+  open,
+}, { outputDir }) => {
   test.slow();
   mkdirSync(outputDir, { recursive: true });
   const demo = await startDemo(outputDir);
@@ -19,7 +21,15 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();
     await page.getByRole('radio', { name: 'Lines' }).click();
     await expect(page.getByRole('region', { name: 'Lines' }).locator('td:first-child')).toHaveText(['71', '71', '87']);
-    await expect(page.getByRole('navigation', { name: 'Views' }).getByRole('button')).toHaveText(['Services', 'Overview', 'Explore', 'Compare', 'Functions', 'Files', 'More']);
+    await expect(page.getByRole('navigation', { name: 'Views' }).getByRole('button')).toHaveText([
+      'Services',
+      'Overview',
+      'Explore',
+      'Compare',
+      'Functions',
+      'Files',
+      'More',
+    ]);
     await expect(page.locator('#tenant')).toHaveCount(0);
     const [trace] = (await page.getByRole('note').innerText()).match(/[0-9a-f]{32}/);
     await page.keyboard.press('o');

@@ -38,7 +38,10 @@ test('of a flame graph of 200,000 nodes a frame draws what is visible, once', as
     const most = Math.max(...taken.map((each) => each.filled / Math.max(1, each.drawn)));
     expect(most > 100 && most <= shapes, `${how}: ${most} shapes`).toBe(true);
     const draws = taken.reduce((sum, each) => sum + each.drawn, 0);
-    expect(draws > taken.length / 2 && draws <= taken.length * 1.1, `${how}: drawn ${draws} times in ${taken.length} frames`).toBe(true);
+    expect(
+      draws > taken.length / 2 && draws <= taken.length * 1.1,
+      `${how}: drawn ${draws} times in ${taken.length} frames`,
+    ).toBe(true);
   }
 });
 
@@ -57,7 +60,10 @@ test('zooms by wheel and by keys, drags, and keeps it in the address', async ({ 
   await page.mouse.down();
   for (const x of [380, 360, 340, 320, 300]) await moveGraph(page, () => page.mouse.move(box.x + x, box.y + 90));
   await page.mouse.up();
-  await page.waitForFunction((before) => Number(new URLSearchParams(location.search).get('part')?.split('-')[0]) > before, from);
+  await page.waitForFunction(
+    (before) => Number(new URLSearchParams(location.search).get('part')?.split('-')[0]) > before,
+    from,
+  );
   expect(state(page).get('focus'), 'a drag is no click').toBeNull();
   // A reload shows the same part; Escape the whole; keys do it too.
   const link = page.url();

@@ -11,7 +11,10 @@ test('finds a function in all services', async ({ open }) => {
   await found.getByRole('button', { name: 'Shares' }).click();
   await page.waitForURL(/func=regexp/);
   const row = found.getByRole('row').filter({ hasText: 'shop/checkout' });
-  await row.getByText(/[1-9].* %/).first().waitFor();
+  await row
+    .getByText(/[1-9].* %/)
+    .first()
+    .waitFor();
   await row.getByRole('button', { name: 'shop/checkout' }).click();
   await page.waitForURL(/view=explore|^(?!.*view=)/);
   await drawn(page);

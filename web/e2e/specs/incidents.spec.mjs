@@ -27,34 +27,87 @@ const test = base.extend({
 
 /** `main.go:88`, of the line that the source marks. */
 function placeOf(file, incident) {
-  return `${basename(file)}:${readFileSync(join(SERVICES, file), 'utf8').split('\n').findIndex((line) => line.endsWith(`incident: ${incident}`)) + 1}`;
+  return `${basename(file)}:${
+    readFileSync(join(SERVICES, file), 'utf8')
+      .split('\n')
+      .findIndex((line) => line.endsWith(`incident: ${incident}`)) + 1
+  }`;
 }
 
 const INCIDENTS = [
-  { name: 'a spike', service: 'checkout', culprit: 'main.rebuildTaxTables', place: placeOf('checkout/main.go', 'spike'), row: /^Spike/ },
-  { name: 'a lock', service: 'checkout', culprit: 'main.reserveStock', place: placeOf('checkout/main.go', 'lock'), row: /^Waiting/ },
-  { name: 'a leak', service: 'checkout', culprit: 'main.rememberSession', place: placeOf('checkout/main.go', 'leak'), row: /^Growth/ },
-  { name: 'a slower release', service: 'catalog', culprit: 'main.slugify', place: placeOf('catalog/main.go', 'release'), row: /^Release/ },
-  { name: 'a request that computes', id: requests.computing.trace, culprit: 'main.bestCouponCombo', place: placeOf('checkout/main.go', 'request') },
-  { name: 'a request that waits', id: `00-${requests.waiting.trace}-00f067aa0ba902b7-01`, culprit: 'main.reserveStock', place: placeOf('checkout/main.go', 'lock') },
-  { name: 'a backend, once the advice is followed', service: 'recs-advised', culprit: 'fetch_features', place: placeOf('recs/app.py', 'backend') },
+  {
+    name: 'a spike',
+    service: 'checkout',
+    culprit: 'main.rebuildTaxTables',
+    place: placeOf('checkout/main.go', 'spike'),
+    row: /^Spike/,
+  },
+  {
+    name: 'a lock',
+    service: 'checkout',
+    culprit: 'main.reserveStock',
+    place: placeOf('checkout/main.go', 'lock'),
+    row: /^Waiting/,
+  },
+  {
+    name: 'a leak',
+    service: 'checkout',
+    culprit: 'main.rememberSession',
+    place: placeOf('checkout/main.go', 'leak'),
+    row: /^Growth/,
+  },
+  {
+    name: 'a slower release',
+    service: 'catalog',
+    culprit: 'main.slugify',
+    place: placeOf('catalog/main.go', 'release'),
+    row: /^Release/,
+  },
+  {
+    name: 'a request that computes',
+    id: requests.computing.trace,
+    culprit: 'main.bestCouponCombo',
+    place: placeOf('checkout/main.go', 'request'),
+  },
+  {
+    name: 'a request that waits',
+    id: `00-${requests.waiting.trace}-00f067aa0ba902b7-01`,
+    culprit: 'main.reserveStock',
+    place: placeOf('checkout/main.go', 'lock'),
+  },
+  {
+    name: 'a backend, once the advice is followed',
+    service: 'recs-advised',
+    culprit: 'fetch_features',
+    place: placeOf('recs/app.py', 'backend'),
+  },
 ];
 
 /** Resolves to all output, whatever the exit code. */
-const run = (server, ...words) => new Promise((done) => execFile(binary(), [...words, '--url', server.url], (_, out, errors) => done(out + errors)));
+const run = (server, ...words) =>
+  new Promise((done) => execFile(binary(), [...words, '--url', server.url], (_, out, errors) => done(out + errors)));
 
 async function callTool(server, name, parameters) {
   const headers = { 'content-type': 'application/json', accept: 'application/json, text/event-stream' };
-  const response = await fetch(`${server.url}/mcp`, { method: 'POST', headers, body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name, arguments: parameters } }) });
+  const response = await fetch(`${server.url}/mcp`, {
+    method: 'POST',
+    headers,
+    body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name, arguments: parameters } }),
+  });
   return (await response.json()).result.content[0].text;
 }
 
-const openService = (page, name) => page.getByRole('table', { name: 'Services' }).getByRole('button', { name, exact: true }).click();
+const openService = (page, name) =>
+  page.getByRole('table', { name: 'Services' }).getByRole('button', { name, exact: true }).click();
 
 for (const { name, service, id, culprit, place, row } of INCIDENTS) {
   test(`${name} leads to its line`, async ({ open, server }) => {
     const page = await open('', { viewport });
-    const hint = page.locator('.overview li').filter({ hasText: culprit }).filter({ hasText: row ?? '' }).first();
+    const hint = page
+      .locator('.overview li')
+      .filter({ hasText: culprit })
+      .filter({ hasText: row ?? '' })
+      .first();
     const steps = [
       () => (id ? page.getByRole('searchbox').fill(id) : openService(page, service)),
       async () => {
@@ -70,7 +123,11 @@ for (const { name, service, id, culprit, place, row } of INCIDENTS) {
     await expect(lines).toContainText(culprit);
     await expect(lines.locator('tr.hot td:first-child')).toContainText([place.split(':')[1]]);
 
-    const answers = await Promise.all(id ? [run(server, 'trace', id), callTool(server, 'find_trace', { id })] : [run(server, 'overview', service), callTool(server, 'service_overview', { service })]);
+    const answers = await Promise.all(
+      id
+        ? [run(server, 'trace', id), callTool(server, 'find_trace', { id })]
+        : [run(server, 'overview', service), callTool(server, 'service_overview', { service })],
+    );
     for (const answer of answers) for (const text of [culprit, place]) expect(answer).toContain(text);
   });
 }
@@ -80,7 +137,12 @@ test('a Python service that records only CPU time gets the setting for its waiti
   await openService(page, 'recs');
   const advice = page.getByRole('list', { name: 'Not sent' }).getByText('oncpu=False');
   await expect(advice).toBeInViewport();
-  for (const answer of [await run(server, 'overview', 'recs'), await callTool(server, 'service_overview', { service: 'recs' }), await run(server, 'top', 'recs', '-t', 'wall')]) expect(answer).toContain('oncpu=False');
+  for (const answer of [
+    await run(server, 'overview', 'recs'),
+    await callTool(server, 'service_overview', { service: 'recs' }),
+    await run(server, 'top', 'recs', '-t', 'wall'),
+  ])
+    expect(answer).toContain('oncpu=False');
 });
 
 test('a filter that a type cannot have is no dead end', async ({ open, server }) => {
@@ -92,17 +154,26 @@ test('a filter that a type cannot have is no dead end', async ({ open, server })
   await drawn(page);
   await expect(page.locator('.table-row').first()).toContainText('reserveStock');
   expect(await run(server, 'top', 'checkout', filter, '-t', 'mutex')).toContain(reason);
-  expect(await callTool(server, 'find_hotspots', { service: 'checkout', labels: filter, profile_type: 'mutex' })).toContain(reason);
-  expect(await callTool(server, 'find_hotspots', { service: 'checkout', labels: 'pod=checkout-2', stacks: 'own' })).toContain('rebuildTaxTables');
+  expect(
+    await callTool(server, 'find_hotspots', { service: 'checkout', labels: filter, profile_type: 'mutex' }),
+  ).toContain(reason);
+  expect(
+    await callTool(server, 'find_hotspots', { service: 'checkout', labels: 'pod=checkout-2', stacks: 'own' }),
+  ).toContain('rebuildTaxTables');
 });
 
 test('a request without CPU time leads to what its service waited for', async ({ open, server }) => {
   const { trace } = requests.waiting;
   const page = await open(`service=checkout&trace=${trace}`);
-  await page.getByRole('link', { name: /waited for in main\.reserveStock/ }).first().click();
+  await page
+    .getByRole('link', { name: /waited for in main\.reserveStock/ })
+    .first()
+    .click();
   await drawn(page);
   expect(await run(server, 'top', 'checkout', `trace_id=${trace}`)).toContain('waited for in main.reserveStock');
-  expect(await callTool(server, 'find_hotspots', { service: 'checkout', labels: `trace_id=${trace}` })).toContain('waited for in main.reserveStock');
+  expect(await callTool(server, 'find_hotspots', { service: 'checkout', labels: `trace_id=${trace}` })).toContain(
+    'waited for in main.reserveStock',
+  );
 });
 
 test('a request shows time, and links to its trace once the tenant says where', async ({ open }) => {
@@ -133,7 +204,9 @@ test('Compare opens on the last release, with few controls and its graph in the 
   const page = await open('service=catalog&view=compare', { viewport });
   await drawn(page);
   await expect(page.locator('.sides-line')).toHaveText(/1\.4\.0.*1\.5\.0/);
-  expect(await page.locator('a, button, input, select, [role=separator]').filter({ visible: true }).count()).toBeLessThanOrEqual(CONTROLS_MAX);
+  expect(
+    await page.locator('a, button, input, select, [role=separator]').filter({ visible: true }).count(),
+  ).toBeLessThanOrEqual(CONTROLS_MAX);
   expect((await page.locator('.flame-scroll').boundingBox()).y).toBeLessThan(viewport.height / 2);
   await page.getByRole('button', { name: 'Sides and options' }).click();
   await page.getByRole('button', { name: 'Swap' }).click();
@@ -164,24 +237,41 @@ test('the overview and the graphs of all stacks are accessible', async ({ open }
   await settled(page);
   await page.getByRole('radio', { name: 'Call graph' }).click();
   await expect.poll(() => state(page).get('pane')).toBe('calls');
-  await page.getByRole('region', { name: 'Call graph' }).getByRole('button', { name: /^main\.rebuildTaxTables/ }).press('Enter');
+  await page
+    .getByRole('region', { name: 'Call graph' })
+    .getByRole('button', { name: /^main\.rebuildTaxTables/ })
+    .press('Enter');
   await expect.poll(() => state(page).get('func')).toBe('main.rebuildTaxTables');
   await expectAccessible(page, 'the call graph');
 });
 
-test('the HTML file of the web UI, of a command and of the gate works alone, and keeps names as text', async ({ open, server, browser }) => {
+test('the HTML file of the web UI, of a command and of the gate works alone, and keeps names as text', async ({
+  open,
+  server,
+  browser,
+}) => {
   const name = '</script><img src=x onerror=alert(1)>$&';
   const folder = mkdtempSync(join(tmpdir(), 'flamelake-html-'));
   const at = (file) => join(folder, file);
   const page = await browser.newPage();
   try {
-    for (const [file, value] of [['old.folded', 100], ['new.folded', 300]]) writeFileSync(at(file), `main;${name} ${value}\nmain;other 100\n`);
-    await fetch(`${server.url}/ingest?name=hostile&from=${server.seededAt - 20_000}&until=${server.seededAt - 10_000}`, { method: 'POST', body: readFileSync(at('new.folded')) });
+    for (const [file, value] of [
+      ['old.folded', 100],
+      ['new.folded', 300],
+    ])
+      writeFileSync(at(file), `main;${name} ${value}\nmain;other 100\n`);
+    await fetch(
+      `${server.url}/ingest?name=hostile&from=${server.seededAt - 20_000}&until=${server.seededAt - 10_000}`,
+      { method: 'POST', body: readFileSync(at('new.folded')) },
+    );
     writeFileSync(at('web.html'), (await download(await open('service=hostile'), 'HTML')).bytes);
     await run(server, 'flamegraph', 'hostile', '--html', at('command.html'));
-    await new Promise((done) => execFile(binary(), ['gate', at('old.folded'), at('new.folded'), '--html', at('gate.html')], done));
+    await new Promise((done) =>
+      execFile(binary(), ['gate', at('old.folded'), at('new.folded'), '--html', at('gate.html')], done),
+    );
     const events = [];
-    for (const event of ['request', 'dialog', 'pageerror']) page.on(event, (each) => events.push(each.url?.() ?? event));
+    for (const event of ['request', 'dialog', 'pageerror'])
+      page.on(event, (each) => events.push(each.url?.() ?? event));
     const addresses = ['web.html', 'command.html', 'gate.html'].map((file) => pathToFileURL(at(file)).href);
     for (const address of addresses) {
       await page.goto(address);

@@ -18,7 +18,10 @@ test('a time means what it means on the command line', async ({ open, server }) 
   expect(await requestedRange(page, 'from=2 hours ago&until=-10m')).toEqual([now - 7.2e6, now - 6e5]);
   await drawn(page);
   // Clocks in Berlin went back by an hour in this night.
-  expect(await requestedRange(page, 'from=2025/10/26&until=2025-10-26 12:00')).toEqual([Date.parse('2025-10-25T22:00Z'), Date.parse('2025-10-26T11:00Z')]);
+  expect(await requestedRange(page, 'from=2025/10/26&until=2025-10-26 12:00')).toEqual([
+    Date.parse('2025-10-25T22:00Z'),
+    Date.parse('2025-10-26T11:00Z'),
+  ]);
 });
 
 test('a time that cannot be read shows no other profiles in its place', async ({ open }) => {
@@ -36,10 +39,20 @@ test('a time that cannot be read shows no other profiles in its place', async ({
 });
 
 test('the type of a side stays when the page finds the common type under another name', async ({ open }) => {
-  const page = await open(new URLSearchParams({ service: 'shop/checkout', type: MEMORY, view: 'compare', controls: 'all', 'right.type': 'memory:inuse_space:bytes:space:bytes' }).toString());
+  const page = await open(
+    new URLSearchParams({
+      service: 'shop/checkout',
+      type: MEMORY,
+      view: 'compare',
+      controls: 'all',
+      'right.type': 'memory:inuse_space:bytes:space:bytes',
+    }).toString(),
+  );
   await drawn(page);
   expect(state(page).get('type')).not.toBe(MEMORY);
-  await expect(page.getByRole('region', { name: 'Comparison' }).getByRole('button', { name: /^Type/ })).toContainText('Memory in use');
+  await expect(page.getByRole('region', { name: 'Comparison' }).getByRole('button', { name: /^Type/ })).toContainText(
+    'Memory in use',
+  );
 });
 
 test('ignored parameters are named, even after the page has rewritten its address', async ({ open }) => {

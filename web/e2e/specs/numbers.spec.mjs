@@ -16,13 +16,17 @@ function expectNear(value, wanted, where, tolerance = 0.03) {
 async function expectEverywhere({ open, server }, type, unit, wanted) {
   const range = lastMinutes(server, 50);
   const page = await open(toQuery({ service: KNOWN, type, ...range }));
-  const expectLoad = (locator, where) => expect(async () => expectNear(numberIn(await locator.innerText(), unit), wanted, where)).toPass();
+  const expectLoad = (locator, where) =>
+    expect(async () => expectNear(numberIn(await locator.innerText(), unit), wanted, where)).toPass();
   await drawn(page);
   await page.locator('.series .muted').getByText('mean').first().waitFor();
   await expectLoad(page.locator('.series .card-head .muted').first(), 'the chart');
   await expectLoad(page.locator('.crumb-value'), 'the graph');
   if (type === HEAP) {
-    await expectLoad(page.locator('.table-row').filter({ hasText: 'main.serve' }).locator('.value').last(), 'the table');
+    await expectLoad(
+      page.locator('.table-row').filter({ hasText: 'main.serve' }).locator('.value').last(),
+      'the table',
+    );
     const lines = (await download(page, /^Folded/)).bytes.toString().trim().split('\n');
     expectNear(lines.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0) / 2 ** 20, wanted, 'the export');
   }
@@ -45,7 +49,22 @@ async function expectEverywhere({ open, server }, type, unit, wanted) {
 /** A function's own value according to `flamelake query top`. */
 function selfOnCommandLine(server, type, name) {
   const { from, until } = lastMinutes(server, 60);
-  const args = ['query', 'top', '--query', `{service_name="${KNOWN}"}`, '--type', type, '--url', server.url, '--output', 'json', '--from', String(from), '--until', String(until)];
+  const args = [
+    'query',
+    'top',
+    '--query',
+    `{service_name="${KNOWN}"}`,
+    '--type',
+    type,
+    '--url',
+    server.url,
+    '--output',
+    'json',
+    '--from',
+    String(from),
+    '--until',
+    String(until),
+  ];
   return JSON.parse(execFileSync(binary(), args, { encoding: 'utf8' })).find((row) => row.function === name).self;
 }
 
@@ -59,7 +78,10 @@ test('64 MiB of heap are so much everywhere', async ({ open, server }) => {
   expect(Math.round(selfOnCommandLine(server, HEAP, 'acme/cache.Put') / 2 ** 20)).toBe(48);
 });
 
-test('a service that ran for a part of the range costs the same in the list and in its graph', async ({ open, server }) => {
+test('a service that ran for a part of the range costs the same in the list and in its graph', async ({
+  open,
+  server,
+}) => {
   const range = lastMinutes(server, MINUTES + 3);
   const page = await open(toQuery({ service: KNOWN, type: CPU, ...range }));
   await drawn(page);

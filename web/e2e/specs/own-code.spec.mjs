@@ -8,7 +8,8 @@ import { download, drawn, expectAccessible, functionNames, settled } from '../pa
 
 const PROFILE = fileURLToPath(new URL('../../../docs/examples/shop.pb.gz', import.meta.url));
 const SOURCE = fileURLToPath(new URL('../../../scripts/generate/example-profile.go', import.meta.url));
-const push = (url) => execFileSync(process.env.FLAMELAKE_BIN, ['push', PROFILE, '--now', '--label', 'service_name=shop', '--url', url]);
+const push = (url) =>
+  execFileSync(process.env.FLAMELAKE_BIN, ['push', PROFILE, '--now', '--label', 'service_name=shop', '--url', url]);
 const test = base.extend({ server: [({}, use) => provideServer(push, use), PER_WORKER] });
 
 const packagesOf = async (page) => [...new Set((await functionNames(page)).map((name) => name.split('.')[0]))];
@@ -30,18 +31,29 @@ test('a service opens with its own code, and two clicks show the lines', async (
   await expect.poll(() => packagesOf(page)).toContain('runtime');
 });
 
-test('a filter reaches the chart, exports and uploaded files, and a wrong one can be removed', async ({ open, server }) => {
+test('a filter reaches the chart, exports and uploaded files, and a wrong one can be removed', async ({
+  open,
+  server,
+}) => {
   const page = await open('service=shop&stacks=focus=search+hide=(', { realTime: true });
   await page.getByText('in the filter of stacks').first().waitFor();
   await page.getByTitle('Remove hide=(').click();
   await drawn(page);
   const { total } = await (await fetch(`${server.url}/api/v1/readings?focus=search`)).json();
   await expect(page.getByRole('region', { name: 'Time series' })).toContainText(total.text);
-  const stacks = String((await download(page, 'Folded stacks')).bytes).trim().split('\n');
+  const stacks = String((await download(page, 'Folded stacks')).bytes)
+    .trim()
+    .split('\n');
   expect(stacks.reduce((sum, line) => sum + Number(line.split(' ').at(-1)), 0)).toBe(total.sum);
 
   const body = JSON.stringify({ name: 'shop', profile: readFileSync(PROFILE, 'base64') });
-  const { id } = await (await fetch(`${server.url}/adhocprofiles.v1.AdHocProfileService/Upload`, { method: 'POST', headers: { 'content-type': 'application/json' }, body })).json();
+  const { id } = await (
+    await fetch(`${server.url}/adhocprofiles.v1.AdHocProfileService/Upload`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body,
+    })
+  ).json();
   await page.goto(`/?view=files&file=${id}`);
   await page.getByRole('button', { name: 'Own code', exact: true }).click();
   await expect.poll(() => packagesOf(page)).toEqual(['main']);

@@ -4,7 +4,10 @@ import { test as base, expect, PER_WORKER, provideServer } from '../fixtures.mjs
 import { expectAccessible, RENDERED } from '../page.mjs';
 
 async function pushInVain(url) {
-  const response = await fetch(`${url}/ingest?name=${encodeURIComponent('push.cpu{service_name="<b>shop"}')}`, { method: 'POST', body: '<html>' });
+  const response = await fetch(`${url}/ingest?name=${encodeURIComponent('push.cpu{service_name="<b>shop"}')}`, {
+    method: 'POST',
+    body: '<html>',
+  });
   expect(response.status).toBe(422);
 }
 
@@ -16,7 +19,9 @@ test('the start page has a mark, and the list has service, reason and remedy', a
   const page = await open('', { realTime: true });
   await expect(page.locator('.refused-hint')).toContainText('the server refused 1 profile of <b>shop', RENDERED);
   await page.getByRole('button', { name: '1 profile refused' }).click();
-  await expect(page.getByRole('dialog').getByRole('listitem')).toContainText(/<b>shop.*malformed_profile.*an HTML page.*What to do: Send a complete profile/);
+  await expect(page.getByRole('dialog').getByRole('listitem')).toContainText(
+    /<b>shop.*malformed_profile.*an HTML page.*What to do: Send a complete profile/,
+  );
   await expectAccessible(page, 'refusals');
 });
 

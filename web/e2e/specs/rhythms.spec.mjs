@@ -16,9 +16,23 @@ const LOADS = [
   { service: 'every-15s', cores: 1.5, runs: [[0, SECONDS, 15, 15]] },
   { service: 'every-60s', cores: 2, runs: [[0, SECONDS, 60, 60]] },
   { service: 'scraped', cores: 2.5, runs: [[0, SECONDS, 60, 10]] },
-  { service: 'changed', cores: 3, runs: [[0, 900, 10, 10], [900, SECONDS, 60, 10]] },
+  {
+    service: 'changed',
+    cores: 3,
+    runs: [
+      [0, 900, 10, 10],
+      [900, SECONDS, 60, 10],
+    ],
+  },
   { service: 'imported', cores: 3.5, runs: [[0, SECONDS, 15, 15]], isImported: true },
-  { service: 'restarted', cores: 4, runs: [[0, 600, 15, 15], [645, SECONDS, 15, 15]] },
+  {
+    service: 'restarted',
+    cores: 4,
+    runs: [
+      [0, 600, 15, 15],
+      [645, SECONDS, 15, 15],
+    ],
+  },
 ];
 /** The part of each load that is in the function `work`. */
 const WORK = 0.8;
@@ -29,14 +43,22 @@ function rangeOf(now) {
   return { from: until - SECONDS * 1000, until };
 }
 
-const flamelake = async (...words) => (await promisify(execFile)(binary(), words.map(String), { env: { ...process.env, NO_COLOR: '1' } })).stdout;
+const flamelake = async (...words) =>
+  (await promisify(execFile)(binary(), words.map(String), { env: { ...process.env, NO_COLOR: '1' } })).stdout;
 
 function profilesOf({ service, cores, runs }, start) {
   return runs.flatMap(([from, until, interval, duration]) =>
     Array.from({ length: (until - from) / interval }, (_, i) => {
-      const samples = [['work', WORK], ['rest', 1 - WORK]].map(([name, part]) => ({ stack: ['main', name], values: [Math.round(cores * part * duration * 1e9)] }));
+      const samples = [
+        ['work', WORK],
+        ['rest', 1 - WORK],
+      ].map(([name, part]) => ({ stack: ['main', name], values: [Math.round(cores * part * duration * 1e9)] }));
       const timeMs = start + (from + i * interval) * 1000;
-      return { timeMs, labels: { __name__: 'process_cpu', service_name: service }, profile: pprof({ types: [['cpu', 'nanoseconds']], samples, timeMs, duration: duration * 1e9 }) };
+      return {
+        timeMs,
+        labels: { __name__: 'process_cpu', service_name: service },
+        profile: pprof({ types: [['cpu', 'nanoseconds']], samples, timeMs, duration: duration * 1e9 }),
+      };
     }),
   );
 }
@@ -48,11 +70,31 @@ async function seed(url, now, server) {
   const isEarly = ({ timeMs }) => timeMs < (from + until) / 2;
   await push(url, '', profiles.filter(isEarly));
   await server.restart();
-  await push(url, '', profiles.filter((each) => !isEarly(each)));
+  await push(
+    url,
+    '',
+    profiles.filter((each) => !isEarly(each)),
+  );
   const source = await startServer();
   try {
-    await push(source.url, '', LOADS.filter(({ isImported }) => isImported).flatMap((load) => profilesOf(load, from)));
-    await flamelake('import', '--source', source.url, '--url', url, '--from', from, '--until', until, '--state', join(source.folder, 'import.jsonl'));
+    await push(
+      source.url,
+      '',
+      LOADS.filter(({ isImported }) => isImported).flatMap((load) => profilesOf(load, from)),
+    );
+    await flamelake(
+      'import',
+      '--source',
+      source.url,
+      '--url',
+      url,
+      '--from',
+      from,
+      '--until',
+      until,
+      '--state',
+      join(source.folder, 'import.jsonl'),
+    );
   } finally {
     await source.stop();
   }
@@ -62,24 +104,41 @@ const test = base.extend({ server: [({}, use) => provideServer(seed, use), PER_W
 
 async function mcp(url, name, parameters) {
   const body = JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params: { name, arguments: parameters } });
-  const answer = await (await fetch(`${url}/mcp`, { method: 'POST', headers: { 'content-type': 'application/json', accept: 'application/json, text/event-stream' }, body })).text();
+  const answer = await (
+    await fetch(`${url}/mcp`, {
+      method: 'POST',
+      headers: { 'content-type': 'application/json', accept: 'application/json, text/event-stream' },
+      body,
+    })
+  ).text();
   return JSON.parse(answer.match(/\{.*\}/)[0]).result.content[0].text;
 }
 
 async function promqlCores(url, series, time) {
-  const answer = await (await fetch(`${url}/prometheus/api/v1/query?${toQuery({ query: `sum(rate(${series}[${SECONDS}s])) / 1e9`, time: time / 1000 })}`)).json();
+  const answer = await (
+    await fetch(
+      `${url}/prometheus/api/v1/query?${toQuery({ query: `sum(rate(${series}[${SECONDS}s])) / 1e9`, time: time / 1000 })}`,
+    )
+  ).json();
   return Number(answer.data.result[0].value[1]);
 }
 
 const text = (cores) => `${cores.toPrecision(3)} cores`;
-const lineOf = (output, word) => output.split('\n').find((line) => new RegExp(`\\b${word}\\b`).test(line) && line.includes('cores')) ?? output;
+const lineOf = (output, word) =>
+  output.split('\n').find((line) => new RegExp(`\\b${word}\\b`).test(line) && line.includes('cores')) ?? output;
 
 test('known loads in every rhythm are the same numbers in all clients', async ({ open, server }) => {
   const { url } = server;
   const { from, until } = rangeOf(server.seededAt);
   const page = await open(toQuery({ view: 'services', from, until }));
   await settled(page, '.service-row .value');
-  const listed = Object.fromEntries(await page.locator('.service-row').evaluateAll((rows) => rows.map((row) => [row.querySelector('button').textContent, row.querySelector('.value').textContent])));
+  const listed = Object.fromEntries(
+    await page
+      .locator('.service-row')
+      .evaluateAll((rows) =>
+        rows.map((row) => [row.querySelector('button').textContent, row.querySelector('.value').textContent]),
+      ),
+  );
   const ranking = await flamelake('top', '--by', 'service_name', '--url', url, '--from', from, '--until', until);
   const services = await mcp(url, 'list_services', { from: String(from), until: String(until) });
 
@@ -93,9 +152,16 @@ test('known loads in every rhythm are the same numbers in all clients', async ({
       await page.goto(`/?${toQuery({ service, type: CPU, from, until })}`);
       await drawn(page);
       expect.soft(await page.locator('.series .card-head .muted').innerText(), 'the chart').toBe(`mean ${total}`);
-      expect.soft(await page.locator('.series .chart').getAttribute('aria-label'), 'the steps of the chart').toContain(`From ${total} to ${total}.`);
+      expect
+        .soft(await page.locator('.series .chart').getAttribute('aria-label'), 'the steps of the chart')
+        .toContain(`From ${total} to ${total}.`);
       expect.soft(await page.locator('.crumb-value').innerText(), 'the graph').toContain(`${total} · `);
-      expect.soft(await page.locator('.table-row').filter({ hasText: 'work' }).locator('.value').first().innerText(), 'the table').toBe(work);
+      expect
+        .soft(
+          await page.locator('.table-row').filter({ hasText: 'work' }).locator('.value').first().innerText(),
+          'the table',
+        )
+        .toBe(work);
 
       const top = await flamelake('top', service, '--url', url, '--from', from, '--until', until);
       expect.soft(top, 'flamelake top').toContain(total);
@@ -107,10 +173,18 @@ test('known loads in every rhythm are the same numbers in all clients', async ({
 
       const labels = `service_name="${service}", profile_type="${CPU}"`;
       expect.soft(text(await promqlCores(url, `flamelake_profile_value{${labels}}`, until)), 'PromQL').toBe(total);
-      expect.soft(text(await promqlCores(url, `flamelake_function_self_value{${labels}, function="work"}`, until)), 'PromQL of a function').toBe(work);
+      expect
+        .soft(
+          text(await promqlCores(url, `flamelake_function_self_value{${labels}, function="work"}`, until)),
+          'PromQL of a function',
+        )
+        .toBe(work);
     });
   }
   await page.goto(`/?${toQuery({ view: 'functions', from, until })}`);
   const all = LOADS.reduce((sum, { cores }) => sum + cores, 0);
-  await expect(page.locator('.function-list li').first()).toHaveText(new RegExp(`^work\\s+${text(all * WORK)}\\s+in ${LOADS.length} services`), RENDERED);
+  await expect(page.locator('.function-list li').first()).toHaveText(
+    new RegExp(`^work\\s+${text(all * WORK)}\\s+in ${LOADS.length} services`),
+    RENDERED,
+  );
 });

@@ -28,15 +28,32 @@ const test = base.extend({
       const configure = ({ hasGroupsScope = true } = {}) => {
         const redirect_uris = [`http://127.0.0.1:${serverPort}/auth/callback`];
         handle = new Provider(issuer, {
-          clients: [{ client_id: 'flamelake', client_secret: CLIENT_SECRET, redirect_uris, id_token_signed_response_alg: 'ES256' }],
+          clients: [
+            {
+              client_id: 'flamelake',
+              client_secret: CLIENT_SECRET,
+              redirect_uris,
+              id_token_signed_response_alg: 'ES256',
+            },
+          ],
           jwks: { keys: [generateKeyPairSync('ec', { namedCurve: 'P-256' }).privateKey.export({ format: 'jwk' })] },
-          claims: { openid: ['sub'], profile: ['preferred_username'], email: ['email'], ...(hasGroupsScope && { groups: ['groups'] }) },
-          findAccount: (_, id) => ({ accountId: id, claims: () => ({ sub: id, preferred_username: id, groups: GROUPS[id] ?? [] }) }),
+          claims: {
+            openid: ['sub'],
+            profile: ['preferred_username'],
+            email: ['email'],
+            ...(hasGroupsScope && { groups: ['groups'] }),
+          },
+          findAccount: (_, id) => ({
+            accountId: id,
+            claims: () => ({ sub: id, preferred_username: id, groups: GROUPS[id] ?? [] }),
+          }),
           features: { devInteractions: { enabled: true } },
         }).callback();
       };
       configure();
-      const listener = createServer({ cert: readFileSync(certificate), key: readFileSync(key) }, (request, response) => handle(request, response)).listen(port, '127.0.0.1');
+      const listener = createServer({ cert: readFileSync(certificate), key: readFileSync(key) }, (request, response) =>
+        handle(request, response),
+      ).listen(port, '127.0.0.1');
       await use({ issuer, ca, serverPort, configure });
       listener.close();
       rmSync(folder, { recursive: true });
@@ -47,7 +64,9 @@ const test = base.extend({
   server: [
     async ({ provider }, use) => {
       const { token, line } = generateToken('team-a', 'push');
-      const server = await startServerOf(provider, provider.serverPort, line, [`--auth.oidc.tls-ca-path=${provider.ca}`]);
+      const server = await startServerOf(provider, provider.serverPort, line, [
+        `--auth.oidc.tls-ca-path=${provider.ca}`,
+      ]);
       await pushGuardedProfile(server, token);
       await use(server);
       await server.stop();
@@ -57,7 +76,10 @@ const test = base.extend({
 
   context: async ({ context }, use) => {
     // The provider's pages would load a font from the internet.
-    await context.route((url) => url.hostname !== '127.0.0.1', (route) => route.abort());
+    await context.route(
+      (url) => url.hostname !== '127.0.0.1',
+      (route) => route.abort(),
+    );
     await use(context);
   },
 });
@@ -67,10 +89,20 @@ test.use({ ignoreHTTPSErrors: true });
 function startServerOf(provider, port, tokenLine, flags) {
   return startServer({
     port,
-    files: { tokens: `${tokenLine}\ngroup:team%20a team-a query people of team a\n`, 'client-secret': CLIENT_SECRET, 'session-secret': 's'.repeat(40) },
+    files: {
+      tokens: `${tokenLine}\ngroup:team%20a team-a query people of team a\n`,
+      'client-secret': CLIENT_SECRET,
+      'session-secret': 's'.repeat(40),
+    },
     flags: [
-      '--auth.multitenancy-enabled=true', '--auth.tokens-file=tokens', `--auth.oidc.issuer-url=${provider.issuer}`, '--auth.oidc.client-id=flamelake',
-      '--auth.oidc.client-secret-file=client-secret', '--auth.oidc.session-secret-file=session-secret', `--auth.oidc.external-url=http://127.0.0.1:${port}`, ...flags,
+      '--auth.multitenancy-enabled=true',
+      '--auth.tokens-file=tokens',
+      `--auth.oidc.issuer-url=${provider.issuer}`,
+      '--auth.oidc.client-id=flamelake',
+      '--auth.oidc.client-secret-file=client-secret',
+      '--auth.oidc.session-secret-file=session-secret',
+      `--auth.oidc.external-url=http://127.0.0.1:${port}`,
+      ...flags,
     ],
   });
 }
@@ -87,7 +119,8 @@ async function finishSignIn(page, server, name) {
 
 const signIn = async (context, server, name) => finishSignIn(await startSignIn(context, server), server, name);
 /** Starts a sign-in without a page, and returns the parameters that the provider would get. */
-const requestSignIn = async (context, server) => new URL((await context.request.get(`${server.url}/auth/login`, { maxRedirects: 0 })).headers().location).searchParams;
+const requestSignIn = async (context, server) =>
+  new URL((await context.request.get(`${server.url}/auth/login`, { maxRedirects: 0 })).headers().location).searchParams;
 
 test('a person signs in, and may do what the group may', async ({ context, server }) => {
   const page = await signIn(context, server, 'ann');
@@ -122,29 +155,42 @@ test('abandoned sign-ins make room for new ones', async ({ context, server }) =>
   for (let count = 0; count < 20; count++) states.push((await requestSignIn(context, server)).get('state'));
   const cookies = await context.cookies(`${server.url}/auth/callback`);
   expect(cookies.map(({ name, value }) => `${name}=${value}`).join('; ').length).toBeLessThan(5200);
-  const refuse = async (state) => (await context.request.get(`${server.url}/auth/callback?state=${state}&error=invalid_scope`)).text();
+  const refuse = async (state) =>
+    (await context.request.get(`${server.url}/auth/callback?state=${state}&error=invalid_scope`)).text();
   expect(await refuse(states[0])).toContain('this sign-in has expired');
   expect(await refuse(states[10])).toMatch(/invalid_scope.*auth\.oidc\.scopes/);
 });
 
-test('a refusal names its cause, and the scope groups is requested only where it is listed', async ({ context, provider, server }) => {
+test('a refusal names its cause, and the scope groups is requested only where it is listed', async ({
+  context,
+  provider,
+  server,
+}) => {
   expect((await requestSignIn(context, server)).get('scope')).toBe('openid profile email groups');
   const bob = await signIn(context, server, 'bob');
-  await expect(bob.locator('body')).toContainText('none of their groups has a line in auth.tokens-file; the claim groups contains choir');
+  await expect(bob.locator('body')).toContainText(
+    'none of their groups has a line in auth.tokens-file; the claim groups contains choir',
+  );
   await context.clearCookies();
   provider.configure({ hasGroupsScope: false });
   expect((await requestSignIn(context, server)).get('scope')).toBe('openid profile email');
-  await expect((await signIn(context, server, 'ann')).locator('body')).toContainText('the provider sent no claim groups');
+  await expect((await signIn(context, server, 'ann')).locator('body')).toContainText(
+    'the provider sent no claim groups',
+  );
   await expect.poll(server.log).toMatch(/sign-in-refused.*ann is signed in at the provider.*no claim groups/);
   expect(server.log()).not.toMatch(/a person signed in.*bob/);
   provider.configure();
 });
 
 test('a private CA must be named', async ({ provider, request, server }) => {
-  expect(await (await request.get(`${server.url}/metrics`)).text()).toContain('flamelake_certificate_expiry_timestamp_seconds{file="tls-sign-on"');
+  expect(await (await request.get(`${server.url}/metrics`)).text()).toContain(
+    'flamelake_certificate_expiry_timestamp_seconds{file="tls-sign-on"',
+  );
   const untrusting = await startServerOf(provider, await freePort(), '', []);
   const answer = await request.get(`${untrusting.url}/auth/login`, { maxRedirects: 0 });
   await untrusting.stop();
   expect(await answer.text()).toContain('set auth.oidc.tls-ca-path to a PEM file');
-  await expect(startServerOf(provider, await freePort(), '', ['--auth.oidc.tls-ca-path=tokens'])).rejects.toThrow(/tls-ca-path tokens does not contain a certificate/);
+  await expect(startServerOf(provider, await freePort(), '', ['--auth.oidc.tls-ca-path=tokens'])).rejects.toThrow(
+    /tls-ca-path tokens does not contain a certificate/,
+  );
 });

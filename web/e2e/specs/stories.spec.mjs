@@ -6,14 +6,17 @@ import { seedStories, STORY_FLAGS, STORY_MINUTES } from '../stories.mjs';
 
 const test = base.extend({ server: [({}, use) => provideServer(seedStories, use, STORY_FLAGS), PER_WORKER] });
 
-const story = (service, parameters = {}) => new URLSearchParams({ service, type: CPU, from: `now-${STORY_MINUTES}m`, ...parameters }).toString();
+const story = (service, parameters = {}) =>
+  new URLSearchParams({ service, type: CPU, from: `now-${STORY_MINUTES}m`, ...parameters }).toString();
 const row = (page, name) => page.locator('.table-row').filter({ hasText: name });
 
 /** The functions that are red and those that are blue in the exported diff. */
 async function colours(page) {
   await drawn(page);
   const svg = (await download(page, /^SVG/)).bytes.toString();
-  const blocks = [...svg.matchAll(/<title>shop\.(\w+):[^<]*<\/title><rect[^>]* fill="#(..)..(..)"/g)].map(([, name, red, blue]) => ({ name, warmth: Number.parseInt(red, 16) - Number.parseInt(blue, 16) }));
+  const blocks = [...svg.matchAll(/<title>shop\.(\w+):[^<]*<\/title><rect[^>]* fill="#(..)..(..)"/g)].map(
+    ([, name, red, blue]) => ({ name, warmth: Number.parseInt(red, 16) - Number.parseInt(blue, 16) }),
+  );
   expect(blocks).toHaveLength(8);
   const names = (isChosen) => blocks.filter(({ warmth }) => isChosen(warmth)).map(({ name }) => name);
   return { red: names((warmth) => warmth > 12), blue: names((warmth) => warmth < -12) };
@@ -21,8 +24,13 @@ async function colours(page) {
 
 test('a release with less work and a slower function says both', async ({ open }) => {
   const page = await open(story('release', { view: 'compare', controls: 'all' }));
-  await expect(page.getByRole('button', { name: 'Last release: 1.41.0 → 1.42.0' })).toHaveAttribute('aria-pressed', 'true');
-  await expect(page.locator('.headline b')).toHaveText(/^Total −15(\.\d)? %.*Work −20(\.\d)? % \(.*\)\. For the same work, 1\.42\.0 costs (6|6\.\d|5\.9) % more: (shop\.)?applyDiscounts \+30 %/);
+  await expect(page.getByRole('button', { name: 'Last release: 1.41.0 → 1.42.0' })).toHaveAttribute(
+    'aria-pressed',
+    'true',
+  );
+  await expect(page.locator('.headline b')).toHaveText(
+    /^Total −15(\.\d)? %.*Work −20(\.\d)? % \(.*\)\. For the same work, 1\.42\.0 costs (6|6\.\d|5\.9) % more: (shop\.)?applyDiscounts \+30 %/,
+  );
   expect(await colours(page)).toEqual({ red: ['applyDiscounts'], blue: [] });
   await expect(row(page, 'applyDiscounts')).toHaveText(/\+30 %/, RENDERED);
   await page.getByRole('radio', { name: 'Changes' }).click();
@@ -36,7 +44,10 @@ test('a release with less work and a slower function says both', async ({ open }
 test('a pod is compared with the average of its peers', async ({ open }) => {
   const page = await open(story('pods', { group: 'pod', controls: 'all' }));
   await page.getByRole('button', { name: 'Compare api-3 with the others' }).click();
-  await expect(page.locator('.headline')).toHaveText(/^Total \+80 % per pod[\s\S]*(1\.00|0\.999) cores → 1\.80 cores per pod$/, RENDERED);
+  await expect(page.locator('.headline')).toHaveText(
+    /^Total \+80 % per pod[\s\S]*(1\.00|0\.999) cores → 1\.80 cores per pod$/,
+    RENDERED,
+  );
   expect(await colours(page)).toEqual({ red: [], blue: [] });
   await page.getByRole('radio', { name: 'Cost', exact: true }).click();
   await expect(row(page, 'main.serve')).toHaveText(/\+80 %/, RENDERED);
@@ -47,12 +58,17 @@ test('one steady core equals its import of yesterday', async ({ open }) => {
   await page.getByLabel('Ranges').selectOption({ label: 'With a day before' });
   await page.waitForURL(/left\.until=now-1d/);
   await drawn(page);
-  await expect(page.locator('.headline')).toHaveText(/^Total ([+−±]?0(\.\d+)? %|unchanged)[\s\S]*no function changed[\s\S]*(1\.00|0\.999) cores → (1\.00|0\.999) cores$/, RENDERED);
+  await expect(page.locator('.headline')).toHaveText(
+    /^Total ([+−±]?0(\.\d+)? %|unchanged)[\s\S]*no function changed[\s\S]*(1\.00|0\.999) cores → (1\.00|0\.999) cores$/,
+    RENDERED,
+  );
   expect(await colours(page)).toEqual({ red: [], blue: [] });
 });
 
 test('under the same load, twice the cost is a regression', async ({ open }) => {
-  const page = await open(story('bench', { view: 'compare', controls: 'all', 'left.filter': 'version=1', 'right.filter': 'version=2' }));
+  const page = await open(
+    story('bench', { view: 'compare', controls: 'all', 'left.filter': 'version=1', 'right.filter': 'version=2' }),
+  );
   await expect(page.locator('.headline')).toHaveText(/Work \+100 % \(.*\)\. For the same work, no function changed/);
   await page.getByRole('checkbox', { name: 'Same load' }).check();
   await page.waitForURL(/load=same/);
@@ -61,10 +77,20 @@ test('under the same load, twice the cost is a regression', async ({ open }) => 
 });
 
 test('a comparison shows the notes of the server', { tag: '@chromium' }, async ({ open }) => {
-  const page = await open(story('bench', { view: 'compare', controls: 'all', from: 'now-6h', 'left.filter': 'version=1', 'right.filter': 'version=2' }));
+  const page = await open(
+    story('bench', {
+      view: 'compare',
+      controls: 'all',
+      from: 'now-6h',
+      'left.filter': 'version=1',
+      'right.filter': 'version=2',
+    }),
+  );
   await page.route('**/api/v1/compare', async (route) => {
     const answer = await (await route.fetch()).json();
-    await route.fulfill({ json: { ...answer, notes: [...answer.notes, { kind: 'range_cut', text: 'A <b>note</b>.' }] } });
+    await route.fulfill({
+      json: { ...answer, notes: [...answer.notes, { kind: 'range_cut', text: 'A <b>note</b>.' }] },
+    });
   });
   await page.reload();
   await expect(page.getByRole('list', { name: 'Notes on these numbers' })).toContainText('A <b>note</b>.');
@@ -95,7 +121,10 @@ test('charts show a week earlier, and mark releases', async ({ open }) => {
 
 test('the time picker offers weeks', async ({ open }) => {
   const page = await open(story('release'));
-  for (const [name, from] of [['Last 7 days', 'now-7d'], ['Last 30 days', 'now-30d']]) {
+  for (const [name, from] of [
+    ['Last 7 days', 'now-7d'],
+    ['Last 30 days', 'now-30d'],
+  ]) {
     await page.locator('#time').click();
     await page.getByRole('button', { name, exact: true }).click();
     await page.waitForURL((url) => url.searchParams.get('from') === from);

@@ -16,7 +16,9 @@ function task(name, { clicks, parameters }, steps) {
       clicks: 0,
       async click(target, options) {
         user.clicks++;
-        await (typeof target === 'string' ? page.getByRole('button', { name: target, exact: true }) : target).click(options);
+        await (typeof target === 'string' ? page.getByRole('button', { name: target, exact: true }) : target).click(
+          options,
+        );
       },
       /** Clicks a block of the flame graph, given its level and its position as a fraction of the width. */
       async block(level, at, options) {
@@ -33,7 +35,10 @@ function task(name, { clicks, parameters }, steps) {
 task('the hottest function of a service', { clicks: 1, parameters: { find: 'tasks' } }, async ({ page, click }) => {
   await page.getByRole('button', { name: SERVICE, exact: true }).waitFor();
   await click(SERVICE);
-  await expect(page.getByRole('region', { name: 'CPU' }).locator('[data-name]').first()).toHaveAttribute('data-name', 'acme/parse.Run');
+  await expect(page.getByRole('region', { name: 'CPU' }).locator('[data-name]').first()).toHaveAttribute(
+    'data-name',
+    'acme/parse.Run',
+  );
 });
 
 task('what the last release changed', { clicks: 1 }, async ({ page, click }) => {
@@ -126,7 +131,10 @@ task('zoom into a spike, and back', { clicks: 2 }, async (user) => {
 task('export', { clicks: 2 }, async ({ page, click }) => {
   await drawn(page);
   await click('Export');
-  const [file] = await Promise.all([page.waitForEvent('download'), click(page.getByRole('button', { name: /^Folded/ }))]);
+  const [file] = await Promise.all([
+    page.waitForEvent('download'),
+    click(page.getByRole('button', { name: /^Folded/ })),
+  ]);
   expect(readFileSync(await file.path(), 'utf8')).toMatch(/^main\.serve;acme\/parse\.Run \d+$/m);
 });
 
@@ -134,7 +142,10 @@ task('copy a link', { clicks: 1 }, async ({ page, click }) => {
   await page.context().grantPermissions(['clipboard-read', 'clipboard-write']);
   await drawn(page);
   await click('Copy a link to what is shown');
-  await page.getByText(/^Link copied/).first().waitFor();
+  await page
+    .getByText(/^Link copied/)
+    .first()
+    .waitFor();
   const link = new URL(await page.evaluate(() => navigator.clipboard.readText()));
   // The same moments for whoever opens it, whenever that is.
   expect(link.searchParams.get('from')).toMatch(/^\d{13}$/);
@@ -149,14 +160,22 @@ task('compare two versions', { clicks: 3 }, async ({ page, click }) => {
   await click('Compare 1.9.0');
   await click('Compare 2.0.0');
   await page.waitForURL(/view=compare/);
-  expect([state(page).get('left.filter'), state(page).get('right.filter')]).toEqual(['version="1.9.0"', 'version="2.0.0"']);
+  expect([state(page).get('left.filter'), state(page).get('right.filter')]).toEqual([
+    'version="1.9.0"',
+    'version="2.0.0"',
+  ]);
   await page.locator('.headline').waitFor();
 });
 
 task('open a file of a colleague', { clicks: 2 }, async ({ page, click }) => {
   await drawn(page);
   await click('Files');
-  await click(page.getByRole('region', { name: 'Files, scrolls' }).getByRole('button', { name: 'from-a-colleague.folded' }).first());
+  await click(
+    page
+      .getByRole('region', { name: 'Files, scrolls' })
+      .getByRole('button', { name: 'from-a-colleague.folded' })
+      .first(),
+  );
   await drawn(page);
   await expect.poll(() => firstRow(page)).toBe('slow');
 });

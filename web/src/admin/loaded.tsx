@@ -6,12 +6,37 @@ import { setToken, signIn } from '../data/auth';
 import { forget, useQuery } from '../data/use-query';
 import { Notice } from '../ui/notice';
 
-export function Loaded<T>({ path, params = {}, children }: { path: string; params?: Record<string, string>; children: (answer: T) => ReactNode }) {
-  const { data, error, code, retry } = useQuery(path, `${path}|${JSON.stringify(params)}`, (signal) => get<T>(`api/v1/admin/${path}`, params, { tenant: '', signal }));
-  if (!error) return data === undefined ? <p className="muted" role="status">Loading…</p> : children(data);
-  if (![TOKEN_NEEDED, SIGN_IN_NEEDED, 'permission_denied'].includes(code)) return <Notice tone="error" title="This could not be read" action={{ text: 'Try again', run: retry }}>{error}</Notice>;
+export function Loaded<T>({
+  path,
+  params = {},
+  children,
+}: {
+  path: string;
+  params?: Record<string, string>;
+  children: (answer: T) => ReactNode;
+}) {
+  const { data, error, code, retry } = useQuery(path, `${path}|${JSON.stringify(params)}`, (signal) =>
+    get<T>(`api/v1/admin/${path}`, params, { tenant: '', signal }),
+  );
+  if (!error)
+    return data === undefined ? (
+      <p className="muted" role="status">
+        Loading…
+      </p>
+    ) : (
+      children(data)
+    );
+  if (![TOKEN_NEEDED, SIGN_IN_NEEDED, 'permission_denied'].includes(code))
+    return (
+      <Notice tone="error" title="This could not be read" action={{ text: 'Try again', run: retry }}>
+        {error}
+      </Notice>
+    );
   return (
-    <Notice title="These pages are for operators" action={code === SIGN_IN_NEEDED ? { text: 'Sign in', run: signIn } : undefined}>
+    <Notice
+      title="These pages are for operators"
+      action={code === SIGN_IN_NEEDED ? { text: 'Sign in', run: signIn } : undefined}
+    >
       They require the right <code>admin</code> for all tenants. {refusalOf(error)}
       <form
         className="sorted-head"
@@ -21,8 +46,17 @@ export function Loaded<T>({ path, params = {}, children }: { path: string; param
           setToken(String(new FormData(event.currentTarget).get('token')).trim(), false);
         }}
       >
-        <input className="input" type="password" name="token" aria-label="Token" placeholder="Token" autoComplete="off" />
-        <button type="submit" className="button primary">Open</button>
+        <input
+          className="input"
+          type="password"
+          name="token"
+          aria-label="Token"
+          placeholder="Token"
+          autoComplete="off"
+        />
+        <button type="submit" className="button primary">
+          Open
+        </button>
       </form>
     </Notice>
   );

@@ -28,13 +28,42 @@ function Admin() {
   return (
     <>
       <header className="top operate">
-        <a className="brand" href="?" aria-label="Flamelake"><img src="icon.svg" width="18" height="18" alt="" /><span>Flamelake</span></a>
+        <a className="brand" href="?" aria-label="Flamelake">
+          <img src="icon.svg" width="18" height="18" alt="" />
+          <span>Flamelake</span>
+        </a>
         <nav aria-label="Views">
-          {VIEWS.map(({ name, text }) => <button type="button" key={name} aria-current={name === current.name ? 'page' : undefined} onClick={() => location.assign(`?view=${name}`)}>{text}</button>)}
+          {VIEWS.map(({ name, text }) => (
+            <button
+              type="button"
+              key={name}
+              aria-current={name === current.name ? 'page' : undefined}
+              onClick={() => location.assign(`?view=${name}`)}
+            >
+              {text}
+            </button>
+          ))}
         </nav>
         <span className="spacer" />
-        <button type="button" className="button quiet" aria-label="Refresh" onClick={() => { forget(); render(); }}><Icon name="refresh" /></button>
-        <button type="button" className="button quiet" aria-label={theme === 'dark' ? 'Light theme' : 'Dark theme'} onClick={toggleTheme}><Icon name={theme === 'dark' ? 'sun' : 'moon'} /></button>
+        <button
+          type="button"
+          className="button quiet"
+          aria-label="Refresh"
+          onClick={() => {
+            forget();
+            render();
+          }}
+        >
+          <Icon name="refresh" />
+        </button>
+        <button
+          type="button"
+          className="button quiet"
+          aria-label={theme === 'dark' ? 'Light theme' : 'Dark theme'}
+          onClick={toggleTheme}
+        >
+          <Icon name={theme === 'dark' ? 'sun' : 'moon'} />
+        </button>
       </header>
       <main aria-busy={busy}>
         <h1 className={tenant ? undefined : 'sr-only'}>{tenant || 'Operate Flamelake'}</h1>

@@ -17,7 +17,10 @@ function changed(next: readonly Activity[]): void {
   for (const listener of listeners) listener();
 }
 
-export function begin(label: string, cancel: () => void): { activity: Activity; progress: (bytes: number) => void; end: () => void } {
+export function begin(
+  label: string,
+  cancel: () => void,
+): { activity: Activity; progress: (bytes: number) => void; end: () => void } {
   const activity: Activity = { label, started: performance.now(), bytes: 0, cancel };
   changed([...running, activity]);
   return {

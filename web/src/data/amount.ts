@@ -3,12 +3,41 @@
 type Multiples = [size: number, name: string][];
 
 const MULTIPLES: Record<string, Multiples> = {
-  nanoseconds: [[3.6e12, 'h'], [6e10, ' min'], [1e9, 's'], [1e6, 'ms'], [1e3, 'µs'], [1, 'ns']],
-  microseconds: [[3.6e9, 'h'], [6e7, ' min'], [1e6, 's'], [1e3, 'ms'], [1, 'µs']],
-  milliseconds: [[3.6e6, 'h'], [6e4, ' min'], [1e3, 's'], [1, 'ms']],
-  bytes: [[2 ** 40, 'TiB'], [2 ** 30, 'GiB'], [2 ** 20, 'MiB'], [2 ** 10, 'KiB'], [1, 'B']],
+  nanoseconds: [
+    [3.6e12, 'h'],
+    [6e10, ' min'],
+    [1e9, 's'],
+    [1e6, 'ms'],
+    [1e3, 'µs'],
+    [1, 'ns'],
+  ],
+  microseconds: [
+    [3.6e9, 'h'],
+    [6e7, ' min'],
+    [1e6, 's'],
+    [1e3, 'ms'],
+    [1, 'µs'],
+  ],
+  milliseconds: [
+    [3.6e6, 'h'],
+    [6e4, ' min'],
+    [1e3, 's'],
+    [1, 'ms'],
+  ],
+  bytes: [
+    [2 ** 40, 'TiB'],
+    [2 ** 30, 'GiB'],
+    [2 ** 20, 'MiB'],
+    [2 ** 10, 'KiB'],
+    [1, 'B'],
+  ],
 };
-const PREFIXES: Multiples = [[1e12, 'T'], [1e9, 'G'], [1e6, 'M'], [1e3, 'k']];
+const PREFIXES: Multiples = [
+  [1e12, 'T'],
+  [1e9, 'G'],
+  [1e6, 'M'],
+  [1e3, 'k'],
+];
 const COUNTS = ['', 'count', 'objects', 'samples', 'goroutines'];
 const DECIMALS_MAX = 9;
 
@@ -16,7 +45,8 @@ const DECIMALS_MAX = 9;
 export function formatReading(value: number, unit: string): string {
   if (unit === 'cores') return `${significant(value)} cores`;
   if (unit === 'seconds/s') return `${significant(value)} s/s`;
-  if (unit === 'bytes/s') return Math.abs(value) < 1024 ? `${significant(value)}B/s` : `${inMultiples(value, MULTIPLES.bytes)}/s`;
+  if (unit === 'bytes/s')
+    return Math.abs(value) < 1024 ? `${significant(value)}B/s` : `${inMultiples(value, MULTIPLES.bytes)}/s`;
   if (unit.endsWith('/s') && COUNTS.includes(unit.slice(0, -2))) return `${withPrefix(value)}/s`;
   if (Object.hasOwn(MULTIPLES, unit)) return inMultiples(round(value), MULTIPLES[unit]);
   if (!COUNTS.includes(unit)) return `${withPrefix(value)} ${unit}`;

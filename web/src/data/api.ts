@@ -40,10 +40,14 @@ export const TOKEN_NEEDED = 'token_needed';
 export const SIGN_IN_NEEDED = 'sign_in_needed';
 
 /** The server's words, unless they only tell a program which header to send. */
-export const refusalOf = (message: string): string => (message.includes('Bearer TOKEN') ? '' : `The server says: ${message}`);
+export const refusalOf = (message: string): string =>
+  message.includes('Bearer TOKEN') ? '' : `The server says: ${message}`;
 
 function headers(tenant: string, contentType?: string): HeadersInit {
-  const base: Record<string, string> = { accept: '*/*;allow-utf8-labelnames=true', 'X-Requested-With': 'XMLHttpRequest' };
+  const base: Record<string, string> = {
+    accept: '*/*;allow-utf8-labelnames=true',
+    'X-Requested-With': 'XMLHttpRequest',
+  };
   if (contentType) base['content-type'] = contentType;
   if (tenant) base['X-Scope-OrgID'] = tenant;
   if (token()) base.authorization = `Bearer ${token()}`;
@@ -56,12 +60,21 @@ async function failure(response: Response): Promise<ApiError> {
   const needed = challenge?.includes('sign_on=') ? SIGN_IN_NEEDED : TOKEN_NEEDED;
   try {
     const { code, message } = JSON.parse(text) as { code?: string; message?: string };
-    return new ApiError(challenge ? needed : (code ?? String(response.status)), message || `the server answered ${response.status}`);
+    return new ApiError(
+      challenge ? needed : (code ?? String(response.status)),
+      message || `the server answered ${response.status}`,
+    );
   } catch {
     // A page of a proxy is for nobody to read here.
     const isPage = /html/.test(response.headers.get('content-type') ?? '') || text.trimStart().startsWith('<');
     const words = isPage ? '' : text.trim().slice(0, 300);
-    return new ApiError(String(response.status), words || (response.status >= 502 && response.status <= 504 ? `The server is unavailable: a proxy answered with status ${response.status}. Try again in a moment.` : `The server answered with status ${response.status}.`));
+    return new ApiError(
+      String(response.status),
+      words ||
+        (response.status >= 502 && response.status <= 504
+          ? `The server is unavailable: a proxy answered with status ${response.status}. Try again in a moment.`
+          : `The server answered with status ${response.status}.`),
+    );
   }
 }
 
@@ -88,7 +101,8 @@ async function bytesOf(response: Response, progress?: (bytes: number) => void): 
 
 /** Refuses the answer of a server that has ignored the filter of stacks. */
 export function checkFiltered<T extends { stacks?: string }>(answer: T, stacks = ''): T {
-  if ((answer.stacks ?? '') !== stacks) throw new ApiError('unimplemented', 'The server runs an earlier release, which cannot filter stacks.');
+  if ((answer.stacks ?? '') !== stacks)
+    throw new ApiError('unimplemented', 'The server runs an earlier release, which cannot filter stacks.');
   return answer;
 }
 
@@ -102,7 +116,10 @@ function querier<T>(method: string, body: unknown, call: Call): Promise<T> {
 
 /** A plain GET. */
 export async function get<T>(path: string, parameters: Record<string, string>, call: Call): Promise<T> {
-  const response = await fetch(`${path}?${new URLSearchParams(parameters)}`, { headers: headers(call.tenant), signal: call.signal });
+  const response = await fetch(`${path}?${new URLSearchParams(parameters)}`, {
+    headers: headers(call.tenant),
+    signal: call.signal,
+  });
   return json<T>(response, call);
 }
 
@@ -115,13 +132,23 @@ export async function getOrPost<T>(path: string, parameters: URLSearchParams, ca
   const response =
     address.length <= ADDRESS_MAX
       ? await fetch(address, { headers: headers(call.tenant), signal: call.signal })
-      : await fetch(path, { method: 'POST', headers: headers(call.tenant, 'application/x-www-form-urlencoded'), body: String(parameters), signal: call.signal });
+      : await fetch(path, {
+          method: 'POST',
+          headers: headers(call.tenant, 'application/x-www-form-urlencoded'),
+          body: String(parameters),
+          signal: call.signal,
+        });
   return json<T>(response, call);
 }
 
 /** A POST of JSON. */
 function send(path: string, body: unknown, call: Call): Promise<Response> {
-  return fetch(path, { method: 'POST', headers: headers(call.tenant, 'application/json'), body: JSON.stringify(body), signal: call.signal });
+  return fetch(path, {
+    method: 'POST',
+    headers: headers(call.tenant, 'application/json'),
+    body: JSON.stringify(body),
+    signal: call.signal,
+  });
 }
 
 export async function postJson<T>(path: string, body: unknown, call: Call): Promise<T> {
@@ -142,7 +169,10 @@ async function json<T>(response: Response, call: Call): Promise<T> {
     return JSON.parse(text) as T;
   } catch {
     // A proxy that wants a sign-in, say, answers with a page of its own.
-    throw new ApiError('not_json', 'The response did not come from Flamelake but from something in between, such as a proxy or a sign-in page. Reload this page to sign in again.');
+    throw new ApiError(
+      'not_json',
+      'The response did not come from Flamelake but from something in between, such as a proxy or a sign-in page. Reload this page to sign in again.',
+    );
   }
 }
 
@@ -205,7 +235,9 @@ export async function series(query: Query, options: SeriesOptions, call: Call): 
     groupBy: options.groupBy,
     limit: options.groupBy.length ? options.limit : undefined,
     aggregation: options.average ? 1 : 0,
-    ...(options.callSite?.length ? { stackTraceSelector: { callSite: options.callSite.map((name) => ({ name })) } } : {}),
+    ...(options.callSite?.length
+      ? { stackTraceSelector: { callSite: options.callSite.map((name) => ({ name })) } }
+      : {}),
   };
   const answer = await querier<wire.QuerierV1SelectSeriesResponse>('SelectSeries', body, call);
   return (answer.series ?? []).map(({ labels, points = [] }) => ({
@@ -245,7 +277,15 @@ export interface HeatSlot {
 
 export async function heatmap(query: Query, step: number, spans: boolean, call: Call): Promise<HeatSlot[]> {
   const kind = spans ? 2 : 1;
-  const body = { profileTypeID: query.type, labelSelector: query.selector, start: query.start, end: query.end, step, queryType: kind, exemplarType: kind + 1 };
+  const body = {
+    profileTypeID: query.type,
+    labelSelector: query.selector,
+    start: query.start,
+    end: query.end,
+    step,
+    queryType: kind,
+    exemplarType: kind + 1,
+  };
   const answer = await querier<wire.QuerierV1SelectHeatmapResponse>('SelectHeatmap', body, call);
   return (answer.series?.[0]?.slots ?? []).map((slot) => ({
     time: Number(slot.timestamp ?? 0),
@@ -263,7 +303,10 @@ export async function heatmap(query: Query, step: number, spans: boolean, call: 
 }
 
 /** The parameters for a selection. Those without a value are left out, and lists repeat. */
-export function parametersOf({ type, selector, start, end, stacks }: Query, { profileIds: profileId, spans: spanId, traces: traceId, ...rest }: Omit<Stacks, 'maxNodes'>): URLSearchParams {
+export function parametersOf(
+  { type, selector, start, end, stacks }: Query,
+  { profileIds: profileId, spans: spanId, traces: traceId, ...rest }: Omit<Stacks, 'maxNodes'>,
+): URLSearchParams {
   const parameters = new URLSearchParams({ query: `${type}${selector}`, from: timeText(start), until: timeText(end) });
   for (const [name, values] of Object.entries({ ...rest, profileId, spanId, traceId, stacks: stacks || undefined })) {
     for (const value of [values ?? []].flat()) parameters.append(name, String(value));
@@ -272,16 +315,36 @@ export function parametersOf({ type, selector, start, end, stacks }: Query, { pr
 }
 
 /** The merged profile as pprof bytes. */
-export async function pprof(query: Query, narrowed: Omit<Stacks, 'maxNodes'>, call: Call, withLabels = false): Promise<Uint8Array<ArrayBuffer>> {
+export async function pprof(
+  query: Query,
+  narrowed: Omit<Stacks, 'maxNodes'>,
+  call: Call,
+  withLabels = false,
+): Promise<Uint8Array<ArrayBuffer>> {
   const body = `${parametersOf(query, narrowed)}${withLabels ? '&label=*' : ''}`;
-  const response = await fetch('api/v1/pprof', { method: 'POST', headers: headers(call.tenant, 'application/x-www-form-urlencoded'), body, signal: call.signal });
+  const response = await fetch('api/v1/pprof', {
+    method: 'POST',
+    headers: headers(call.tenant, 'application/x-www-form-urlencoded'),
+    body,
+    signal: call.signal,
+  });
   if (!response.ok) throw await failure(response);
   return bytesOf(response);
 }
 
 /** `POST /ingest`. */
-export async function ingest(parameters: Record<string, string>, body: Uint8Array<ArrayBuffer>, contentType: string, call: Call): Promise<string[]> {
-  const response = await fetch(`ingest?${new URLSearchParams(parameters)}`, { method: 'POST', headers: headers(call.tenant, contentType), body, signal: call.signal });
+export async function ingest(
+  parameters: Record<string, string>,
+  body: Uint8Array<ArrayBuffer>,
+  contentType: string,
+  call: Call,
+): Promise<string[]> {
+  const response = await fetch(`ingest?${new URLSearchParams(parameters)}`, {
+    method: 'POST',
+    headers: headers(call.tenant, contentType),
+    body,
+    signal: call.signal,
+  });
   if (!response.ok) throw await failure(response);
   // There is an answer only if something was left out.
   const answer = await response.text();
@@ -293,7 +356,11 @@ export async function ingest(parameters: Record<string, string>, body: Uint8Arra
 /** Whether this tenant has any profile, and since when. */
 export async function stats(call: Call): Promise<{ ingested: boolean; oldest: number; newest: number }> {
   const answer = await querier<wire.TypesV1GetProfileStatsResponse>('GetProfileStats', {}, call);
-  return { ingested: answer.dataIngested ?? false, oldest: Number(answer.oldestProfileTime ?? 0), newest: Number(answer.newestProfileTime ?? 0) };
+  return {
+    ingested: answer.dataIngested ?? false,
+    oldest: Number(answer.oldestProfileTime ?? 0),
+    newest: Number(answer.newestProfileTime ?? 0),
+  };
 }
 
 export type FunctionsBy = wire.FunctionValue;
@@ -322,28 +389,67 @@ export async function files(call: Call): Promise<AdHocFile[]> {
   return (answer.profiles ?? []).map(fileOf).sort((a, b) => b.uploaded - a.uploaded);
 }
 
-export async function file(id: string, type: string, stacks: string, maxNodes: number, call: Call): Promise<AdHocGraph> {
-  const answer = checkFiltered(await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Get`, { id, profileType: type || undefined, stacks, maxNodes }, call), stacks);
+export async function file(
+  id: string,
+  type: string,
+  stacks: string,
+  maxNodes: number,
+  call: Call,
+): Promise<AdHocGraph> {
+  const answer = checkFiltered(
+    await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(
+      `${ADHOC}/Get`,
+      { id, profileType: type || undefined, stacks, maxNodes },
+      call,
+    ),
+    stacks,
+  );
   const { tree, unit } = fromFlamebearer(answer.flamebearerProfile ?? '{}');
-  return { ...fileOf(answer), tree, unit, notes: answer.notes, type: answer.profileType ?? '', types: answer.profileTypes ?? [] };
+  return {
+    ...fileOf(answer),
+    tree,
+    unit,
+    notes: answer.notes,
+    type: answer.profileType ?? '',
+    types: answer.profileTypes ?? [],
+  };
 }
 
 /** What was uploaded, byte for byte. */
 export async function fileAsSent(id: string, call: Call): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
-  const response = await fetch(`api/v1/files/${encodeURIComponent(id)}`, { headers: headers(call.tenant), signal: call.signal });
+  const response = await fetch(`api/v1/files/${encodeURIComponent(id)}`, {
+    headers: headers(call.tenant),
+    signal: call.signal,
+  });
   if (!response.ok || !response.body) throw await failure(response);
   return response.body;
 }
 
-export async function fileDiff(left: string, right: string, type: string, stacks: string, maxNodes: number, call: Call): Promise<Omit<AdHocGraph, keyof AdHocFile>> {
-  const answer = checkFiltered(await rpc<wire.AdhocprofilesV1AdHocProfilesDiffResponse>(`${ADHOC}/Diff`, { leftId: left, rightId: right, profileType: type || undefined, stacks, maxNodes }, call), stacks);
+export async function fileDiff(
+  left: string,
+  right: string,
+  type: string,
+  stacks: string,
+  maxNodes: number,
+  call: Call,
+): Promise<Omit<AdHocGraph, keyof AdHocFile>> {
+  const answer = checkFiltered(
+    await rpc<wire.AdhocprofilesV1AdHocProfilesDiffResponse>(
+      `${ADHOC}/Diff`,
+      { leftId: left, rightId: right, profileType: type || undefined, stacks, maxNodes },
+      call,
+    ),
+    stacks,
+  );
   const types = answer.profileTypes ?? [];
   return { ...fromFlamebearer(answer.flamebearerProfile ?? '{}'), type: type || (types[0] ?? ''), types };
 }
 
 /** The file as base64; the answer tells its id. */
 export async function uploadFile(name: string, profile: string, call: Call): Promise<AdHocFile> {
-  return fileOf(await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Upload`, { name, profile, maxNodes: 1 }, call));
+  return fileOf(
+    await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Upload`, { name, profile, maxNodes: 1 }, call),
+  );
 }
 
 function fileOf({ id = '', name = '', uploadedAt = 0 }: wire.AdhocprofilesV1AdHocProfilesProfileMetadata): AdHocFile {
@@ -358,10 +464,23 @@ export function functionIndex(regex: string, range: Instants, limit: number, cal
 }
 
 /** One function with its shares of each service's whole, of one profile type. */
-export async function functionShares(name: string, type: string, range: Instants, call: Call): Promise<wire.IndexedService[]> {
+export async function functionShares(
+  name: string,
+  type: string,
+  range: Instants,
+  call: Call,
+): Promise<wire.IndexedService[]> {
   // Points are at the start and at the end; that of the end is the whole range.
   const step = String(Math.max(1, Math.floor((range.end - range.start) / 1000)));
-  const parameters = { regex: quoteRegex(name), query: `${type}{}`, shares: '1', from: timeText(range.start), until: timeText(range.end), step, limit: '1' };
+  const parameters = {
+    regex: quoteRegex(name),
+    query: `${type}{}`,
+    shares: '1',
+    from: timeText(range.start),
+    until: timeText(range.end),
+    step,
+    limit: '1',
+  };
   const answer = await get<wire.FunctionList>(INDEX, parameters, call);
   return answer.functions[0]?.services ?? [];
 }
@@ -370,8 +489,12 @@ const MILLISECONDS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 3.6e6, 
 
 /** The longest range that the server takes, in milliseconds. */
 export async function longestRange(call: Call): Promise<number> {
-  if (call.tenant.includes('|')) return Math.min(...(await Promise.all(call.tenant.split('|').map((tenant) => longestRange({ ...call, tenant })))));
+  if (call.tenant.includes('|'))
+    return Math.min(...(await Promise.all(call.tenant.split('|').map((tenant) => longestRange({ ...call, tenant })))));
   const { max_query_length: text = '0s' } = await get<{ max_query_length?: string }>('api/v1/tenant_limits', {}, call);
-  const length = [...String(text).matchAll(/(\d+)(ms|[smhdwy])/g)].reduce((sum, [, count, unit]) => sum + Number(count) * MILLISECONDS[unit], 0);
+  const length = [...String(text).matchAll(/(\d+)(ms|[smhdwy])/g)].reduce(
+    (sum, [, count, unit]) => sum + Number(count) * MILLISECONDS[unit],
+    0,
+  );
   return length || Number.POSITIVE_INFINITY;
 }

@@ -47,7 +47,11 @@ export function useToken(): string {
 
 /** Who signed in by the provider, as the server's cookie says; empty if nobody did. */
 export function person(): string {
-  const value = document.cookie.split('; ').find((pair) => pair.startsWith('flamelake_person='))?.split('=')[1] ?? '';
+  const value =
+    document.cookie
+      .split('; ')
+      .find((pair) => pair.startsWith('flamelake_person='))
+      ?.split('=')[1] ?? '';
   return decodeURIComponent(value.replaceAll('+', ' '));
 }
 
@@ -78,7 +82,10 @@ export function recentTenants(): string[] {
 export function rememberTenant(tenant: string): void {
   if (!tenant) return;
   try {
-    stores()[1]?.setItem(TENANTS, JSON.stringify([tenant, ...recentTenants().filter((each) => each !== tenant)].slice(0, TENANTS_MAX)));
+    stores()[1]?.setItem(
+      TENANTS,
+      JSON.stringify([tenant, ...recentTenants().filter((each) => each !== tenant)].slice(0, TENANTS_MAX)),
+    );
   } catch {
     // A full store forgets.
   }
@@ -89,7 +96,8 @@ export function tenantProblem(tenant: string): string | null {
   for (const id of tenant ? tenant.split('|') : []) {
     if (!id) return 'A tenant between | is empty.';
     if (id.length > 150) return 'A tenant has at most 150 characters.';
-    if (!/^[a-zA-Z0-9!_.*'()-]+$/.test(id) || id === '.' || id === '..') return `${id} is not a valid tenant name: use letters, digits and ! - _ . * ' ( )`;
+    if (!/^[a-zA-Z0-9!_.*'()-]+$/.test(id) || id === '.' || id === '..')
+      return `${id} is not a valid tenant name: use letters, digits and ! - _ . * ' ( )`;
   }
   return null;
 }

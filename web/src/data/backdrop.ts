@@ -37,7 +37,10 @@ interface Options {
  * While a new range loads, the result for the old one stays, so that a refresh does not flicker. The result for another `subject` does not stay.
  */
 function useQuietly<T>(subject: string | null, range: string, run: Run<T>): { result: T | null; isLoading: boolean } {
-  const { data, stale } = useQuery('', subject && `${subject}|${range}`, async (signal, progress) => ({ subject, result: await run(signal, progress).catch(() => null) }));
+  const { data, stale } = useQuery('', subject && `${subject}|${range}`, async (signal, progress) => ({
+    subject,
+    result: await run(signal, progress).catch(() => null),
+  }));
   return { result: data && data.subject === subject ? data.result : null, isLoading: stale };
 }
 
@@ -45,7 +48,11 @@ function useQuietly<T>(subject: string | null, range: string, run: Run<T>): { re
 export function useVersions(query: Query | null): { result: Versions | null; isLoading: boolean } {
   const { tenant } = usePage().state;
   const all = query?.type ? { ...query, selector: withAllVersions(query.selector), stacks: '' } : null;
-  return useQuietly(all && `versions|${tenant}|${all.kind ?? all.type}|${all.selector}`, `${all?.start}|${all?.end}`, async (signal) => all && versionsOf(all, { tenant, signal }));
+  return useQuietly(
+    all && `versions|${tenant}|${all.kind ?? all.type}|${all.selector}`,
+    `${all?.start}|${all?.end}`,
+    async (signal) => all && versionsOf(all, { tenant, signal }),
+  );
 }
 
 /** The backdrop for a chart of `query`. It loads after the chart, which it never delays. */
@@ -54,11 +61,30 @@ export function useBackdrop(query: Query, { step, showsTotal, callSite }: Option
   const versions = useVersions(step ? query : null);
   const shift = query.end - daysBefore(query.end, 7);
   const isWanted = Boolean(step) && showsTotal && query.type !== '' && query.start >= shift;
-  const subject = isWanted ? `week|${tenant}|${query.kind ?? query.type}|${query.selector}|${query.stacks}|${JSON.stringify(callSite ?? [])}` : null;
-  const earlier = useQuietly(subject, `${query.start}|${query.end}|${step}`, async (signal): Promise<EarlierLine | null> => {
-    const report = await readings({ ...query, start: query.start - shift, end: query.end - shift }, { include: ['series'], step, callSite }, { tenant, signal });
-    if (report.series.every((value) => value === null)) return null;
-    return { unit: report.total.value_unit, stepMs: report.step_ms, times: report.timestamps.map((time) => time + report.step_ms / 2 + shift), values: report.series };
-  });
-  return { earlier: earlier.result, versions: versions.result, isLoading: !step || earlier.isLoading || versions.isLoading };
+  const subject = isWanted
+    ? `week|${tenant}|${query.kind ?? query.type}|${query.selector}|${query.stacks}|${JSON.stringify(callSite ?? [])}`
+    : null;
+  const earlier = useQuietly(
+    subject,
+    `${query.start}|${query.end}|${step}`,
+    async (signal): Promise<EarlierLine | null> => {
+      const report = await readings(
+        { ...query, start: query.start - shift, end: query.end - shift },
+        { include: ['series'], step, callSite },
+        { tenant, signal },
+      );
+      if (report.series.every((value) => value === null)) return null;
+      return {
+        unit: report.total.value_unit,
+        stepMs: report.step_ms,
+        times: report.timestamps.map((time) => time + report.step_ms / 2 + shift),
+        values: report.series,
+      };
+    },
+  );
+  return {
+    earlier: earlier.result,
+    versions: versions.result,
+    isLoading: !step || earlier.isLoading || versions.isLoading,
+  };
 }

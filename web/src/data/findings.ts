@@ -10,7 +10,12 @@ import type { Evidence, Finding, FindingList, ReleaseList, Scope, Verdict } from
 
 export type { Evidence, Finding, FindingList, Release as JudgedRelease, Scope, Verdict } from './wire';
 
-export const VERDICTS: Record<Verdict, string> = { pending: 'Pending', pass: 'Pass', fail: 'Regression', not_judged: 'Not judged' };
+export const VERDICTS: Record<Verdict, string> = {
+  pending: 'Pending',
+  pass: 'Pass',
+  fail: 'Regression',
+  not_judged: 'Not judged',
+};
 /** A tenant keeps at most this many findings, and as many releases. */
 const LIMIT = '2000';
 
@@ -22,26 +27,52 @@ export function useFindings(which: 'open' | 'all' | null, service = ''): QuerySt
 
 /** Like `useFindings`, outside of a page. */
 export const useFindingsOf = (tenant: string, which: 'open' | 'all' | null, service = ''): QueryState<FindingList> =>
-  useQuery('the findings', which && `findings|${tenant}|${which}|${service}`, (signal) => get<FindingList>('api/v1/findings', { state: which ?? '', service, limit: LIMIT }, { tenant, signal }));
+  useQuery('the findings', which && `findings|${tenant}|${which}|${service}`, (signal) =>
+    get<FindingList>('api/v1/findings', { state: which ?? '', service, limit: LIMIT }, { tenant, signal }),
+  );
 
 export const releasesOf = (call: Call): Promise<ReleaseList> => get('api/v1/releases', { limit: LIMIT }, call);
 
-export const setDismissed = (id: string, isDismissed: boolean, call: Call): Promise<Finding> => postJson(`api/v1/findings/${isDismissed ? 'dismiss' : 'restore'}?${new URLSearchParams({ id })}`, {}, call);
+export const setDismissed = (id: string, isDismissed: boolean, call: Call): Promise<Finding> =>
+  postJson(`api/v1/findings/${isDismissed ? 'dismiss' : 'restore'}?${new URLSearchParams({ id })}`, {}, call);
 
 export const rangeOf = ({ from_ms: start, until_ms: end }: Scope) => ({ start, end });
 
 /** The matchers of a scope without its service, which has a place of its own in the address. */
 function filterOf({ selector }: Scope): string {
   const parsed = parseMatchers(selector);
-  return 'matchers' in parsed ? parsed.matchers.filter(({ name }) => name !== 'service_name').map(formatMatcher).join(', ') : selector;
+  return 'matchers' in parsed
+    ? parsed.matchers
+        .filter(({ name }) => name !== 'service_name')
+        .map(formatMatcher)
+        .join(', ')
+    : selector;
 }
 
 /** The comparison of the two sides of some evidence, at fixed times. Nothing else of the present address carries over. */
-export function comparisonState(tenant: string, service: string, type: string, { baseline, candidate }: Evidence): State {
+export function comparisonState(
+  tenant: string,
+  service: string,
+  type: string,
+  { baseline, candidate }: Evidence,
+): State {
   const side = (scope: Scope): Side => ({ ...DEFAULTS.left, filter: filterOf(scope), ...fixedRange(rangeOf(scope)) });
   const before = baseline ?? candidate;
-  const whole = fixedRange({ start: Math.min(before.from_ms, candidate.from_ms), end: Math.max(before.until_ms, candidate.until_ms) });
-  return { ...DEFAULTS, tenant, service, type, view: 'compare', ...whole, left: side(before), right: side(candidate), sort: 'change' };
+  const whole = fixedRange({
+    start: Math.min(before.from_ms, candidate.from_ms),
+    end: Math.max(before.until_ms, candidate.until_ms),
+  });
+  return {
+    ...DEFAULTS,
+    tenant,
+    service,
+    type,
+    view: 'compare',
+    ...whole,
+    left: side(before),
+    right: side(candidate),
+    sort: 'change',
+  };
 }
 
 /** Whether the evidence is growth over time. Goroutines that the runtime has found to be leaked need no earlier time to compare with. */
@@ -55,5 +86,15 @@ export function evidenceState(listed: string, finding: Finding): State {
   if (evidence.baseline) return { ...comparisonState(tenant, service, type, evidence), ...own };
   // Who causes waste shows among the callers of the function that the rule matched.
   const search = `"${finding.waste?.function ?? finding.function}"`;
-  return { ...DEFAULTS, tenant, service, type, filter: filterOf(evidence.candidate), ...fixedRange(rangeOf(evidence.candidate)), sort: 'total', search, ...own };
+  return {
+    ...DEFAULTS,
+    tenant,
+    service,
+    type,
+    filter: filterOf(evidence.candidate),
+    ...fixedRange(rangeOf(evidence.candidate)),
+    sort: 'total',
+    search,
+    ...own,
+  };
 }

@@ -29,10 +29,22 @@ export interface Graph {
 }
 
 export async function graphOf(query: Query, { maxNodes, ...narrowed }: Stacks, call: Call): Promise<Graph> {
-  const report = await readings(query, { include: ['tree', 'functions'], limit: TABLE_ROWS, maxNodes, ...narrowed }, call);
+  const report = await readings(
+    query,
+    { include: ['tree', 'functions'], limit: TABLE_ROWS, maxNodes, ...narrowed },
+    call,
+  );
   const { total, notes } = report;
   const source = { queries: [query], narrowed };
-  const about = { unit: total.value_unit, total, sumUnit: report.unit, types: report.profile_types, notes, source, binaries: report.unnamed_binaries };
+  const about = {
+    unit: total.value_unit,
+    total,
+    sumUnit: report.unit,
+    types: report.profile_types,
+    notes,
+    source,
+    binaries: report.unnamed_binaries,
+  };
   const { names, levels = [] } = report.tree?.flamebearer ?? {};
   const tree = fromLevels({ names, levels: levels.map((values) => ({ values })) });
   if (isEmpty(tree) && total.sum > 0) {
@@ -40,7 +52,12 @@ export async function graphOf(query: Query, { maxNodes, ...narrowed }: Stacks, c
     const bare = treeOf(parseProfile(await pprof(query, narrowed, call)));
     if (!isEmpty(bare)) return { ...about, tree: scaled(bare, total.value / total.sum), table: null, nameless: true };
   }
-  return { ...about, tree: scaled(tree, report.tree?.scale ?? 1), table: tableOf([report], source), nameless: isNameless(tree) };
+  return {
+    ...about,
+    tree: scaled(tree, report.tree?.scale ?? 1),
+    table: tableOf([report], source),
+    nameless: isNameless(tree),
+  };
 }
 
 /** Like `graphOf`, with the table of own code. The page works without it, as it must during an upgrade. */
@@ -51,8 +68,16 @@ export async function graphWithOwnCode(query: Query, { maxNodes, ...narrowed }: 
 }
 
 /** The pprof of one stored type. The API returns sums, so the sum of a state is scaled to its average. */
-export async function averagePprof({ type, selector, start, end, stacks }: Query, narrowed: Omit<Stacks, 'maxNodes'>, call: Call, withLabels = false): Promise<Uint8Array<ArrayBuffer>> {
+export async function averagePprof(
+  { type, selector, start, end, stacks }: Query,
+  narrowed: Omit<Stacks, 'maxNodes'>,
+  call: Call,
+  withLabels = false,
+): Promise<Uint8Array<ArrayBuffer>> {
   const query = { type, selector, start, end, stacks };
-  const [bytes, { total }] = await Promise.all([pprof(query, narrowed, call, withLabels), readings(query, narrowed, call)]);
+  const [bytes, { total }] = await Promise.all([
+    pprof(query, narrowed, call, withLabels),
+    readings(query, narrowed, call),
+  ]);
   return total.measure === 'average' && total.sum > 0 ? scaledProfile(bytes, total.value / total.sum) : bytes;
 }

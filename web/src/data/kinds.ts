@@ -33,7 +33,11 @@ const LABELS = new Map([
 
 /** The kinds that a selection has, the most common ones first. */
 export async function kindsOf(selector: string, { start, end }: Instants, call: Call): Promise<Kind[]> {
-  const answer = await get<KindList>('api/v1/readings/types', { query: selector, from: timeText(start), until: timeText(end) }, call);
+  const answer = await get<KindList>(
+    'api/v1/readings/types',
+    { query: selector, from: timeText(start), until: timeText(end) },
+    call,
+  );
   return fromWire(answer.kinds ?? []);
 }
 
@@ -44,7 +48,8 @@ export function fromWire(rows: Pick<KindRow, 'name' | 'profile_types'>[]): Kind[
   });
 }
 
-export const kindOf = (kinds: readonly Kind[], id: string): Kind | undefined => kinds.find(({ types }) => types.includes(id));
+export const kindOf = (kinds: readonly Kind[], id: string): Kind | undefined =>
+  kinds.find(({ types }) => types.includes(id));
 
 /** The name for people of the kind that a type belongs to. */
 export const kindLabel = (kinds: readonly Kind[], id: string): string => kindOf(kinds, id)?.label ?? typeLabel(id);
@@ -58,5 +63,8 @@ export function typeFields(kinds: readonly Kind[], id: string): { type: string; 
 /** The kind that a view of all services shows: the one that the link names, or else the usual one. */
 export function chosenKind(kinds: readonly Kind[], wanted: string): Kind | undefined {
   const ids = kinds.flatMap(({ types }) => types);
-  return kinds.find(({ name }) => name === wanted) ?? kindOf(kinds, (wanted && closestType(ids, wanted)) || preferredType(ids));
+  return (
+    kinds.find(({ name }) => name === wanted) ??
+    kindOf(kinds, (wanted && closestType(ids, wanted)) || preferredType(ids))
+  );
 }

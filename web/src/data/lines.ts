@@ -29,13 +29,28 @@ export interface Chart {
 const UNSENT = 2;
 
 /** The series of a query in about `points` steps. */
-export async function chartOf(query: Query, points: number, options: Pick<ReportOptions, 'groupBy' | 'limit' | 'callSite'>, now: number, call: Call): Promise<Chart> {
+export async function chartOf(
+  query: Query,
+  points: number,
+  options: Pick<ReportOptions, 'groupBy' | 'limit' | 'callSite'>,
+  now: number,
+  call: Call,
+): Promise<Chart> {
   const report = await readings(query, { ...options, include: ['series'], step: step(query, points) }, call);
   const { total, notes } = report;
   const lines = options.groupBy?.length
     ? report.groups.map(({ labels, series = [], ...reading }) => ({ labels, reading, ...stepsOf(report, series) }))
     : [{ labels: {}, reading: total, ...stepsOf(report, report.series) }];
-  return { step: report.step_ms / 1000, unit: total.value_unit, lines: lines.filter(({ times }) => times.length > 0), found: report.groups_found, unfinished: unfinished(report, now), total, prices: report.prices, notes };
+  return {
+    step: report.step_ms / 1000,
+    unit: total.value_unit,
+    lines: lines.filter(({ times }) => times.length > 0),
+    found: report.groups_found,
+    unfinished: unfinished(report, now),
+    total,
+    prices: report.prices,
+    notes,
+  };
 }
 
 /** A step without profiles has no value, which is not the same as zero. */
@@ -50,7 +65,10 @@ export function stepsOf({ timestamps, step_ms: width }: Pick<Report, 'timestamps
 }
 
 /** The start of the first step that can still change; null if none can. */
-export function unfinished({ total, step_ms: width, until_ms: until }: Pick<Report, 'total' | 'step_ms' | 'until_ms'>, now: number): number | null {
+export function unfinished(
+  { total, step_ms: width, until_ms: until }: Pick<Report, 'total' | 'step_ms' | 'until_ms'>,
+  now: number,
+): number | null {
   if (total.profiles < 2 || !width) return null;
   const known = now - (UNSENT * 1000 * total.seconds * total.processes) / total.profiles;
   return Math.ceil(until / width) * width > known ? Math.floor(known / width) * width : null;

@@ -15,14 +15,16 @@ export interface Obstacle {
 
 /** How many characters of a name or value a message quotes. */
 const QUOTED_MAX = 80;
-const TIME_FORMS = 'Write it as on the command line: 2h ago, yesterday 14:00, now-1.5h, 2026-11-22T15:00:00Z or Unix seconds.';
+const TIME_FORMS =
+  'Write it as on the command line: 2h ago, yesterday 14:00, now-1.5h, 2026-11-22T15:00:00Z or Unix seconds.';
 
 const clip = (text: string): string => (text.length > QUOTED_MAX ? `${text.slice(0, QUOTED_MAX)}…` : text);
 const quote = (name: string, value: string): string => `“${clip(name)}=${clip(value)}”`;
 
 /** The first time or label filter that cannot be read. No view is shown then, because any substitute would show other profiles. */
 export function findObstacle(state: State, now: number): Obstacle | null {
-  if (state.view === 'files' || state.view === 'cardinality' || state.view === 'usage' || state.view === 'finding') return null;
+  if (state.view === 'files' || state.view === 'cardinality' || state.view === 'usage' || state.view === 'finding')
+    return null;
   const whole = checkRange('', state, now, { text: 'Last hour', patch: { from: 'now-1h', until: 'now' } });
   const usesFilter = state.service !== '' && state.view !== 'services' && state.view !== 'functions';
   const common = whole ?? (usesFilter ? checkFilter('filter', state.filter, { filter: '' }) : null);
@@ -31,7 +33,9 @@ export function findObstacle(state: State, now: number): Obstacle | null {
     const side = state[which];
     const range = sideRangeOf(side, state);
     const repair = { text: 'Use the common range', patch: { [which]: { ...side, from: '', until: '' } } };
-    const found = (range && checkRange(`${which}.`, range, now, repair)) ?? checkFilter(`${which}.filter`, side.filter, { [which]: { ...side, filter: '' } });
+    const found =
+      (range && checkRange(`${which}.`, range, now, repair)) ??
+      checkFilter(`${which}.filter`, side.filter, { [which]: { ...side, filter: '' } });
     if (found) return found;
   }
   return null;
@@ -40,14 +44,29 @@ export function findObstacle(state: State, now: number): Obstacle | null {
 function checkRange(prefix: string, { from, until }: Range, now: number, repair: Obstacle['repair']): Obstacle | null {
   const [start, end] = [parseTime(from, now), parseTime(until, now)];
   const [first, last] = [quote(`${prefix}from`, from), quote(`${prefix}until`, until)];
-  if (Number.isNaN(start) || Number.isNaN(end)) return { title: 'A time in this link cannot be read', text: `${Number.isNaN(start) ? first : last} is not a valid time. ${TIME_FORMS}`, repair };
-  return Math.max(0, start) < end ? null : { title: 'The range in this link is empty', text: `${first} is not before ${last}. Choose another range.`, repair };
+  if (Number.isNaN(start) || Number.isNaN(end))
+    return {
+      title: 'A time in this link cannot be read',
+      text: `${Number.isNaN(start) ? first : last} is not a valid time. ${TIME_FORMS}`,
+      repair,
+    };
+  return Math.max(0, start) < end
+    ? null
+    : {
+        title: 'The range in this link is empty',
+        text: `${first} is not before ${last}. Choose another range.`,
+        repair,
+      };
 }
 
 function checkFilter(name: string, filter: string, patch: Partial<State>): Obstacle | null {
   const parsed = parseMatchers(filter);
   if (!('error' in parsed)) return null;
-  return { title: 'A label filter in this link cannot be read', text: `In ${quote(name, filter)}, ${clip(parsed.error)}.`, repair: { text: 'Remove the filter', patch } };
+  return {
+    title: 'A label filter in this link cannot be read',
+    text: `In ${quote(name, filter)}, ${clip(parsed.error)}.`,
+    repair: { text: 'Remove the filter', patch },
+  };
 }
 
 const isBlockKey = (text: string): boolean => /^[0-9a-z]+\.[0-9a-z]+$/.test(text);
@@ -77,7 +96,8 @@ const SYNTAX: Partial<Record<string, (text: string) => boolean>> = {
 export function ignoredParameters(query: string): string[] {
   const parameters = new URLSearchParams(query);
   const reasonToIgnore = (name: string, value: string): string | null => {
-    if (!isParameter(name)) return name === 'to' ? 'is not a parameter; the end of the range is called “until”' : 'is not a parameter';
+    if (!isParameter(name))
+      return name === 'to' ? 'is not a parameter; the end of the range is called “until”' : 'is not a parameter';
     if (value !== parameters.get(name)) return 'repeats a parameter; the first value is used';
     if (!value) return null;
     if (!isAccepted(name, value)) return `must be one of ${acceptedValues(name)?.join(', ')}`;

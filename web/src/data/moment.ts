@@ -33,17 +33,26 @@ const UNIT_OF_DIGITS: Record<number, bigint> = { 13: MILLISECOND, 16: 1000n, 19:
 // Without separators, a field takes two digits if there are two.
 const DATES = [/^(\d{4})-(\d\d?)-(\d\d?)$/, /^(\d{4})\/(\d\d?)\/(\d\d?)$/, /^(\d{4})(\d\d)(\d\d?)$/];
 const CLOCKS = [/^(\d\d?):\s*(\d\d?)(?::\s*(\d\d?)(?:\.(\d+))?)?$/, /^(\d\d)(\d\d)(\d\d?)$/, /^(\d\d)(\d\d?)$/];
-const HTTP_DATE = /^(?:([a-z]{3}),\s*)?(\d\d?)\s+([a-z]{3})\s+(\d{4})\s+(\d\d:\d\d(?::\d\d)?)\s+(?:([+-])(\d\d)([0-5]\d)|([a-z]+))$/;
+const HTTP_DATE =
+  /^(?:([a-z]{3}),\s*)?(\d\d?)\s+([a-z]{3})\s+(\d{4})\s+(\d\d:\d\d(?::\d\d)?)\s+(?:([+-])(\d\d)([0-5]\d)|([a-z]+))$/;
 const WEEKDAYS = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
 const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
 /** The zones that such a date may name, in hours ahead of UTC. */
-const ZONES = new Map(Object.entries({ gmt: 0, ut: 0, z: 0, edt: -4, est: -5, cdt: -5, cst: -6, mdt: -6, mst: -7, pdt: -7, pst: -8 }));
+const ZONES = new Map(
+  Object.entries({ gmt: 0, ut: 0, z: 0, edt: -4, est: -5, cdt: -5, cst: -6, mdt: -6, mst: -7, pdt: -7, pst: -8 }),
+);
 
 /** Parses a time into Unix milliseconds, or returns null if it is invalid. `ahead` is the time zone for texts that do not specify one. */
 export function parseMoment(given: string, nowMs: number, ahead: AheadOfUtc): number | null {
   const text = given.trim();
   const now = BigInt(Math.floor(nowMs)) * MILLISECOND;
-  const at = parseNumber(text, ahead) ?? parseRelative(text, now) ?? parseNamedDay(text, now, ahead) ?? parseRecentTime(text, now, ahead) ?? add(now, parseSpan(text), -1n) ?? parseDate(text, ahead);
+  const at =
+    parseNumber(text, ahead) ??
+    parseRelative(text, now) ??
+    parseNamedDay(text, now, ahead) ??
+    parseRecentTime(text, now, ahead) ??
+    add(now, parseSpan(text), -1n) ??
+    parseDate(text, ahead);
   return at === null ? null : toMilliseconds(at);
 }
 
@@ -55,15 +64,22 @@ const offsetAt = (at: bigint, ahead: AheadOfUtc): bigint => BigInt(Math.round(ah
 const wallMidnight = (at: bigint, ahead: AheadOfUtc): bigint => roundDown(at + offsetAt(at, ahead), DAY);
 /** Looks up the offset twice, because the first estimate can be on the wrong side of a daylight saving change. */
 const fromWallTime = (wall: bigint, ahead: AheadOfUtc): bigint => wall - offsetAt(wall - offsetAt(wall, ahead), ahead);
-const multiplyDecimal = (whole: string, fraction: string, unit: bigint): bigint => BigInt(whole) * unit + (BigInt(fraction) * unit) / 10n ** BigInt(fraction.length);
-const firstMatch = (patterns: RegExp[], text: string): string[] | undefined => patterns.map((pattern) => pattern.exec(text)).find((found) => found !== null)?.slice(1);
+const multiplyDecimal = (whole: string, fraction: string, unit: bigint): bigint =>
+  BigInt(whole) * unit + (BigInt(fraction) * unit) / 10n ** BigInt(fraction.length);
+const firstMatch = (patterns: RegExp[], text: string): string[] | undefined =>
+  patterns
+    .map((pattern) => pattern.exec(text))
+    .find((found) => found !== null)
+    ?.slice(1);
 
 /** Interprets a number by its count of digits: a date (8), milliseconds (13), microseconds (16), nanoseconds (19), and otherwise seconds. */
 function parseNumber(text: string, ahead: AheadOfUtc): bigint | null {
   const [, whole, fraction = ''] = text.replace(/[ _,]/g, '').match(/^(\d{1,19})(?:\.(\d*))?$/) ?? [];
   if (!whole) return null;
   const day = whole.length === 8 ? parseCalendarDay(whole) : null;
-  return day === null ? multiplyDecimal(whole, fraction.slice(0, 9), UNIT_OF_DIGITS[whole.length] ?? SECOND) : fromWallTime(day, ahead);
+  return day === null
+    ? multiplyDecimal(whole, fraction.slice(0, 9), UNIT_OF_DIGITS[whole.length] ?? SECOND)
+    : fromWallTime(day, ahead);
 }
 
 /** Parses `now`, `now-1h30m`, `now+5m` or `-1d`. A space counts as `+`, because URL decoding turns `+` into a space. */
@@ -120,10 +136,13 @@ function parseDate(text: string, ahead: AheadOfUtc): bigint | null {
 
 /** Parses `Sun, 22 Nov 2026 15:00:00 GMT`. */
 function parseHttpDate(text: string): bigint | null {
-  const [found, weekday, date, month, year, clock, sign, hours, minutes, zone] = text.toLowerCase().match(HTTP_DATE) ?? [];
+  const [found, weekday, date, month, year, clock, sign, hours, minutes, zone] =
+    text.toLowerCase().match(HTTP_DATE) ?? [];
   const day = found ? parseCalendarDay(`${year}-${MONTHS.indexOf(month) + 1}-${date}`) : null;
   if (day === null || (weekday && weekday !== WEEKDAYS[new Date(toMilliseconds(day)).getUTCDay()])) return null;
-  const ahead = zone ? (ZONES.get(zone) ?? Number.NaN) * 60 : Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes));
+  const ahead = zone
+    ? (ZONES.get(zone) ?? Number.NaN) * 60
+    : Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes));
   return Math.abs(ahead) < 24 * 60 ? add(day - BigInt(ahead) * MINUTE, parseTimeOfDay(clock)) : null;
 }
 
@@ -132,7 +151,9 @@ function parseCalendarDay(text: string): bigint | null {
   const [year, month, day] = firstMatch(DATES, text)?.map(Number) ?? [];
   const date = new Date(Date.UTC(year, month - 1, day));
   // `Date` turns 30 February into a day of March.
-  return year >= 1970 && date.getUTCMonth() === month - 1 && date.getUTCDate() === day ? BigInt(date.getTime()) * MILLISECOND : null;
+  return year >= 1970 && date.getUTCMonth() === month - 1 && date.getUTCDate() === day
+    ? BigInt(date.getTime()) * MILLISECOND
+    : null;
 }
 
 /** Parses `9:30` or `10:30:15.5` into nanoseconds since midnight. A leap second is valid. */

@@ -13,7 +13,8 @@ const HOUR_MS = 3.6e6;
 /** Ranges of a length, back from `end` to the oldest profile of all. */
 export function backwards(end: number, oldest: number, length: number): Instants[] {
   const ranges: Instants[] = [];
-  for (let until = end; until > oldest && ranges.length < RANGES_MAX; until = ranges[ranges.length - 1].start) ranges.push({ start: Math.max(oldest - 1, until - length), end: until });
+  for (let until = end; until > oldest && ranges.length < RANGES_MAX; until = ranges[ranges.length - 1].start)
+    ranges.push({ start: Math.max(oldest - 1, until - length), end: until });
   return ranges;
 }
 
@@ -30,4 +31,7 @@ export async function newestOf(service: string, now: number, longest: number, ca
 }
 
 /** The hour that ends with a profile. */
-export const hourOf = (time: number, now: number): Range => ({ from: String(time - HOUR_MS), until: String(Math.min(now, time + 6e4)) });
+export const hourOf = (time: number, now: number): Range => ({
+  from: String(time - HOUR_MS),
+  until: String(Math.min(now, time + 6e4)),
+});

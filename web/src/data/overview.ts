@@ -6,30 +6,68 @@ import { fixedRange, timeText, type Instants } from './time';
 import { DEFAULTS, type State } from './url';
 import type { Destination, EmptyReason, Overview, TraceReport } from './wire';
 
-export type { Destination, KindOverview, LabelCosts, Lead, MissingKind, Overview, PlacedFunction, TracePart } from './wire';
+export type {
+  Destination,
+  KindOverview,
+  LabelCosts,
+  Lead,
+  MissingKind,
+  Overview,
+  PlacedFunction,
+  TracePart,
+} from './wire';
 
 const within = ({ start, end }: Instants) => ({ from: timeText(start), until: timeText(end) });
 
-export const overviewOf = (selector: string, range: Instants, call: Call): Promise<Overview> => get('api/v1/overview', { query: selector, ...within(range) }, call);
+export const overviewOf = (selector: string, range: Instants, call: Call): Promise<Overview> =>
+  get('api/v1/overview', { query: selector, ...within(range) }, call);
 
-export const traceOf = (id: string, range: Instants, call: Call): Promise<TraceReport> => get('api/v1/traces', { id, ...within(range) }, call);
+export const traceOf = (id: string, range: Instants, call: Call): Promise<TraceReport> =>
+  get('api/v1/traces', { id, ...within(range) }, call);
 
-export const whyEmpty = (query: string, range: Instants, call: Call): Promise<EmptyReason> => get('api/v1/readings/why-empty', { query, ...within(range) }, call);
+export const whyEmpty = (query: string, range: Instants, call: Call): Promise<EmptyReason> =>
+  get('api/v1/readings/why-empty', { query, ...within(range) }, call);
 
 /** The ids of requests have places of their own in the address. */
 export function withoutIds(labels: string): Pick<State, 'filter' | 'span' | 'trace'> {
   const parsed = parseMatchers(labels);
   const matchers = 'matchers' in parsed ? parsed.matchers : [];
-  const [span, trace] = ['span_id', 'trace_id'].map((label) => matchers.find(({ name, op, value }) => name === label && op === '=' && /^([0-9a-f]{16}){1,2}$/i.test(value)));
+  const [span, trace] = ['span_id', 'trace_id'].map((label) =>
+    matchers.find(({ name, op, value }) => name === label && op === '=' && /^([0-9a-f]{16}){1,2}$/i.test(value)),
+  );
   const id = span ?? trace;
   if (!id) return { filter: labels, span: '', trace: '' };
-  return { filter: matchers.filter((each) => each !== id).map(formatMatcher).join(', '), span: span?.value ?? '', trace: span ? '' : id.value };
+  return {
+    filter: matchers
+      .filter((each) => each !== id)
+      .map(formatMatcher)
+      .join(', '),
+    span: span?.value ?? '',
+    trace: span ? '' : id.value,
+  };
 }
 
 /** The address of a destination. If it has the `range` of the present address, a range such as "last hour" stays as it is. */
 export function destinationState(to: Destination, { tenant, from, until }: State, range: Instants): State {
-  const times = to.from_ms === range.start && to.until_ms === range.end ? { from, until } : fixedRange({ start: to.from_ms, end: to.until_ms });
-  const common = { ...DEFAULTS, tenant, ...times, service: to.service || ALL, type: to.kind, stacks: to.stacks, func: to.function };
+  const times =
+    to.from_ms === range.start && to.until_ms === range.end
+      ? { from, until }
+      : fixedRange({ start: to.from_ms, end: to.until_ms });
+  const common = {
+    ...DEFAULTS,
+    tenant,
+    ...times,
+    service: to.service || ALL,
+    type: to.kind,
+    stacks: to.stacks,
+    func: to.function,
+  };
   if (!to.baseline) return { ...common, ...withoutIds(to.labels) };
-  return { ...common, view: 'compare', sort: 'change', left: { ...DEFAULTS.left, filter: to.baseline }, right: { ...DEFAULTS.right, filter: to.labels } };
+  return {
+    ...common,
+    view: 'compare',
+    sort: 'change',
+    left: { ...DEFAULTS.left, filter: to.baseline },
+    right: { ...DEFAULTS.right, filter: to.labels },
+  };
 }

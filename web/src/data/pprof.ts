@@ -114,8 +114,15 @@ export function parseProfile(message: Bytes): Profile {
   return {
     samples,
     locations,
-    functions: new Map([...functions].map(([id, each]) => [id, { name: text(each.name), file: text(each.file), start: each.start }])),
-    mappings: new Map([...mappings].map(([id, each]) => [id, { name: text(each.file).split('/').pop() ?? '', start: each.start, offset: each.offset }])),
+    functions: new Map(
+      [...functions].map(([id, each]) => [id, { name: text(each.name), file: text(each.file), start: each.start }]),
+    ),
+    mappings: new Map(
+      [...mappings].map(([id, each]) => [
+        id,
+        { name: text(each.file).split('/').pop() ?? '', start: each.start, offset: each.offset },
+      ]),
+    ),
   };
 }
 
@@ -137,7 +144,9 @@ export function treeOf({ samples, locations, functions, mappings }: Profile): Fl
         const lines = at?.lines.map((line) => functions.get(line.function)?.name ?? '').filter(Boolean) ?? [];
         if (lines.length || !at) return lines;
         const binary = mappings.get(at.mapping);
-        return [`${binary?.name || 'unknown'}!0x${Math.max(0, at.address - (binary && at.address >= binary.start ? binary.start - binary.offset : 0)).toString(16)}`];
+        return [
+          `${binary?.name || 'unknown'}!0x${Math.max(0, at.address - (binary && at.address >= binary.start ? binary.start - binary.offset : 0)).toString(16)}`,
+        ];
       })
       .map(nameOf)
       .reverse(),

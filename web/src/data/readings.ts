@@ -3,13 +3,28 @@
 import { checkFiltered, getOrPost, parametersOf, type Call, type Query } from './api';
 import type { FunctionValue, Part, Report } from './wire';
 
-export type { Amount, BinaryRow, CallRow, FunctionRow as FunctionAmounts, GroupRow, LineRow, Measure, Note, PackageRow, Part, Place, Reading, Report } from './wire';
+export type {
+  Amount,
+  BinaryRow,
+  CallRow,
+  FunctionRow as FunctionAmounts,
+  GroupRow,
+  LineRow,
+  Measure,
+  Note,
+  PackageRow,
+  Part,
+  Place,
+  Reading,
+  Report,
+} from './wire';
 
 /** One value per step; null where the step has no profiles. */
 export type Values = (number | null)[];
 
 /** `about $740 a year at an assumed $0.0425 per core-hour`, or '' without a price. */
-export const yearlyText = ({ total, prices }: Pick<Report, 'total' | 'prices'>): string => (prices && total.cost_per_year_text ? `about ${total.cost_per_year_text} a year at an assumed ${prices.text}` : '');
+export const yearlyText = ({ total, prices }: Pick<Report, 'total' | 'prices'>): string =>
+  prices && total.cost_per_year_text ? `about ${total.cost_per_year_text} a year at an assumed ${prices.text}` : '';
 
 /** What a report holds besides the total. */
 export interface ReportOptions {
@@ -35,10 +50,27 @@ export interface ReportOptions {
 export const ROWS_MAX = 100_000;
 
 /** The server leaves out the parts that were not requested. */
-const NO_PARTS = { groups: [], groups_found: 0, step_ms: 0, timestamps: [], series: [], functions: [], functions_found: 0, packages: [], packages_found: 0, callers: [], callees: [], notes: [] };
+const NO_PARTS = {
+  groups: [],
+  groups_found: 0,
+  step_ms: 0,
+  timestamps: [],
+  series: [],
+  functions: [],
+  functions_found: 0,
+  packages: [],
+  packages_found: 0,
+  callers: [],
+  callees: [],
+  notes: [],
+};
 
 /** Reads all stored types of the query's kind, or its one type if it names no kind. */
 export async function readings(query: Query, options: ReportOptions, call: Call): Promise<Report> {
-  const report = await getOrPost<Partial<Report>>('api/v1/readings', parametersOf({ ...query, type: query.kind ?? query.type }, options), call);
+  const report = await getOrPost<Partial<Report>>(
+    'api/v1/readings',
+    parametersOf({ ...query, type: query.kind ?? query.type }, options),
+    call,
+  );
   return { ...NO_PARTS, ...checkFiltered(report, query.stacks) } as Report;
 }

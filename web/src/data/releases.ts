@@ -32,11 +32,15 @@ const LOOK_BACK_MS = 3.6e6;
 const TOGETHER_MS = 60_000;
 const NONE: Versions = { label: '', found: [], releases: [], tooMany: false };
 
-const byTime = (a: Release, b: Release): number => a.first - b.first || a.value.localeCompare(b.value, 'en', { numeric: true });
+const byTime = (a: Release, b: Release): number =>
+  a.first - b.first || a.value.localeCompare(b.value, 'en', { numeric: true });
 
 /** The last release and the one before it. */
 export function lastReleases(found: Pick<Release, 'value' | 'first'>[]): [string, string] | null {
-  const sorted = found.filter(({ value }) => value).map((each) => ({ service: '', ...each })).sort(byTime);
+  const sorted = found
+    .filter(({ value }) => value)
+    .map((each) => ({ service: '', ...each }))
+    .sort(byTime);
   return sorted.length > 1 ? [sorted[sorted.length - 2].value, sorted[sorted.length - 1].value] : null;
 }
 
@@ -59,16 +63,28 @@ export function pickVersions(labels: string[], groups: Group[], before: Group[],
     const all = firstProfiles([...before, ...groups], label);
     // The oldest version of a service comes last, and so stays in the map.
     const begins = new Map(all.map(({ service, first }) => [service, first] as const).reverse());
-    const releases = all.filter(({ service, value, first }) => value && first >= start && first > (begins.get(service) ?? first) + TOGETHER_MS);
+    const releases = all.filter(
+      ({ service, value, first }) => value && first >= start && first > (begins.get(service) ?? first) + TOGETHER_MS,
+    );
     return { label, found: firstProfiles(groups, label).filter(({ value }) => value), releases, tooMany: false };
   });
-  return choices.find(({ releases }) => releases.length > 0) ?? choices.find(({ found }) => found.length > 1) ?? choices[0] ?? NONE;
+  return (
+    choices.find(({ releases }) => releases.length > 0) ??
+    choices.find(({ found }) => found.length > 1) ??
+    choices[0] ??
+    NONE
+  );
 }
 
 /** A selection of one version would hide the version before it, without which a release cannot be told. */
 export function withAllVersions(selector: string): string {
   const parsed = parseMatchers(selector);
-  return 'matchers' in parsed ? `{${parsed.matchers.filter(({ name }) => !VERSION_LABELS.includes(name)).map(formatMatcher).join(', ')}}` : selector;
+  return 'matchers' in parsed
+    ? `{${parsed.matchers
+        .filter(({ name }) => !VERSION_LABELS.includes(name))
+        .map(formatMatcher)
+        .join(', ')}}`
+    : selector;
 }
 
 export async function versionsOf(query: Query, call: Call): Promise<Versions> {
@@ -78,7 +94,11 @@ export async function versionsOf(query: Query, call: Call): Promise<Versions> {
   const options = { groupBy: ['service_name', ...labels], limit: VERSIONS_MAX };
   const earlier = { ...query, start: Math.max(0, query.start - LOOK_BACK_MS), end: query.start };
   // The time before the range can be beyond the look-back limit. The oldest version in the range then counts as the one that already ran.
-  const [within, before] = await Promise.all([readings(query, options, call), readings(earlier, options, call).catch(() => null)]);
-  if ([within, before].some((report) => report && report.groups_found > report.groups.length)) return { ...NONE, label: labels[0], tooMany: true };
+  const [within, before] = await Promise.all([
+    readings(query, options, call),
+    readings(earlier, options, call).catch(() => null),
+  ]);
+  if ([within, before].some((report) => report && report.groups_found > report.groups.length))
+    return { ...NONE, label: labels[0], tooMany: true };
   return pickVersions(labels, within.groups, before?.groups ?? [], query.start);
 }

@@ -6,8 +6,15 @@ import meanings from './label-meanings.json';
 
 /** Ids of any text: those of 16 hex digits are spans, those of 32 traces. The span in a `traceparent` is the caller's, and has no samples here. */
 export function idsIn(text: string): { spans: string[]; traces: string[] } {
-  const words = text.toLowerCase().replace(/\b([0-9a-f]{32})-[0-9a-f]{16}\b/g, '$1').match(/\b[0-9a-f]+\b/g) ?? [];
-  return { spans: [...new Set(words.filter((word) => word.length === 16))], traces: [...new Set(words.filter((word) => word.length === 32))] };
+  const words =
+    text
+      .toLowerCase()
+      .replace(/\b([0-9a-f]{32})-[0-9a-f]{16}\b/g, '$1')
+      .match(/\b[0-9a-f]+\b/g) ?? [];
+  return {
+    spans: [...new Set(words.filter((word) => word.length === 16))],
+    traces: [...new Set(words.filter((word) => word.length === 32))],
+  };
 }
 
 /** The one request that a search means, or ''. */
@@ -19,9 +26,17 @@ export function requestIn(text: string): string {
 const POD_LABELS = meanings.filters.filter((name) => /pod|instance|host/.test(name));
 
 /** The endpoint and the pod among some labels, and the other labels. */
-export function splitLabels(labels: Record<string, string>): { endpoint: string; pod: string; rest: Record<string, string> } {
+export function splitLabels(labels: Record<string, string>): {
+  endpoint: string;
+  pod: string;
+  rest: Record<string, string>;
+} {
   const [endpoint = '', pod = ''] = [endpointLabels, POD_LABELS].map((names) => names.find((name) => labels[name]));
-  return { endpoint: labels[endpoint] ?? '', pod: labels[pod] ?? '', rest: Object.fromEntries(Object.entries(labels).filter(([name]) => name !== endpoint && name !== pod)) };
+  return {
+    endpoint: labels[endpoint] ?? '',
+    pod: labels[pod] ?? '',
+    rest: Object.fromEntries(Object.entries(labels).filter(([name]) => name !== endpoint && name !== pod)),
+  };
 }
 
 export const TRACE_URL_SETTING = 'trace-url';

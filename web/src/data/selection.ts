@@ -8,13 +8,23 @@ import { usePage } from './state';
 import { resolve } from './time';
 
 /** The same text means the same query. */
-export const queryKey = (tenant: string, { type, kind, selector, start, end, stacks }: Query): string => [tenant, type, kind, selector, start, end, stacks].join('|');
+export const queryKey = (tenant: string, { type, kind, selector, start, end, stacks }: Query): string =>
+  [tenant, type, kind, selector, start, end, stacks].join('|');
 
 /** `key` is null until the type and its kind are known. `label` names the kind. */
 export function useSelection(): { query: Query; key: string | null; label: string } {
   const { state, now, kinds } = usePage();
   const { from, until } = state;
   const range = useMemo(() => resolve({ from, until }, now), [from, until, now]);
-  const query = { ...range, ...typeFields(kinds ?? [], state.type), selector: selector(state.service, state.filter), stacks: state.view === 'heatmap' ? '' : state.stacks };
-  return { query, key: state.type && kinds ? queryKey(state.tenant, query) : null, label: kindLabel(kinds ?? [], state.type) };
+  const query = {
+    ...range,
+    ...typeFields(kinds ?? [], state.type),
+    selector: selector(state.service, state.filter),
+    stacks: state.view === 'heatmap' ? '' : state.stacks,
+  };
+  return {
+    query,
+    key: state.type && kinds ? queryKey(state.tenant, query) : null,
+    label: kindLabel(kinds ?? [], state.type),
+  };
 }

@@ -39,7 +39,13 @@ export function parseMatchers(text: string): { matchers: Matcher[] } | { error: 
     at += typed.length;
     while (/\s/.test(inner[at] ?? '')) at++;
     const value = readQuoted(inner, at) ?? readBare(inner, at);
-    if (!value) return { error: /["'`]/.test(inner[at] ?? '') ? `the quote behind ${name.text}${op} is not closed` : `a value is missing behind ${name.text}${op}`, at: at + shift };
+    if (!value)
+      return {
+        error: /["'`]/.test(inner[at] ?? '')
+          ? `the quote behind ${name.text}${op} is not closed`
+          : `a value is missing behind ${name.text}${op}`,
+        at: at + shift,
+      };
     const problem = op.endsWith('~') ? regexProblem(value.text) : null;
     if (problem) return { error: `${name.text}: ${problem}`, at: at + shift };
     matchers.push({ name: name.text, op, value: value.text });
@@ -64,7 +70,12 @@ function readBare(text: string, at: number): { text: string; end: number } | nul
 export function regexProblem(pattern: string): string | null {
   try {
     // RE2 has flags within, which browsers do not all know.
-    new RegExp(pattern.replace(/\(\?[a-zA-Z]+\)/g, '').replace(/\(\?[a-zA-Z]+:/g, '(?:').replace(/\(\?P</g, '(?<'));
+    new RegExp(
+      pattern
+        .replace(/\(\?[a-zA-Z]+\)/g, '')
+        .replace(/\(\?[a-zA-Z]+:/g, '(?:')
+        .replace(/\(\?P</g, '(?<'),
+    );
     return null;
   } catch (error) {
     return `${pattern} is not a valid regular expression (${(error as Error).message.split(': ').pop()?.toLowerCase()})`;
@@ -94,14 +105,16 @@ export const serviceLabel = (service: string): string => (service === ALL ? 'All
 export function selector(service: string, filter: string): string {
   const parsed = parseMatchers(filter);
   const more = 'matchers' in parsed ? parsed.matchers : [];
-  const all = service && service !== ALL ? [{ name: 'service_name', op: '=', value: service } as Matcher, ...more] : more;
+  const all =
+    service && service !== ALL ? [{ name: 'service_name', op: '=', value: service } as Matcher, ...more] : more;
   return `{${all.map(formatMatcher).join(', ')}}`;
 }
 
 /** `filter` with a matcher put in; one with the same name and operator gives way. */
 export function withMatcher(filter: string, matcher: Matcher): string {
   const parsed = parseMatchers(filter);
-  const kept = 'matchers' in parsed ? parsed.matchers.filter((each) => each.name !== matcher.name || each.op !== matcher.op) : [];
+  const kept =
+    'matchers' in parsed ? parsed.matchers.filter((each) => each.name !== matcher.name || each.op !== matcher.op) : [];
   return [...kept, matcher].map(formatMatcher).join(', ');
 }
 
@@ -125,11 +138,19 @@ function alternatives(pattern: string): string[] | null {
 }
 
 /** `filter` with these values of a label asked for, and these left out, in place of what it said of the label. */
-export function withValues(filter: string, name: string, { only, not }: { only: readonly string[]; not: readonly string[] }): string {
+export function withValues(
+  filter: string,
+  name: string,
+  { only, not }: { only: readonly string[]; not: readonly string[] },
+): string {
   const parsed = parseMatchers(filter);
   const kept = 'matchers' in parsed ? parsed.matchers.filter((each) => each.name !== name) : [];
   const matcher = (values: readonly string[], one: Matcher['op'], many: Matcher['op']): Matcher[] =>
-    values.length === 0 ? [] : values.length === 1 ? [{ name, op: one, value: values[0] }] : [{ name, op: many, value: values.map(quoteRegex).join('|') }];
+    values.length === 0
+      ? []
+      : values.length === 1
+        ? [{ name, op: one, value: values[0] }]
+        : [{ name, op: many, value: values.map(quoteRegex).join('|') }];
   return [...kept, ...matcher(only, '=', '=~'), ...matcher(not, '!=', '!~')].map(formatMatcher).join(', ');
 }
 

@@ -26,7 +26,14 @@ export async function copy(text: string): Promise<void> {
 
 /** `shop/checkout CPU` → `shop-checkout-cpu`, with the letters of all languages. */
 export function fileName(...parts: string[]): string {
-  return parts.filter(Boolean).join('-').toLowerCase().replace(/[^\p{L}\p{M}\p{N}._]+/gu, '-').replace(/^-+|-+$/g, '') || 'profile';
+  return (
+    parts
+      .filter(Boolean)
+      .join('-')
+      .toLowerCase()
+      .replace(/[^\p{L}\p{M}\p{N}._]+/gu, '-')
+      .replace(/^-+|-+$/g, '') || 'profile'
+  );
 }
 
 /** As `gzip` does; pprof files are kept so. */

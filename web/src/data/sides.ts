@@ -16,7 +16,8 @@ export interface SideQuery extends Query {
 }
 
 /** Whether the sides differ by more than time. */
-export const differ = ({ left, right }: Pick<State, Which>): boolean => [left, right].some((side) => side.filter || side.service || side.type);
+export const differ = ({ left, right }: Pick<State, Which>): boolean =>
+  [left, right].some((side) => side.filter || side.service || side.type);
 
 /** The range of a side: what it does not say itself is the first half, or the second, of the whole one; all of it if the sides differ otherwise. */
 export function sideRange(state: Pick<State, Which>, which: Which, whole: Instants, now: number): Instants {
@@ -33,9 +34,15 @@ const SPANNED_MIN = 0.75;
 /** The sides that a comparison opens on: those of the last release in the range, or else the halves of the time that has profiles. Null means the halves of the range. */
 export async function firstSides(query: Query, isOneService: boolean, call: Call): Promise<Pick<State, Which> | null> {
   const all = { ...query, stacks: '' };
-  const [versions, { total }] = await Promise.all([isOneService ? versionsOf(all, call) : null, readings(all, {}, call)]);
+  const [versions, { total }] = await Promise.all([
+    isOneService ? versionsOf(all, call) : null,
+    readings(all, {}, call),
+  ]);
   const last = versions?.releases.length ? lastReleases(versions.found) : null;
-  const sides = (left: Partial<Side>, right: Partial<Side>) => ({ left: { ...DEFAULTS.left, ...left }, right: { ...DEFAULTS.right, ...right } });
+  const sides = (left: Partial<Side>, right: Partial<Side>) => ({
+    left: { ...DEFAULTS.left, ...left },
+    right: { ...DEFAULTS.right, ...right },
+  });
   if (versions && last) {
     const [before, after] = last.map((value) => ({ filter: formatMatcher({ name: versions.label, op: '=', value }) }));
     return sides(before, after);
@@ -50,14 +57,21 @@ export async function firstSides(query: Query, isOneService: boolean, call: Call
 export function describeSide(state: State, which: Which, query: SideQuery, now: number): string {
   const side = state[which];
   const hasOwnTime = sideRangeOf(side, state) !== null || !differ(state);
-  return [side.service, side.type && typeLabel(side.type), side.filter, hasOwnTime && describeRange(fixedRange(query), now)].filter(Boolean).join(', ') || 'all of the selection';
+  return (
+    [side.service, side.type && typeLabel(side.type), side.filter, hasOwnTime && describeRange(fixedRange(query), now)]
+      .filter(Boolean)
+      .join(', ') || 'all of the selection'
+  );
 }
 
 /** The sides the other way round. Where they are the halves of the range, each keeps its half by name. */
 export function swapped(state: Pick<State, Which>, whole: Instants, now: number): Pick<State, Which> {
   const { left, right } = state;
   if (differ(state)) return { left: right, right: left };
-  const fixed = (which: Which): Side => (state[which].from || state[which].until ? state[which] : { ...state[which], ...fixedRange(sideRange(state, which, whole, now)) });
+  const fixed = (which: Which): Side =>
+    state[which].from || state[which].until
+      ? state[which]
+      : { ...state[which], ...fixedRange(sideRange(state, which, whole, now)) };
   return { left: fixed('right'), right: fixed('left') };
 }
 
@@ -76,7 +90,11 @@ export function rangesOf({ left, right, ...whole }: Pick<State, Which | 'from' |
 }
 
 /** The sides with such ranges. */
-export function withRanges({ left, right, from, until }: Pick<State, Which | 'from' | 'until'>, value: string, now: number): Pick<State, Which> {
+export function withRanges(
+  { left, right, from, until }: Pick<State, Which | 'from' | 'until'>,
+  value: string,
+  now: number,
+): Pick<State, Which> {
   const before = BEFORE.find((each) => each.value === value);
   if (!before) return { left: { ...left, from: '', until: '' }, right: { ...right, from: '', until: '' } };
   return { left: { ...left, ...earlier({ from, until }, before.by, now) }, right: { ...right, from, until } };
@@ -84,6 +102,9 @@ export function withRanges({ left, right, from, until }: Pick<State, Which | 'fr
 
 /** `shop · CPU · diff`, `shop · CPU → cart · CPU`. */
 export function titleOf(left: Pick<SideQuery, 'service' | 'type'>, right: Pick<SideQuery, 'service' | 'type'>): string {
-  const name = ({ service, type }: Pick<SideQuery, 'service' | 'type'>) => `${serviceLabel(service)} · ${typeLabel(type)}`;
-  return left.service === right.service && left.type === right.type ? `${name(left)} · diff` : `${name(left)} → ${name(right)}`;
+  const name = ({ service, type }: Pick<SideQuery, 'service' | 'type'>) =>
+    `${serviceLabel(service)} · ${typeLabel(type)}`;
+  return left.service === right.service && left.type === right.type
+    ? `${name(left)} · diff`
+    : `${name(left)} → ${name(right)}`;
 }

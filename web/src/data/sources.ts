@@ -15,17 +15,24 @@ const NONE: ReadonlyMap<string, Place> = new Map();
 /** The costliest line of each function. `ready` when nothing more urgent is under way. */
 export function usePlaces(query: Query, tenant: string, ready: boolean): ReadonlyMap<string, Place> {
   const about = `places|${queryKey(tenant, { ...query, start: Math.floor(query.start / KEPT_MS), end: Math.floor(query.end / KEPT_MS) })}`;
-  const answer = useQuery('', ready && query.type && granularityOf(query.stacks) === 'function' ? about : null, async (signal) => {
-    const { places = {} } = await readings(query, { include: ['places'], limit: TABLE_ROWS }, { tenant, signal });
-    return new Map(Object.entries(places));
-  });
+  const answer = useQuery(
+    '',
+    ready && query.type && granularityOf(query.stacks) === 'function' ? about : null,
+    async (signal) => {
+      const { places = {} } = await readings(query, { include: ['places'], limit: TABLE_ROWS }, { tenant, signal });
+      return new Map(Object.entries(places));
+    },
+  );
   return answer.data ?? NONE;
 }
 
 /** The address of a line where the person has said how they look: `https://example.org/{file}#L{line}`. Null for what is no address of the web. */
 export function sourceLink(template: string, name: string, { file, line }: Place): string | null {
   const path = file.replace(/^\/+/, '').split(/[/\\]/).map(encodeURIComponent).join('/');
-  const link = template.replaceAll('{file}', path).replaceAll('{line}', String(line || 1)).replaceAll('{function}', encodeURIComponent(name));
+  const link = template
+    .replaceAll('{file}', path)
+    .replaceAll('{line}', String(line || 1))
+    .replaceAll('{function}', encodeURIComponent(name));
   try {
     return ['https:', 'http:', 'vscode:', 'idea:', 'jetbrains:'].includes(new URL(link).protocol) ? link : null;
   } catch {

@@ -12,13 +12,21 @@ export const NO_RUNTIME: Term = { word: 'hide', value: 'origin:runtime' };
 
 const TERM = /([^\s=]+)(?:=("(?:""|[^"])*"|'(?:''|[^'])*'|\S*))?/g;
 
-const unquote = (value: string): string => (/^(["'])[\s\S]*\1$/.test(value) ? value.slice(1, -1).replaceAll(value[0].repeat(2), value[0]) : value);
+const unquote = (value: string): string =>
+  /^(["'])[\s\S]*\1$/.test(value) ? value.slice(1, -1).replaceAll(value[0].repeat(2), value[0]) : value;
 
-export const parseTerms = (text: string): Term[] => [...text.matchAll(TERM)].map(([, word, value = '']) => ({ word: word.toLowerCase(), value: unquote(value) }));
+export const parseTerms = (text: string): Term[] =>
+  [...text.matchAll(TERM)].map(([, word, value = '']) => ({ word: word.toLowerCase(), value: unquote(value) }));
 
-export const formatTerms = (terms: readonly Term[]): string => terms.map(({ word, value }) => (value ? `${word}=${/\s|^["']/.test(value) ? `"${value.replaceAll('"', '""')}"` : value}` : word)).join(' ');
+export const formatTerms = (terms: readonly Term[]): string =>
+  terms
+    .map(({ word, value }) =>
+      value ? `${word}=${/\s|^["']/.test(value) ? `"${value.replaceAll('"', '""')}"` : value}` : word,
+    )
+    .join(' ');
 
-export const hasTerm = (text: string, term: Term): boolean => parseTerms(text).some(({ word, value }) => word === term.word && value === term.value);
+export const hasTerm = (text: string, term: Term): boolean =>
+  parseTerms(text).some(({ word, value }) => word === term.word && value === term.value);
 
 /** Adds a term in place of any other for the same frames, or removes it if it is there. */
 export function toggled(text: string, term: Term): string {
@@ -27,12 +35,17 @@ export function toggled(text: string, term: Term): string {
 }
 
 export function granularityOf(text = ''): Granularity {
-  const value = parseTerms(text).findLast(({ word }) => word === 'granularity')?.value.toLowerCase();
+  const value = parseTerms(text)
+    .findLast(({ word }) => word === 'granularity')
+    ?.value.toLowerCase();
   return (['package', 'file', 'line'] as const).find((each) => value?.startsWith(each)) ?? 'function';
 }
 
 export function withGranularity(text: string, value: string): string {
-  return formatTerms([...parseTerms(text).filter(({ word }) => word !== 'granularity'), ...(value === 'function' ? [] : [{ word: 'granularity', value }])]);
+  return formatTerms([
+    ...parseTerms(text).filter(({ word }) => word !== 'granularity'),
+    ...(value === 'function' ? [] : [{ word: 'granularity', value }]),
+  ]);
 }
 
 const OLD_SIGNS: Partial<Record<string, string>> = { '~': 'hide', '-': 'ignore', '+': 'focus' };
@@ -41,6 +54,14 @@ const OLD_SIGNS: Partial<Record<string, string>> = { '~': 'hide', '-': 'ignore',
 export function termsOfOldLink(frames: string): Term[] {
   return frames.split('\n').flatMap((line) => {
     const [word, what] = [OLD_SIGNS[line[0]], line.slice(1)];
-    return word && what ? [{ word, value: what === '@runtime' ? NO_RUNTIME.value : what.startsWith('@package:') ? what.slice(1) : `name:${what}` }] : [];
+    return word && what
+      ? [
+          {
+            word,
+            value:
+              what === '@runtime' ? NO_RUNTIME.value : what.startsWith('@package:') ? what.slice(1) : `name:${what}`,
+          },
+        ]
+      : [];
   });
 }

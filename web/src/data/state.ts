@@ -26,7 +26,8 @@ export interface Page {
 export function impliedBy(patch: Partial<State>, before: State): Partial<State> {
   // The page replaces the name of a kind, or another profiler's id, with the stored id. That is no change of type.
   const otherType = patch.type !== undefined && before.type.includes(':') && !closestType([patch.type], before.type);
-  const emptiesSides = ('left' in patch || 'right' in patch) && isBlank(patch.left ?? before.left) && isBlank(patch.right ?? before.right);
+  const emptiesSides =
+    ('left' in patch || 'right' in patch) && isBlank(patch.left ?? before.left) && isBlank(patch.right ?? before.right);
   return {
     ...('from' in patch || 'until' in patch ? { zoomed: '' } : {}),
     ...('focus' in patch ? { part: '' } : {}),
@@ -44,7 +45,8 @@ export function impliedBy(patch: Partial<State>, before: State): Partial<State> 
 const ZOOMS = 8;
 
 /** Commas separate the ranges in `zoomed`, so a comma within a time is escaped. */
-const formatZooms = (ranges: Range[]): string => ranges.map(({ from, until }) => `${from}~${until}`.replaceAll(',', '%2C')).join(',');
+const formatZooms = (ranges: Range[]): string =>
+  ranges.map(({ from, until }) => `${from}~${until}`.replaceAll(',', '%2C')).join(',');
 
 function parseZooms(zoomed: string): Range[] {
   const ends = zoomed.split(',').map((range) => range.replaceAll('%2C', ',').split('~'));
@@ -76,7 +78,8 @@ export function useUrlState(): [State, Update] {
       const before = parse(location.search);
       const next = { ...before, ...impliedBy(patch, before), ...patch };
       const link = `${location.pathname}${format(next)}`;
-      if (link !== location.pathname + location.search) history[how === 'push' ? 'pushState' : 'replaceState'](null, '', link);
+      if (link !== location.pathname + location.search)
+        history[how === 'push' ? 'pushState' : 'replaceState'](null, '', link);
       return next;
     });
   }, []);
@@ -85,12 +88,19 @@ export function useUrlState(): [State, Update] {
 
 /** What a link to others says: with times that stay, so that they see what is seen now. */
 export function fixedLink(state: State, now: number): string {
-  const moments = ({ from, until }: Range): Range => (rangeProblem(from, until, now) ? { from, until } : fixedRange(resolve({ from, until }, now)));
+  const moments = ({ from, until }: Range): Range =>
+    rangeProblem(from, until, now) ? { from, until } : fixedRange(resolve({ from, until }, now));
   const side = (of: Side): Side => {
     const range = sideRangeOf(of, state);
     return range ? { ...of, ...moments(range) } : of;
   };
-  return format({ ...state, ...moments(state), zoomed: formatZooms(parseZooms(state.zoomed).map(moments)), left: side(state.left), right: side(state.right) });
+  return format({
+    ...state,
+    ...moments(state),
+    zoomed: formatZooms(parseZooms(state.zoomed).map(moments)),
+    left: side(state.left),
+    right: side(state.right),
+  });
 }
 
 export const PageContext = createContext<Page | null>(null);

@@ -31,26 +31,48 @@ function valueOf(amount: Amount, side: number, { sides }: Source): number {
   return amount.value;
 }
 
-const reportsOf = ({ queries, narrowed }: Source, options: ReportOptions, call: Call): Promise<Report[]> => Promise.all(queries.map((query) => readings(query, { ...options, ...narrowed }, call)));
+const reportsOf = ({ queries, narrowed }: Source, options: ReportOptions, call: Call): Promise<Report[]> =>
+  Promise.all(queries.map((query) => readings(query, { ...options, ...narrowed }, call)));
 
 /** Joins the functions of one report, or of the two sides of a diff. */
 export function tableOf(reports: Pick<Report, 'functions' | 'functions_found'>[], source: Source): Table {
   const rows = new Map<string, FunctionRow>();
   reports.forEach(({ functions }, side) => {
     for (const { function: label, ...amounts } of functions) {
-      const row = rows.get(label) ?? { label, self: 0, total: 0, leftSelf: 0, leftTotal: 0, rightSelf: 0, rightTotal: 0 };
+      const row = rows.get(label) ?? {
+        label,
+        self: 0,
+        total: 0,
+        leftSelf: 0,
+        leftTotal: 0,
+        rightSelf: 0,
+        rightTotal: 0,
+      };
       const [self, total] = [valueOf(amounts.self, side, source), valueOf(amounts.total, side, source)];
-      const yearly = amounts.total.cost_per_year_text ? { yearly: { self: amounts.self.cost_per_year_text ?? '', total: amounts.total.cost_per_year_text } } : {};
-      const ofSide = !source.sides ? yearly : side === 0 ? { leftSelf: self, leftTotal: total } : { rightSelf: self, rightTotal: total };
+      const yearly = amounts.total.cost_per_year_text
+        ? { yearly: { self: amounts.self.cost_per_year_text ?? '', total: amounts.total.cost_per_year_text } }
+        : {};
+      const ofSide = !source.sides
+        ? yearly
+        : side === 0
+          ? { leftSelf: self, leftTotal: total }
+          : { rightSelf: self, rightTotal: total };
       rows.set(label, { ...row, self: row.self + self, total: row.total + total, ...ofSide });
     }
   });
   return { rows: [...rows.values()], found: Math.max(rows.size, ...reports.map((report) => report.functions_found)) };
 }
 
-export async function functionTable(source: Source, options: Pick<ReportOptions, 'by' | 'function' | 'regex' | 'callSite'>, call: Call): Promise<Table> {
+export async function functionTable(
+  source: Source,
+  options: Pick<ReportOptions, 'by' | 'function' | 'regex' | 'callSite'>,
+  call: Call,
+): Promise<Table> {
   // In a diff, a function that only one side lists would look new.
-  return tableOf(await reportsOf(source, { ...options, include: ['functions'], limit: source.sides ? ROWS_MAX : TABLE_ROWS }, call), source);
+  return tableOf(
+    await reportsOf(source, { ...options, include: ['functions'], limit: source.sides ? ROWS_MAX : TABLE_ROWS }, call),
+    source,
+  );
 }
 
 /**
@@ -60,14 +82,36 @@ export async function functionTable(source: Source, options: Pick<ReportOptions,
 export function rowsBelow(rows: FunctionRow[], path: string[], inTree: FunctionRow[]): FunctionRow[] {
   const above = new Set(path.filter((name) => name !== path.at(-1)));
   const totals = new Map(inTree.map(({ label, total }) => [label, total]));
-  return rows.map((row) => (above.has(row.label) ? { ...row, yearly: undefined, total: Math.max(row.self, totals.get(row.label) ?? 0) } : row)).filter(({ total }) => total > 0);
+  return rows
+    .map((row) =>
+      above.has(row.label) ? { ...row, yearly: undefined, total: Math.max(row.self, totals.get(row.label) ?? 0) } : row,
+    )
+    .filter(({ total }) => total > 0);
 }
 
 /** The callers and the callees of a function, as two trees whose root is that function; null if it has no cost. */
-export async function callTrees(source: Source, name: string, maxNodes: number, call: Call): Promise<[FlameTree, FlameTree] | null> {
-  const reports = await reportsOf(source, { include: ['callers', 'callees'], function: name, depth: DEPTH_MAX, maxNodes }, call);
+export async function callTrees(
+  source: Source,
+  name: string,
+  maxNodes: number,
+  call: Call,
+): Promise<[FlameTree, FlameTree] | null> {
+  const reports = await reportsOf(
+    source,
+    { include: ['callers', 'callees'], function: name, depth: DEPTH_MAX, maxNodes },
+    call,
+  );
   if (reports.every(({ callers }) => callers.length === 0)) return null;
-  return [treeOfCalls(reports.map(({ callers }) => callers), source), treeOfCalls(reports.map(({ callees }) => callees), source)];
+  return [
+    treeOfCalls(
+      reports.map(({ callers }) => callers),
+      source,
+    ),
+    treeOfCalls(
+      reports.map(({ callees }) => callees),
+      source,
+    ),
+  ];
 }
 
 /** Builds a tree from the rows of each side, which are in preorder. */
@@ -91,7 +135,9 @@ export function treeOfCalls(rowsBySide: CallRow[][], source: Source): FlameTree 
       if (row.depth > 0) rests[parent] -= rests[i];
     });
     // Subtracting rates leaves rounding errors, which must not show as tiny costs.
-    rests.forEach((rest, i) => rest > valueOf(rows[i].total, side, source) * 1e-9 && builder.addValue(nodes[i], rest, side));
+    rests.forEach(
+      (rest, i) => rest > valueOf(rows[i].total, side, source) * 1e-9 && builder.addValue(nodes[i], rest, side),
+    );
   });
   return builder.finish();
 }

@@ -38,7 +38,12 @@ class Recorder {
   /** Root first. */
   stack(frames: readonly number[], at: number): void {
     let common = 0;
-    while (common < this.open.length && common < frames.length && this.levels[common][this.open[common]].name === frames[common]) common++;
+    while (
+      common < this.open.length &&
+      common < frames.length &&
+      this.levels[common][this.open[common]].name === frames[common]
+    )
+      common++;
     while (this.open.length > common) this.leave(at);
     for (const frame of frames.slice(common)) this.enter(frame, at);
   }
@@ -65,47 +70,76 @@ class Recorder {
 
 interface Speedscope {
   shared?: { frames?: { name?: string }[] };
-  profiles?: { type?: string; name?: string; unit?: string; startValue?: number; endValue?: number; events?: { type?: string; at?: number; frame?: number }[]; samples?: number[][]; weights?: number[] }[];
+  profiles?: {
+    type?: string;
+    name?: string;
+    unit?: string;
+    startValue?: number;
+    endValue?: number;
+    events?: { type?: string; at?: number; frame?: number }[];
+    samples?: number[][];
+    weights?: number[];
+  }[];
 }
 
 function speedscope({ shared, profiles = [] }: Speedscope): Timeline[] {
   const names = (shared?.frames ?? []).map(({ name = '' }) => name);
-  return profiles.map(({ type, name = '', unit = 'none', startValue = 0, endValue = 0, events = [], samples = [], weights = [] }, i) => {
-    const recorder = new Recorder(names);
-    let at = startValue;
-    if (type === 'evented') {
-      for (const event of events) {
-        at = event.at ?? at;
-        if (event.type === 'O') recorder.enter(event.frame ?? 0, at);
-        else recorder.leave(at);
+  return profiles.map(
+    ({ type, name = '', unit = 'none', startValue = 0, endValue = 0, events = [], samples = [], weights = [] }, i) => {
+      const recorder = new Recorder(names);
+      let at = startValue;
+      if (type === 'evented') {
+        for (const event of events) {
+          at = event.at ?? at;
+          if (event.type === 'O') recorder.enter(event.frame ?? 0, at);
+          else recorder.leave(at);
+        }
+      } else {
+        samples.forEach((frames, n) => {
+          recorder.stack(frames, at);
+          at += weights[n] ?? 0;
+        });
       }
-    } else {
-      samples.forEach((frames, n) => {
-        recorder.stack(frames, at);
-        at += weights[n] ?? 0;
-      });
-    }
-    return { name: name || `Thread ${i + 1}`, unit: unit === 'none' ? 'count' : unit, tree: recorder.finish(startValue, Math.max(at, endValue)) };
-  });
+      return {
+        name: name || `Thread ${i + 1}`,
+        unit: unit === 'none' ? 'count' : unit,
+        tree: recorder.finish(startValue, Math.max(at, endValue)),
+      };
+    },
+  );
 }
 
 interface CpuProfile {
-  nodes: { id: number; callFrame?: { functionName?: string; url?: string; lineNumber?: number }; children?: number[] }[];
+  nodes: {
+    id: number;
+    callFrame?: { functionName?: string; url?: string; lineNumber?: number };
+    children?: number[];
+  }[];
   samples?: number[];
   timeDeltas?: number[];
 }
 
 function cpuProfile({ nodes, samples = [], timeDeltas = [] }: CpuProfile): Timeline[] {
   // As in the server's graph of the file, a function without a name has its place.
-  const names = nodes.map(({ callFrame: { functionName, url, lineNumber = 0 } = {} }) => functionName || (url ? `(anonymous) ${url.split(/[/\\]/).pop()}:${lineNumber + 1}` : '(anonymous)'));
+  const names = nodes.map(
+    ({ callFrame: { functionName, url, lineNumber = 0 } = {} }) =>
+      functionName || (url ? `(anonymous) ${url.split(/[/\\]/).pop()}:${lineNumber + 1}` : '(anonymous)'),
+  );
   const places = new Map(nodes.map(({ id }, i) => [id, i]));
-  const parents = new Map(nodes.flatMap(({ children = [] }, i) => children.map((child) => [places.get(child) ?? -1, i])));
+  const parents = new Map(
+    nodes.flatMap(({ children = [] }, i) => children.map((child) => [places.get(child) ?? -1, i])),
+  );
   const recorder = new Recorder(names);
   let at = 0;
   samples.forEach((id, i) => {
     const frames: number[] = [];
     // The root is what the graph has anyway; more frames than nodes are a circle.
-    for (let node = places.get(id); node !== undefined && parents.has(node) && frames.length <= nodes.length; node = parents.get(node)) frames.unshift(node);
+    for (
+      let node = places.get(id);
+      node !== undefined && parents.has(node) && frames.length <= nodes.length;
+      node = parents.get(node)
+    )
+      frames.unshift(node);
     recorder.stack(frames, at);
     at += Math.max(0, timeDeltas[i + 1] ?? 0);
   });
@@ -113,7 +147,10 @@ function cpuProfile({ nodes, samples = [], timeDeltas = [] }: CpuProfile): Timel
 }
 
 /** Both ways: the stream, and whether its first part passes. */
-async function begins(stream: ReadableStream<Uint8Array<ArrayBuffer>>, test: (first: Uint8Array) => boolean): Promise<[ReadableStream<Uint8Array<ArrayBuffer>>, boolean]> {
+async function begins(
+  stream: ReadableStream<Uint8Array<ArrayBuffer>>,
+  test: (first: Uint8Array) => boolean,
+): Promise<[ReadableStream<Uint8Array<ArrayBuffer>>, boolean]> {
   const reader = stream.getReader();
   const first = await reader.read();
   const whole = new ReadableStream<Uint8Array<ArrayBuffer>>({
@@ -132,14 +169,21 @@ async function begins(stream: ReadableStream<Uint8Array<ArrayBuffer>>, test: (fi
 export async function timelines(sent: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<Timeline[]> {
   try {
     const [packed, isZipped] = await begins(sent, (first) => first[0] === 0x1f && first[1] === 0x8b);
-    const [plain, isJson] = await begins(isZipped ? packed.pipeThrough(new DecompressionStream('gzip')) : packed, (first) => /^\s*\{/.test(new TextDecoder().decode(first.subarray(0, 64))));
+    const [plain, isJson] = await begins(
+      isZipped ? packed.pipeThrough(new DecompressionStream('gzip')) : packed,
+      (first) => /^\s*\{/.test(new TextDecoder().decode(first.subarray(0, 64))),
+    );
     if (!isJson) {
       await plain.cancel();
       return [];
     }
     const text = await new Response(plain).text();
     const file = JSON.parse(text) as Speedscope & Partial<CpuProfile>;
-    const found = Array.isArray(file.profiles) ? speedscope(file) : Array.isArray(file.nodes) && file.samples ? cpuProfile({ ...file, nodes: file.nodes }) : [];
+    const found = Array.isArray(file.profiles)
+      ? speedscope(file)
+      : Array.isArray(file.nodes) && file.samples
+        ? cpuProfile({ ...file, nodes: file.nodes })
+        : [];
     return found.filter(({ tree }) => tree.total[0] > 0);
   } catch {
     // What it is the server says.

@@ -67,7 +67,18 @@ export function typeLabel(id: string): string {
 }
 
 /** What people look at first, in this order. */
-const FIRST = [/^process_cpu:cpu:/, /:cpu:/, /cpu/, /:inuse_space:/, /:wall:/, /:alloc_space:/, /:alloc_in_new_tlab_bytes:/, /:alloc_sample_bytes:/, /:bytes:/, /:instructions:/];
+const FIRST = [
+  /^process_cpu:cpu:/,
+  /:cpu:/,
+  /cpu/,
+  /:inuse_space:/,
+  /:wall:/,
+  /:alloc_space:/,
+  /:alloc_in_new_tlab_bytes:/,
+  /:alloc_sample_bytes:/,
+  /:bytes:/,
+  /:instructions:/,
+];
 
 /** The type to start with: CPU, then memory in use. */
 export function preferredType(ids: readonly string[]): string {
@@ -80,7 +91,7 @@ export function preferredType(ids: readonly string[]): string {
 
 /** What people look at first stands first. */
 export function sortTypes(ids: readonly string[]): string[] {
-  const place = (id: string) => (FIRST.findIndex((pattern) => pattern.test(id)) + 1 || FIRST.length + 1);
+  const place = (id: string) => FIRST.findIndex((pattern) => pattern.test(id)) + 1 || FIRST.length + 1;
   return [...ids].sort((a, b) => place(a) - place(b) || (a < b ? -1 : 1));
 }
 
@@ -88,5 +99,10 @@ export function sortTypes(ids: readonly string[]): string[] {
 export function closestType(ids: readonly string[], wanted: string): string {
   const { name, sampleType, unit } = parseType(wanted);
   const alike = ids.filter((id) => parseType(id).unit === unit);
-  return ids.find((id) => id === wanted) ?? alike.find((id) => id.startsWith(`${name}:${sampleType}:`)) ?? alike.find((id) => parseType(id).sampleType === sampleType) ?? '';
+  return (
+    ids.find((id) => id === wanted) ??
+    alike.find((id) => id.startsWith(`${name}:${sampleType}:`)) ??
+    alike.find((id) => parseType(id).sampleType === sampleType) ??
+    ''
+  );
 }

@@ -5,12 +5,28 @@ import type { Reading } from './readings';
 
 const BINARY = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
 /** Units of time, as profilers write them. */
-const NANOSECONDS: Record<string, number> = { nanoseconds: 1, nanosecond: 1, ns: 1, microseconds: 1e3, microsecond: 1e3, us: 1e3, µs: 1e3, milliseconds: 1e6, millisecond: 1e6, ms: 1e6, seconds: 1e9, second: 1e9, s: 1e9 };
+const NANOSECONDS: Record<string, number> = {
+  nanoseconds: 1,
+  nanosecond: 1,
+  ns: 1,
+  microseconds: 1e3,
+  microsecond: 1e3,
+  us: 1e3,
+  µs: 1e3,
+  milliseconds: 1e6,
+  millisecond: 1e6,
+  ms: 1e6,
+  seconds: 1e9,
+  second: 1e9,
+  s: 1e9,
+};
 const DECIMAL = ['', 'k', 'M', 'G', 'T', 'P'];
 
 /** A value as the server writes it, with a space before its unit: `1.24 s`, `3.10 MiB`, `0.250 cores`. Files have further names for units of time. */
 export function formatValue(value: number, unit: string): string {
-  const text = Object.hasOwn(NANOSECONDS, unit) ? formatReading(value * NANOSECONDS[unit], 'nanoseconds') : formatReading(value, unit);
+  const text = Object.hasOwn(NANOSECONDS, unit)
+    ? formatReading(value * NANOSECONDS[unit], 'nanoseconds')
+    : formatReading(value, unit);
   return withSpace(text);
 }
 
@@ -41,7 +57,13 @@ const MOSTLY = 0.9;
 /** `ran 20 min` for a group whose rate is spread over a longer time; '' otherwise. */
 export function partTimeText({ measure, seconds }: Reading, total: Reading): string {
   if (measure !== 'rate' || !(seconds < total.seconds * MOSTLY)) return '';
-  const [size, name] = ([[86_400, 'd'], [3600, 'h'], [60, 'min']] as const).find(([size]) => seconds >= 2 * size) ?? [1, 's'];
+  const [size, name] = (
+    [
+      [86_400, 'd'],
+      [3600, 'h'],
+      [60, 'min'],
+    ] as const
+  ).find(([size]) => seconds >= 2 * size) ?? [1, 's'];
   return `ran ${Math.round(seconds / size)} ${name}`;
 }
 
@@ -52,7 +74,14 @@ export function columnFormat(largest: number, unit: string, isNamed = true): (va
   const most = Math.abs(largest) / divisor;
   // What is counted has no decimals.
   const isWhole = divisor === 1 && /^(B|)$/.test(ownName);
-  const decimals = isWhole || most >= 1000 ? 0 : most >= 10 ? 1 : most >= 1 || most === 0 ? 2 : Math.min(6, 2 - Math.floor(Math.log10(most)));
+  const decimals =
+    isWhole || most >= 1000
+      ? 0
+      : most >= 10
+        ? 1
+        : most >= 1 || most === 0
+          ? 2
+          : Math.min(6, 2 - Math.floor(Math.log10(most)));
   const least = 10 ** -decimals;
   const gap = name === '' || /^[kMGTP]?(\/|$)/.test(name) ? '' : ' ';
   return (value) => {
@@ -66,7 +95,13 @@ export function columnFormat(largest: number, unit: string, isNamed = true): (va
 export const columnName = (largest: number, unit: string): string => columnUnit(Math.abs(largest), unit)[1];
 
 /** From so many nanoseconds on a column is in this unit: seconds stay seconds for some hours, for 4 min and 102 s are hard to compare. */
-const COLUMN_TIMES: [number, number, string][] = [[3.6e13, 3.6e12, 'h'], [1e9, 1e9, 's'], [1e6, 1e6, 'ms'], [1e3, 1e3, 'µs'], [0, 1, 'ns']];
+const COLUMN_TIMES: [number, number, string][] = [
+  [3.6e13, 3.6e12, 'h'],
+  [1e9, 1e9, 's'],
+  [1e6, 1e6, 'ms'],
+  [1e3, 1e3, 'µs'],
+  [0, 1, 'ns'],
+];
 
 /** What values are divided by, and the name of what comes of it. */
 function columnUnit(largest: number, unit: string): [number, string] {
@@ -83,7 +118,14 @@ function columnUnit(largest: number, unit: string): [number, string] {
   let at = 0;
   while (largest / base ** at >= base && at + 1 < names.length) at++;
   const plain = ['count', 'samples', 'objects', ''].includes(unit);
-  return [base ** at, isBytes ? names[at] + (unit === 'bytes/s' ? '/s' : '') : plain ? names[at] : `${names[at]}${unit.startsWith('/') ? '' : ' '}${unit}`.trim()];
+  return [
+    base ** at,
+    isBytes
+      ? names[at] + (unit === 'bytes/s' ? '/s' : '')
+      : plain
+        ? names[at]
+        : `${names[at]}${unit.startsWith('/') ? '' : ' '}${unit}`.trim(),
+  ];
 }
 
 /** Three digits that matter. */

@@ -20,7 +20,10 @@ export async function read(file: File): Promise<Upload> {
 
 /** A service name made of a file's. */
 export function serviceOf(fileName: string): string {
-  const base = fileName.replace(/(\.speedscope)?\.(pb\.gz|pb|pprof|prof|jfr\.gz|jfr|json|cpuprofile|perf|txt|folded|collapsed|gz)$/i, '');
+  const base = fileName.replace(
+    /(\.speedscope)?\.(pb\.gz|pb|pprof|prof|jfr\.gz|jfr|json|cpuprofile|perf|txt|folded|collapsed|gz)$/i,
+    '',
+  );
   return base.replace(/[^a-zA-Z0-9_./-]+/g, '-').replace(/^-+|-+$/g, '') || 'upload';
 }
 

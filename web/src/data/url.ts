@@ -5,7 +5,18 @@ import type { Orientation } from '../flame/layout';
 import { formatTerms, termsOfOldLink, withGranularity } from './stacks';
 import type { Range } from './time';
 
-export type View = 'services' | 'overview' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files' | 'cardinality' | 'usage' | 'finding';
+export type View =
+  | 'services'
+  | 'overview'
+  | 'explore'
+  | 'compare'
+  | 'heatmap'
+  | 'spans'
+  | 'functions'
+  | 'files'
+  | 'cardinality'
+  | 'usage'
+  | 'finding';
 export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'inverted' | 'calls' | 'lines' | 'trend' | 'changes';
 
 /** A side of a comparison; empty fields are those of the main query. */
@@ -158,7 +169,19 @@ export const DEFAULTS: State = {
 };
 
 const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
-  view: ['services', 'overview', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files', 'cardinality', 'usage', 'finding'],
+  view: [
+    'services',
+    'overview',
+    'explore',
+    'compare',
+    'heatmap',
+    'spans',
+    'functions',
+    'files',
+    'cardinality',
+    'usage',
+    'finding',
+  ],
   findings: ['open', 'all', 'releases'],
   pane: ['both', 'flame', 'table', 'sandwich', 'inverted', 'calls', 'lines', 'trend', 'changes'],
   orientation: ['icicle', 'flame'],
@@ -184,15 +207,38 @@ export const LEAST = [0, 0.1, 0.5, 1, 5];
 const NUMBERS: Partial<Record<keyof State, readonly number[]>> = { nodes: NODES, top: TOPS, sure: SURE, least: LEAST };
 
 /** What is said about the data of one service: gone when another one is chosen. */
-export const OF_SERVICE: Partial<State> = { type: '', filter: '', group: '', focus: '', func: '', stacks: '', profile: '', span: '', trace: '', about: '', cell: '', sides: 'release', left: SIDE, right: SIDE };
+export const OF_SERVICE: Partial<State> = {
+  type: '',
+  filter: '',
+  group: '',
+  focus: '',
+  func: '',
+  stacks: '',
+  profile: '',
+  span: '',
+  trace: '',
+  about: '',
+  cell: '',
+  sides: 'release',
+  left: SIDE,
+  right: SIDE,
+};
 
 export const isBlank = (side: Side): boolean => FIELDS.every((field) => !side[field]);
 
 /** The range of a side, or null if it has none of its own. A missing end is that of the common range. */
-export const sideRangeOf = (side: Range, whole: Range): Range | null => (side.from || side.until ? { from: side.from || whole.from, until: side.until || whole.until } : null);
+export const sideRangeOf = (side: Range, whole: Range): Range | null =>
+  side.from || side.until ? { from: side.from || whole.from, until: side.until || whole.until } : null;
 
 /** Old links have `heat`, `frames` and `frame`, and `parse` still reads them. */
-const PARAMETERS = new Set(['heat', 'frames', 'frame', ...Object.keys(DEFAULTS).flatMap((key) => (key === 'left' || key === 'right' ? FIELDS.map((field) => `${key}.${field}`) : [key]))]);
+const PARAMETERS = new Set([
+  'heat',
+  'frames',
+  'frame',
+  ...Object.keys(DEFAULTS).flatMap((key) =>
+    key === 'left' || key === 'right' ? FIELDS.map((field) => `${key}.${field}`) : [key],
+  ),
+]);
 
 export const isParameter = (name: string): boolean => PARAMETERS.has(name);
 
@@ -202,7 +248,8 @@ export function acceptedValues(name: string): readonly (string | number)[] | und
   return typeof DEFAULTS[key] === 'boolean' ? ['1', '0', 'true', 'false'] : (NUMBERS[key] ?? CHOICES[key]);
 }
 
-export const isAccepted = (name: string, text: string): boolean => acceptedValues(name)?.some((value) => value === (typeof value === 'number' ? Number(text) : text)) ?? true;
+export const isAccepted = (name: string, text: string): boolean =>
+  acceptedValues(name)?.some((value) => value === (typeof value === 'number' ? Number(text) : text)) ?? true;
 
 /** An empty value means the default. So does one that is not accepted, which `link.ts` reports. */
 export function parse(query: string): State {
@@ -216,11 +263,19 @@ export function parse(query: string): State {
     }
     const text = params.get(key);
     if (!text || !isAccepted(key, text)) continue;
-    target[key] = typeof fallback === 'boolean' ? text === '1' || text === 'true' : typeof fallback === 'number' ? Number(text) : text;
+    target[key] =
+      typeof fallback === 'boolean'
+        ? text === '1' || text === 'true'
+        : typeof fallback === 'number'
+          ? Number(text)
+          : text;
   }
   // Links of before the spans had a view of their own.
   if (state.view === 'heatmap' && params.get('heat') === 'spans') state.view = 'spans';
-  state.stacks ||= withGranularity(formatTerms(termsOfOldLink(params.get('frames') ?? '')), params.get('frame') || 'function');
+  state.stacks ||= withGranularity(
+    formatTerms(termsOfOldLink(params.get('frames') ?? '')),
+    params.get('frame') || 'function',
+  );
   return state;
 }
 

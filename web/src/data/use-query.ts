@@ -43,8 +43,20 @@ export type Run<T> = (signal: AbortSignal, progress: (bytes: number) => void) =>
 /** `question` null asks nothing. The same text must mean the same question. Without a label nobody waits for it: it is not told as under way. */
 export function useQuery<T>(label: string, question: string | null, run: Run<T>): QueryState<T> {
   const key = question && `${label ? epoch : `${asker}+`} ${question}`;
-  const [state, setState] = useState<{ key: string | null; data: T | undefined; loading: boolean; error: string | null; code: string; cancelled: boolean }>({
-    key: null, data: undefined, loading: false, error: null, code: '', cancelled: false,
+  const [state, setState] = useState<{
+    key: string | null;
+    data: T | undefined;
+    loading: boolean;
+    error: string | null;
+    code: string;
+    cancelled: boolean;
+  }>({
+    key: null,
+    data: undefined,
+    loading: false,
+    error: null,
+    code: '',
+    cancelled: false,
   });
   const [attempt, setAttempt] = useState(0);
   const latest = useRef(run);
@@ -78,7 +90,13 @@ export function useQuery<T>(label: string, question: string | null, run: Run<T>)
       (error: unknown) => {
         end();
         if (abort.signal.aborted && !byUser) return;
-        setState((before) => ({ ...before, loading: false, error: byUser ? null : messageOf(error), code: error instanceof ApiError ? error.code : '', cancelled: byUser }));
+        setState((before) => ({
+          ...before,
+          loading: false,
+          error: byUser ? null : messageOf(error),
+          code: error instanceof ApiError ? error.code : '',
+          cancelled: byUser,
+        }));
       },
     );
     return () => {
@@ -91,7 +109,15 @@ export function useQuery<T>(label: string, question: string | null, run: Run<T>)
     if (key) cache.delete(key);
     setAttempt((count) => count + 1);
   }, [key]);
-  return { data: state.data, stale: state.key !== key, loading: state.loading, error: state.error, code: state.code, cancelled: state.cancelled, retry };
+  return {
+    data: state.data,
+    stale: state.key !== key,
+    loading: state.loading,
+    error: state.error,
+    code: state.code,
+    cancelled: state.cancelled,
+    retry,
+  };
 }
 
 export function messageOf(error: unknown): string {

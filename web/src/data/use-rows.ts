@@ -35,20 +35,33 @@ export function useRows({ tree, root, isCut, source, table: whole, search }: Inp
   const { state } = usePage();
   const path = useMemo(() => (root > 0 ? callSite(tree, root) : []), [tree, root]);
   // Below a block, only a cut tree lacks functions. The server finds the block by its call path, which collapsing changes.
-  const isExact = source !== null && (root === 0 || (isCut && !source.sides && !state.collapse && path.at(-1) !== OTHER));
+  const isExact =
+    source !== null && (root === 0 || (isCut && !source.sides && !state.collapse && path.at(-1) !== OTHER));
   const table = root === 0 ? whole : null;
   const wanted = asRegex(search);
   const isValid = !wanted || !('regex' in wanted) || !regexProblem(wanted.regex);
   // The table that came with the tree holds the highest own costs. If that is not all, a search or another order needs its own.
-  const options = { by: state.sort === 'total' ? ('total' as const) : ('self' as const), ...(isValid ? wanted : null), callSite: path };
+  const options = {
+    by: state.sort === 'total' ? ('total' as const) : ('self' as const),
+    ...(isValid ? wanted : null),
+    callSite: path,
+  };
   const needsMore = !table || (table.found > table.rows.length && (options.by === 'total' || wanted !== null));
   const asked = source?.sides ? {} : options;
   const scope = `${state.tenant}|${JSON.stringify([source, path])}`;
-  const answer = useQuery('the table of functions', isExact && needsMore ? `table|${scope}|${JSON.stringify(asked)}` : null, async (signal, progress) => ({
-    scope,
-    ...(await functionTable(source!, asked, { tenant: state.tenant, signal, progress })),
-  }));
-  const exact: Table | null = !isExact ? null : needsMore && answer.data?.scope === scope && !answer.error && !answer.cancelled ? answer.data : table;
+  const answer = useQuery(
+    'the table of functions',
+    isExact && needsMore ? `table|${scope}|${JSON.stringify(asked)}` : null,
+    async (signal, progress) => ({
+      scope,
+      ...(await functionTable(source!, asked, { tenant: state.tenant, signal, progress })),
+    }),
+  );
+  const exact: Table | null = !isExact
+    ? null
+    : needsMore && answer.data?.scope === scope && !answer.error && !answer.cancelled
+      ? answer.data
+      : table;
   const rows = useMemo(() => {
     if (exact && root === 0) return exact.rows;
     const inTree = functions(tree, root, isCut);
@@ -57,6 +70,18 @@ export function useRows({ tree, root, isCut, source, table: whole, search }: Inp
   const rest = useMemo(() => (exact || !isCut ? 0 : restOf(tree, root)), [exact, isCut, tree, root]);
   const stale = isExact && needsMore && answer.stale && !answer.error && !answer.cancelled;
   if (isExact && answer.error) return { rows, stale, missing: `This table may be incomplete: ${answer.error}` };
-  if (exact && exact.found > exact.rows.length) return { rows, stale, missing: `The ${formatCount(rows.length)} costliest of ${formatCount(exact.found)} functions. The search finds all of them.` };
-  return { rows, stale, missing: rest > 0 && !stale ? `${formatShare(rest, tree.total[root])} is in blocks that are too small for this graph. To list their functions, increase the number of nodes (Display).` : '' };
+  if (exact && exact.found > exact.rows.length)
+    return {
+      rows,
+      stale,
+      missing: `The ${formatCount(rows.length)} costliest of ${formatCount(exact.found)} functions. The search finds all of them.`,
+    };
+  return {
+    rows,
+    stale,
+    missing:
+      rest > 0 && !stale
+        ? `${formatShare(rest, tree.total[root])} is in blocks that are too small for this graph. To list their functions, increase the number of nodes (Display).`
+        : '',
+  };
 }

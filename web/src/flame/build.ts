@@ -78,7 +78,12 @@ export class Builder {
     const weight = (i: number) => (this.source.sides ? lefts[i] + rights[i] : totals[i]);
     let at = 0;
     for (const level of levels) {
-      level.sort((a, b) => placed[this.parent[a]] - placed[this.parent[b]] || (heaviestFirst ? weight(b) - weight(a) : 0) || this.compare(this.name[a], this.name[b]));
+      level.sort(
+        (a, b) =>
+          placed[this.parent[a]] - placed[this.parent[b]] ||
+          (heaviestFirst ? weight(b) - weight(a) : 0) ||
+          this.compare(this.name[a], this.name[b]),
+      );
       for (const i of level) {
         placed[i] = at;
         tree.parent[at] = this.parent[i] < 0 ? -1 : placed[this.parent[i]];
@@ -133,7 +138,8 @@ export function callees(tree: FlameTree, name: number): FlameTree {
   for (let node = 1; node < tree.x.length; node++) {
     if (owners[node] < 0 || !isNeeded[node]) continue;
     const parent = tree.parent[node];
-    if (owners[node] !== node) map[node] = tree.name[parent] === tree.name[node] ? map[parent] : builder.child(map[parent], tree.name[node]);
+    if (owners[node] !== node)
+      map[node] = tree.name[parent] === tree.name[node] ? map[parent] : builder.child(map[parent], tree.name[node]);
     builder.addSelf(map[node], node);
   }
   return builder.finish();
@@ -151,7 +157,8 @@ export function callers(tree: FlameTree, name: number): FlameTree {
     let end = ends.get(call);
     if (end === undefined) {
       end = 0;
-      for (let below = call, up = tree.parent[call]; up > 0; below = up, up = tree.parent[up]) if (tree.name[up] !== tree.name[below]) end = builder.child(end, tree.name[up]);
+      for (let below = call, up = tree.parent[call]; up > 0; below = up, up = tree.parent[up])
+        if (tree.name[up] !== tree.name[below]) end = builder.child(end, tree.name[up]);
       ends.set(call, end);
     }
     builder.addSelf(end, node);
@@ -162,7 +169,8 @@ export function callers(tree: FlameTree, name: number): FlameTree {
 /** For each node, the nearest node named `name` on its way to the root, itself included; -1 if there is none. */
 function innermostCalls(tree: FlameTree, name: number): Int32Array {
   const owners = new Int32Array(tree.x.length).fill(-1);
-  for (let node = 1; node < tree.x.length; node++) owners[node] = tree.name[node] === name ? node : owners[tree.parent[node]];
+  for (let node = 1; node < tree.x.length; node++)
+    owners[node] = tree.name[node] === name ? node : owners[tree.parent[node]];
   return owners;
 }
 

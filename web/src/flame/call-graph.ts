@@ -28,7 +28,9 @@ export function callGraph(tree: FlameTree, limits = CALL_LIMITS): CallGraph {
   // If there are too many, those that only pass their cost on go first.
   const weight = ({ self, total }: FunctionRow) => self + total / 10;
   const nodes = large.sort((a, b) => weight(b) - weight(a)).slice(0, limits.nodes);
-  const edges = findCalls(tree, new Set(nodes.map(({ label }) => label))).filter(({ value }) => value >= limits.edgeShare * tree.total[0]);
+  const edges = findCalls(tree, new Set(nodes.map(({ label }) => label))).filter(
+    ({ value }) => value >= limits.edgeShare * tree.total[0],
+  );
   return { nodes, edges: withoutShortCuts(edges), found: all.length };
 }
 
@@ -46,7 +48,10 @@ function findCalls(tree: FlameTree, shown: ReadonlySet<string>): CallEdge[] {
     const isShown = node > 0 && shown.has(nameOf(node));
     if (isShown && caller > 0 && tree.name[caller] !== tree.name[node]) {
       const key = tree.name[caller] * tree.names.length + tree.name[node];
-      const call = calls.get(key) ?? { edge: { caller: nameOf(caller), callee: nameOf(node), value: 0, isIndirect: false }, open: 0 };
+      const call = calls.get(key) ?? {
+        edge: { caller: nameOf(caller), callee: nameOf(node), value: 0, isIndirect: false },
+        open: 0,
+      };
       calls.set(key, call);
       if (call.open++ === 0) {
         call.edge.value += tree.total[node];
@@ -64,7 +69,8 @@ function findCalls(tree: FlameTree, shown: ReadonlySet<string>): CallEdge[] {
 function withoutShortCuts(edges: CallEdge[]): CallEdge[] {
   const kept = new Set(edges);
   for (const edge of edges.filter(({ isIndirect }) => isIndirect).sort((a, b) => a.value - b.value)) {
-    if (edges.some(({ callee, value, isIndirect }) => callee === edge.callee && !isIndirect && value < edge.value)) continue;
+    if (edges.some(({ callee, value, isIndirect }) => callee === edge.callee && !isIndirect && value < edge.value))
+      continue;
     kept.delete(edge);
     const reached = new Set([edge.caller]);
     for (const name of reached) for (const { caller, callee } of kept) if (caller === name) reached.add(callee);

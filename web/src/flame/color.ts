@@ -40,7 +40,8 @@ const DARK = { lightness: [0.47, 0.385], chroma: 0.072, faded: 0.265, fadedChrom
 export function palette(theme: Theme): Palette {
   const tone = theme === 'light' ? LIGHT : DARK;
   const hue = (i: number) => (i * 360) / HUES + 20;
-  const of = (lightness: number, chroma: number) => Array.from({ length: HUES }, (_, i) => oklch(lightness, chroma, hue(i)));
+  const of = (lightness: number, chroma: number) =>
+    Array.from({ length: HUES }, (_, i) => oklch(lightness, chroma, hue(i)));
   return {
     fill: Array.from({ length: HUES }, (_, i) => oklch(tone.lightness[i % 2], tone.chroma, hue(i))),
     faded: of(tone.faded, tone.fadedChroma),
@@ -108,17 +109,25 @@ export function nameBuckets(names: string[], by: ColorBy, files?: Files): Int8Ar
 export function packages(tree: FlameTree, files?: Files): { name: string; cost: number }[] {
   const byName = new Float64Array(tree.names.length);
   for (let node = 1; node < tree.x.length; node++) byName[tree.name[node]] += tree.self[node];
-  return packagesOfRows(tree.names.map((label, i) => ({ label, self: i === 0 ? 0 : byName[i] })), files);
+  return packagesOfRows(
+    tree.names.map((label, i) => ({ label, self: i === 0 ? 0 : byName[i] })),
+    files,
+  );
 }
 
 /** What packages cost by themselves, according to a table of functions. */
-export function packagesOfRows(rows: readonly { label: string; self: number }[], files?: Files): { name: string; cost: number }[] {
+export function packagesOfRows(
+  rows: readonly { label: string; self: number }[],
+  files?: Files,
+): { name: string; cost: number }[] {
   const costs = new Map<string, number>();
   for (const { label, self } of rows) {
     const name = packageOf(label, files);
     if (name && self > 0) costs.set(name, (costs.get(name) ?? 0) + self);
   }
-  return [...costs].map(([name, cost]) => ({ name, cost })).sort((a, b) => b.cost - a.cost || (a.name < b.name ? -1 : 1));
+  return [...costs]
+    .map(([name, cost]) => ({ name, cost }))
+    .sort((a, b) => b.cost - a.cost || (a.name < b.name ? -1 : 1));
 }
 
 /** Packages in the legend. */
@@ -136,7 +145,8 @@ function confirmedBucket(before: number, change: number): number {
 /** The bucket of each node of a diff. */
 export function diffBuckets(tree: FlameTree): Int8Array {
   const sides = tree.sides!;
-  if (sides.confirmed) return Int8Array.from(sides.confirmed.total, (change, node) => confirmedBucket(sides.leftTotal[node], change));
+  if (sides.confirmed)
+    return Int8Array.from(sides.confirmed.total, (change, node) => confirmedBucket(sides.leftTotal[node], change));
   const [left, right] = wholes(sides);
   return Int8Array.from(tree.x, (_, node) => changeBucket(sides.leftTotal[node], left, sides.rightTotal[node], right));
 }
@@ -171,5 +181,7 @@ export function oklch(lightness: number, chroma: number, hue: number): string {
 
 function channel(linear: number): string {
   const value = linear <= 0.0031308 ? 12.92 * linear : 1.055 * linear ** (1 / 2.4) - 0.055;
-  return Math.round(Math.max(0, Math.min(1, value)) * 255).toString(16).padStart(2, '0');
+  return Math.round(Math.max(0, Math.min(1, value)) * 255)
+    .toString(16)
+    .padStart(2, '0');
 }

@@ -8,7 +8,12 @@ const CLEARLY_LARGER = 4;
 
 /** The share of a graph's smallest node. Everything that the server cut is smaller. */
 function smallestShare({ names, name, total }: FlameTree): number {
-  return total.reduce((least, value, node) => (value > 0 && names[name[node]] !== OTHER ? Math.min(least, value) : least), total[0]) / total[0];
+  return (
+    total.reduce(
+      (least, value, node) => (value > 0 && names[name[node]] !== OTHER ? Math.min(least, value) : least),
+      total[0],
+    ) / total[0]
+  );
 }
 
 /**
@@ -29,7 +34,8 @@ export function joinTrees(left: FlameTree, right: FlameTree): FlameTree {
   const numbering = new Builder(names, template, 0);
   const paths = trees.map((tree) => {
     const path = new Int32Array(tree.x.length);
-    for (let node = 1; node < path.length; node++) path[node] = numbering.child(path[tree.parent[node]], nameOf(tree, node));
+    for (let node = 1; node < path.length; node++)
+      path[node] = numbering.child(path[tree.parent[node]], nameOf(tree, node));
     return path;
   });
 
@@ -41,7 +47,12 @@ export function joinTrees(left: FlameTree, right: FlameTree): FlameTree {
     for (let node = 0; node < placed.length; node++) {
       const parent = tree.parent[node];
       if (node > 0 && placed[parent] < 0) continue;
-      if (node > 0 && tree.total[node] <= smallMax && !opposite.has(paths[side][node]) && opposite.has(numbering.child(paths[side][parent], other))) {
+      if (
+        node > 0 &&
+        tree.total[node] <= smallMax &&
+        !opposite.has(paths[side][node]) &&
+        opposite.has(numbering.child(paths[side][parent], other))
+      ) {
         builder.addValue(builder.child(placed[parent], other), tree.total[node], side);
         continue;
       }
@@ -73,7 +84,11 @@ export function growthOf(diff: FlameTree): FlameTree {
  * `changes` maps a function to the relative change of its own cost, or to null if it is new. The nodes of a function together change by exactly that
  * much, and the graph only says at which call sites. `regression` is a function that the service's history has found to cost more, with its callees.
  */
-export function confirmChanges(tree: FlameTree, changes: ReadonlyMap<string, number | null>, regression = ''): FlameTree {
+export function confirmChanges(
+  tree: FlameTree,
+  changes: ReadonlyMap<string, number | null>,
+  regression = '',
+): FlameTree {
   const sides = tree.sides;
   if (!sides) return tree;
   const [before, after] = [new Float64Array(tree.names.length), new Float64Array(tree.names.length)];
@@ -82,7 +97,8 @@ export function confirmChanges(tree: FlameTree, changes: ReadonlyMap<string, num
     after[name] += sides.rightSelf[node];
   });
   const isRegressed = new Uint8Array(tree.name.length);
-  for (let node = 1; regression && node < isRegressed.length; node++) isRegressed[node] = isRegressed[tree.parent[node]] || Number(tree.names[tree.name[node]] === regression);
+  for (let node = 1; regression && node < isRegressed.length; node++)
+    isRegressed[node] = isRegressed[tree.parent[node]] || Number(tree.names[tree.name[node]] === regression);
   const self = Float64Array.from(tree.name, (name, node) => {
     const relative = changes.get(tree.names[name]);
     const [left, right] = [sides.leftSelf[node], sides.rightSelf[node]];

@@ -4,7 +4,8 @@ import { CHANGES, HUES, withoutAddress, type Palette } from './color';
 import type { Rectangles } from './layout';
 import type { FlameTree } from './tree';
 
-export const FONT = '11px ui-sans-serif, system-ui, -apple-system, "Segoe UI", Roboto, "Helvetica Neue", Arial, sans-serif';
+export const FONT =
+  '11px ui-sans-serif, system-ui, -apple-system, "Segoe UI", Roboto, "Helvetica Neue", Arial, sans-serif';
 /** Bars narrower than this carry no text. */
 const TEXT_NARROWEST = 28;
 const PADDING = 5;
@@ -28,7 +29,15 @@ export interface Look {
 export type Widths = Float32Array;
 
 /** The graph itself. What follows the pointer lies on a canvas of its own: see `drawOver`. */
-export function draw(context: CanvasRenderingContext2D, tree: FlameTree, shapes: Rectangles, look: Look, widths: Widths, width: number, height: number): void {
+export function draw(
+  context: CanvasRenderingContext2D,
+  tree: FlameTree,
+  shapes: Rectangles,
+  look: Look,
+  widths: Widths,
+  width: number,
+  height: number,
+): void {
   context.fillStyle = look.palette.background;
   context.fillRect(0, 0, width, height);
   fillBars(context, tree, shapes, look);
@@ -37,7 +46,13 @@ export function draw(context: CanvasRenderingContext2D, tree: FlameTree, shapes:
 }
 
 /** Outlines of the block below the pointer and of the selected one. */
-export function drawOver(context: CanvasRenderingContext2D, places: { x: number; y: number; width: number; color: string; line: number }[], rowHeight: number, width: number, height: number): void {
+export function drawOver(
+  context: CanvasRenderingContext2D,
+  places: { x: number; y: number; width: number; color: string; line: number }[],
+  rowHeight: number,
+  width: number,
+  height: number,
+): void {
   context.clearRect(0, 0, width, height);
   for (const place of places) outline(context, place.x, place.y, place.width, rowHeight, place.color, place.line);
 }
@@ -62,7 +77,8 @@ function colorNumber(tree: FlameTree, shapes: Rectangles, i: number, look: Look)
   if (node < 0) {
     if (!look.found) return above ? PLAIN_FADED : RUN;
     // What a search found must show, however narrow it is.
-    for (let at = shapes.first[i]; at < shapes.first[i] + shapes.nodes[i]; at++) if (look.found[tree.name[at]]) return RUN_MATCH;
+    for (let at = shapes.first[i]; at < shapes.first[i] + shapes.nodes[i]; at++)
+      if (look.found[tree.name[at]]) return RUN_MATCH;
     return PLAIN_FADED;
   }
   const name = tree.name[node];
@@ -108,7 +124,15 @@ function fillBars(context: CanvasRenderingContext2D, tree: FlameTree, shapes: Re
   }
 }
 
-function outline(context: CanvasRenderingContext2D, x: number, y: number, width: number, rowHeight: number, color: string, line: number): void {
+function outline(
+  context: CanvasRenderingContext2D,
+  x: number,
+  y: number,
+  width: number,
+  rowHeight: number,
+  color: string,
+  line: number,
+): void {
   context.strokeStyle = color;
   context.lineWidth = line;
   const inset = line / 2;
@@ -118,11 +142,18 @@ function outline(context: CanvasRenderingContext2D, x: number, y: number, width:
 function marks(context: CanvasRenderingContext2D, tree: FlameTree, shapes: Rectangles, look: Look): void {
   for (let i = 0; i < shapes.count; i++) {
     const node = shapes.node[i];
-    if (node >= 0 && tree.name[node] === look.marked && shapes.width[i] > 2) outline(context, shapes.x[i], shapes.y[i], shapes.width[i], look.rowHeight, look.palette.outline, 1);
+    if (node >= 0 && tree.name[node] === look.marked && shapes.width[i] > 2)
+      outline(context, shapes.x[i], shapes.y[i], shapes.width[i], look.rowHeight, look.palette.outline, 1);
   }
 }
 
-function texts(context: CanvasRenderingContext2D, tree: FlameTree, shapes: Rectangles, look: Look, widths: Widths): void {
+function texts(
+  context: CanvasRenderingContext2D,
+  tree: FlameTree,
+  shapes: Rectangles,
+  look: Look,
+  widths: Widths,
+): void {
   context.font = FONT;
   context.textBaseline = 'middle';
   const middle = look.rowHeight / 2;

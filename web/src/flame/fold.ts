@@ -27,11 +27,17 @@ export function fold(whole: FlameTree, own?: ReadonlySet<string>): Folded | null
   if (!chains.size) return null;
   const levels = [[{ node: 0, parent: -1 }]];
   for (let first = 0, level = levels[0]; ; first += level.length, level = levels[levels.length - 1]) {
-    const next = level.flatMap(({ node }, i) => calleesOf(whole, chains.get(node) ?? [node]).map((child) => ({ node: child, parent: first + i })));
+    const next = level.flatMap(({ node }, i) =>
+      calleesOf(whole, chains.get(node) ?? [node]).map((child) => ({ node: child, parent: first + i })),
+    );
     if (!next.length) break;
     levels.push(next);
   }
-  const tree = allocate([...whole.names], levels.map((level) => level.length), whole.sides !== null);
+  const tree = allocate(
+    [...whole.names],
+    levels.map((level) => level.length),
+    whole.sides !== null,
+  );
   const origin = new Int32Array(tree.x.length);
   const placed = new Int32Array(whole.x.length).fill(-1);
   levels.flat().forEach(({ node, parent }, at) => {
@@ -42,11 +48,23 @@ export function fold(whole: FlameTree, own?: ReadonlySet<string>): Folded | null
     if (!chain) placed[node] = at;
   });
   const firsts = (values: Float64Array) => Float64Array.from(origin, (node) => values[node]);
-  const sums = (values: Float64Array) => Float64Array.from(origin, (node) => chains.get(node)?.reduce((sum, each) => sum + values[each], 0) ?? values[node]);
+  const sums = (values: Float64Array) =>
+    Float64Array.from(origin, (node) => chains.get(node)?.reduce((sum, each) => sum + values[each], 0) ?? values[node]);
   const { sides } = whole;
   const confirmed = sides?.confirmed && { self: sums(sides.confirmed.self), total: firsts(sides.confirmed.total) };
-  const foldedSides = sides && { ...sides, leftTotal: firsts(sides.leftTotal), leftSelf: sums(sides.leftSelf), rightTotal: firsts(sides.rightTotal), rightSelf: sums(sides.rightSelf), confirmed };
-  return { tree: { ...tree, x: firsts(whole.x), total: firsts(whole.total), self: sums(whole.self), sides: foldedSides }, origin, placed };
+  const foldedSides = sides && {
+    ...sides,
+    leftTotal: firsts(sides.leftTotal),
+    leftSelf: sums(sides.leftSelf),
+    rightTotal: firsts(sides.rightTotal),
+    rightSelf: sums(sides.rightSelf),
+    confirmed,
+  };
+  return {
+    tree: { ...tree, x: firsts(whole.x), total: firsts(whole.total), self: sums(whole.self), sides: foldedSides },
+    origin,
+    placed,
+  };
 }
 
 /** What the frames of a chain call outside it, from left to right. */
@@ -76,7 +94,11 @@ function findChains(tree: FlameTree, own?: ReadonlySet<string>): Map<number, num
     const path = [start];
     for (let node = heir[start]; node; node = heir[node]) path.push(node);
     // What stays is the frame that divides its cost among own functions, or else the last run of own functions with all that it calls.
-    let kept = own ? (callsOwn[path[path.length - 1]] ? path.length - 1 : path.findLastIndex(isOwn)) : path.length - KEPT_BY_GUESS;
+    let kept = own
+      ? callsOwn[path[path.length - 1]]
+        ? path.length - 1
+        : path.findLastIndex(isOwn)
+      : path.length - KEPT_BY_GUESS;
     while (kept > 0 && isOwn(path[kept]) && isOwn(path[kept - 1])) kept--;
     if (kept >= FRAMES_MIN) chains.set(start, path.slice(0, kept));
   }

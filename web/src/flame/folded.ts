@@ -14,7 +14,8 @@ export function folded(tree: FlameTree, count: (value: number) => number = (valu
     stack.push(tree.names[tree.name[node]].replaceAll(';', ':').replace(/[\r\n]/g, ' '));
     const sides = tree.sides;
     if (sides) {
-      if (sides.leftSelf[node] || sides.rightSelf[node]) lines.push(`${stack.join(';')} ${sides.leftSelf[node]} ${sides.rightSelf[node]}`);
+      if (sides.leftSelf[node] || sides.rightSelf[node])
+        lines.push(`${stack.join(';')} ${sides.leftSelf[node]} ${sides.rightSelf[node]}`);
     } else if (tree.self[node] > 0) lines.push(`${stack.join(';')} ${count(tree.self[node])}`);
   }
   return lines.join('\n') + (lines.length ? '\n' : '');

@@ -89,13 +89,24 @@ function nestedNodes(tree: FlameTree, root: number): Uint8Array {
 export type SortKey = 'name' | 'self' | 'total' | 'left' | 'right' | 'change';
 
 /** The change of a function's share of its side, in percentage points. */
-export function change(row: FunctionRow, leftTicks: number, rightTicks: number, by: 'self' | 'total' = 'total'): number {
+export function change(
+  row: FunctionRow,
+  leftTicks: number,
+  rightTicks: number,
+  by: 'self' | 'total' = 'total',
+): number {
   const left = by === 'total' ? row.leftTotal : row.leftSelf;
   const right = by === 'total' ? row.rightTotal : row.rightSelf;
   return (rightTicks > 0 ? (right / rightTicks) * 100 : 0) - (leftTicks > 0 ? (left / leftTicks) * 100 : 0);
 }
 
-export function sortRows(rows: FunctionRow[], key: SortKey, descending: boolean, leftTicks = 0, rightTicks = 0): FunctionRow[] {
+export function sortRows(
+  rows: FunctionRow[],
+  key: SortKey,
+  descending: boolean,
+  leftTicks = 0,
+  rightTicks = 0,
+): FunctionRow[] {
   const value: (row: FunctionRow) => number = {
     name: () => 0,
     self: (row: FunctionRow) => row.self,
@@ -108,7 +119,9 @@ export function sortRows(rows: FunctionRow[], key: SortKey, descending: boolean,
   const byName = (a: FunctionRow, b: FunctionRow) => (a.label < b.label ? -1 : a.label > b.label ? 1 : 0);
   // As on the server, the other cost decides between equal ones.
   const other = (row: FunctionRow) => (key === 'self' ? row.total : key === 'total' ? row.self : 0);
-  return [...rows].sort((a, b) => (key === 'name' ? sign * byName(a, b) : sign * (value(a) - value(b) || other(a) - other(b)) || byName(a, b)));
+  return [...rows].sort((a, b) =>
+    key === 'name' ? sign * byName(a, b) : sign * (value(a) - value(b) || other(a) - other(b)) || byName(a, b),
+  );
 }
 
 /** The heaviest node of a function, -1 if it has none. */
@@ -116,6 +129,7 @@ export function heaviestNode(tree: FlameTree, label: string): number {
   const name = tree.names.indexOf(label);
   let heaviest = -1;
   if (name < 0) return heaviest;
-  for (let node = 1; node < tree.x.length; node++) if (tree.name[node] === name && (heaviest < 0 || tree.total[node] > tree.total[heaviest])) heaviest = node;
+  for (let node = 1; node < tree.x.length; node++)
+    if (tree.name[node] === name && (heaviest < 0 || tree.total[node] > tree.total[heaviest])) heaviest = node;
   return heaviest;
 }

@@ -80,7 +80,13 @@ export function levelAt(y: number, levels: number, view: Viewport): number {
 }
 
 /** Fills `out` with what is visible of `tree` when `span` is as wide as the viewport: that of `focus`, unless told otherwise. */
-export function layout(tree: FlameTree, focus: number, view: Viewport, out: Rectangles, { from, to }: Span = spanOf(tree, focus)): Rectangles {
+export function layout(
+  tree: FlameTree,
+  focus: number,
+  view: Viewport,
+  out: Rectangles,
+  { from, to }: Span = spanOf(tree, focus),
+): Rectangles {
   out.count = 0;
   const levels = rows(tree);
   if (!(to > from) || !(view.width > 0)) return out;
@@ -93,7 +99,16 @@ export function layout(tree: FlameTree, focus: number, view: Viewport, out: Rect
   return out;
 }
 
-function layoutLevel(tree: FlameTree, level: number, above: boolean, y: number, from: number, to: number, scale: number, out: Rectangles): void {
+function layoutLevel(
+  tree: FlameTree,
+  level: number,
+  above: boolean,
+  y: number,
+  from: number,
+  to: number,
+  scale: number,
+  out: Rectangles,
+): void {
   const { x, total } = tree;
   const first = tree.levelStart[level];
   const end = tree.levelStart[level + 1];
@@ -112,7 +127,13 @@ function layoutLevel(tree: FlameTree, level: number, above: boolean, y: number, 
     // Run together the narrow ones beside it, up to a few pixels; a gap of less than a pixel is none.
     let next = node + 1;
     let reach = right;
-    while (next < end && x[next] < to && total[next] * scale < NARROWEST && x[next] < left + RUN / scale && x[next] - reach < 1 / scale) {
+    while (
+      next < end &&
+      x[next] < to &&
+      total[next] * scale < NARROWEST &&
+      x[next] < left + RUN / scale &&
+      x[next] - reach < 1 / scale
+    ) {
       reach = x[next] + total[next];
       next++;
     }
@@ -122,7 +143,15 @@ function layoutLevel(tree: FlameTree, level: number, above: boolean, y: number, 
   }
 }
 
-function push(out: Rectangles, first: number, nodes: number, x: number, y: number, width: number, above: boolean): void {
+function push(
+  out: Rectangles,
+  first: number,
+  nodes: number,
+  x: number,
+  y: number,
+  width: number,
+  above: boolean,
+): void {
   if (out.count === out.node.length) grow(out);
   const at = out.count++;
   out.node[at] = nodes === 1 ? first : -1;
@@ -169,7 +198,12 @@ export function nodeAt(tree: FlameTree, { from, to }: Span, view: Viewport, px: 
 }
 
 /** Where a node lies in the viewport; null if it is not to be seen. */
-export function placeOf(tree: FlameTree, node: number, { from, to }: Span, view: Viewport): { x: number; y: number; width: number } | null {
+export function placeOf(
+  tree: FlameTree,
+  node: number,
+  { from, to }: Span,
+  view: Viewport,
+): { x: number; y: number; width: number } | null {
   const y = levelTop(tree.depth[node], rows(tree), view);
   const left = Math.max(tree.x[node], from);
   const right = Math.min(tree.x[node] + tree.total[node], to);

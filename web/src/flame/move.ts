@@ -13,7 +13,8 @@ export function move(tree: FlameTree, node: number, direction: Direction): numbe
     case 'in': {
       const [from, to] = childrenOf(tree, node);
       let heaviest = node;
-      for (let child = from; child < to; child++) if (heaviest === node || tree.total[child] > tree.total[heaviest]) heaviest = child;
+      for (let child = from; child < to; child++)
+        if (heaviest === node || tree.total[child] > tree.total[heaviest]) heaviest = child;
       return heaviest;
     }
     case 'left':

@@ -24,7 +24,15 @@ export function packageOf(name: string, files?: Files): string {
 
 /** Python's built-in modules have files such as `<frozen importlib._bootstrap>`. */
 function filePackage(file = ''): string | undefined {
-  return file.match(/^<frozen (\w+)/)?.[1] ?? scriptPackage(file.replace(/^\w+:\/\//, '').replaceAll('\\', '/').replaceAll(' ', '\u00a0'))?.replaceAll('\u00a0', ' ');
+  return (
+    file.match(/^<frozen (\w+)/)?.[1] ??
+    scriptPackage(
+      file
+        .replace(/^\w+:\/\//, '')
+        .replaceAll('\\', '/')
+        .replaceAll(' ', '\u00a0'),
+    )?.replaceAll('\u00a0', ' ')
+  );
 }
 
 /** Python, JavaScript, Ruby and PHP, whose names contain a file: `lib/json/decoder.py decode`, `run (app/main.py:7)`. */
@@ -67,7 +75,8 @@ function cppPath(signature: string): string {
   let [start, depth] = [0, 0];
   for (let at = 0; at < signature.length; at++) {
     const char = signature[at];
-    if (depth === 0 && (char === '(' || char === '{' || signature.endsWith('operator', at))) return signature.slice(start, at);
+    if (depth === 0 && (char === '(' || char === '{' || signature.endsWith('operator', at)))
+      return signature.slice(start, at);
     if (char === '<') depth++;
     else if (char === '>') depth = Math.max(0, depth - 1);
     else if (char === ' ' && depth === 0) start = at + 1;
@@ -78,7 +87,12 @@ function cppPath(signature: string): string {
 /** Go, the JVM and .NET: `net/http.(*conn).serve`, `java/util/HashMap.put`, `org.acme.Cart.add`. */
 function dotted(name: string): string {
   // A Java method can follow its return type.
-  const path = name.split(/[([<$]/, 1)[0].split(' ').filter((word) => /[./]/.test(word)).pop() ?? '';
+  const path =
+    name
+      .split(/[([<$]/, 1)[0]
+      .split(' ')
+      .filter((word) => /[./]/.test(word))
+      .pop() ?? '';
   const slash = path.lastIndexOf('/');
   if (slash < 0) return withoutFolder(path);
   const [folder, last] = [path.slice(0, slash), path.slice(slash + 1)];
@@ -91,7 +105,8 @@ function dotted(name: string): string {
 function withoutFolder(path: string): string {
   if (C_COPY.test(path)) return '';
   const parts = path.split('.');
-  const isGo = parts[0] === 'main' || parts[0] === 'runtime' || parts.some((part) => /^(?:func|gowrap|deferwrap)\d/.test(part));
+  const isGo =
+    parts[0] === 'main' || parts[0] === 'runtime' || parts.some((part) => /^(?:func|gowrap|deferwrap)\d/.test(part));
   const firstClass = parts.findIndex((part) => CAPITAL.test(part));
   // In .NET, namespaces are capitalised too, so only the position shows the class and the method.
   const count = isGo || firstClass < 0 ? 1 : firstClass || Math.max(1, parts.length - 2);

@@ -50,7 +50,8 @@ export function asRegex(query: string): { function: string } | { regex: string }
   if (text.length > 2 && text.startsWith('"') && text.endsWith('"')) return { function: text.slice(1, -1) };
   // Behind a package come a dot, a slash or colons, and the rest of the name.
   if (text.startsWith(PACKAGE)) return { regex: `${quoteRegex(text.slice(PACKAGE.length))}[./:].*` };
-  const inner = text.length > 2 && text.startsWith('/') && text.endsWith('/') ? `(?:${text.slice(1, -1)})` : quoteRegex(text);
+  const inner =
+    text.length > 2 && text.startsWith('/') && text.endsWith('/') ? `(?:${text.slice(1, -1)})` : quoteRegex(text);
   return { regex: `(?i).*${inner}.*` };
 }
 

@@ -56,7 +56,9 @@ export function svg(tree: FlameTree, options: SvgOptions): string {
     }
     const name = tree.names[tree.name[node]];
     const text = width > 28 ? fit(name, name.length * CHARACTER, width - 8) : '';
-    const label = text && `<text x="${round(shapes.x[i] + 4)}" y="${shapes.y[i] + TOP + 12.5}" fill="${colors.text}">${escape(text)}</text>`;
+    const label =
+      text &&
+      `<text x="${round(shapes.x[i] + 4)}" y="${shapes.y[i] + TOP + 12.5}" fill="${colors.text}">${escape(text)}</text>`;
     parts.push(`<g><title>${escape(options.describe(node))}</title>${bar}${label}</g>`);
   }
   parts.push('</svg>');
@@ -68,12 +70,14 @@ function round(value: number): number {
 }
 
 export function escape(text: string): string {
-  return text
-    // eslint-disable-next-line no-control-regex -- XML cannot hold these characters
-    .replace(/[\u0000-\u0008\u000b\u000c\u000e-\u001f\ufffe\uffff]/g, '')
-    .replace(/[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/g, '\ufffd')
-    .replaceAll('&', '&amp;')
-    .replaceAll('<', '&lt;')
-    .replaceAll('>', '&gt;')
-    .replaceAll('"', '&quot;');
+  return (
+    text
+      // eslint-disable-next-line no-control-regex -- XML cannot hold these characters
+      .replace(/[\u0000-\u0008\u000b\u000c\u000e-\u001f\ufffe\uffff]/g, '')
+      .replace(/[\ud800-\udbff](?![\udc00-\udfff])|(?<![\ud800-\udbff])[\udc00-\udfff]/g, '\ufffd')
+      .replaceAll('&', '&amp;')
+      .replaceAll('<', '&lt;')
+      .replaceAll('>', '&gt;')
+      .replaceAll('"', '&quot;')
+  );
 }

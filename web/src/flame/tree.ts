@@ -18,7 +18,11 @@ export interface Sides {
 }
 
 /** What values of the left and of the right side are parts of, where they are compared. */
-export function wholes({ leftTicks, rightTicks, byShare }: Pick<Sides, 'leftTicks' | 'rightTicks' | 'byShare'>): [number, number] {
+export function wholes({
+  leftTicks,
+  rightTicks,
+  byShare,
+}: Pick<Sides, 'leftTicks' | 'rightTicks' | 'byShare'>): [number, number] {
   const most = Math.max(leftTicks, rightTicks);
   return byShare ? [leftTicks, rightTicks] : [most, most];
 }
@@ -87,7 +91,15 @@ export function allocate(names: string[], levelSizes: number[], diff: boolean): 
     parent: new Int32Array(count).fill(-1),
     depth,
     sides: diff
-      ? { leftTotal: numbers(), leftSelf: numbers(), rightTotal: numbers(), rightSelf: numbers(), leftTicks: 0, rightTicks: 0, byShare: true }
+      ? {
+          leftTotal: numbers(),
+          leftSelf: numbers(),
+          rightTotal: numbers(),
+          rightSelf: numbers(),
+          leftTicks: 0,
+          rightTicks: 0,
+          byShare: true,
+        }
       : null,
   };
 }
@@ -95,7 +107,11 @@ export function allocate(names: string[], levelSizes: number[], diff: boolean): 
 /** Levels of four numbers a node: offset from the end of the bar before, total, self, name. */
 export function fromLevels(graph: WireFlameGraph): FlameTree {
   const levels = graph.levels ?? [];
-  const tree = allocate(graph.names ?? [], levels.map((level) => Math.floor((level.values?.length ?? 0) / 4)), false);
+  const tree = allocate(
+    graph.names ?? [],
+    levels.map((level) => Math.floor((level.values?.length ?? 0) / 4)),
+    false,
+  );
   let node = 0;
   for (const level of levels) {
     const values = level.values ?? [];
@@ -120,7 +136,11 @@ export function fromLevels(graph: WireFlameGraph): FlameTree {
  */
 export function fromDiffLevels(graph: WireFlameGraph): FlameTree {
   const levels = graph.levels ?? [];
-  const tree = allocate(graph.names ?? [], levels.map((level) => Math.floor((level.values?.length ?? 0) / 7)), true);
+  const tree = allocate(
+    graph.names ?? [],
+    levels.map((level) => Math.floor((level.values?.length ?? 0) / 7)),
+    true,
+  );
   const sides = tree.sides!;
   sides.leftTicks = Number(graph.leftTicks ?? 0);
   sides.rightTicks = Number(graph.rightTicks ?? 0);
@@ -145,7 +165,11 @@ export function fromDiffLevels(graph: WireFlameGraph): FlameTree {
   }
   // The sum of both sides is exact in integers, so parents are found in it; shares come after.
   const sum = sides.leftTotal.map((value, i) => value + sides.rightTotal[i]);
-  findParents(tree, leftX.map((value, i) => value + rightX[i]), sum);
+  findParents(
+    tree,
+    leftX.map((value, i) => value + rightX[i]),
+    sum,
+  );
   placeShares(tree);
   return tree;
 }
@@ -157,7 +181,8 @@ export const SHARE_UNIT = 1_000_000;
 export function placeShares(tree: FlameTree): void {
   const sides = tree.sides!;
   const both = (sides.leftTicks > 0 ? 1 : 0) + (sides.rightTicks > 0 ? 1 : 0);
-  const unitOf = (ticks: number) => (!sides.byShare ? SHARE_UNIT / (sides.leftTicks + sides.rightTicks || 1) : ticks > 0 ? SHARE_UNIT / ticks / both : 0);
+  const unitOf = (ticks: number) =>
+    !sides.byShare ? SHARE_UNIT / (sides.leftTicks + sides.rightTicks || 1) : ticks > 0 ? SHARE_UNIT / ticks / both : 0;
   const [leftUnit, rightUnit] = [unitOf(sides.leftTicks), unitOf(sides.rightTicks)];
   for (let node = 0; node < tree.x.length; node++) {
     tree.total[node] = sides.leftTotal[node] * leftUnit + sides.rightTotal[node] * rightUnit;
@@ -240,7 +265,9 @@ export function pathOf(tree: FlameTree, node: number): number[] {
 
 /** Names from the root's child down to `node`: the call site as the API takes it. */
 export function callSite(tree: FlameTree, node: number): string[] {
-  return pathOf(tree, node).slice(1).map((at) => tree.names[tree.name[at]]);
+  return pathOf(tree, node)
+    .slice(1)
+    .map((at) => tree.names[tree.name[at]]);
 }
 
 /** First and one past the last child of `node`; equal if there are none. */
@@ -298,6 +325,7 @@ export function findKey(tree: FlameTree, key: string): number {
   const [depth, hash] = key.split('.').map((part) => Number.parseInt(part, 36));
   if (!(depth >= 0) || depth + 1 >= tree.levelStart.length) return -1;
   const keys = pathKeys(tree);
-  for (let node = tree.levelStart[depth]; node < tree.levelStart[depth + 1]; node++) if (keys[node] === hash) return node;
+  for (let node = tree.levelStart[depth]; node < tree.levelStart[depth + 1]; node++)
+    if (keys[node] === hash) return node;
   return -1;
 }

@@ -2,7 +2,17 @@
 
 import { useState, type ReactNode } from 'react';
 import { refusalOf, SIGN_IN_NEEDED, TOKEN_NEEDED } from '../data/api';
-import { isKept, person, recentTenants, rememberTenant, setToken, signIn, signOut, tenantProblem, useToken } from '../data/auth';
+import {
+  isKept,
+  person,
+  recentTenants,
+  rememberTenant,
+  setToken,
+  signIn,
+  signOut,
+  tenantProblem,
+  useToken,
+} from '../data/auth';
 import { usePage } from '../data/state';
 import { OF_SERVICE } from '../data/url';
 import { Icon } from './icons';
@@ -59,7 +69,16 @@ function AccessForm({ close }: { close: () => void }) {
     >
       <label className="form-column">
         Tenant
-        <input className="input" name="tenant" value={tenant} placeholder="none" spellCheck={false} autoFocus autoCapitalize="off" onChange={(event) => setTenant(event.target.value)} />
+        <input
+          className="input"
+          name="tenant"
+          value={tenant}
+          placeholder="none"
+          spellCheck={false}
+          autoFocus
+          autoCapitalize="off"
+          onChange={(event) => setTenant(event.target.value)}
+        />
       </label>
       {problem ? (
         <p className="problem" role="alert">
@@ -79,7 +98,15 @@ function AccessForm({ close }: { close: () => void }) {
       )}
       <label className="form-column">
         Token
-        <input className="input" type="password" name="token" value={entered} placeholder={token ? 'one is set' : 'only if the server requires one'} autoComplete="off" onChange={(event) => setEntered(event.target.value)} />
+        <input
+          className="input"
+          type="password"
+          name="token"
+          value={entered}
+          placeholder={token ? 'one is set' : 'only if the server requires one'}
+          autoComplete="off"
+          onChange={(event) => setEntered(event.target.value)}
+        />
       </label>
       <label className="form-row">
         <span>Keep the token in this browser</span>

@@ -9,19 +9,29 @@ const DAY_MS = 8.64e7;
 /** A value on an axis, with its unit and without trailing zeros: `0.5 cores`, `4 MiB/s`. */
 export function axisValue(value: number, unit: string): string {
   if (value === 0) return '0';
-  return formatValue(value, unit).replace(/(\.\d*?)0+(?!\d)/, '$1').replace(/\.(?!\d)/, '').replace(/^1 cores$/, '1 core');
+  return formatValue(value, unit)
+    .replace(/(\.\d*?)0+(?!\d)/, '$1')
+    .replace(/\.(?!\d)/, '')
+    .replace(/^1 cores$/, '1 core');
 }
 
 /** What an axis of plain numbers counts, such as `goroutines` or `objects/s`; '' if its values carry their unit. */
 export function axisCaption(unit: string, typeId: string): string {
   if (unit !== 'count' && unit !== 'count/s') return '';
-  const name = parseType(typeId).sampleType.replace(/^.*_objects$/, 'objects').replace(/^(goroutine|sample|thread)$/, '$1s').replaceAll('_', ' ') || 'count';
+  const name =
+    parseType(typeId)
+      .sampleType.replace(/^.*_objects$/, 'objects')
+      .replace(/^(goroutine|sample|thread)$/, '$1s')
+      .replaceAll('_', ' ') || 'count';
   return unit === 'count' ? name : `${name}/s`;
 }
 
 /** Times on an axis, with their date, and over days with their weekday, where it is not clear from what stands before. */
 export function axisTimes(times: readonly number[], range: Instants, now = Date.now()): string[] {
-  const several = range.end - range.start > DAY_MS || localDate(range.start) !== localDate(range.end) || localDate(range.end) !== localDate(now);
+  const several =
+    range.end - range.start > DAY_MS ||
+    localDate(range.start) !== localDate(range.end) ||
+    localDate(range.end) !== localDate(now);
   const seconds = times.length > 1 && times[1] - times[0] < 6e4;
   return times.map((time, i) => {
     const day = localDate(time);

@@ -32,11 +32,29 @@ function place({ nodes, edges }: Calls, whole: number, unit: string) {
     const title = name.length > NAME_MAX ? `…${name.slice(-NAME_MAX)}` : name;
     const costs = `${row.self > 0 ? format(row.self) : '0'} of ${format(row.total)} (${formatShare(row.total, whole)})`;
     const font = FONT_MIN + (FONT_MAX - FONT_MIN) * Math.sqrt(row.self / most);
-    return { ...row, title, costs, font, x: 0, y: 0, width: LETTER * Math.max(font * title.length, FONT_MIN * costs.length) + 2 * PADDING, height: LINE * (font + FONT_MIN) + PADDING };
+    return {
+      ...row,
+      title,
+      costs,
+      font,
+      x: 0,
+      y: 0,
+      width: LETTER * Math.max(font * title.length, FONT_MIN * costs.length) + 2 * PADDING,
+      height: LINE * (font + FONT_MIN) + PADDING,
+    };
   });
   const arrows = edges.map((edge) => {
     const text = format(edge.value);
-    return { ...edge, text, x: 0, y: 0, points: [] as Point[], width: LETTER * FONT_MIN * text.length, height: FONT_MIN, weight: 1 + Math.round((20 * edge.value) / whole) };
+    return {
+      ...edge,
+      text,
+      x: 0,
+      y: 0,
+      points: [] as Point[],
+      width: LETTER * FONT_MIN * text.length,
+      height: FONT_MIN,
+      weight: 1 + Math.round((20 * edge.value) / whole),
+    };
   });
   // The library writes the places into these objects. It gets numbers as ids, because a function can have any name.
   const ids = new Map(boxes.map(({ label }, i) => [label, String(i)]));
@@ -73,32 +91,62 @@ export function CallGraph({ tree, unit, search, marked, mark }: Props) {
   const scroller = useRef<HTMLDivElement>(null);
   const head = useId();
   // It opens on the marked function, or else where the costliest path ends or divides.
-  const centre = boxes.find(({ label }) => label === marked) ?? boxes.filter(({ total }) => total >= whole / 2).sort((a, b) => b.y - a.y)[0] ?? boxes[0];
+  const centre =
+    boxes.find(({ label }) => label === marked) ??
+    boxes.filter(({ total }) => total >= whole / 2).sort((a, b) => b.y - a.y)[0] ??
+    boxes[0];
   useLayoutEffect(() => {
     const element = scroller.current;
-    if (element && centre) element.scrollTo(centre.x * zoom - element.clientWidth / 2, centre.y * zoom - element.clientHeight / 2);
+    if (element && centre)
+      element.scrollTo(centre.x * zoom - element.clientWidth / 2, centre.y * zoom - element.clientHeight / 2);
   }, [centre, zoom]);
-  const fit = () => scroller.current && setZoom(Math.min(1, scroller.current.clientWidth / width, scroller.current.clientHeight / height));
+  const fit = () =>
+    scroller.current &&
+    setZoom(Math.min(1, scroller.current.clientWidth / width, scroller.current.clientHeight / height));
   const matches = matcher(search);
   const heat = (value: number) => ({ '--heat': Math.sqrt(value / whole) }) as CSSProperties;
   return (
     <>
       <div className="call-graph-head">
-        <p className="hint">{formatCount(boxes.length)} of {formatCount(calls.found)} functions, with own and total cost{unit === 'cores' && ' in cores'}. Dashed calls lead through others.</p>
-        <button type="button" className="button small" aria-label="Zoom out" onClick={() => setZoom(zoom / ZOOM_STEP)}>−</button>
-        <button type="button" className="button small" aria-label="Zoom in" onClick={() => setZoom(zoom * ZOOM_STEP)}>+</button>
-        <button type="button" className="button small" onClick={fit}>Fit</button>
+        <p className="hint">
+          {formatCount(boxes.length)} of {formatCount(calls.found)} functions, with own and total cost
+          {unit === 'cores' && ' in cores'}. Dashed calls lead through others.
+        </p>
+        <button type="button" className="button small" aria-label="Zoom out" onClick={() => setZoom(zoom / ZOOM_STEP)}>
+          −
+        </button>
+        <button type="button" className="button small" aria-label="Zoom in" onClick={() => setZoom(zoom * ZOOM_STEP)}>
+          +
+        </button>
+        <button type="button" className="button small" onClick={fit}>
+          Fit
+        </button>
       </div>
       <div className="call-graph" ref={scroller} role="region" aria-label="Call graph" tabIndex={0}>
         <svg viewBox={`0 0 ${width} ${height}`} width={width * zoom} height={height * zoom} fontSize={FONT_MIN}>
-          <marker id={head} markerUnits="userSpaceOnUse" markerWidth="10" markerHeight="10" refX="9" refY="5" orient="auto">
+          <marker
+            id={head}
+            markerUnits="userSpaceOnUse"
+            markerWidth="10"
+            markerHeight="10"
+            refX="9"
+            refY="5"
+            orient="auto"
+          >
             <path d="M0 0L10 5L0 10Z" />
           </marker>
           {arrows.map(({ caller, callee, value, isIndirect, points, text, x, y }, i) => (
             <g key={i} className="call" style={heat(value)}>
               <title>{`${caller} → ${callee}: ${text}`}</title>
-              <path d={curve(points)} strokeWidth={1 + (4 * value) / whole} strokeDasharray={isIndirect ? '4 4' : undefined} markerEnd={`url(#${head})`} />
-              <text x={x} y={y + FONT_MIN / 3}>{text}</text>
+              <path
+                d={curve(points)}
+                strokeWidth={1 + (4 * value) / whole}
+                strokeDasharray={isIndirect ? '4 4' : undefined}
+                markerEnd={`url(#${head})`}
+              />
+              <text x={x} y={y + FONT_MIN / 3}>
+                {text}
+              </text>
             </g>
           ))}
           {boxes.map((box) => (
@@ -114,7 +162,9 @@ export function CallGraph({ tree, unit, search, marked, mark }: Props) {
             >
               <title>{`${box.label}: ${box.costs}`}</title>
               <rect x={-box.width / 2} width={box.width} height={box.height} rx={4} />
-              <text y={PADDING / 2 + box.font} fontSize={box.font}>{box.title}</text>
+              <text y={PADDING / 2 + box.font} fontSize={box.font}>
+                {box.title}
+              </text>
               <text y={box.height - PADDING}>{box.costs}</text>
             </g>
           ))}

@@ -41,21 +41,39 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
     body.current?.querySelectorAll('button')[next]?.focus();
   };
   const head = (key: ChangeKey, text: string, title: string) => (
-    <div role="columnheader" className={`cell ${key}`} aria-sort={sort === key ? (ascending ? 'ascending' : 'descending') : 'none'}>
-      <button type="button" title={title} onClick={() => setSort(key, sort === key ? !ascending : key === 'name' || key === 'p')}>
+    <div
+      role="columnheader"
+      className={`cell ${key}`}
+      aria-sort={sort === key ? (ascending ? 'ascending' : 'descending') : 'none'}
+    >
+      <button
+        type="button"
+        title={title}
+        onClick={() => setSort(key, sort === key ? !ascending : key === 'name' || key === 'p')}
+      >
         {text}
-        <span className="sort" aria-hidden="true">{sort === key ? (ascending ? '↑' : '↓') : ''}</span>
+        <span className="sort" aria-hidden="true">
+          {sort === key ? (ascending ? '↑' : '↓') : ''}
+        </span>
       </button>
     </div>
   );
   return (
     <div className="changes" role="table" aria-label="Functions that changed" aria-rowcount={sorted.length + 1}>
       <div className="changes-head" role="row">
-        {head('name', columnName(largest, unit) ? `Function, in ${columnName(largest, unit)}` : 'Function', 'Sort by name')}
+        {head(
+          'name',
+          columnName(largest, unit) ? `Function, in ${columnName(largest, unit)}` : 'Function',
+          'Sort by name',
+        )}
         {head('left', 'Before', 'What it costs in the baseline')}
         {head('right', 'After', 'What it costs in the comparison, for the same work')}
         {head('change', 'Change', 'Change of its cost for the same work, and relative to its cost in the baseline')}
-        <div role="columnheader" className="cell plot" title={`The change with its ${sure} % confidence interval, in percent of the baseline’s total`}>
+        <div
+          role="columnheader"
+          className="cell plot"
+          title={`The change with its ${sure} % confidence interval, in percent of the baseline’s total`}
+        >
           <span className="sr-only">{sure} % interval</span>
           {scale.ticks.map((tick) => (
             <span key={tick} className="tick" style={{ left: `${scale.x(tick)}%` }} aria-hidden="true">
@@ -63,13 +81,24 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
             </span>
           ))}
         </div>
-        {head('p', 'p', 'Probability that chance alone causes such a change, corrected for the number of tested functions')}
+        {head(
+          'p',
+          'p',
+          'Probability that chance alone causes such a change, corrected for the number of tested functions',
+        )}
       </div>
       <div
         role="rowgroup"
         ref={body}
         onKeyDown={(event) => {
-          const steps: Record<string, number> = { ArrowDown: 1, ArrowUp: -1, PageDown: 10, PageUp: -10, Home: -sorted.length, End: sorted.length };
+          const steps: Record<string, number> = {
+            ArrowDown: 1,
+            ArrowUp: -1,
+            PageDown: 10,
+            PageUp: -10,
+            Home: -sorted.length,
+            End: sorted.length,
+          };
           if (!(event.key in steps)) return;
           event.preventDefault();
           event.stopPropagation();
@@ -77,20 +106,42 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
         }}
       >
         {sorted.map((row, i) => (
-          <div key={row.name} role="row" className={row.name === marked ? 'changes-row marked' : 'changes-row'} onClick={() => { setActive(i); choose(row.name); }}>
+          <div
+            key={row.name}
+            role="row"
+            className={row.name === marked ? 'changes-row marked' : 'changes-row'}
+            onClick={() => {
+              setActive(i);
+              choose(row.name);
+            }}
+          >
             <div role="cell" className="cell name">
-              <button type="button" className="link plain" tabIndex={i === reachable ? 0 : -1} title={row.name} aria-label={`${row.name}: show it in the flame graph`} aria-pressed={row.name === marked} onFocus={() => setActive(i)}>
+              <button
+                type="button"
+                className="link plain"
+                tabIndex={i === reachable ? 0 : -1}
+                title={row.name}
+                aria-label={`${row.name}: show it in the flame graph`}
+                aria-pressed={row.name === marked}
+                onFocus={() => setActive(i)}
+              >
                 <Name of={row.name} />
               </button>
             </div>
-            <div role="cell" className="cell left">{format(row.before)}</div>
-            <div role="cell" className="cell right">{format(row.after)}</div>
+            <div role="cell" className="cell left">
+              {format(row.before)}
+            </div>
+            <div role="cell" className="cell right">
+              {format(row.after)}
+            </div>
             <div role="cell" className={`cell change ${row.change > 0 ? 'more' : 'less'}`}>
               {`${row.change > 0 ? '+' : '−'}${format(Math.abs(row.change))}`}{' '}
               <span className="relative">{formatRelative(row.relative)}</span>
             </div>
             <Interval row={row} x={scale.x} />
-            <div role="cell" className="cell p">{formatChance(row.p)}</div>
+            <div role="cell" className="cell p">
+              {formatChance(row.p)}
+            </div>
           </div>
         ))}
       </div>
@@ -101,7 +152,11 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
 function Interval({ row, x }: { row: FunctionChange; x: (change: number) => number }) {
   const text = `${formatChange(row.low * 100)} to ${formatChange(row.high * 100)}`;
   return (
-    <div role="cell" className={`cell plot ${row.change > 0 ? 'more' : 'less'}`} title={`${text} % of the baseline’s total`}>
+    <div
+      role="cell"
+      className={`cell plot ${row.change > 0 ? 'more' : 'less'}`}
+      title={`${text} % of the baseline’s total`}
+    >
       <span className="sr-only">{text}</span>
       <i className="zero" style={{ left: `${x(0)}%` }} aria-hidden="true" />
       <i className="interval" style={{ left: `${x(row.low)}%`, right: `${100 - x(row.high)}%` }} aria-hidden="true" />
@@ -118,7 +173,8 @@ export function formatRelative(relative: number | null): string {
 }
 
 /** Percent of the baseline's total on the axis: `+2%`, `−0.5%`, `0`. */
-const formatTick = (change: number) => (change === 0 ? '0' : `${change < 0 ? '−' : '+'}${Number(Math.abs(change * 100).toPrecision(3))}%`);
+const formatTick = (change: number) =>
+  change === 0 ? '0' : `${change < 0 ? '−' : '+'}${Number(Math.abs(change * 100).toPrecision(3))}%`;
 
 export interface Scale {
   /** The place of a change, in percent of the width. */
@@ -147,8 +203,18 @@ function niceStep(least: number): number {
 /** Changes by their size, whichever way they go, unless they are to ascend: then from the largest decrease to the largest increase. */
 export function sortChanges(rows: FunctionChange[], key: ChangeKey, ascending: boolean): FunctionChange[] {
   const size = (row: FunctionChange) => (ascending ? row.change : Math.abs(row.change));
-  const value = { name: () => 0, left: (row: FunctionChange) => row.before, right: (row: FunctionChange) => row.after, change: size, p: (row: FunctionChange) => row.p }[key];
+  const value = {
+    name: () => 0,
+    left: (row: FunctionChange) => row.before,
+    right: (row: FunctionChange) => row.after,
+    change: size,
+    p: (row: FunctionChange) => row.p,
+  }[key];
   const sign = ascending ? 1 : -1;
   const byName = (a: FunctionChange, b: FunctionChange) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
-  return [...rows].sort((a, b) => (key === 'name' ? sign * byName(a, b) : sign * (value(a) - value(b)) || Math.abs(b.change) - Math.abs(a.change) || byName(a, b)));
+  return [...rows].sort((a, b) =>
+    key === 'name'
+      ? sign * byName(a, b)
+      : sign * (value(a) - value(b)) || Math.abs(b.change) - Math.abs(a.change) || byName(a, b),
+  );
 }

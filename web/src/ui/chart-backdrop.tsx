@@ -105,11 +105,17 @@ export function drawEarlier(plot: uPlot, { times, values }: EarlierLine, theme: 
 }
 
 /** The value of the step that holds `time`. */
-export const earlierValueAt = ({ times, values, stepMs }: EarlierLine, time: number): number | null => values[Math.round((time - times[0]) / stepMs)] ?? null;
+export const earlierValueAt = ({ times, values, stepMs }: EarlierLine, time: number): number | null =>
+  values[Math.round((time - times[0]) / stepMs)] ?? null;
 
 export function BackdropLegend({ earlier, versions, isLoading }: Backdrop) {
   const releases = versions?.releases ?? [];
-  const listed = versions ? releases.slice(-LISTED_MAX).map((release) => `${releaseNamer(versions)(release)} at ${dateTime(release.first).slice(0, 16)}`).join(', ') : '';
+  const listed = versions
+    ? releases
+        .slice(-LISTED_MAX)
+        .map((release) => `${releaseNamer(versions)(release)} at ${dateTime(release.first).slice(0, 16)}`)
+        .join(', ')
+    : '';
   return (
     <p className="chart-legend" aria-busy={isLoading}>
       {earlier && (
@@ -118,7 +124,9 @@ export function BackdropLegend({ earlier, versions, isLoading }: Backdrop) {
         </span>
       )}
       {releases.length > 0 && (
-        <span title={`First profiles with a new value of the label ${versions?.label}: ${releases.length > LISTED_MAX ? '…, ' : ''}${listed}`}>
+        <span
+          title={`First profiles with a new value of the label ${versions?.label}: ${releases.length > LISTED_MAX ? '…, ' : ''}${listed}`}
+        >
           <i className="release" /> {releases.length === 1 ? 'release' : `${formatCount(releases.length)} releases`}
           <span className="sr-only">: {listed}</span>
         </span>

@@ -11,7 +11,17 @@ export interface ExportItem {
 
 export function ExportMenu({ items, fail }: { items: ExportItem[]; fail: (message: string) => void }) {
   return (
-    <Popover label="Export" align="right" className="button quiet" button={<><Icon name="download" /><span className="wide">Export</span></>}>
+    <Popover
+      label="Export"
+      align="right"
+      className="button quiet"
+      button={
+        <>
+          <Icon name="download" />
+          <span className="wide">Export</span>
+        </>
+      }
+    >
       {(close) => (
         <div className="choices">
           {items.map((item) => (

@@ -11,10 +11,21 @@ import { shortName } from '../flame/draw';
 const KINDS = { regression: 'Regression', leak: 'Leak', outlier: 'Outlier', advice: 'Advice' };
 
 /** `20:45` today, and with its date on other days. */
-export const momentText = (time: number, now: number): string => `${localDate(time) === localDate(now) ? '' : `${localDate(time)} `}${localTime(time, 1e12)}`;
+export const momentText = (time: number, now: number): string =>
+  `${localDate(time) === localDate(now) ? '' : `${localDate(time)} `}${localTime(time, 1e12)}`;
 
 /** A real link, so that it can be copied or opened in a new tab. */
-export function StateLink({ to, className = 'finding-link', label, children }: { to: State; className?: string; label?: string; children?: ReactNode }) {
+export function StateLink({
+  to,
+  className = 'finding-link',
+  label,
+  children,
+}: {
+  to: State;
+  className?: string;
+  label?: string;
+  children?: ReactNode;
+}) {
   const { update } = usePage();
   const follow = (event: MouseEvent) => {
     if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
@@ -54,10 +65,16 @@ export function FindingRow({ finding, isEvidence = false }: { finding: Finding; 
       },
       (error: unknown) => notify(`Not ${isDismissed ? 'restored' : 'dismissed'}: ${messageOf(error)}`),
     );
-  const end = finding.state === 'resolved' && finding.resolved_ms ? `, resolved ${momentText(finding.resolved_ms, now)}` : isDismissed ? ', dismissed' : '';
+  const end =
+    finding.state === 'resolved' && finding.resolved_ms
+      ? `, resolved ${momentText(finding.resolved_ms, now)}`
+      : isDismissed
+        ? ', dismissed'
+        : '';
   const text = (
     <>
-      {finding.tenant && `${finding.tenant}: `}<b>{title}</b> <Sentence text={summary} name={finding.function} />
+      {finding.tenant && `${finding.tenant}: `}
+      <b>{title}</b> <Sentence text={summary} name={finding.function} />
     </>
   );
   return (
@@ -69,11 +86,19 @@ export function FindingRow({ finding, isEvidence = false }: { finding: Finding; 
         {isEvidence && others.length > 0 && <p className="muted">Also: {others.map(shortName).join(', ')}</p>}
         {isEvidence && remedy && <p>{remedy}</p>}
       </div>
-      <span className="finding-time muted">since {momentText(finding.since_ms, now)}{end}</span>
+      <span className="finding-time muted">
+        since {momentText(finding.since_ms, now)}
+        {end}
+      </span>
       <span className="finding-cost">{finding.cost_text}</span>
       <span className="finding-action">
         {finding.state !== 'resolved' && (
-          <button type="button" className="button quiet" aria-label={`${isDismissed ? 'Restore' : 'Dismiss'}: ${kind} of ${title}`} onClick={() => void toggle()}>
+          <button
+            type="button"
+            className="button quiet"
+            aria-label={`${isDismissed ? 'Restore' : 'Dismiss'}: ${kind} of ${title}`}
+            onClick={() => void toggle()}
+          >
             {isDismissed ? 'Restore' : 'Dismiss'}
           </button>
         )}

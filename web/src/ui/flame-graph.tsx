@@ -1,11 +1,32 @@
 // The flame graph on two canvases: the bars, and above them what follows the pointer. React knows data, focus and selection; pointer
 // moves, zooming and scrolling draw without it, once a frame.
 
-import { useCallback, useEffect, useId, useImperativeHandle, useLayoutEffect, useMemo, useRef, useState, type PointerEvent, type Ref } from 'react';
+import {
+  useCallback,
+  useEffect,
+  useId,
+  useImperativeHandle,
+  useLayoutEffect,
+  useMemo,
+  useRef,
+  useState,
+  type PointerEvent,
+  type Ref,
+} from 'react';
 import { diffBuckets, diffPalette, nameBuckets, palette, type ColorBy, type Theme } from '../flame/color';
 import { draw, drawOver, type Look } from '../flame/draw';
 import { isFold } from '../flame/fold';
-import { fullHeight, layout, levelTop, nodeAt, placeOf, rectangles, rows, type Orientation, type Viewport } from '../flame/layout';
+import {
+  fullHeight,
+  layout,
+  levelTop,
+  nodeAt,
+  placeOf,
+  rectangles,
+  rows,
+  type Orientation,
+  type Viewport,
+} from '../flame/layout';
 import { move, type Direction } from '../flame/move';
 import type { Found } from '../flame/search';
 import type { FlameTree } from '../flame/tree';
@@ -71,7 +92,28 @@ interface Menu {
 const still = () => matchMedia('(prefers-reduced-motion: reduce)').matches;
 
 export function FlameGraph(props: Props) {
-  const { tree, unit, label, theme, orientation, colorBy, found, zoom, setZoom, part = '', setPart, marked, onSandwich, onSearch, onCallSite, onElsewhere, actionsOf, places, onSource, ref } = props;
+  const {
+    tree,
+    unit,
+    label,
+    theme,
+    orientation,
+    colorBy,
+    found,
+    zoom,
+    setZoom,
+    part = '',
+    setPart,
+    marked,
+    onSandwich,
+    onSearch,
+    onCallSite,
+    onElsewhere,
+    actionsOf,
+    places,
+    onSource,
+    ref,
+  } = props;
   const scroller = useRef<HTMLDivElement>(null);
   const canvas = useRef<HTMLCanvasElement>(null);
   const over = useRef<HTMLCanvasElement>(null);
@@ -99,7 +141,13 @@ export function FlameGraph(props: Props) {
   const wanted = useMemo(() => parseSpan(part, whole) ?? spanOf(tree, zoom), [part, whole, tree, zoom]);
 
   const view = useCallback(
-    (): Viewport => ({ width: size.width, height: size.height, scroll: scroller.current?.scrollTop ?? 0, rowHeight: ROW_HEIGHT, orientation }),
+    (): Viewport => ({
+      width: size.width,
+      height: size.height,
+      scroll: scroller.current?.scrollTop ?? 0,
+      rowHeight: ROW_HEIGHT,
+      orientation,
+    }),
     [size, orientation],
   );
 
@@ -215,7 +263,11 @@ export function FlameGraph(props: Props) {
     const element = scroller.current;
     if (!element) return;
     const wheel = (event: WheelEvent) => {
-      const sideways = event.shiftKey ? event.deltaY || event.deltaX : Math.abs(event.deltaX) > Math.abs(event.deltaY) ? event.deltaX : 0;
+      const sideways = event.shiftKey
+        ? event.deltaY || event.deltaX
+        : Math.abs(event.deltaX) > Math.abs(event.deltaY)
+          ? event.deltaX
+          : 0;
       const { span } = shown.current;
       if (event.ctrlKey || event.metaKey) {
         const box = element.getBoundingClientRect();
@@ -240,7 +292,13 @@ export function FlameGraph(props: Props) {
     const element = scroller.current;
     if (!element) return;
     const { clientHeight: height, scrollTop } = element;
-    const top = levelTop(tree.depth[node], rows(tree), { width: 0, height, scroll: 0, rowHeight: ROW_HEIGHT, orientation });
+    const top = levelTop(tree.depth[node], rows(tree), {
+      width: 0,
+      height,
+      scroll: 0,
+      rowHeight: ROW_HEIGHT,
+      orientation,
+    });
     if (top < scrollTop) element.scrollTop = top - height * rest;
     else if (top + ROW_HEIGHT > scrollTop + height) element.scrollTop = top + ROW_HEIGHT - height * (1 - rest);
   };
@@ -292,14 +350,24 @@ export function FlameGraph(props: Props) {
     go(spanOf(tree, node));
   };
   const zoomKey = (factor: number) => {
-    const place = selected >= 0 ? placeOf(tree, selected, shown.current.span, { ...view(), scroll: 0, height: Number.POSITIVE_INFINITY }) : null;
-    toPart(zoomAt(shown.current.span, whole, factor, place ? (place.x + place.width / 2) / Math.max(1, size.width) : 0.5));
+    const place =
+      selected >= 0
+        ? placeOf(tree, selected, shown.current.span, { ...view(), scroll: 0, height: Number.POSITIVE_INFINITY })
+        : null;
+    toPart(
+      zoomAt(shown.current.span, whole, factor, place ? (place.x + place.width / 2) / Math.max(1, size.width) : 0.5),
+    );
   };
 
   useImperativeHandle(ref, () => ({ canvas: () => canvas.current, focus: () => scroller.current?.focus() }), []);
   const ratio = typeof window === 'undefined' ? 1 : window.devicePixelRatio || 1;
   const height = fullHeight(tree, ROW_HEIGHT);
-  const layer = { width: Math.round(size.width * ratio), height: Math.round(size.height * ratio), style: { width: size.width, height: size.height }, 'aria-hidden': true } as const;
+  const layer = {
+    width: Math.round(size.width * ratio),
+    height: Math.round(size.height * ratio),
+    style: { width: size.width, height: size.height },
+    'aria-hidden': true,
+  } as const;
   return (
     <div className="flame">
       <div
@@ -314,7 +382,8 @@ export function FlameGraph(props: Props) {
         onPointerMove={(event) => {
           drag.handlers.onPointerMove(event);
           if (menu || event.pointerType === 'touch' || event.buttons) return;
-          if (quiet.current && Math.hypot(event.clientX - quiet.current.x, event.clientY - quiet.current.y) < QUIET_PX) return;
+          if (quiet.current && Math.hypot(event.clientX - quiet.current.x, event.clientY - quiet.current.y) < QUIET_PX)
+            return;
           quiet.current = null;
           const node = at(event);
           setHovered(node >= 0 ? { node, x: event.clientX, y: event.clientY } : null);
@@ -341,7 +410,8 @@ export function FlameGraph(props: Props) {
         }}
         onKeyDown={(event) => {
           if (event.ctrlKey || event.metaKey || event.altKey) return;
-          if (event.shiftKey && (event.key === 'ArrowLeft' || event.key === 'ArrowRight')) toPart(pan(shown.current.span, whole, event.key === 'ArrowLeft' ? -0.2 : 0.2));
+          if (event.shiftKey && (event.key === 'ArrowLeft' || event.key === 'ArrowRight'))
+            toPart(pan(shown.current.span, whole, event.key === 'ArrowLeft' ? -0.2 : 0.2));
           else if (event.key in keys) select(move(tree, current, keys[event.key]));
           else if (event.key === 'Home') select(0);
           else if (event.key === 'Enter' || event.key === ' ') focus(current);
@@ -369,7 +439,16 @@ export function FlameGraph(props: Props) {
       <p className="sr-only flame-selection" id={described} aria-live="polite">
         {selected >= 0 && selected < tree.x.length ? describeNode(tree, selected, unit) : ''}
       </p>
-      {hovered && hovered.node < tree.x.length && <Tooltip tree={tree} node={hovered.node} unit={unit} place={places?.get(name(hovered.node))} x={hovered.x} y={hovered.y} />}
+      {hovered && hovered.node < tree.x.length && (
+        <Tooltip
+          tree={tree}
+          node={hovered.node}
+          unit={unit}
+          place={places?.get(name(hovered.node))}
+          x={hovered.x}
+          y={hovered.y}
+        />
+      )}
       {menu && (
         <NodeMenu
           menu={menu}
@@ -413,13 +492,20 @@ export function FlameGraph(props: Props) {
 }
 
 interface Drag {
-  handlers: Record<'onPointerDown' | 'onPointerMove' | 'onPointerUp' | 'onPointerCancel', (event: PointerEvent<HTMLElement>) => void>;
+  handlers: Record<
+    'onPointerDown' | 'onPointerMove' | 'onPointerUp' | 'onPointerCancel',
+    (event: PointerEvent<HTMLElement>) => void
+  >;
   /** Whether the click that comes now ends a drag. */
   wasDrag: () => boolean;
 }
 
 /** A pressed pointer drags sideways (and up and down where the browser does not do it), two fingers pinch. */
-function useDrag(sideways: (by: number) => void, pinch: (factor: number, x: number) => void, upDown: (by: number) => void): Drag {
+function useDrag(
+  sideways: (by: number) => void,
+  pinch: (factor: number, x: number) => void,
+  upDown: (by: number) => void,
+): Drag {
   const pointers = useRef(new Map<number, { x: number; y: number }>());
   const moved = useRef(0);
   const end = (event: PointerEvent<HTMLElement>) => pointers.current.delete(event.pointerId);
@@ -448,7 +534,8 @@ function useDrag(sideways: (by: number) => void, pinch: (factor: number, x: numb
         } else {
           moved.current += Math.abs(now.x - before.x) + Math.abs(now.y - before.y);
           if (moved.current <= DRAG_PX) return;
-          if (!event.currentTarget.hasPointerCapture(event.pointerId)) event.currentTarget.setPointerCapture(event.pointerId);
+          if (!event.currentTarget.hasPointerCapture(event.pointerId))
+            event.currentTarget.setPointerCapture(event.pointerId);
           if (now.x !== before.x) sideways(now.x - before.x);
           if (event.pointerType === 'mouse' && now.y !== before.y) upDown(now.y - before.y);
         }
@@ -460,7 +547,15 @@ function useDrag(sideways: (by: number) => void, pinch: (factor: number, x: numb
   };
 }
 
-function NodeMenu({ menu, items, close }: { menu: Menu; items: { text: string; run: () => void }[]; close: () => void }) {
+function NodeMenu({
+  menu,
+  items,
+  close,
+}: {
+  menu: Menu;
+  items: { text: string; run: () => void }[];
+  close: () => void;
+}) {
   const root = useRef<HTMLDivElement>(null);
   useEffect(() => root.current?.querySelector('button')?.focus(), []);
   return (

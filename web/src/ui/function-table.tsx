@@ -50,7 +50,25 @@ const DOUBLE: { key: SortKey; text: string }[] = [
   { key: 'change', text: 'Change' },
 ];
 
-export function FunctionTable({ tree, root, all, heading, stale, unit, isReading, isPerProcess, isWide, search, sort, ascending, setSort, marked, places, choose, open }: Props) {
+export function FunctionTable({
+  tree,
+  root,
+  all,
+  heading,
+  stale,
+  unit,
+  isReading,
+  isPerProcess,
+  isWide,
+  search,
+  sort,
+  ascending,
+  setSort,
+  marked,
+  places,
+  choose,
+  open,
+}: Props) {
   const scroller = useRef<HTMLDivElement>(null);
   const sides = tree.sides;
   const confirmed = useMemo(() => confirmedChanges(tree), [tree]);
@@ -73,7 +91,13 @@ export function FunctionTable({ tree, root, all, heading, stale, unit, isReading
   const whole = tree.total[root] || 1;
   const showsYearly = isWide && all.some((row) => row.yearly);
   const priced = key === 'total' ? 'total' : 'self';
-  const format = useMemo(() => (isReading ? (value: number) => formatValue(value, unit) : columnFormat(sides ? Math.max(sides.leftTicks, sides.rightTicks) : whole, unit, !sides)), [isReading, sides, whole, unit]);
+  const format = useMemo(
+    () =>
+      isReading
+        ? (value: number) => formatValue(value, unit)
+        : columnFormat(sides ? Math.max(sides.leftTicks, sides.rightTicks) : whole, unit, !sides),
+    [isReading, sides, whole, unit],
+  );
   const go = (index: number) => {
     const next = Math.max(0, Math.min(rows.length - 1, index));
     setActive(next);
@@ -105,16 +129,35 @@ export function FunctionTable({ tree, root, all, heading, stale, unit, isReading
     >
       <div className="table-head" role="row" aria-rowindex={1}>
         {columns.map((column) => (
-          <div key={column.key} role="columnheader" aria-sort={key === column.key ? (ascending ? 'ascending' : 'descending') : 'none'} className={column.key === 'name' ? 'cell name' : 'cell number'}>
-            <button type="button" tabIndex={-1} onClick={() => setSort(column.key, key === column.key ? !ascending : column.key === 'name')}>
+          <div
+            key={column.key}
+            role="columnheader"
+            aria-sort={key === column.key ? (ascending ? 'ascending' : 'descending') : 'none'}
+            className={column.key === 'name' ? 'cell name' : 'cell number'}
+          >
+            <button
+              type="button"
+              tabIndex={-1}
+              onClick={() => setSort(column.key, key === column.key ? !ascending : column.key === 'name')}
+            >
               {column.key === 'name' ? heading : column.text}
-              {column.key === 'name' && sides && !sides.byShare && <span className="column-unit">in {columnName(Math.max(sides.leftTicks, sides.rightTicks), unit)}</span>}
-              {column.key === 'name' && !sides && (unit === 'cores' || isPerProcess) && <span className="column-unit">{isPerProcess ? 'per process' : 'in cores'}</span>}
-              <span className="sort" aria-hidden="true">{key === column.key ? (ascending ? '↑' : '↓') : ''}</span>
+              {column.key === 'name' && sides && !sides.byShare && (
+                <span className="column-unit">in {columnName(Math.max(sides.leftTicks, sides.rightTicks), unit)}</span>
+              )}
+              {column.key === 'name' && !sides && (unit === 'cores' || isPerProcess) && (
+                <span className="column-unit">{isPerProcess ? 'per process' : 'in cores'}</span>
+              )}
+              <span className="sort" aria-hidden="true">
+                {key === column.key ? (ascending ? '↑' : '↓') : ''}
+              </span>
             </button>
           </div>
         ))}
-        {showsYearly && <div role="columnheader" className="cell number yearly">{priced === 'self' ? 'Self' : 'Total'} per year</div>}
+        {showsYearly && (
+          <div role="columnheader" className="cell number yearly">
+            {priced === 'self' ? 'Self' : 'Total'} per year
+          </div>
+        )}
       </div>
       <div style={{ height, position: 'relative' }} role="rowgroup">
         <div style={{ transform: `translateY(${top}px)` }} role="presentation">
@@ -123,17 +166,40 @@ export function FunctionTable({ tree, root, all, heading, stale, unit, isReading
             const className = `table-row${index === active ? ' active' : ''}${row.label === marked ? ' marked' : ''}`;
             const place = places?.get(row.label);
             return (
-              <div key={row.label} role="row" aria-rowindex={index + 2} className={className} onClick={() => { setActive(index); choose(row); }} onDoubleClick={() => open(row)}>
-                <div role="cell" className="cell name" title={place ? `${row.label}\n${place.file}${place.line ? `:${place.line}` : ''}` : row.label}>
+              <div
+                key={row.label}
+                role="row"
+                aria-rowindex={index + 2}
+                className={className}
+                onClick={() => {
+                  setActive(index);
+                  choose(row);
+                }}
+                onDoubleClick={() => open(row)}
+              >
+                <div
+                  role="cell"
+                  className="cell name"
+                  title={place ? `${row.label}\n${place.file}${place.line ? `:${place.line}` : ''}` : row.label}
+                >
                   <Name of={row.label} file={place && fileLine(place)} />
                 </div>
                 {sides ? (
-                  <Compared row={row} wholes={[left, right]} format={sides.byShare ? null : format} confirmed={confirmed && (confirmed.get(row.label) ?? 0)} />
+                  <Compared
+                    row={row}
+                    wholes={[left, right]}
+                    format={sides.byShare ? null : format}
+                    confirmed={confirmed && (confirmed.get(row.label) ?? 0)}
+                  />
                 ) : (
                   <>
                     <Value value={row.self} whole={whole} text={format(row.self)} yearly={row.yearly?.self} />
                     <Value value={row.total} whole={whole} text={format(row.total)} yearly={row.yearly?.total} />
-                    {showsYearly && <div role="cell" className="cell number yearly">{row.yearly?.[priced]}</div>}
+                    {showsYearly && (
+                      <div role="cell" className="cell number yearly">
+                        {row.yearly?.[priced]}
+                      </div>
+                    )}
                   </>
                 )}
               </div>
@@ -185,11 +251,17 @@ function Compared({ row, wholes: [left, right], format, confirmed }: ComparedPro
   const by = row.rightTotal - row.leftTotal;
   return (
     <>
-      <div role="cell" className="cell number">{format ? format(row.leftTotal) : formatShare(row.leftTotal, left)}</div>
-      <div role="cell" className="cell number">{format ? format(row.rightTotal) : formatShare(row.rightTotal, right)}</div>
+      <div role="cell" className="cell number">
+        {format ? format(row.leftTotal) : formatShare(row.leftTotal, left)}
+      </div>
+      <div role="cell" className="cell number">
+        {format ? format(row.rightTotal) : formatShare(row.rightTotal, right)}
+      </div>
       <div role="cell" className={`cell number ${confirmed === null || confirmed * points > 0 ? tone : ''}`}>
         {format ? `${tone ? (by > 0 ? '+' : '−') : ''}${tone ? format(Math.abs(by)) : '0'}` : formatChange(points)}
-        {format && <span className="relative">{tone && formatRelative(row.leftTotal > 0 ? by / row.leftTotal : null)}</span>}
+        {format && (
+          <span className="relative">{tone && formatRelative(row.leftTotal > 0 ? by / row.leftTotal : null)}</span>
+        )}
       </div>
     </>
   );

@@ -8,11 +8,23 @@ export function GraphState<T>({ query, children }: { query: QueryState<T>; child
   const before = query.data !== undefined;
   const kept = before ? ' The previous result is still shown.' : '';
   const problem = query.error ? (
-    <Notice tone="error" title="The query failed" line={before} action={{ text: 'Try again', run: query.retry }}>{query.error}{kept}</Notice>
+    <Notice tone="error" title="The query failed" line={before} action={{ text: 'Try again', run: query.retry }}>
+      {query.error}
+      {kept}
+    </Notice>
   ) : query.cancelled ? (
-    <Notice title="Cancelled" line={before} action={{ text: 'Run again', run: query.retry }}>The query was stopped before it was answered.{kept}</Notice>
+    <Notice title="Cancelled" line={before} action={{ text: 'Run again', run: query.retry }}>
+      The query was stopped before it was answered.{kept}
+    </Notice>
   ) : null;
-  if (!before && query.loading) return <div className="skeleton" aria-hidden="true">{[96, 88, 71, 54, 32].map((width) => <i key={width} style={{ width: `${width}%` }} />)}</div>;
+  if (!before && query.loading)
+    return (
+      <div className="skeleton" aria-hidden="true">
+        {[96, 88, 71, 54, 32].map((width) => (
+          <i key={width} style={{ width: `${width}%` }} />
+        ))}
+      </div>
+    );
   return (
     <>
       {problem}

@@ -41,20 +41,26 @@ export function nextCell(slots: HeatSlot[], cell: Cell | null, key: string): Cel
   const rows = slots[0]?.counts.length ?? 0;
   if (!cell) {
     let best: Cell | null = null;
-    slots.forEach((slot, index) => slot.counts.forEach((count, row) => count && (!best || row > best.row) && (best = { slot: index, row })));
+    slots.forEach((slot, index) =>
+      slot.counts.forEach((count, row) => count && (!best || row > best.row) && (best = { slot: index, row })),
+    );
     return best;
   }
   const has = (slot: number, row: number) => (slots[slot]?.counts[row] ?? 0) > 0;
   if (key === 'ArrowUp' || key === 'ArrowDown') {
     const by = key === 'ArrowUp' ? 1 : -1;
-    for (let row = cell.row + by; row >= 0 && row < rows; row += by) if (has(cell.slot, row)) return { slot: cell.slot, row };
+    for (let row = cell.row + by; row >= 0 && row < rows; row += by)
+      if (has(cell.slot, row)) return { slot: cell.slot, row };
     return cell;
   }
   const by = key === 'ArrowRight' ? 1 : -1;
   const slot = slots[cell.slot + by];
   if (!slot) return cell;
   let nearest = -1;
-  slot.counts.forEach((count, row) => count > 0 && (nearest < 0 || Math.abs(row - cell.row) < Math.abs(nearest - cell.row)) && (nearest = row));
+  slot.counts.forEach(
+    (count, row) =>
+      count > 0 && (nearest < 0 || Math.abs(row - cell.row) < Math.abs(nearest - cell.row)) && (nearest = row),
+  );
   return nearest < 0 ? cell : { slot: cell.slot + by, row: nearest };
 }
 
@@ -99,7 +105,10 @@ export function HeatGrid({ slots, range, every, unit, theme, height, cell, choos
       slot.counts.forEach((count, row) => {
         if (!count) return;
         const strength = Math.sqrt(count / most);
-        context.fillStyle = theme === 'light' ? oklch(0.92 - 0.42 * strength, 0.04 + 0.13 * strength, 45) : oklch(0.3 + 0.46 * strength, 0.03 + 0.12 * strength, 45);
+        context.fillStyle =
+          theme === 'light'
+            ? oklch(0.92 - 0.42 * strength, 0.04 + 0.13 * strength, 45)
+            : oklch(0.3 + 0.46 * strength, 0.03 + 0.12 * strength, 45);
         const y = height - BOTTOM - (row + 1) * up;
         context.fillRect(x, y, Math.max(1, across - 1), Math.max(1, up - 1));
         const on = (each: Cell | null) => each?.slot === index && each.row === row;
@@ -121,12 +130,15 @@ export function HeatGrid({ slots, range, every, unit, theme, height, cell, choos
     }
     context.textAlign = 'center';
     const labels = Math.max(2, Math.floor(width / 140));
-    const times = axisTimes(Array.from({ length: labels + 1 }, (_, i) => range.start + ((range.end - range.start) * i) / labels), range);
+    const times = axisTimes(
+      Array.from({ length: labels + 1 }, (_, i) => range.start + ((range.end - range.start) * i) / labels),
+      range,
+    );
     for (let i = 0; i <= labels; i++) {
       context.textAlign = i === 0 ? 'left' : i === labels ? 'right' : 'center';
       context.fillText(times[i], LEFT + ((width - LEFT - 8) * i) / labels, height - 8);
     }
-  // eslint-disable-next-line react-hooks/exhaustive-deps -- sizes and rows follow from the slots
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- sizes and rows follow from the slots
   }, [slots, width, height, theme, over, cell, unit]);
 
   const at = (event: { clientX: number; clientY: number }): Cell | null => {
@@ -160,7 +172,9 @@ export function HeatGrid({ slots, range, every, unit, theme, height, cell, choos
         onClick={(event) => choose(at(event))}
       />
       <p className="heat-tip muted" role="status">
-        {shown && told ? `${localTime(shown.time)} · from ${formatValue(shown.yMin[told.row], unit)} · ${formatCount(shown.counts[told.row])}` : 'Click a cell to list only its profiles'}
+        {shown && told
+          ? `${localTime(shown.time)} · from ${formatValue(shown.yMin[told.row], unit)} · ${formatCount(shown.counts[told.row])}`
+          : 'Click a cell to list only its profiles'}
       </p>
     </div>
   );

@@ -3,7 +3,10 @@
 import { kindLabel, kindOf, type Kind } from '../data/kinds';
 import { Picker } from './picker';
 
-const SAMPLES_OF: Record<string, RegExp | undefined> = { cpu: /cpu[:_-]samples?:count/, wall: /wall[:_-]samples?:count/ };
+const SAMPLES_OF: Record<string, RegExp | undefined> = {
+  cpu: /cpu[:_-]samples?:count/,
+  wall: /wall[:_-]samples?:count/,
+};
 
 interface Props {
   label: string;
@@ -17,7 +20,19 @@ interface Props {
 
 export function KindPicker({ kinds, value, ...rest }: Props) {
   // A count of samples says nothing more than the time that they add up to.
-  const isRepeated = ({ id, types }: Kind) => !types.includes(value) && kinds.some(({ name }) => SAMPLES_OF[name]?.test(id));
+  const isRepeated = ({ id, types }: Kind) =>
+    !types.includes(value) && kinds.some(({ name }) => SAMPLES_OF[name]?.test(id));
   // The note is the name that `-t` accepts on the command line.
-  return <Picker {...rest} id="type" shortcut="t" placeholder="choose" value={kindOf(kinds, value)?.id ?? value} options={kinds.filter((kind) => !isRepeated(kind)).map(({ id }) => id)} text={(id) => kindLabel(kinds, id)} note={(id) => kindOf(kinds, id)?.name ?? ''} />;
+  return (
+    <Picker
+      {...rest}
+      id="type"
+      shortcut="t"
+      placeholder="choose"
+      value={kindOf(kinds, value)?.id ?? value}
+      options={kinds.filter((kind) => !isRepeated(kind)).map(({ id }) => id)}
+      text={(id) => kindLabel(kinds, id)}
+      note={(id) => kindOf(kinds, id)?.name ?? ''}
+    />
+  );
 }

@@ -52,7 +52,12 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
   const take = (index: number) => {
     const chosen = found[index];
     if (chosen === undefined) return;
-    const put = wanted.kind === 'name' ? (/^[a-zA-Z_]\w*$/.test(chosen) ? chosen : quote(chosen)) + '=' : wanted.kind === 'op' ? chosen : quote(chosen);
+    const put =
+      wanted.kind === 'name'
+        ? (/^[a-zA-Z_]\w*$/.test(chosen) ? chosen : quote(chosen)) + '='
+        : wanted.kind === 'op'
+          ? chosen
+          : quote(chosen);
     const next = text.slice(0, wanted.from) + put + text.slice(wanted.to);
     const at = wanted.from + put.length;
     setText(next);
@@ -118,7 +123,15 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
         }}
       />
       {text && (
-        <button type="button" className="clear" aria-label="Clear the filter" onClick={() => { setText(''); apply(''); }}>
+        <button
+          type="button"
+          className="clear"
+          aria-label="Clear the filter"
+          onClick={() => {
+            setText('');
+            apply('');
+          }}
+        >
           ×
         </button>
       )}
@@ -129,8 +142,19 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
       )}
       {shown && (
         <div className="panel left">
-          <p className="panel-title">{wanted.kind === 'name' ? 'Labels' : wanted.kind === 'op' ? 'Operators' : `Values of ${wanted.name}`}</p>
-          <ListBox id={list} label="Suggestions" count={found.length} rowHeight={28} active={active} choose={take} isSelected={(index) => index === active} row={(index) => <span className="option-text">{found[index]}</span>} />
+          <p className="panel-title">
+            {wanted.kind === 'name' ? 'Labels' : wanted.kind === 'op' ? 'Operators' : `Values of ${wanted.name}`}
+          </p>
+          <ListBox
+            id={list}
+            label="Suggestions"
+            count={found.length}
+            rowHeight={28}
+            active={active}
+            choose={take}
+            isSelected={(index) => index === active}
+            row={(index) => <span className="option-text">{found[index]}</span>}
+          />
         </div>
       )}
     </div>
@@ -144,10 +168,17 @@ function useOptions(wanted: Wanted | null, service: string, tenant: string, rang
   const matchers = service ? [selector(service, '')] : [];
   // To the minute, so that typing does not ask again and again.
   const span = `${Math.floor(range.start / 6e4)}-${Math.floor(range.end / 6e4)}`;
-  const names = useQuery('labels', wanted?.kind === 'name' ? `names|${tenant}|${service}|${span}` : null, (signal) => labelNames(matchers, range, { tenant, signal }));
+  const names = useQuery('labels', wanted?.kind === 'name' ? `names|${tenant}|${service}|${span}` : null, (signal) =>
+    labelNames(matchers, range, { tenant, signal }),
+  );
   const name = wanted?.kind === 'value' ? wanted.name : '';
-  const values = useQuery('label values', name ? `values|${tenant}|${service}|${name}|${span}` : null, (signal) => labelValues(name, matchers, range, { tenant, signal }));
+  const values = useQuery('label values', name ? `values|${tenant}|${service}|${name}|${span}` : null, (signal) =>
+    labelValues(name, matchers, range, { tenant, signal }),
+  );
   if (!wanted) return NONE;
   if (wanted.kind === 'op') return OPERATORS;
-  return (wanted.kind === 'name' ? names.data?.filter((each) => each !== 'service_name' || service === ALL) : values.data) ?? NONE;
+  return (
+    (wanted.kind === 'name' ? names.data?.filter((each) => each !== 'service_name' || service === ALL) : values.data) ??
+    NONE
+  );
 }

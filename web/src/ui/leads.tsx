@@ -9,10 +9,19 @@ import type { State } from '../data/url';
 import { Sentence, StateLink } from './finding-row';
 import { fileLine, Name } from './name';
 
-const LEADS: Partial<Record<string, string>> = { spike: 'Spike', rise: 'Rise', growth: 'Growth', waiting: 'Waiting', release: 'Release' };
+const LEADS: Partial<Record<string, string>> = {
+  spike: 'Spike',
+  rise: 'Rise',
+  growth: 'Growth',
+  waiting: 'Waiting',
+  release: 'Release',
+};
 
 export function useRange(): Instants {
-  const { state: { from, until }, now } = usePage();
+  const {
+    state: { from, until },
+    now,
+  } = usePage();
   return useMemo(() => resolve({ from, until }, now), [from, until, now]);
 }
 
@@ -30,7 +39,13 @@ export function DestinationLink({ to, patch, ...rest }: LinkProps) {
   return <StateLink to={{ ...destinationState(to, state, useRange()), ...patch }} {...rest} />;
 }
 
-export function LeadRow({ lead: { kind, text, place, to }, namesService = false }: { lead: Lead; namesService?: boolean }) {
+export function LeadRow({
+  lead: { kind, text, place, to },
+  namesService = false,
+}: {
+  lead: Lead;
+  namesService?: boolean;
+}) {
   return (
     <li className="finding open">
       <span className="badge outlier">{LEADS[kind] ?? kind}</span>
@@ -39,7 +54,11 @@ export function LeadRow({ lead: { kind, text, place, to }, namesService = false 
           {namesService && <b>{to.service}</b>} <Sentence text={text} name={to.function} />
         </DestinationLink>
       </p>
-      {place && <span className="finding-time muted" title={place.file}>{fileLine(place)}</span>}
+      {place && (
+        <span className="finding-time muted" title={place.file}>
+          {fileLine(place)}
+        </span>
+      )}
     </li>
   );
 }
@@ -50,7 +69,11 @@ export function OwnFunctions({ functions, to }: { functions: PlacedFunction[]; t
     <ol className="ranking" aria-label="Own functions">
       {functions.map(({ function: name, place, text }) => (
         <li key={name} title={place ? `${name}\n${place.file}` : name}>
-          <DestinationLink to={{ ...to, function: name }} patch={place?.line ? { pane: 'lines' } : {}} className="ranking-name">
+          <DestinationLink
+            to={{ ...to, function: name }}
+            patch={place?.line ? { pane: 'lines' } : {}}
+            className="ranking-name"
+          >
             <Name of={name} file={place ? fileLine(place) : undefined} />
           </DestinationLink>
           <span className="ranking-cost">{withSpace(text)}</span>

@@ -10,7 +10,8 @@ const TAIL = 14;
 
 export function Name({ of, file }: { of: string; file?: string }) {
   // Packages and files often differ only in their folders.
-  const text = granularityOf(useContext(PageContext)?.state.stacks) === 'function' ? withoutArguments(shortName(of)) : of;
+  const text =
+    granularityOf(useContext(PageContext)?.state.stacks) === 'function' ? withoutArguments(shortName(of)) : of;
   const cut = text.length > TAIL * 2 ? text.length - TAIL : text.length;
   return (
     <span className="name-parts" data-name={of}>

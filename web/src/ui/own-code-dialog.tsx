@@ -20,15 +20,39 @@ export function OwnCodeDialog({ close }: { close: () => void }) {
   const [problem, setProblem] = useState('');
   const [name, call] = [`own-code/${state.service}`, { tenant: state.tenant }];
   const { data, error } = useQuery('the packages', key && `own code|${key}`, async (signal) => {
-    const packages = async (stacks: string) => (await readings({ ...query, stacks }, { include: ['functions'], by: 'total', limit: PACKAGES_MAX }, { ...call, signal })).functions;
-    const [all, own, { settings }] = await Promise.all([packages('granularity=package'), packages('own granularity=package'), rpc<{ settings?: { name: string; value?: string }[] }>(`${SETTINGS}/Get`, {}, call)]);
+    const packages = async (stacks: string) =>
+      (
+        await readings(
+          { ...query, stacks },
+          { include: ['functions'], by: 'total', limit: PACKAGES_MAX },
+          { ...call, signal },
+        )
+      ).functions;
+    const [all, own, { settings }] = await Promise.all([
+      packages('granularity=package'),
+      packages('own granularity=package'),
+      rpc<{ settings?: { name: string; value?: string }[] }>(`${SETTINGS}/Get`, {}, call),
+    ]);
     const owned = new Set(own.map((row) => row.function));
     const rows = all.map((row) => ({ label: row.function, share: row.total.share, isOwn: owned.has(row.function) }));
-    return { rows: rows.sort((a, b) => Number(b.isOwn) - Number(a.isOwn)), stored: settings?.find((each) => each.name === name)?.value ?? '' };
+    return {
+      rows: rows.sort((a, b) => Number(b.isOwn) - Number(a.isOwn)),
+      stored: settings?.find((each) => each.name === name)?.value ?? '',
+    };
   });
-  const send = (method: string, body: object) => void rpc(`${SETTINGS}/${method}`, body, call).then(() => { close(); refresh(); }, (failure) => setProblem(messageOf(failure)));
+  const send = (method: string, body: object) =>
+    void rpc(`${SETTINGS}/${method}`, body, call).then(
+      () => {
+        close();
+        refresh();
+      },
+      (failure) => setProblem(messageOf(failure)),
+    );
   const save = () => {
-    const terms = [...changed].map(([label, isOwn]) => ({ word: isOwn ? 'as_own' : 'as_library', value: `package:${label}` }));
+    const terms = [...changed].map(([label, isOwn]) => ({
+      word: isOwn ? 'as_own' : 'as_library',
+      value: `package:${label}`,
+    }));
     const kept = parseTerms(data?.stored ?? '').filter(({ value }) => !terms.some((term) => term.value === value));
     send('Set', { setting: { name, value: formatTerms([...kept, ...terms]) } });
   };
@@ -40,16 +64,31 @@ export function OwnCodeDialog({ close }: { close: () => void }) {
           {data?.rows.map(({ label, share, isOwn }) => (
             <li key={label}>
               <label>
-                <input type="checkbox" checked={changed.get(label) ?? isOwn} onChange={(event) => setChanged(new Map(changed).set(label, event.target.checked))} /> {label}
+                <input
+                  type="checkbox"
+                  checked={changed.get(label) ?? isOwn}
+                  onChange={(event) => setChanged(new Map(changed).set(label, event.target.checked))}
+                />{' '}
+                {label}
               </label>
               <span className="muted">in {formatShare(share, 1)}</span>
             </li>
           ))}
         </ul>
-        {(problem || error) && <p className="problem" role="alert">{problem || error}</p>}
+        {(problem || error) && (
+          <p className="problem" role="alert">
+            {problem || error}
+          </p>
+        )}
         <div className="form-actions">
-          {data?.stored && <button type="button" className="button" title={data.stored} onClick={() => send('Delete', { name })}>Remove corrections</button>}
-          <button type="button" className="button primary" disabled={!changed.size} onClick={save}>Save</button>
+          {data?.stored && (
+            <button type="button" className="button" title={data.stored} onClick={() => send('Delete', { name })}>
+              Remove corrections
+            </button>
+          )}
+          <button type="button" className="button primary" disabled={!changed.size} onClick={save}>
+            Save
+          </button>
         </div>
       </div>
     </Dialog>

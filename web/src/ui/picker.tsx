@@ -50,10 +50,22 @@ export function Picker(props: Props) {
   );
 }
 
-function Chooser({ label, value, options, text, note = typeNote, loading, choose, close }: Props & { text: (option: string) => string; close: () => void }) {
+function Chooser({
+  label,
+  value,
+  options,
+  text,
+  note = typeNote,
+  loading,
+  choose,
+  close,
+}: Props & { text: (option: string) => string; close: () => void }) {
   const [query, setQuery] = useState('');
   const list = useId();
-  const labels = useMemo(() => new Map(options.map((option) => [text(option) === option ? option : `${text(option)} ${option}`, option])), [options, text]);
+  const labels = useMemo(
+    () => new Map(options.map((option) => [text(option) === option ? option : `${text(option)} ${option}`, option])),
+    [options, text],
+  );
   const found = useMemo(() => filterNames([...labels.keys()], query).map((each) => labels.get(each)!), [labels, query]);
   const [active, setActive] = useState(() => Math.max(0, options.indexOf(value)));
   const take = (index: number) => {

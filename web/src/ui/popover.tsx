@@ -16,7 +16,17 @@ interface Props {
   children: (close: () => void) => ReactNode;
 }
 
-export function Popover({ label, named = true, button, className = 'button', align = 'left', disabled, shortcut, id, children }: Props) {
+export function Popover({
+  label,
+  named = true,
+  button,
+  className = 'button',
+  align = 'left',
+  disabled,
+  shortcut,
+  id,
+  children,
+}: Props) {
   const [open, setOpen] = useState(false);
   const root = useRef<HTMLDivElement>(null);
   const content = useRef<HTMLDivElement>(null);
@@ -48,7 +58,17 @@ export function Popover({ label, named = true, button, className = 'button', ali
         if (open && event.relatedTarget && !root.current?.contains(event.relatedTarget as Node)) setOpen(false);
       }}
     >
-      <button type="button" id={id} className={className} aria-label={named ? label : undefined} aria-expanded={open} aria-controls={open ? panel : undefined} aria-keyshortcuts={shortcut} disabled={disabled} onClick={() => setOpen(!open)}>
+      <button
+        type="button"
+        id={id}
+        className={className}
+        aria-label={named ? label : undefined}
+        aria-expanded={open}
+        aria-controls={open ? panel : undefined}
+        aria-keyshortcuts={shortcut}
+        disabled={disabled}
+        onClick={() => setOpen(!open)}
+      >
         {button}
       </button>
       {open && (

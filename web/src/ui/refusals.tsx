@@ -25,7 +25,8 @@ export function useRefusals(tenant: string, now: number, isWanted: boolean): Ref
 }
 
 const count = (refusals: Refusal[]): number => refusals.reduce((sum, { profiles }) => sum + profiles, 0);
-const profilesText = (profiles: number): string => `${formatCount(profiles)} ${profiles === 1 ? 'profile' : 'profiles'}`;
+const profilesText = (profiles: number): string =>
+  `${formatCount(profiles)} ${profiles === 1 ? 'profile' : 'profiles'}`;
 
 /** Profiles that a rule drops on purpose do not count, or the mark would never go away. */
 export function RefusalsMark() {
@@ -33,7 +34,13 @@ export function RefusalsMark() {
   const refused = count(recent.filter(({ outcome }) => outcome === 'refused'));
   if (!refused) return null;
   return (
-    <button type="button" className="button quiet refused" aria-label={`${profilesText(refused)} refused`} title="The server refused pushes in the last hour" onClick={show}>
+    <button
+      type="button"
+      className="button quiet refused"
+      aria-label={`${profilesText(refused)} refused`}
+      title="The server refused pushes in the last hour"
+      onClick={show}
+    >
       <Icon name="warning" /> <span>{formatCount(refused)} refused</span>
     </button>
   );
@@ -48,8 +55,11 @@ export function RefusedHint({ service = '' }: { service?: string }) {
   const { outcome, profiles, service_name: name, reason } = lost[0];
   return (
     <p className="refused-hint">
-      In the last hour, the server {outcome} {profilesText(profiles)} of {name || 'an unknown service'} (<code>{reason}</code>){lost.length > 1 && ', and others'}.{' '}
-      <button type="button" className="link" onClick={show}>Show why</button>
+      In the last hour, the server {outcome} {profilesText(profiles)} of {name || 'an unknown service'} (
+      <code>{reason}</code>){lost.length > 1 && ', and others'}.{' '}
+      <button type="button" className="link" onClick={show}>
+        Show why
+      </button>
     </p>
   );
 }
@@ -59,16 +69,24 @@ export function RefusalsDialog({ close }: { close: () => void }) {
   return (
     <Dialog title="Refused pushes" close={close}>
       <div className="refusals">
-        <p className="muted">{recent.length ? 'The latest refusals of the last hour, newest first.' : 'The server refused nothing in the last hour.'}</p>
+        <p className="muted">
+          {recent.length
+            ? 'The latest refusals of the last hour, newest first.'
+            : 'The server refused nothing in the last hour.'}
+        </p>
         <ul>
           {recent.map((each) => (
             <li key={`${each.service_name}|${each.reason}|${each.outcome}`}>
               <h3>{each.service_name || 'Unknown service'}</h3>
               <p className="muted">
-                {OUTCOMES[each.outcome]}{each.profiles > 0 && `: ${profilesText(each.profiles)}`} · <code>{each.reason}</code> · last at {localTime(each.time_ms, 1)}
+                {OUTCOMES[each.outcome]}
+                {each.profiles > 0 && `: ${profilesText(each.profiles)}`} · <code>{each.reason}</code> · last at{' '}
+                {localTime(each.time_ms, 1)}
               </p>
               <p>{each.message}</p>
-              <p><b>What to do:</b> {each.remedy}</p>
+              <p>
+                <b>What to do:</b> {each.remedy}
+              </p>
             </li>
           ))}
         </ul>

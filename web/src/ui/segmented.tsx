@@ -23,7 +23,15 @@ export function Segmented<T extends string>({ label, value, options, choose }: P
       }}
     >
       {options.map((option) => (
-        <button type="button" key={option.value} role="radio" aria-checked={option.value === value} tabIndex={option.value === value ? 0 : -1} title={option.title} onClick={() => choose(option.value)}>
+        <button
+          type="button"
+          key={option.value}
+          role="radio"
+          aria-checked={option.value === value}
+          tabIndex={option.value === value ? 0 : -1}
+          title={option.title}
+          onClick={() => choose(option.value)}
+        >
           {option.text}
         </button>
       ))}

@@ -14,7 +14,12 @@ export interface Column<Row> {
 }
 
 const PAGE_ROWS = 100;
-const FORMATS = { count: formatCount, bytes: (bytes: number) => formatValue(bytes, 'bytes'), time: dateTime, ms: (ms: number) => formatValue(ms * 1e6, 'nanoseconds') };
+const FORMATS = {
+  count: formatCount,
+  bytes: (bytes: number) => formatValue(bytes, 'bytes'),
+  time: dateTime,
+  ms: (ms: number) => formatValue(ms * 1e6, 'nanoseconds'),
+};
 const BY_NAME = new Intl.Collator(undefined, { numeric: true });
 
 function cellOf<Row>({ value, unit, show }: Column<Row>, row: Row): ReactNode {
@@ -40,7 +45,11 @@ export function SortedTable<Row>({ title, rows, columns, empty, children }: Prop
     const { value, unit } = order.column;
     // Empty cells come last in both directions.
     const isEmpty = (row: Row) => Number((value(row) ?? '') === '');
-    return [...rows].sort((a, b) => isEmpty(a) - isEmpty(b) || order.sign * (unit ? Number(value(a)) - Number(value(b)) : BY_NAME.compare(String(value(a)), String(value(b)))));
+    return [...rows].sort(
+      (a, b) =>
+        isEmpty(a) - isEmpty(b) ||
+        order.sign * (unit ? Number(value(a)) - Number(value(b)) : BY_NAME.compare(String(value(a)), String(value(b)))),
+    );
   }, [rows, order]);
   const signOf = (column: Column<Row>) => (order?.column.title === column.title ? order.sign : 0);
   return (
@@ -57,21 +66,43 @@ export function SortedTable<Row>({ title, rows, columns, empty, children }: Prop
             <thead>
               <tr>
                 {columns.map((column) => (
-                  <th key={column.title} scope="col" className={column.unit && 'number'} aria-sort={(['descending', undefined, 'ascending'] as const)[signOf(column) + 1]}>
-                    <button type="button" onClick={() => setOrder({ column, sign: -signOf(column) || (column.unit ? -1 : 1) })}>{column.title}</button>
+                  <th
+                    key={column.title}
+                    scope="col"
+                    className={column.unit && 'number'}
+                    aria-sort={(['descending', undefined, 'ascending'] as const)[signOf(column) + 1]}
+                  >
+                    <button
+                      type="button"
+                      onClick={() => setOrder({ column, sign: -signOf(column) || (column.unit ? -1 : 1) })}
+                    >
+                      {column.title}
+                    </button>
                   </th>
                 ))}
               </tr>
             </thead>
             <tbody>
               {sorted.slice(0, shown).map((row, i) => (
-                <tr key={i}>{columns.map((column) => <td key={column.title} className={column.unit && 'number'}>{cellOf(column, row)}</td>)}</tr>
+                <tr key={i}>
+                  {columns.map((column) => (
+                    <td key={column.title} className={column.unit && 'number'}>
+                      {cellOf(column, row)}
+                    </td>
+                  ))}
+                </tr>
               ))}
             </tbody>
           </table>
         </div>
       )}
-      {rows.length > shown && <p><button type="button" className="button" onClick={() => setShown(shown * 2)}>Show more than {formatCount(shown)} of {formatCount(rows.length)}</button></p>}
+      {rows.length > shown && (
+        <p>
+          <button type="button" className="button" onClick={() => setShown(shown * 2)}>
+            Show more than {formatCount(shown)} of {formatCount(rows.length)}
+          </button>
+        </p>
+      )}
     </section>
   );
 }

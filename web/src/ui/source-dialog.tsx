@@ -30,10 +30,18 @@ export function SourceDialog({ name, place, close }: { name: string; place: Plac
         </p>
         <label className="form-column">
           URL template
-          <input className="input" value={template} placeholder={EXAMPLES[0]} spellCheck={false} autoFocus onChange={(event) => setTemplate(event.target.value)} />
+          <input
+            className="input"
+            value={template}
+            placeholder={EXAMPLES[0]}
+            spellCheck={false}
+            autoFocus
+            onChange={(event) => setTemplate(event.target.value)}
+          />
         </label>
         <p className="hint">
-          Use {'{file}'}, {'{line}'} and {'{function}'}, for example <code>{EXAMPLES[1]}</code>. This browser remembers the template, and “Open source” then opens the line directly.
+          Use {'{file}'}, {'{line}'} and {'{function}'}, for example <code>{EXAMPLES[1]}</code>. This browser remembers
+          the template, and “Open source” then opens the line directly.
         </p>
         {link ? (
           <p className="hint">

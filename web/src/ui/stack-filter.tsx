@@ -2,14 +2,29 @@
 
 import { useState } from 'react';
 import { ALL } from '../data/selector';
-import { formatTerms, granularityOf, hasTerm, NO_RUNTIME, OWN, parseTerms, toggled, withGranularity, type Granularity } from '../data/stacks';
+import {
+  formatTerms,
+  granularityOf,
+  hasTerm,
+  NO_RUNTIME,
+  OWN,
+  parseTerms,
+  toggled,
+  withGranularity,
+  type Granularity,
+} from '../data/stacks';
 import { usePage } from '../data/state';
 import { Icon } from './icons';
 import { OwnCodeDialog } from './own-code-dialog';
 import { Popover } from './popover';
 import { Segmented } from './segmented';
 
-export const HEADINGS: Record<Granularity, string> = { function: 'Function', package: 'Package', file: 'File', line: 'Line' };
+export const HEADINGS: Record<Granularity, string> = {
+  function: 'Function',
+  package: 'Package',
+  file: 'File',
+  line: 'Line',
+};
 
 const ACTIONS = [
   ['focus', 'keep stacks through'],
@@ -28,10 +43,26 @@ export function StackTools() {
   const hasService = state.view !== 'files' && state.service !== '' && state.service !== ALL;
   return (
     <>
-      <button type="button" className="button quiet" aria-pressed={hasTerm(state.stacks, OWN)} title="Hide the runtime and libraries everywhere. Their cost goes to the code that calls them" onClick={() => set(toggled(state.stacks, OWN))}>
+      <button
+        type="button"
+        className="button quiet"
+        aria-pressed={hasTerm(state.stacks, OWN)}
+        title="Hide the runtime and libraries everywhere. Their cost goes to the code that calls them"
+        onClick={() => set(toggled(state.stacks, OWN))}
+      >
         <span>Own code</span>
       </button>
-      <Popover label="Stacks" align="right" className="button quiet" button={<><span>Stacks</span><Icon name="chevron" /></>}>
+      <Popover
+        label="Stacks"
+        align="right"
+        className="button quiet"
+        button={
+          <>
+            <span>Stacks</span>
+            <Icon name="chevron" />
+          </>
+        }
+      >
         {(close) => (
           <form
             className="form stack-form"
@@ -42,23 +73,64 @@ export function StackTools() {
               close();
             }}
           >
-            <select className="input" aria-label="Action" value={term.word} onChange={(event) => setTerm({ ...term, word: event.target.value })}>
-              {ACTIONS.map(([word, meaning]) => <option key={word} value={word}>{word}: {meaning}</option>)}
+            <select
+              className="input"
+              aria-label="Action"
+              value={term.word}
+              onChange={(event) => setTerm({ ...term, word: event.target.value })}
+            >
+              {ACTIONS.map(([word, meaning]) => (
+                <option key={word} value={word}>
+                  {word}: {meaning}
+                </option>
+              ))}
             </select>
             <div className="form-row">
-              <input className="input" aria-label="Match" required spellCheck={false} placeholder="regular expression" value={term.value} onChange={(event) => setTerm({ ...term, value: event.target.value })} />
-              <button type="submit" className="button">Add</button>
+              <input
+                className="input"
+                aria-label="Match"
+                required
+                spellCheck={false}
+                placeholder="regular expression"
+                value={term.value}
+                onChange={(event) => setTerm({ ...term, value: event.target.value })}
+              />
+              <button type="submit" className="button">
+                Add
+              </button>
             </div>
-            <p className="hint">Or write <code>name:main.run</code>, <code>package:net/http</code> or <code>file:cart.go</code>.</p>
+            <p className="hint">
+              Or write <code>name:main.run</code>, <code>package:net/http</code> or <code>file:cart.go</code>.
+            </p>
             <div className="form-row">
               <span>Granularity</span>
-              <Segmented label="Granularity" value={granularityOf(state.stacks)} options={Object.entries(HEADINGS).map(([value, text]) => ({ value, text }))} choose={(value) => update({ stacks: withGranularity(state.stacks, value), focus: '', func: '' })} />
+              <Segmented
+                label="Granularity"
+                value={granularityOf(state.stacks)}
+                options={Object.entries(HEADINGS).map(([value, text]) => ({ value, text }))}
+                choose={(value) => update({ stacks: withGranularity(state.stacks, value), focus: '', func: '' })}
+              />
             </div>
             <label className="form-row">
               <span>Hide runtime frames</span>
-              <input type="checkbox" checked={hasTerm(state.stacks, NO_RUNTIME)} onChange={() => set(toggled(state.stacks, NO_RUNTIME))} />
+              <input
+                type="checkbox"
+                checked={hasTerm(state.stacks, NO_RUNTIME)}
+                onChange={() => set(toggled(state.stacks, NO_RUNTIME))}
+              />
             </label>
-            {hasService && <button type="button" className="button" onClick={() => { close(); setCorrecting(true); }}>What counts as own code</button>}
+            {hasService && (
+              <button
+                type="button"
+                className="button"
+                onClick={() => {
+                  close();
+                  setCorrecting(true);
+                }}
+              >
+                What counts as own code
+              </button>
+            )}
           </form>
         )}
       </Popover>
@@ -77,13 +149,20 @@ export function StackTerms() {
       <ul aria-label="Filter of stacks">
         {terms.map((term, at) => (
           <li key={at}>
-            <button type="button" className="chip" title={`Remove ${formatTerms([term])}`} onClick={() => update({ stacks: formatTerms(terms.filter((each) => each !== term)), focus: '' })}>
+            <button
+              type="button"
+              className="chip"
+              title={`Remove ${formatTerms([term])}`}
+              onClick={() => update({ stacks: formatTerms(terms.filter((each) => each !== term)), focus: '' })}
+            >
               <span className="legend-text">{formatTerms([term])}</span> ×
             </button>
           </li>
         ))}
       </ul>
-      <button type="button" className="button quiet" onClick={() => update({ stacks: '', rows: 'all', focus: '' })}>Show everything</button>
+      <button type="button" className="button quiet" onClick={() => update({ stacks: '', rows: 'all', focus: '' })}>
+        Show everything
+      </button>
     </div>
   );
 }

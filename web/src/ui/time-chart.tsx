@@ -82,7 +82,11 @@ export function table(lines: Line[], range: Instants, step: number): uPlot.Align
   const xs: number[] = [];
   if (!(step > 0)) return [xs];
   const first = lines.find((line) => line.times.length)?.times[0] ?? range.start;
-  for (let time = first - Math.floor((first - range.start) / step / 1000) * step * 1000; time <= range.end + step * 500; time += step * 1000) {
+  for (
+    let time = first - Math.floor((first - range.start) / step / 1000) * step * 1000;
+    time <= range.end + step * 500;
+    time += step * 1000
+  ) {
     grid.set(time, xs.length);
     xs.push(time / 1000);
   }
@@ -132,7 +136,25 @@ export function stack([xs, ...columns]: uPlot.AlignedData): uPlot.AlignedData {
   ];
 }
 
-export function TimeChart({ lines, unit, type = '', range, step, theme, label, height, color, brush, lit = null, stacked = false, top = 0, unfinished = null, zoomOut, backdrop, marks }: Props) {
+export function TimeChart({
+  lines,
+  unit,
+  type = '',
+  range,
+  step,
+  theme,
+  label,
+  height,
+  color,
+  brush,
+  lit = null,
+  stacked = false,
+  top = 0,
+  unfinished = null,
+  zoomOut,
+  backdrop,
+  marks,
+}: Props) {
   const zone = useSetting('zone');
   const open = useRef(unfinished);
   open.current = unfinished;
@@ -167,20 +189,67 @@ export function TimeChart({ lines, unit, type = '', range, step, theme, label, h
       height: height + STRIP,
       padding: [8 + STRIP, 18, 0, 0],
       legend: { show: false },
-      tzDate: (seconds) => (zone === 'utc' ? uPlot.tzDate(new Date(seconds * 1000), 'Etc/UTC') : new Date(seconds * 1000)),
+      tzDate: (seconds) =>
+        zone === 'utc' ? uPlot.tzDate(new Date(seconds * 1000), 'Etc/UTC') : new Date(seconds * 1000),
       // A double click is ours: it would undo a zoom that the chart has not made.
-      cursor: { y: false, drag: { x: true, y: false, setScale: false }, points: { size: 6 }, bind: { dblclick: () => null } },
-      scales: { x: { time: true, range: () => [range.start / 1000, range.end / 1000] }, y: { range: (_, __, max) => { const most = Math.max(max ?? 0, top, ...(behind.current.earlier?.values ?? []).map(Number)); return [0, most > 0 ? most * 1.08 : 1]; } } },
+      cursor: {
+        y: false,
+        drag: { x: true, y: false, setScale: false },
+        points: { size: 6 },
+        bind: { dblclick: () => null },
+      },
+      scales: {
+        x: { time: true, range: () => [range.start / 1000, range.end / 1000] },
+        y: {
+          range: (_, __, max) => {
+            const most = Math.max(max ?? 0, top, ...(behind.current.earlier?.values ?? []).map(Number));
+            return [0, most > 0 ? most * 1.08 : 1];
+          },
+        },
+      },
       axes: [
-        { stroke: axis, font, grid: { show: false }, ticks: { show: false }, size: 24, space: narrow ? 90 : 80, values: (_, splits) => axisTimes(splits.map((value) => value * 1000), range) },
-        { stroke: axis, font, grid: { stroke: grid, width: 1 }, ticks: { show: false }, size: AXIS_WIDTH, space: 26, ...(unit.startsWith('bytes') ? { incrs: POWERS_OF_TWO } : unit === 'count' ? { incrs: WHOLE_STEPS } : {}), values: (_, splits) => splits.map((value) => axisValue(value, unit)) },
+        {
+          stroke: axis,
+          font,
+          grid: { show: false },
+          ticks: { show: false },
+          size: 24,
+          space: narrow ? 90 : 80,
+          values: (_, splits) =>
+            axisTimes(
+              splits.map((value) => value * 1000),
+              range,
+            ),
+        },
+        {
+          stroke: axis,
+          font,
+          grid: { stroke: grid, width: 1 },
+          ticks: { show: false },
+          size: AXIS_WIDTH,
+          space: 26,
+          ...(unit.startsWith('bytes') ? { incrs: POWERS_OF_TWO } : unit === 'count' ? { incrs: WHOLE_STEPS } : {}),
+          values: (_, splits) => splits.map((value) => axisValue(value, unit)),
+        },
       ],
       series: [
         {},
         ...shown.map((line, i) => {
           const stroke = line.color ?? color ?? lineColor(i, shown.length, theme);
           const fill = stacked ? `${stroke}b8` : shown.length === 1 ? `${stroke}22` : undefined;
-          return { label: line.label, stroke, width: stacked ? 1 : 1.5, fill, points: { show: line.times.length < FEW, filter: (self: uPlot, at: number, all: boolean) => (all || stacked ? null : lonely(self.data[at])), size: 5, fill: stroke }, spanGaps: false };
+          return {
+            label: line.label,
+            stroke,
+            width: stacked ? 1 : 1.5,
+            fill,
+            points: {
+              show: line.times.length < FEW,
+              filter: (self: uPlot, at: number, all: boolean) => (all || stacked ? null : lonely(self.data[at])),
+              size: 5,
+              fill: stroke,
+            },
+            spanGaps: false,
+          };
         }),
       ],
       // Of a stack each area ends at the one below it.
@@ -195,7 +264,9 @@ export function TimeChart({ lines, unit, type = '', range, step, theme, label, h
             onBrush.current?.({ start: Math.round(from), end: Math.round(to) });
           },
         ],
-        setCursor: [(self) => tip(element, self, values.current, unit, open.current, backdropRows(self, behind.current, range))],
+        setCursor: [
+          (self) => tip(element, self, values.current, unit, open.current, backdropRows(self, behind.current, range)),
+        ],
         draw: [
           (self) => {
             if (behind.current.earlier) drawEarlier(self, behind.current.earlier, theme);
@@ -216,7 +287,7 @@ export function TimeChart({ lines, unit, type = '', range, step, theme, label, h
       plot.current = null;
     };
     // The data come by the effect below.
-  // eslint-disable-next-line react-hooks/exhaustive-deps -- the data come by the effect below
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- the data come by the effect below
   }, [theme, unit, height, shape, range.start, range.end, color]);
 
   useEffect(() => plot.current?.setData(data), [data, unfinished, earlier, versions, marks]);
@@ -294,24 +365,43 @@ function drawMarks(plot: uPlot, marks: NonNullable<Props['marks']>): void {
     if (!series) continue;
     ctx.fillStyle = paintOf(series);
     ctx.globalAlpha = series.alpha ?? 1;
-    ctx.fill(new Path2D(`M${plot.valToPos(time / 1000, 'x', true) - size} ${bbox.top + bbox.height + size}h${2 * size}l${-size} ${-2 * size}z`));
+    ctx.fill(
+      new Path2D(
+        `M${plot.valToPos(time / 1000, 'x', true) - size} ${bbox.top + bbox.height + size}h${2 * size}l${-size} ${-2 * size}z`,
+      ),
+    );
   }
   ctx.restore();
 }
 
 /** The rows of the tooltip for the backdrop, each a name and a value. */
-function backdropRows({ cursor: { idx, left = -1 }, data, over }: uPlot, { earlier, versions }: Pick<Backdrop, 'earlier' | 'versions'>, range: Instants): [string, string][] {
+function backdropRows(
+  { cursor: { idx, left = -1 }, data, over }: uPlot,
+  { earlier, versions }: Pick<Backdrop, 'earlier' | 'versions'>,
+  range: Instants,
+): [string, string][] {
   const value = earlier && typeof idx === 'number' ? earlierValueAt(earlier, data[0][idx] * 1000) : null;
-  const rows: [string, string][] = earlier && value !== null ? [['a week earlier', formatValue(value, earlier.unit)]] : [];
+  const rows: [string, string][] =
+    earlier && value !== null ? [['a week earlier', formatValue(value, earlier.unit)]] : [];
   if (!versions) return rows;
-  const near = placeMarks(versions.releases, range, over.clientWidth).flatMap(({ x, releases }) => (Math.abs(x - left) <= TIP_REACH ? releases : []));
+  const near = placeMarks(versions.releases, range, over.clientWidth).flatMap(({ x, releases }) =>
+    Math.abs(x - left) <= TIP_REACH ? releases : [],
+  );
   const name = releaseNamer(versions);
-  for (const release of near.slice(0, TIP_RELEASES)) rows.push([`release ${name(release)}`, localTime(release.first, 1e12)]);
+  for (const release of near.slice(0, TIP_RELEASES))
+    rows.push([`release ${name(release)}`, localTime(release.first, 1e12)]);
   return near.length > TIP_RELEASES ? [...rows, [`and ${near.length - TIP_RELEASES} more`, '']] : rows;
 }
 
 /** What stands under the pointer, without React: it moves at every pixel. */
-function tip(element: HTMLElement, plot: uPlot, [, ...columns]: uPlot.AlignedData, unit: string, unfinished: number | null, further: [string, string][]): void {
+function tip(
+  element: HTMLElement,
+  plot: uPlot,
+  [, ...columns]: uPlot.AlignedData,
+  unit: string,
+  unfinished: number | null,
+  further: [string, string][],
+): void {
   const box = element.querySelector<HTMLElement>('.chart-tip');
   if (!box) return;
   const { idx, idxs, left = -1 } = plot.cursor;
@@ -321,13 +411,21 @@ function tip(element: HTMLElement, plot: uPlot, [, ...columns]: uPlot.AlignedDat
   }
   const rows = plot.series
     .slice(1)
-    .map((series, i) => ({ label: String(series.label ?? ''), value: columns[i]?.[idxs?.[i + 1] ?? idx], color: paintOf(series) }))
+    .map((series, i) => ({
+      label: String(series.label ?? ''),
+      value: columns[i]?.[idxs?.[i + 1] ?? idx],
+      color: paintOf(series),
+    }))
     .filter((row) => row.value !== null && row.value !== undefined)
     .sort((a, b) => (b.value as number) - (a.value as number))
     .slice(0, TIP_ROWS);
   const time = plot.data[0][idxs?.[1] ?? idx] * 1000;
   const day = localDate(time) === localDate(Date.now()) ? '' : `${localDate(time)} `;
-  box.replaceChildren(line(`${day}${localTime(time, 0)}${unfinished !== null && time >= unfinished ? ', so far' : ''}`, '', ''), ...rows.map((row) => line(row.label, formatValue(row.value as number, unit), rows.length > 1 ? row.color : '')), ...further.map(([name, value]) => line(name, value, '')));
+  box.replaceChildren(
+    line(`${day}${localTime(time, 0)}${unfinished !== null && time >= unfinished ? ', so far' : ''}`, '', ''),
+    ...rows.map((row) => line(row.label, formatValue(row.value as number, unit), rows.length > 1 ? row.color : '')),
+    ...further.map(([name, value]) => line(name, value, '')),
+  );
   box.style.visibility = 'visible';
   const at = left + plot.over.offsetLeft;
   box.style.transform = `translateX(${Math.round(at + 12 + box.offsetWidth > element.clientWidth ? at - box.offsetWidth - 12 : at + 12)}px)`;

@@ -18,7 +18,15 @@ interface Props {
   apply: (range: Range) => void;
 }
 
-export function TimePicker({ value, now, id, label = 'Time', align = 'right', longest = Number.POSITIVE_INFINITY, apply }: Props) {
+export function TimePicker({
+  value,
+  now,
+  id,
+  label = 'Time',
+  align = 'right',
+  longest = Number.POSITIVE_INFINITY,
+  apply,
+}: Props) {
   useSetting('zone');
   // Whoever opens a shared link may live in another zone than its sender.
   const described = describeRange(value, now);
@@ -57,7 +65,14 @@ export function TimePicker({ value, now, id, label = 'Time', align = 'right', lo
               </button>
             ))}
           </div>
-          <Custom value={value} now={now} apply={(range) => { apply(range); close(); }} />
+          <Custom
+            value={value}
+            now={now}
+            apply={(range) => {
+              apply(range);
+              close();
+            }}
+          />
         </div>
       )}
     </Popover>
@@ -94,7 +109,11 @@ function Custom({ value, now, apply }: { value: Range; now: number; apply: (rang
         To
         <input className="input" value={until} spellCheck={false} onChange={(event) => setUntil(event.target.value)} />
       </label>
-      {problem && <p className="problem" role="alert">{problem}</p>}
+      {problem && (
+        <p className="problem" role="alert">
+          {problem}
+        </p>
+      )}
       <button type="submit" className="button primary" disabled={problem !== null}>
         Apply
       </button>
@@ -103,7 +122,10 @@ function Custom({ value, now, apply }: { value: Range; now: number; apply: (rang
         label="Time zone"
         value={zone === 'utc' ? 'utc' : 'local'}
         options={[
-          { value: 'local', text: zone === 'utc' ? 'Local' : zoneName(now) === 'UTC' ? 'Local' : `Local, ${zoneName(now)}` },
+          {
+            value: 'local',
+            text: zone === 'utc' ? 'Local' : zoneName(now) === 'UTC' ? 'Local' : `Local, ${zoneName(now)}`,
+          },
           { value: 'utc', text: 'UTC' },
         ]}
         choose={change}

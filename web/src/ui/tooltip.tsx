@@ -11,7 +11,8 @@ export function describeNode(tree: FlameTree, node: number, unit: string): strin
   const sides = tree.sides;
   if (sides) {
     const [left, right] = wholes(sides);
-    if (sides.byShare) return `${name}: baseline ${formatShare(sides.leftTotal[node], left)}, comparison ${formatShare(sides.rightTotal[node], right)}, change ${formatChange(points(tree, node))} points`;
+    if (sides.byShare)
+      return `${name}: baseline ${formatShare(sides.leftTotal[node], left)}, comparison ${formatShare(sides.rightTotal[node], right)}, change ${formatChange(points(tree, node))} points`;
     return `${name}: baseline ${formatValue(sides.leftTotal[node], unit)}, comparison ${formatValue(sides.rightTotal[node], unit)}, change ${relative(tree, node)}`;
   }
   return `${name}: total ${formatValue(tree.total[node], unit)} (${formatShare(tree.total[node], tree.total[0])}), self ${formatValue(tree.self[node], unit)} (${formatShare(tree.self[node], tree.total[0])})`;
@@ -60,10 +61,16 @@ export function Tooltip({ tree, node, unit, place, x, y }: Props) {
       )}
       {sides ? (
         <dl>
-          <dt><i className="dot left" />Baseline</dt>
+          <dt>
+            <i className="dot left" />
+            Baseline
+          </dt>
           <dd>{formatValue(sides.leftTotal[node], unit)}</dd>
           <dd>{formatShare(sides.leftTotal[node], sides.leftTicks)}</dd>
-          <dt><i className="dot right" />Comparison</dt>
+          <dt>
+            <i className="dot right" />
+            Comparison
+          </dt>
           <dd>{formatValue(sides.rightTotal[node], unit)}</dd>
           <dd>{formatShare(sides.rightTotal[node], sides.rightTicks)}</dd>
           <dt>Change</dt>

@@ -8,18 +8,27 @@ import { messageOf } from '../data/use-query';
 import { Dialog } from './dialog';
 
 const JAEGER = 'https://jaeger.example.com/trace/{traceId}?uiFind={spanId}';
-const TEMPO = 'https://grafana.example.com/a/grafana-exploretraces-app/explore?traceId={traceId}&from={from}&to={until}';
+const TEMPO =
+  'https://grafana.example.com/a/grafana-exploretraces-app/explore?traceId={traceId}&from={from}&to={until}';
 
 export function TraceLink({ request, children = 'Open trace' }: { request: Request; children?: ReactNode }) {
   const link = traceLink(useContext(TraceUrlContext).template, request);
-  return link && <a className="link" href={link} target="_blank" rel="noreferrer" onClick={(event) => event.stopPropagation()}>{children}</a>;
+  return (
+    link && (
+      <a className="link" href={link} target="_blank" rel="noreferrer" onClick={(event) => event.stopPropagation()}>
+        {children}
+      </a>
+    )
+  );
 }
 
 export function TraceUrlButton() {
   const [isOpen, setOpen] = useState(false);
   return (
     <>
-      <button type="button" className="button quiet" onClick={() => setOpen(true)}>Link to traces…</button>
+      <button type="button" className="button quiet" onClick={() => setOpen(true)}>
+        Link to traces…
+      </button>
       {isOpen && <TraceUrlDialog close={() => setOpen(false)} />}
     </>
   );
@@ -31,7 +40,9 @@ function TraceUrlDialog({ close }: { close: () => void }) {
   const [text, setText] = useState(template);
   const [problem, setProblem] = useState('');
   const save = async (value: string) => {
-    await (value ? rpc('settings.v1.SettingsService/Set', { setting: { name: TRACE_URL_SETTING, value } }, { tenant }) : rpc('settings.v1.SettingsService/Delete', { name: TRACE_URL_SETTING }, { tenant }));
+    await (value
+      ? rpc('settings.v1.SettingsService/Set', { setting: { name: TRACE_URL_SETTING, value } }, { tenant })
+      : rpc('settings.v1.SettingsService/Delete', { name: TRACE_URL_SETTING }, { tenant }));
     reload();
     close();
   };
@@ -46,13 +57,29 @@ function TraceUrlDialog({ close }: { close: () => void }) {
       >
         <label className="form-column">
           Address of a trace
-          <input className="input" value={text} placeholder={JAEGER} spellCheck={false} onChange={(event) => setText(event.target.value)} />
+          <input
+            className="input"
+            value={text}
+            placeholder={JAEGER}
+            spellCheck={false}
+            onChange={(event) => setText(event.target.value)}
+          />
         </label>
-        <p className="hint">It applies to everyone in this tenant. Jaeger: <code>{JAEGER}</code></p>
-        <p className="hint">Tempo in Grafana: <code>{TEMPO}</code></p>
-        {problem && <p className="problem" role="alert">{problem}</p>}
+        <p className="hint">
+          It applies to everyone in this tenant. Jaeger: <code>{JAEGER}</code>
+        </p>
+        <p className="hint">
+          Tempo in Grafana: <code>{TEMPO}</code>
+        </p>
+        {problem && (
+          <p className="problem" role="alert">
+            {problem}
+          </p>
+        )}
         <div className="form-actions">
-          <button type="submit" className="button primary">Save</button>
+          <button type="submit" className="button primary">
+            Save
+          </button>
         </div>
       </form>
     </Dialog>

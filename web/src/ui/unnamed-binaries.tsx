@@ -11,9 +11,16 @@ export function UnnamedBinaries({ binaries, isMostOfGraph }: { binaries: BinaryR
   const share = binaries.reduce((sum, row) => sum + row.self.share, 0);
   if (share < SHARE_MIN && !isMostOfGraph) return null;
   return (
-    <Notice title={isMostOfGraph ? 'This program has no symbols yet' : `${formatShare(share, 1)} of the cost has no function names`} line>
+    <Notice
+      title={
+        isMostOfGraph ? 'This program has no symbols yet' : `${formatShare(share, 1)} of the cost has no function names`
+      }
+      line
+    >
       <details className="unnamed-binaries" open={isMostOfGraph}>
-        <summary>Upload each build before you strip it. Names then appear within seconds, in existing profiles too.</summary>
+        <summary>
+          Upload each build before you strip it. Names then appear within seconds, in existing profiles too.
+        </summary>
         {binaries.length === 0 && <code>flamelake debuginfo upload ./program</code>}
         <table>
           <tbody>
@@ -22,7 +29,9 @@ export function UnnamedBinaries({ binaries, isMostOfGraph }: { binaries: BinaryR
                 <th scope="row">{binary}</th>
                 <td>{self.text}</td>
                 <td>{formatShare(self.share, 1)}</td>
-                <td><code>{command}</code></td>
+                <td>
+                  <code>{command}</code>
+                </td>
               </tr>
             ))}
           </tbody>

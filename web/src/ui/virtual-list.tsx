@@ -37,7 +37,8 @@ export function reveal(element: HTMLElement | null, index: number, rowHeight: nu
   if (!element) return;
   const top = index * rowHeight;
   if (top < element.scrollTop) element.scrollTop = top;
-  else if (top + rowHeight + header > element.scrollTop + element.clientHeight) element.scrollTop = top + rowHeight + header - element.clientHeight;
+  else if (top + rowHeight + header > element.scrollTop + element.clientHeight)
+    element.scrollTop = top + rowHeight + header - element.clientHeight;
 }
 
 interface ListProps {

@@ -20,14 +20,22 @@ export function WhyEmpty({ query, narrowed, offersTypes = false }: Props) {
   const [name, value] = narrowed?.spans.length ? ['span_id', narrowed.spans[0]] : ['trace_id', narrowed?.traces[0]];
   const matchers = [query.selector.slice(1, -1), value && formatMatcher({ name, op: '=', value })].filter(Boolean);
   const text = `${query.kind ?? query.type}{${matchers.join(', ')}}`;
-  const { data, stale } = useQuery('the reason', `why|${tenant}|${text}|${query.start}|${query.end}`, (signal) => whyEmpty(text, query, { tenant, signal }));
+  const { data, stale } = useQuery('the reason', `why|${tenant}|${text}|${query.start}|${query.end}`, (signal) =>
+    whyEmpty(text, query, { tenant, signal }),
+  );
   if (stale || !data?.reason) return null;
   return (
     <div className="why-empty">
-      <p><WithCode text={data.text} /></p>
+      <p>
+        <WithCode text={data.text} />
+      </p>
       {!offersTypes && (
         <p className="offers">
-          {data.steps.map((step) => <DestinationLink key={step.text} to={step.to} className="chip">{step.text}</DestinationLink>)}
+          {data.steps.map((step) => (
+            <DestinationLink key={step.text} to={step.to} className="chip">
+              {step.text}
+            </DestinationLink>
+          ))}
         </p>
       )}
     </div>

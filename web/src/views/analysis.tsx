@@ -1,6 +1,16 @@
 // A flame graph with its tools: search, panes, table, sandwich, export. Used by every view that has a tree.
 
-import { lazy, Suspense, useCallback, useDeferredValue, useMemo, useRef, useState, type CSSProperties, type ReactNode } from 'react';
+import {
+  lazy,
+  Suspense,
+  useCallback,
+  useDeferredValue,
+  useMemo,
+  useRef,
+  useState,
+  type CSSProperties,
+  type ReactNode,
+} from 'react';
 import type { Query } from '../data/api';
 import type { Graph } from '../data/graph';
 import type { Place } from '../data/readings';
@@ -82,15 +92,42 @@ const PANES: { value: Pane; text: string; title: string }[] = [
   { value: 'sandwich', text: 'Callers', title: 'Callers and callees of one function' },
 ];
 
-const INVERTED = { value: 'inverted' as Pane, text: 'Inverted', title: 'The functions with own cost on top, and their callers below' };
-const CALLS = { value: 'calls' as Pane, text: 'Call graph', title: 'Functions as boxes and calls as arrows, as in go tool pprof' };
+const INVERTED = {
+  value: 'inverted' as Pane,
+  text: 'Inverted',
+  title: 'The functions with own cost on top, and their callers below',
+};
+const CALLS = {
+  value: 'calls' as Pane,
+  text: 'Call graph',
+  title: 'Functions as boxes and calls as arrows, as in go tool pprof',
+};
 const COMPACT_PANES: Pane[] = ['both', 'lines', 'changes'];
 const LINES = { value: 'lines' as Pane, text: 'Lines', title: 'The cost of each line of one function' };
 const TREND = { value: 'trend' as Pane, text: 'Trend', title: 'Top functions over time' };
 const CHANGES = { value: 'changes' as Pane, text: 'Changes', title: 'Which functions changed beyond the noise' };
 
 export function Analysis(props: Props & Shown) {
-  const { graph, sides, larger, theme, title, name, stale, second = false, isOrdered = false, places, ownPlaces, pprof, onCallSite, trend, changes, lines, isCompact = false, remarks = [] } = props;
+  const {
+    graph,
+    sides,
+    larger,
+    theme,
+    title,
+    name,
+    stale,
+    second = false,
+    isOrdered = false,
+    places,
+    ownPlaces,
+    pprof,
+    onCallSite,
+    trend,
+    changes,
+    lines,
+    isCompact = false,
+    remarks = [],
+  } = props;
   const { tree: original, unit } = props.graph ?? props;
   const { state, update, notify } = usePage();
   const [told, setTold] = useState<string | null>(null);
@@ -109,8 +146,15 @@ export function Analysis(props: Props & Shown) {
   const zoom = useMemo(() => (state.focus ? Math.max(0, findKey(tree, state.focus)) : 0), [tree, state.focus]);
   const marked = useMemo(() => (state.func ? tree.names.indexOf(state.func) : -1), [tree, state.func]);
   const flame = useRef<FlameHandle>(null);
-  const stored = granularity === 'function' ? (graph?.source ?? (sides && { queries: sides, narrowed: {} })) : undefined;
-  const panes = [...PANES, ...(isOrdered ? [] : tree.sides ? [INVERTED] : [INVERTED, CALLS]), ...(stored || lines ? [LINES] : []), ...(trend ? [TREND] : []), ...(changes ? [CHANGES] : [])];
+  const stored =
+    granularity === 'function' ? (graph?.source ?? (sides && { queries: sides, narrowed: {} })) : undefined;
+  const panes = [
+    ...PANES,
+    ...(isOrdered ? [] : tree.sides ? [INVERTED] : [INVERTED, CALLS]),
+    ...(stored || lines ? [LINES] : []),
+    ...(trend ? [TREND] : []),
+    ...(changes ? [CHANGES] : []),
+  ];
   const pane = panes.some((each) => each.value === state.pane) ? state.pane : 'both';
 
   const wasCut = useMemo(() => !isOrdered && isCut(original, state.nodes), [isOrdered, original, state.nodes]);
@@ -120,18 +164,55 @@ export function Analysis(props: Props & Shown) {
   const isOfOne = pane === 'sandwich' || pane === 'lines';
   const isOfAll = pane === 'inverted' || pane === 'calls';
   const isFocused = !isOfOne && !isOfAll && zoom > 0;
-  const root = useMemo(() => (isFocused ? Math.max(0, findKey(listed, state.focus)) : 0), [isFocused, listed, state.focus]);
-  const { rows, missing, stale: rowsStale } = useRows({ tree: listed, root, isCut: larger ? isCut(larger.tree, larger.maxNodes) : wasCut, source, table: graph?.table ?? null, search: query });
+  const root = useMemo(
+    () => (isFocused ? Math.max(0, findKey(listed, state.focus)) : 0),
+    [isFocused, listed, state.focus],
+  );
+  const {
+    rows,
+    missing,
+    stale: rowsStale,
+  } = useRows({
+    tree: listed,
+    root,
+    isCut: larger ? isCut(larger.tree, larger.maxNodes) : wasCut,
+    source,
+    table: graph?.table ?? null,
+    search: query,
+  });
   // A search, and the table below a block, must find every function.
   const ownTable = root === 0 && !query ? graph?.ownTable : undefined;
   const ownRows = state.rows === 'own' ? ownTable?.rows : undefined;
-  const heaviest = useMemo(() => (isOfOne ? (sortRows(ownRows ?? rows, 'self', true)[0]?.label ?? '') : ''), [isOfOne, ownRows, rows]);
+  const heaviest = useMemo(
+    () => (isOfOne ? (sortRows(ownRows ?? rows, 'self', true)[0]?.label ?? '') : ''),
+    [isOfOne, ownRows, rows],
+  );
   const halves = [useRef<FlameHandle>(null), useRef<FlameHandle>(null)];
-  const setZoom = useCallback((node: number) => update(isOrdered ? { focus: '', part: node > 0 ? formatSpan(spanOf(tree, node), spanOf(tree, 0)) : '' } : { focus: node > 0 ? nodeKey(tree, node) : '' }), [tree, update, isOrdered]);
-  const ownNames = useMemo(() => graph?.ownTable && new Set(graph.ownTable.rows.map(({ label }) => label)), [graph?.ownTable]);
-  const withFolds = useMemo(() => (state.fold && !isOrdered ? fold(tree, ownNames) : null), [state.fold, isOrdered, tree, ownNames]);
+  const setZoom = useCallback(
+    (node: number) =>
+      update(
+        isOrdered
+          ? { focus: '', part: node > 0 ? formatSpan(spanOf(tree, node), spanOf(tree, 0)) : '' }
+          : { focus: node > 0 ? nodeKey(tree, node) : '' },
+      ),
+    [tree, update, isOrdered],
+  );
+  const ownNames = useMemo(
+    () => graph?.ownTable && new Set(graph.ownTable.rows.map(({ label }) => label)),
+    [graph?.ownTable],
+  );
+  const withFolds = useMemo(
+    () => (state.fold && !isOrdered ? fold(tree, ownNames) : null),
+    [state.fold, isOrdered, tree, ownNames],
+  );
   // A fold must not hide what the user has asked for.
-  const hidesWanted = useMemo(() => withFolds?.placed.some((at, node) => at < 0 && (node === zoom || tree.name[node] === marked || found?.names[tree.name[node]])), [withFolds, tree, zoom, marked, found]);
+  const hidesWanted = useMemo(
+    () =>
+      withFolds?.placed.some(
+        (at, node) => at < 0 && (node === zoom || tree.name[node] === marked || found?.names[tree.name[node]]),
+      ),
+    [withFolds, tree, zoom, marked, found],
+  );
   const folds = hidesWanted ? null : withFolds;
   const drawn = folds?.tree ?? tree;
   const originOf = (node: number) => folds?.origin[node] ?? node;
@@ -144,7 +225,11 @@ export function Analysis(props: Props & Shown) {
   };
   const actionsOf = (label: string) => {
     if (label === OTHER || granularity === 'line') return [];
-    const filter = (text: string, word: string, value = `${granularity === 'function' ? 'name' : granularity}:${label}`) => ({ text, run: () => update({ stacks: toggled(state.stacks, { word, value }), focus: '' }) });
+    const filter = (
+      text: string,
+      word: string,
+      value = `${granularity === 'function' ? 'name' : granularity}:${label}`,
+    ) => ({ text, run: () => update({ stacks: toggled(state.stacks, { word, value }), focus: '' }) });
     const itsPackage = granularity === 'function' && packageOf(label, places);
     return [
       ...(stored || lines ? [{ text: 'Show its lines', run: () => update({ pane: 'lines', func: label }) }] : []),
@@ -162,23 +247,75 @@ export function Analysis(props: Props & Shown) {
   };
   // A block that is a package has its own name's colour.
   const colorBy = granularity === 'function' ? state.color : 'function';
-  const problem = query.length > 2 && query.startsWith('/') && query.endsWith('/') ? regexProblem(query.slice(1, -1)) : null;
+  const problem =
+    query.length > 2 && query.startsWith('/') && query.endsWith('/') ? regexProblem(query.slice(1, -1)) : null;
   const split = useSetting('split');
   const types = graph?.types ?? [];
 
   const exports: ExportItem[] = [
-    { text: 'HTML', note: 'graph and table', run: async () => save(`${name}.html`, (await import('../export/html')).toHtml(tree, unit, title, [...remarks, ...(state.stacks ? [`Filter of stacks: ${state.stacks}`] : [])]), 'text/html') },
-    { text: 'PNG', note: 'what is shown', run: () => savePng([flame, ...halves].flatMap((each) => each.current?.canvas() ?? []), `${name}.png`) },
+    {
+      text: 'HTML',
+      note: 'graph and table',
+      run: async () =>
+        save(
+          `${name}.html`,
+          (await import('../export/html')).toHtml(tree, unit, title, [
+            ...remarks,
+            ...(state.stacks ? [`Filter of stacks: ${state.stacks}`] : []),
+          ]),
+          'text/html',
+        ),
+    },
+    {
+      text: 'PNG',
+      note: 'what is shown',
+      run: () =>
+        savePng(
+          [flame, ...halves].flatMap((each) => each.current?.canvas() ?? []),
+          `${name}.png`,
+        ),
+    },
     {
       text: 'SVG',
       note: 'all levels',
       run: () =>
-        save(`${name}.svg`, svg(tree, { title, width: 1200, focus: zoom, span: parseSpan(state.part, spanOf(tree, 0)) ?? undefined, orientation: state.orientation, theme, colorBy, files: places, found: found?.names ?? null, describe: (node) => describeNode(tree, node, unit) }), 'image/svg+xml'),
+        save(
+          `${name}.svg`,
+          svg(tree, {
+            title,
+            width: 1200,
+            focus: zoom,
+            span: parseSpan(state.part, spanOf(tree, 0)) ?? undefined,
+            orientation: state.orientation,
+            theme,
+            colorBy,
+            files: places,
+            found: found?.names ?? null,
+            describe: (node) => describeNode(tree, node, unit),
+          }),
+          'image/svg+xml',
+        ),
     },
-    { text: 'Folded stacks', note: 'text', run: () => save(`${name}.folded`, folded(tree, graph && foldedCount(graph)), 'text/plain') },
+    {
+      text: 'Folded stacks',
+      note: 'text',
+      run: () => save(`${name}.folded`, folded(tree, graph && foldedCount(graph)), 'text/plain'),
+    },
     // A pprof file holds one stored type.
-    ...(pprof ? types.map((type) => ({ text: 'pprof', note: types.length > 1 ? type : 'gzipped', run: () => pprof(type, false) })) : []),
-    ...(pprof ? types.map((type) => ({ text: 'With labels', note: types.length > 1 ? type : 'the same, for -tags', run: () => pprof(type, true) })) : []),
+    ...(pprof
+      ? types.map((type) => ({
+          text: 'pprof',
+          note: types.length > 1 ? type : 'gzipped',
+          run: () => pprof(type, false),
+        }))
+      : []),
+    ...(pprof
+      ? types.map((type) => ({
+          text: 'With labels',
+          note: types.length > 1 ? type : 'the same, for -tags',
+          run: () => pprof(type, true),
+        }))
+      : []),
   ];
 
   if (isEmpty(original)) return null;
@@ -207,7 +344,12 @@ export function Analysis(props: Props & Shown) {
   return (
     <section className={stale ? 'analysis stale' : 'analysis'} aria-label="Flame graph and table">
       <div className="tools">
-        <Segmented label="Pane" value={pane} options={panes.filter(({ value }) => !isCompact || value === pane || COMPACT_PANES.includes(value))} choose={(value) => update({ pane: value })} />
+        <Segmented
+          label="Pane"
+          value={pane}
+          options={panes.filter(({ value }) => !isCompact || value === pane || COMPACT_PANES.includes(value))}
+          choose={(value) => update({ pane: value })}
+        />
         <div className="search">
           <Icon name="search" />
           <input
@@ -232,8 +374,13 @@ export function Analysis(props: Props & Shown) {
             </span>
           ) : found ? (
             <span className="search-share" role="status">
-              {wasCut ? shareInCut(found.value, tree.total[0], query, root === 0 && !missing ? rows : null, places) : formatShare(found.value, tree.total[0])}
-              <span className="sr-only"> in {found.nodes === 1 ? 'one place' : `${formatCount(found.nodes)} places`}</span>
+              {wasCut
+                ? shareInCut(found.value, tree.total[0], query, root === 0 && !missing ? rows : null, places)
+                : formatShare(found.value, tree.total[0])}
+              <span className="sr-only">
+                {' '}
+                in {found.nodes === 1 ? 'one place' : `${formatCount(found.nodes)} places`}
+              </span>
             </span>
           ) : (
             !second && <kbd>/</kbd>
@@ -252,8 +399,19 @@ export function Analysis(props: Props & Shown) {
         trend?.((label) => update({ ...focusOn(label), pane: 'both', search: '' }))
       ) : (
         <>
-          <Crumbs tree={tree} node={isOfAll ? 0 : zoom} isCompact={isCompact} isPart={state.part !== ''} unit={unit} graph={graph} setZoom={setZoom} />
-          <div className={`panes show-${isOfOne ? 'sandwich' : pane === 'calls' ? 'flame' : isOfAll ? 'both' : pane}`} style={split ? ({ '--split': `${split}%` } as CSSProperties) : undefined}>
+          <Crumbs
+            tree={tree}
+            node={isOfAll ? 0 : zoom}
+            isCompact={isCompact}
+            isPart={state.part !== ''}
+            unit={unit}
+            graph={graph}
+            setZoom={setZoom}
+          />
+          <div
+            className={`panes show-${isOfOne ? 'sandwich' : pane === 'calls' ? 'flame' : isOfAll ? 'both' : pane}`}
+            style={split ? ({ '--split': `${split}%` } as CSSProperties) : undefined}
+          >
             {pane === 'changes' && <div className="pane">{changes?.((label) => update(focusOn(label)))}</div>}
             {pane !== 'flame' && pane !== 'calls' && pane !== 'changes' && (
               <div className="pane listing">
@@ -263,20 +421,51 @@ export function Analysis(props: Props & Shown) {
               </div>
             )}
             {pane === 'lines' && stored ? (
-              <Lines func={state.func || heaviest} source={ownRows?.some(({ label }) => label === (state.func || heaviest)) ? { ...stored, queries: stored.queries.map((each) => ({ ...each, stacks: 'own' })) } : stored} />
+              <Lines
+                func={state.func || heaviest}
+                source={
+                  ownRows?.some(({ label }) => label === (state.func || heaviest))
+                    ? { ...stored, queries: stored.queries.map((each) => ({ ...each, stacks: 'own' })) }
+                    : stored
+                }
+              />
             ) : pane === 'lines' ? (
               lines?.(state.func || heaviest)
             ) : isOfAll ? (
               <Suspense fallback={<Loading />}>
-                <WholeGraph {...common} tree={listed} ref={flame} pane={pane} query={query} wasCut={larger ? isCut(larger.tree, larger.maxNodes) : wasCut} source={graph?.source} arrange={arrange} />
+                <WholeGraph
+                  {...common}
+                  tree={listed}
+                  ref={flame}
+                  pane={pane}
+                  query={query}
+                  wasCut={larger ? isCut(larger.tree, larger.maxNodes) : wasCut}
+                  source={graph?.source}
+                  arrange={arrange}
+                />
               </Suspense>
             ) : pane === 'sandwich' ? (
-              <Sandwich {...common} tree={listed} search={query} func={state.func || heaviest} source={source} arrange={arrange} handles={halves} />
+              <Sandwich
+                {...common}
+                tree={listed}
+                search={query}
+                func={state.func || heaviest}
+                source={source}
+                arrange={arrange}
+                handles={halves}
+              />
             ) : (
               pane !== 'table' && (
                 <div className="pane graph">
                   {pane === 'both' && !isCompact && <Edge />}
-                  {!tree.sides && colorBy === 'package' && <Packages tree={listed} exact={source && wasCut ? graph?.table?.rows : undefined} places={places} theme={theme} />}
+                  {!tree.sides && colorBy === 'package' && (
+                    <Packages
+                      tree={listed}
+                      exact={source && wasCut ? graph?.table?.rows : undefined}
+                      places={places}
+                      theme={theme}
+                    />
+                  )}
                   <FlameGraph
                     {...common}
                     tree={drawn}
@@ -284,7 +473,9 @@ export function Analysis(props: Props & Shown) {
                     ref={flame}
                     label={title}
                     zoom={folds?.placed[zoom] ?? zoom}
-                    setZoom={(node) => (folds && isFold(drawn.names[drawn.name[node]]) ? update({ fold: false }) : setZoom(originOf(node)))}
+                    setZoom={(node) =>
+                      folds && isFold(drawn.names[drawn.name[node]]) ? update({ fold: false }) : setZoom(originOf(node))
+                    }
                     part={state.part}
                     setPart={setPart}
                     marked={marked}
@@ -300,26 +491,44 @@ export function Analysis(props: Props & Shown) {
           </div>
         </>
       )}
-      {told !== null && places?.has(told) && <SourceDialog name={told} place={places.get(told)!} close={() => setTold(null)} />}
+      {told !== null && places?.has(told) && (
+        <SourceDialog name={told} place={places.get(told)!} close={() => setTold(null)} />
+      )}
     </section>
   );
 }
 
 function sourceOfDiff(queries: Query[], { sides }: FlameTree): Source | null {
-  return sides && { queries, narrowed: {}, sides: { leftTicks: sides.leftTicks, rightTicks: sides.rightTicks, byShare: sides.byShare } };
+  return (
+    sides && {
+      queries,
+      narrowed: {},
+      sides: { leftTicks: sides.leftTicks, rightTicks: sides.rightTicks, byShare: sides.byShare },
+    }
+  );
 }
 
 /** Tools that read folded stacks expect amounts, so a rate is exported as its sum. The average of a state stays as it is. */
 function foldedCount({ tree, total }: Graph): (value: number) => number {
-  return (value) => (total.measure === 'average' ? Number(value.toFixed(3)) : Math.round((value * total.sum) / tree.total[0]));
+  return (value) =>
+    total.measure === 'average' ? Number(value.toFixed(3)) : Math.round((value * total.sum) / tree.total[0]);
 }
 
 /** A cut tree hides matches in its smallest blocks. The share of a single function is known from a complete table. */
-function shareInCut(inTree: number, whole: number, search: string, rows: FunctionRow[] | null, places?: ReadonlyMap<string, Place>): string {
+function shareInCut(
+  inTree: number,
+  whole: number,
+  search: string,
+  rows: FunctionRow[] | null,
+  places?: ReadonlyMap<string, Place>,
+): string {
   const matches = matcher(search, places);
   const found = matches && rows?.filter(({ label }) => matches(label));
   if (found && found.length <= 1) return formatShare(found[0]?.total ?? 0, whole);
-  return `≥ ${formatShare((found ?? []).reduce((most, { total }) => Math.max(most, total), inTree), whole)}`;
+  return `≥ ${formatShare(
+    (found ?? []).reduce((most, { total }) => Math.max(most, total), inTree),
+    whole,
+  )}`;
 }
 
 /** Says whether the table lists own code or all functions, and switches between them. */
@@ -327,16 +536,38 @@ function RowsChoice({ own, whole }: { own: FunctionRow[] | undefined; whole: num
   const { update } = usePage();
   return (
     <p className="rows-choice">
-      <span className="muted">{own ? `Own code with the libraries it calls: ${formatShare(own.reduce((sum, row) => sum + row.self, 0), whole)} of all` : 'All functions'}</span>
-      <button type="button" className="button small" onClick={() => update({ rows: own ? 'all' : 'own' })}>{own ? 'List all functions' : 'List own code'}</button>
+      <span className="muted">
+        {own
+          ? `Own code with the libraries it calls: ${formatShare(
+              own.reduce((sum, row) => sum + row.self, 0),
+              whole,
+            )} of all`
+          : 'All functions'}
+      </span>
+      <button type="button" className="button small" onClick={() => update({ rows: own ? 'all' : 'own' })}>
+        {own ? 'List all functions' : 'List own code'}
+      </button>
     </p>
   );
 }
 
 /** Which colour is which package; one is searched for by a click. */
-function Packages({ tree, exact, places, theme }: { tree: FlameTree; exact?: FunctionRow[]; places?: ReadonlyMap<string, Place>; theme: Theme }) {
+function Packages({
+  tree,
+  exact,
+  places,
+  theme,
+}: {
+  tree: FlameTree;
+  exact?: FunctionRow[];
+  places?: ReadonlyMap<string, Place>;
+  theme: Theme;
+}) {
   const { state, update } = usePage();
-  const rows = useMemo(() => (exact ? packagesOfRows(exact, places) : packages(tree, places)).slice(0, LEGEND_MAX), [tree, exact, places]);
+  const rows = useMemo(
+    () => (exact ? packagesOfRows(exact, places) : packages(tree, places)).slice(0, LEGEND_MAX),
+    [tree, exact, places],
+  );
   const { fill } = palette(theme);
   return (
     <ul className="packages" aria-label="Packages">
@@ -344,7 +575,12 @@ function Packages({ tree, exact, places, theme }: { tree: FlameTree; exact?: Fun
         const query = `package:${name}`;
         return (
           <li key={name}>
-            <button type="button" aria-pressed={state.search === query} title={`${name}: ${formatShare(cost, tree.total[0])} by itself`} onClick={() => update({ search: state.search === query ? '' : query }, 'replace')}>
+            <button
+              type="button"
+              aria-pressed={state.search === query}
+              title={`${name}: ${formatShare(cost, tree.total[0])} by itself`}
+              onClick={() => update({ search: state.search === query ? '' : query }, 'replace')}
+            >
               <i style={{ background: fill[hueOf(name)] }} />
               <span className="legend-text">{name.split('/').slice(-2).join('/')}</span>
               <span className="muted">{formatShare(cost, tree.total[0])}</span>
@@ -363,7 +599,8 @@ const SPLIT_MAX = 80;
 /** The edge between table and graph, which a hand or the arrow keys move. */
 function Edge() {
   const split = useSetting('split');
-  const set = (percent: number) => setSetting('split', String(Math.round(Math.max(SPLIT_MIN, Math.min(SPLIT_MAX, percent)))));
+  const set = (percent: number) =>
+    setSetting('split', String(Math.round(Math.max(SPLIT_MIN, Math.min(SPLIT_MAX, percent)))));
   return (
     <div
       className="edge"
@@ -421,7 +658,17 @@ function Options({ recursive, diff, nodes }: { recursive: boolean; diff: boolean
         ]}
         choose={(orientation) => update({ orientation }, 'replace')}
       />
-      <Popover label="Display" align="right" className="button quiet" button={<><span>Display</span><Icon name="chevron" /></>}>
+      <Popover
+        label="Display"
+        align="right"
+        className="button quiet"
+        button={
+          <>
+            <span>Display</span>
+            <Icon name="chevron" />
+          </>
+        }
+      >
         {() => (
           <div className="form">
             {!diff && (
@@ -441,20 +688,36 @@ function Options({ recursive, diff, nodes }: { recursive: boolean; diff: boolean
             {diff && <DiffLegend />}
             <label className="form-row">
               <span>Left-heavy order</span>
-              <input type="checkbox" checked={state.heavy} onChange={(event) => update({ heavy: event.target.checked }, 'replace')} />
+              <input
+                type="checkbox"
+                checked={state.heavy}
+                onChange={(event) => update({ heavy: event.target.checked }, 'replace')}
+              />
             </label>
             <label className="form-row">
               <span>Fold chains that pass cost on</span>
-              <input type="checkbox" checked={state.fold} onChange={(event) => update({ fold: event.target.checked }, 'replace')} />
+              <input
+                type="checkbox"
+                checked={state.fold}
+                onChange={(event) => update({ fold: event.target.checked }, 'replace')}
+              />
             </label>
             <label className="form-row">
               <span>Collapse recursion</span>
-              <input type="checkbox" checked={state.collapse} onChange={(event) => update({ collapse: event.target.checked }, 'replace')} />
+              <input
+                type="checkbox"
+                checked={state.collapse}
+                onChange={(event) => update({ collapse: event.target.checked }, 'replace')}
+              />
             </label>
             {!recursive && <p className="hint">No function here calls itself directly.</p>}
             <label className="form-row">
               <span>Maximum nodes</span>
-              <select className="input" value={state.nodes} onChange={(event) => update({ nodes: Number(event.target.value) }, 'replace')}>
+              <select
+                className="input"
+                value={state.nodes}
+                onChange={(event) => update({ nodes: Number(event.target.value) }, 'replace')}
+              >
                 {NODES.map((each) => (
                   <option key={each} value={each}>
                     {formatCount(each)}
@@ -485,7 +748,11 @@ function basisOf({ total, source, sumUnit }: Graph): string {
   const profiles = total.profiles > 1 ? `${formatCount(total.profiles)} profiles` : 'one profile';
   if (total.measure === 'average') return total.profiles > 1 ? `mean of ${profiles}` : profiles;
   if (source.narrowed.spans?.length || source.narrowed.traces?.length) return '';
-  return total.measure === 'rate' ? `${formatValue(total.sum, sumUnit)} in ${profiles}` : total.profiles > 1 ? `sum of ${profiles}` : profiles;
+  return total.measure === 'rate'
+    ? `${formatValue(total.sum, sumUnit)} in ${profiles}`
+    : total.profiles > 1
+      ? `sum of ${profiles}`
+      : profiles;
 }
 
 interface CrumbsProps {
@@ -507,7 +774,12 @@ function Crumbs({ tree, node, isPart, isCompact, unit, graph, setZoom }: CrumbsP
       {shown.map((each, i) => (
         <span key={each} className="crumb">
           {i > 0 && <span aria-hidden="true">{i === 1 && path.length > 4 ? ' … ' : ' › '}</span>}
-          <button type="button" title={tree.names[tree.name[each]]} aria-current={each === node ? 'true' : undefined} onClick={() => setZoom(each)}>
+          <button
+            type="button"
+            title={tree.names[tree.name[each]]}
+            aria-current={each === node ? 'true' : undefined}
+            onClick={() => setZoom(each)}
+          >
             {tree.names[tree.name[each]]}
           </button>
         </span>

@@ -10,13 +10,16 @@ import { GraphState } from '../ui/graph-state';
 import { Notice } from '../ui/notice';
 import type { ActiveCount, Cardinality as Report } from '../data/wire';
 
-const usageText = ({ active, limit }: ActiveCount): string => `${formatCount(active)}${limit ? ` of ${formatCount(limit)}` : ''}`;
+const usageText = ({ active, limit }: ActiveCount): string =>
+  `${formatCount(active)}${limit ? ` of ${formatCount(limit)}` : ''}`;
 const isFull = ({ active, limit }: ActiveCount): boolean => limit > 0 && active >= limit;
 
 /** `children` are the controls in the head of the card. */
 export function Cardinality({ children }: { children: ReactNode }) {
   const { tenant } = usePage().state;
-  const query = useQuery('the labels of the tenant', `cardinality|${tenant}`, (signal) => get<Report>('api/v1/cardinality', {}, { tenant, signal }));
+  const query = useQuery('the labels of the tenant', `cardinality|${tenant}`, (signal) =>
+    get<Report>('api/v1/cardinality', {}, { tenant, signal }),
+  );
   const report = query.data;
   const refused = query.error && barred(query.code, query.error);
   if (refused) return refused;
@@ -31,20 +34,43 @@ export function Cardinality({ children }: { children: ReactNode }) {
       <GraphState query={query}>
         {report && (
           <dl>
-            <div><dt>Active services</dt><dd>{usageText(report.services)}</dd></div>
-            <div><dt>Active series</dt><dd>{usageText(report.series)}</dd></div>
-            {report.thread_series > 0 && <div><dt>Further series by thread or core</dt><dd>{formatCount(report.thread_series)}</dd></div>}
+            <div>
+              <dt>Active services</dt>
+              <dd>{usageText(report.services)}</dd>
+            </div>
+            <div>
+              <dt>Active series</dt>
+              <dd>{usageText(report.series)}</dd>
+            </div>
+            {report.thread_series > 0 && (
+              <div>
+                <dt>Further series by thread or core</dt>
+                <dd>{formatCount(report.thread_series)}</dd>
+              </div>
+            )}
           </dl>
         )}
-        {report && isFull(report.services) && <Notice tone="error" line title="New services are refused">Keep ids out of <code>service_name</code>, or raise <code>max_services_per_tenant</code>.</Notice>}
-        {report && isFull(report.series) && <Notice tone="error" line title="New series are refused">Give labels fewer values, or raise <code>max_global_series_per_tenant</code>.</Notice>}
-        {report?.labels.length === 0 && <Notice title="No profiles arrived recently">Labels appear here as soon as an agent pushes.</Notice>}
+        {report && isFull(report.services) && (
+          <Notice tone="error" line title="New services are refused">
+            Keep ids out of <code>service_name</code>, or raise <code>max_services_per_tenant</code>.
+          </Notice>
+        )}
+        {report && isFull(report.series) && (
+          <Notice tone="error" line title="New series are refused">
+            Give labels fewer values, or raise <code>max_global_series_per_tenant</code>.
+          </Notice>
+        )}
+        {report?.labels.length === 0 && (
+          <Notice title="No profiles arrived recently">Labels appear here as soon as an agent pushes.</Notice>
+        )}
         {report && report.labels.length > 0 && (
           <table className="exemplars">
             <thead>
               <tr>
                 <th scope="col">Label</th>
-                <th scope="col" className="number">Values</th>
+                <th scope="col" className="number">
+                  Values
+                </th>
               </tr>
             </thead>
             <tbody>
@@ -52,8 +78,13 @@ export function Cardinality({ children }: { children: ReactNode }) {
                 <tr key={name}>
                   <td>{name}</td>
                   <td className="number">
-                    <span className="share-bar" style={{ transform: `scaleX(${values / report.labels[0].values})` }} aria-hidden="true" />
-                    {is_estimate && 'about '}{formatCount(values)}
+                    <span
+                      className="share-bar"
+                      style={{ transform: `scaleX(${values / report.labels[0].values})` }}
+                      aria-hidden="true"
+                    />
+                    {is_estimate && 'about '}
+                    {formatCount(values)}
                   </td>
                 </tr>
               ))}

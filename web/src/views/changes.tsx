@@ -2,7 +2,14 @@
 
 import { useDeferredValue, useMemo } from 'react';
 import type { Query } from '../data/api';
-import { compareFunctions, compareMarkdown, perWhat, type CompareOptions, type Comparison, type FunctionChange } from '../data/comparison';
+import {
+  compareFunctions,
+  compareMarkdown,
+  perWhat,
+  type CompareOptions,
+  type Comparison,
+  type FunctionChange,
+} from '../data/comparison';
 import { copy } from '../data/share';
 import { usePage } from '../data/state';
 import { messageOf, useQuery, type QueryState } from '../data/use-query';
@@ -24,13 +31,28 @@ const COPIED = 20;
 const NAME_MAX = 60;
 const COLUMNS: ChangeKey[] = ['name', 'left', 'right', 'change', 'p'];
 
-const optionsOf = ({ sure, least, load }: State, by: CompareOptions['by']): CompareOptions => ({ by, confidence: sure / 100, least: least / 100, limit: LIMIT, sameLoad: load === 'same' });
+const optionsOf = ({ sure, least, load }: State, by: CompareOptions['by']): CompareOptions => ({
+  by,
+  confidence: sure / 100,
+  least: least / 100,
+  limit: LIMIT,
+  sameLoad: load === 'same',
+});
 
 /** Runs the server's comparison with the settings of the address. `key` is the two queries as a text, or null to run nothing. */
-export function useComparison(left: Query, right: Query, key: string | null, by: CompareOptions['by']): QueryState<Comparison> {
+export function useComparison(
+  left: Query,
+  right: Query,
+  key: string | null,
+  by: CompareOptions['by'],
+): QueryState<Comparison> {
   const { state } = usePage();
   const options = optionsOf(state, by);
-  return useQuery('the functions that changed', key && `changes|${key}|${JSON.stringify(options)}`, (signal, progress) => compareFunctions(left, right, options, { tenant: state.tenant, signal, progress }));
+  return useQuery(
+    'the functions that changed',
+    key && `changes|${key}|${JSON.stringify(options)}`,
+    (signal, progress) => compareFunctions(left, right, options, { tenant: state.tenant, signal, progress }),
+  );
 }
 
 interface Props {
@@ -47,7 +69,10 @@ export function Changes({ left, right, result: answer, open }: Props) {
   const copyMarkdown = () =>
     compareMarkdown(left, right, { ...optionsOf(state, by), limit: COPIED }, { tenant: state.tenant })
       .then(copy)
-      .then(() => notify('Copied as Markdown'), (error: unknown) => notify(messageOf(error)));
+      .then(
+        () => notify('Copied as Markdown'),
+        (error: unknown) => notify(messageOf(error)),
+      );
   const search = useDeferredValue(state.search);
   const found = answer.data;
   const rows = useMemo(() => {
@@ -55,8 +80,14 @@ export function Changes({ left, right, result: answer, open }: Props) {
     return (found?.changed ?? []).filter((row) => !matches || matches(row.name));
   }, [found, search]);
   const sort = COLUMNS.find((each) => each === state.sort) ?? 'change';
-  if (left.type !== right.type && answer.code === 'invalid_argument') return <Notice title="The sides have different types">{capital(answer.error ?? '')}. The other panes compare shares.</Notice>;
-  if (['404', 'not_found', 'unimplemented'].includes(answer.code)) return <Notice title="This server does not support this view yet">The other panes compare shares instead.</Notice>;
+  if (left.type !== right.type && answer.code === 'invalid_argument')
+    return (
+      <Notice title="The sides have different types">
+        {capital(answer.error ?? '')}. The other panes compare shares.
+      </Notice>
+    );
+  if (['404', 'not_found', 'unimplemented'].includes(answer.code))
+    return <Notice title="This server does not support this view yet">The other panes compare shares instead.</Notice>;
   return (
     <div className={answer.stale ? 'change-pane stale' : 'change-pane'}>
       <div className="change-tools card-head">
@@ -69,14 +100,25 @@ export function Changes({ left, right, result: answer, open }: Props) {
           ]}
           choose={(value) => update({ by: value }, 'replace')}
         />
-        <select className="input small" aria-label="Smallest change" title="In percentage points of the baseline’s total" value={least} onChange={(event) => update({ least: Number(event.target.value) }, 'replace')}>
+        <select
+          className="input small"
+          aria-label="Smallest change"
+          title="In percentage points of the baseline’s total"
+          value={least}
+          onChange={(event) => update({ least: Number(event.target.value) }, 'replace')}
+        >
           {LEAST.map((each) => (
             <option key={each} value={each}>
               {each ? `≥ ${each} % of the total` : 'any change'}
             </option>
           ))}
         </select>
-        <select className="input small" aria-label="Confidence" value={sure} onChange={(event) => update({ sure: Number(event.target.value) }, 'replace')}>
+        <select
+          className="input small"
+          aria-label="Confidence"
+          value={sure}
+          onChange={(event) => update({ sure: Number(event.target.value) }, 'replace')}
+        >
           {SURE.map((each) => (
             <option key={each} value={each}>
               {each} % sure
@@ -85,7 +127,12 @@ export function Changes({ left, right, result: answer, open }: Props) {
         </select>
         <span className="spacer" />
         {found && found.changed.length > 0 && (
-          <button type="button" className="button quiet" title="As a table in Markdown, for a pull request" onClick={() => void copyMarkdown()}>
+          <button
+            type="button"
+            className="button quiet"
+            title="As a table in Markdown, for a pull request"
+            onClick={() => void copyMarkdown()}
+          >
             <Icon name="copy" /> <span>Markdown</span>
           </button>
         )}
@@ -94,8 +141,22 @@ export function Changes({ left, right, result: answer, open }: Props) {
         {found && (
           <div className="change-scroll">
             <Verdict {...verdict(found)} />
-            {rows.length > 0 && <ChangeTable rows={rows} sure={percent(found.asked.confidence)} baseline={found.sides[0].value} unit={found.value_unit} sort={sort} ascending={ascending} setSort={(key, up) => update({ sort: key, ascending: up }, 'replace')} marked={state.func} choose={open} />}
-            {rows.length === 0 && found.changed.length > 0 && <p className="nothing">None of them has “{search}” in its name</p>}
+            {rows.length > 0 && (
+              <ChangeTable
+                rows={rows}
+                sure={percent(found.asked.confidence)}
+                baseline={found.sides[0].value}
+                unit={found.value_unit}
+                sort={sort}
+                ascending={ascending}
+                setSort={(key, up) => update({ sort: key, ascending: up }, 'replace')}
+                marked={state.func}
+                choose={open}
+              />
+            )}
+            {rows.length === 0 && found.changed.length > 0 && (
+              <p className="nothing">None of them has “{search}” in its name</p>
+            )}
             <Rest of={found} />
           </div>
         )}
@@ -119,7 +180,10 @@ function Verdict({ title, text }: Words) {
 }
 
 /** A function's cost in the baseline, and for the same work in the comparison. */
-function costs({ before, after, relative }: FunctionChange, { sides: [baseline], value_unit: unit }: Comparison): string {
+function costs(
+  { before, after, relative }: FunctionChange,
+  { sides: [baseline], value_unit: unit }: Comparison,
+): string {
   return `from ${formatValue(before * baseline.value, unit)} to ${formatValue(after * baseline.value, unit)} (${formatRelative(relative)})`;
 }
 
@@ -127,13 +191,24 @@ function costs({ before, after, relative }: FunctionChange, { sides: [baseline],
 export function verdict(found: Comparison): Words {
   const { asked, sides, tested, changed, changed_count: changedCount } = found;
   const counts = `${formatCount(sides[0].profiles)} and ${formatCount(sides[1].profiles)} profiles`;
-  if (tested === 0 && found.unjudged_count === 0) return { title: 'No functions here', text: `There are ${counts}, and no samples with names in them.` };
-  if (tested === 0) return { title: 'Too few profiles for a result', text: `${capital(found.unjudged[0]?.reason ?? `there are ${counts}`)}. Choose longer ranges or fewer labels; the differences below may be chance.` };
-  const size = asked.least ? ` by ${percent(asked.least)} percentage ${asked.least === 0.01 ? 'point' : 'points'} or more` : '';
+  if (tested === 0 && found.unjudged_count === 0)
+    return { title: 'No functions here', text: `There are ${counts}, and no samples with names in them.` };
+  if (tested === 0)
+    return {
+      title: 'Too few profiles for a result',
+      text: `${capital(found.unjudged[0]?.reason ?? `there are ${counts}`)}. Choose longer ranges or fewer labels; the differences below may be chance.`,
+    };
+  const size = asked.least
+    ? ` by ${percent(asked.least)} percentage ${asked.least === 0.01 ? 'point' : 'points'} or more`
+    : '';
   const functions = tested === 1 ? '1 function' : `${formatCount(tested)} functions`;
   const isAsMeasured = found.work_change === null && !found.work;
   const basis = isAsMeasured ? 'as measured' : `for the same ${asked.sameLoad ? 'load' : 'work'}`;
-  if (changedCount === 0) return { title: `No function changed${size} beyond the noise`, text: `Over ${counts}, the ${asked.by === 'self' ? 'own costs' : 'costs'} of ${functions} ${basis} differ by no more than chance explains${asked.least ? ', or by less' : ''}. More processes and longer ranges show smaller changes.` };
+  if (changedCount === 0)
+    return {
+      title: `No function changed${size} beyond the noise`,
+      text: `Over ${counts}, the ${asked.by === 'self' ? 'own costs' : 'costs'} of ${functions} ${basis} differ by no more than chance explains${asked.least ? ', or by less' : ''}. More processes and longer ranges show smaller changes.`,
+    };
   return {
     title: `${formatCount(changedCount)} of ${functions} changed${size} beyond the noise`,
     text: `Most of all ${clipped(shortName(changed[0].name))}, ${costs(changed[0], found)}${perWhat(found)} ${basis}. Over ${counts}, the chance that any of them is a false alarm is at most ${percent(1 - asked.confidence)} %.`,
@@ -166,15 +241,23 @@ function Rest({ of }: { of: Comparison }) {
       {of.left_out > 0 && <p className="hint">{formatCount(of.left_out)} functions are too small to be tested.</p>}
       {of.unjudged_count > 0 && (
         <details open={of.tested === 0}>
-          <summary>{of.unjudged_count === 1 ? 'One function' : `${formatCount(of.unjudged_count)} functions`} could not be tested</summary>
+          <summary>
+            {of.unjudged_count === 1 ? 'One function' : `${formatCount(of.unjudged_count)} functions`} could not be
+            tested
+          </summary>
           <ul aria-label="Functions that could not be tested">
             {of.unjudged.map((each) => (
               <li key={each.name}>
-                <b title={each.name}>{shortName(each.name)}</b> {costs(each, of)} {(of.tested > 0 || each.reason !== of.unjudged[0].reason) && <span className="muted">{each.reason}</span>}
+                <b title={each.name}>{shortName(each.name)}</b> {costs(each, of)}{' '}
+                {(of.tested > 0 || each.reason !== of.unjudged[0].reason) && (
+                  <span className="muted">{each.reason}</span>
+                )}
               </li>
             ))}
           </ul>
-          {of.unjudged_count > of.unjudged.length && <p className="hint">and {formatCount(of.unjudged_count - of.unjudged.length)} smaller ones</p>}
+          {of.unjudged_count > of.unjudged.length && (
+            <p className="hint">and {formatCount(of.unjudged_count - of.unjudged.length)} smaller ones</p>
+          )}
         </details>
       )}
     </div>

@@ -36,13 +36,29 @@ export function useSide(which: Which, whole: Instants): ChosenSide {
   const range = sideRange(state, which, whole, now);
   // Elsewhere in time, the service can have run another profiler.
   const isOwn = service !== state.service || range.start < whole.start || range.end > whole.end;
-  const own = useQuery('profile types', isOwn ? `side types|${state.tenant}|${range.start}|${range.end}|${service}` : null, async (signal) => ({
-    service,
-    kinds: await kindsOf(selector(service, ''), range, { tenant: state.tenant, signal }),
-  }));
+  const own = useQuery(
+    'profile types',
+    isOwn ? `side types|${state.tenant}|${range.start}|${range.end}|${service}` : null,
+    async (signal) => ({
+      service,
+      kinds: await kindsOf(selector(service, ''), range, { tenant: state.tenant, signal }),
+    }),
+  );
   // Without the kinds, the side still selects its one stored type.
-  const kinds = !isOwn ? common : own.data?.service === service ? own.data.kinds : own.error || own.cancelled ? NO_KINDS : null;
-  const query = { ...range, service, stacks: state.stacks, ...typeFields(kinds ?? NO_KINDS, side.type || state.type), selector: selector(service, [state.filter, side.filter].filter(Boolean).join(', ')) };
+  const kinds = !isOwn
+    ? common
+    : own.data?.service === service
+      ? own.data.kinds
+      : own.error || own.cancelled
+        ? NO_KINDS
+        : null;
+  const query = {
+    ...range,
+    service,
+    stacks: state.stacks,
+    ...typeFields(kinds ?? NO_KINDS, side.type || state.type),
+    selector: selector(service, [state.filter, side.filter].filter(Boolean).join(', ')),
+  };
   return { query, key: query.type && kinds ? queryKey(state.tenant, query) : null, kinds };
 }
 
@@ -64,37 +80,69 @@ interface Props {
 
 const POINTS = 120;
 
-export function SidePanel({ which, title, side: { query, key, kinds }, other, whole, theme, services, perProcess, top, setTop }: Props) {
+export function SidePanel({
+  which,
+  title,
+  side: { query, key, kinds },
+  other,
+  whole,
+  theme,
+  services,
+  perProcess,
+  top,
+  setTop,
+}: Props) {
   const { state, update, now } = usePage();
   const side = state[which];
   const set = (patch: Partial<Side>, how?: 'replace') => update({ [which]: { ...side, ...patch }, focus: '' }, how);
   // A side that lies elsewhere in time charts its own range.
   const charted = query.start >= whole.start && query.end <= whole.end ? { ...query, ...whole } : query;
-  const answer = useQuery('the time series', key && `side|${queryKey(state.tenant, charted)}`, (signal) => chartOf(charted, POINTS, {}, now, { tenant: state.tenant, signal }));
+  const answer = useQuery('the time series', key && `side|${queryKey(state.tenant, charted)}`, (signal) =>
+    chartOf(charted, POINTS, {}, now, { tenant: state.tenant, signal }),
+  );
   const chart = answer.data;
   const backdrop = useBackdrop(charted, { step: chart?.step, showsTotal: true });
   // The reading of the side's own range, which need not be what the chart shows.
-  const report = useQuery('the total', key && `side total|${key}`, (signal) => readings(query, {}, { tenant: state.tenant, signal }));
+  const report = useQuery('the total', key && `side total|${key}`, (signal) =>
+    readings(query, {}, { tenant: state.tenant, signal }),
+  );
   const total = report.data?.total;
-  const lines: Line[] = useMemo(() => (chart?.lines ?? []).map(({ times, values }) => ({ label: title, times, values })), [chart, title]);
+  const lines: Line[] = useMemo(
+    () => (chart?.lines ?? []).map(({ times, values }) => ({ label: title, times, values })),
+    [chart, title],
+  );
   // A rate is that of all processes. The axis keeps it, but reaches so high that equal heights are equal costs per process.
   const processes = perProcess && total && total.per_process > 0 ? total.value / total.per_process : 1;
   const earlier = backdrop.earlier?.unit === chart?.unit ? (backdrop.earlier?.values ?? []) : [];
   const highest = Math.max(0, ...lines.flatMap(({ values }) => values), ...earlier.map(Number)) / processes;
   useEffect(() => setTop(which, highest), [setTop, which, highest]);
-  const color = which === 'left' ? (theme === 'light' ? '#4468b8' : '#82a4f0') : theme === 'light' ? '#a2429a' : '#dd86d5';
+  const color =
+    which === 'left' ? (theme === 'light' ? '#4468b8' : '#82a4f0') : theme === 'light' ? '#a2429a' : '#dd86d5';
   const isWhole = query.start === whole.start && query.end === whole.end;
   const value = sideRangeOf(side, state) ?? (isWhole ? { from: state.from, until: state.until } : fixedRange(query));
   const span = charted.end - charted.start || 1;
   const known = kinds ?? NO_KINDS;
   // What the type is called in a service of another profiler. The page does this for the common type of its own service.
-  const closest = side.type || side.service ? (known.find(({ name }) => name === query.type)?.id ?? closestType(known.flatMap(({ types }) => types), query.type)) : '';
+  const closest =
+    side.type || side.service
+      ? (known.find(({ name }) => name === query.type)?.id ??
+        closestType(
+          known.flatMap(({ types }) => types),
+          query.type,
+        ))
+      : '';
   useEffect(() => {
     if (closest && closest !== query.type) set({ type: closest }, 'replace');
-  // eslint-disable-next-line react-hooks/exhaustive-deps -- it is new at each render
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- it is new at each render
   }, [closest, query.type]);
-  const choices = known.map(({ id }) => id).filter((id) => parseType(id).unit === parseType(other.type).unit).sort();
-  const reading = total && !report.stale && total.profiles > 0 ? [readingText(total), processesText(total)].filter(Boolean).join(' · ') : '';
+  const choices = known
+    .map(({ id }) => id)
+    .filter((id) => parseType(id).unit === parseType(other.type).unit)
+    .sort();
+  const reading =
+    total && !report.stale && total.profiles > 0
+      ? [readingText(total), processesText(total)].filter(Boolean).join(' · ')
+      : '';
   return (
     <section className={`card side ${which}`} aria-label={title}>
       <div className="card-head">
@@ -102,24 +150,76 @@ export function SidePanel({ which, title, side: { query, key, kinds }, other, wh
           <i className={`dot ${which}`} />
           {title}
         </h2>
-        <span className="muted" title={reading}>{reading}</span>
+        <span className="muted" title={reading}>
+          {reading}
+        </span>
         <span className="spacer" />
-        <TimePicker value={value} now={now} label={`${title} time`} align={which === 'left' ? 'left' : 'right'} apply={(range) => set(range)} />
+        <TimePicker
+          value={value}
+          now={now}
+          label={`${title} time`}
+          align={which === 'left' ? 'left' : 'right'}
+          apply={(range) => set(range)}
+        />
       </div>
       <div className="side-what">
-        <Picker label="Service" className="quiet" placeholder="choose" value={query.service} options={services} text={serviceLabel} choose={(service) => set({ service: service === state.service ? '' : service, type: '', filter: '' })} />
-        <Picker label="Type" className="quiet" placeholder="choose" value={kindOf(known, query.type)?.id ?? query.type} options={choices} text={(id) => kindLabel(known, id)} choose={(id) => set({ type: id === state.type ? '' : id })} />
-        <LabelFilter label={`${title} label filter`} value={side.filter} service={query.service} tenant={state.tenant} range={whole} apply={(filter) => set({ filter })} />
+        <Picker
+          label="Service"
+          className="quiet"
+          placeholder="choose"
+          value={query.service}
+          options={services}
+          text={serviceLabel}
+          choose={(service) => set({ service: service === state.service ? '' : service, type: '', filter: '' })}
+        />
+        <Picker
+          label="Type"
+          className="quiet"
+          placeholder="choose"
+          value={kindOf(known, query.type)?.id ?? query.type}
+          options={choices}
+          text={(id) => kindLabel(known, id)}
+          choose={(id) => set({ type: id === state.type ? '' : id })}
+        />
+        <LabelFilter
+          label={`${title} label filter`}
+          value={side.filter}
+          service={query.service}
+          tenant={state.tenant}
+          range={whole}
+          apply={(filter) => set({ filter })}
+        />
       </div>
       {known.length > 0 && query.type && !kindOf(known, query.type) && (
         <p className="hint" role="status">
-          {serviceLabel(query.service)} has no {typeLabel(query.type)} profiles here. {choices.length ? 'Choose another type of this unit.' : 'It has no other profile types with this unit.'}
+          {serviceLabel(query.service)} has no {typeLabel(query.type)} profiles here.{' '}
+          {choices.length ? 'Choose another type of this unit.' : 'It has no other profile types with this unit.'}
         </p>
       )}
       <div className="side-chart" title={describeRange(value, now)}>
-        <TimeChart lines={lines} unit={chart?.unit ?? ''} type={query.type} range={charted} step={chart?.step ?? 60} top={top * processes} unfinished={chart?.unfinished} backdrop={backdrop} theme={theme} label={`${title} over time`} height={92} color={color} brush={(range) => set(fixedRange(range))} />
+        <TimeChart
+          lines={lines}
+          unit={chart?.unit ?? ''}
+          type={query.type}
+          range={charted}
+          step={chart?.step ?? 60}
+          top={top * processes}
+          unfinished={chart?.unfinished}
+          backdrop={backdrop}
+          theme={theme}
+          label={`${title} over time`}
+          height={92}
+          color={color}
+          brush={(range) => set(fixedRange(range))}
+        />
         <div className="side-range">
-          <i style={{ left: `${Math.max(0, ((query.start - charted.start) / span) * 100)}%`, right: `${Math.max(0, ((charted.end - query.end) / span) * 100)}%`, background: color }} />
+          <i
+            style={{
+              left: `${Math.max(0, ((query.start - charted.start) / span) * 100)}%`,
+              right: `${Math.max(0, ((charted.end - query.end) / span) * 100)}%`,
+              background: color,
+            }}
+          />
         </div>
       </div>
     </section>

@@ -9,7 +9,18 @@ import { lastReleases } from '../data/releases';
 import { queryKey, useSelection } from '../data/selection';
 import { ALL, formatMatcher, selector, serviceLabel, withoutLabel } from '../data/selector';
 import { fileName } from '../data/share';
-import { BEFORE, describeSide, differ, firstSides, rangesOf, swapped, titleOf, withRanges, type SideQuery, type Which } from '../data/sides';
+import {
+  BEFORE,
+  describeSide,
+  differ,
+  firstSides,
+  rangesOf,
+  swapped,
+  titleOf,
+  withRanges,
+  type SideQuery,
+  type Which,
+} from '../data/sides';
 import { usePage } from '../data/state';
 import { resolve, type Instants } from '../data/time';
 import { parseType, typeLabel } from '../data/types';
@@ -42,12 +53,18 @@ export function Compare(props: Props) {
   const { state, update } = usePage();
   const { query, key } = useSelection();
   const isOpen = state.sides === 'release' && isBlank(state.left) && isBlank(state.right);
-  const first = useQuery('the releases', isOpen && key ? `first sides|${key}` : null, (signal) => firstSides(query, state.service !== ALL, { tenant: state.tenant, signal }).catch(() => null));
+  const first = useQuery('the releases', isOpen && key ? `first sides|${key}` : null, (signal) =>
+    firstSides(query, state.service !== ALL, { tenant: state.tenant, signal }).catch(() => null),
+  );
   const found = isOpen && !first.stale ? first.data : undefined;
   useEffect(() => {
     if (found) update(found, 'replace');
   }, [found, update]);
-  return isOpen && first.data !== null && !first.cancelled ? <p className="headline-waiting">Comparing…</p> : <Sides {...props} />;
+  return isOpen && first.data !== null && !first.cancelled ? (
+    <p className="headline-waiting">Comparing…</p>
+  ) : (
+    <Sides {...props} />
+  );
 }
 
 function Sides({ theme, services }: Props) {
@@ -63,13 +80,28 @@ function Sides({ theme, services }: Props) {
   // The colours of the diff follow from the own cost of functions.
   const second = useComparison(left, right, state.by === 'total' && state.side === 'diff' ? key : null, 'self');
   const ofSelf = state.by === 'total' ? second : result;
-  const both = useQuery('the comparison', key && state.side === 'diff' ? `diff|${key}|${state.nodes}` : null, (signal, progress) => diffOf(left, right, state.nodes, { tenant: state.tenant, signal, progress }));
+  const both = useQuery(
+    'the comparison',
+    key && state.side === 'diff' ? `diff|${key}|${state.nodes}` : null,
+    (signal, progress) => diffOf(left, right, state.nodes, { tenant: state.tenant, signal, progress }),
+  );
   const scaled = useScaledDiff(both, ofSelf);
   // Both charts have one scale, so that what is twice as high costs twice as much.
   const [tops, setTops] = useState<Record<Which, number>>({ left: 0, right: 0 });
-  const setTop = useCallback((which: Which, value: number) => setTops((before) => (before[which] === value ? before : { ...before, [which]: value })), []);
+  const setTop = useCallback(
+    (which: Which, value: number) =>
+      setTops((before) => (before[which] === value ? before : { ...before, [which]: value })),
+    [],
+  );
   const found = result.stale && !result.loading ? undefined : result.data;
-  const panel = { whole, theme, services, top: alike ? Math.max(tops.left, tops.right) : 0, setTop, perProcess: found?.per_process ?? false };
+  const panel = {
+    whole,
+    theme,
+    services,
+    top: alike ? Math.max(tops.left, tops.right) : 0,
+    setTop,
+    perProcess: found?.per_process ?? false,
+  };
   const title = titleOf(left, right);
   const sideBySide = { text: 'Side by side', run: () => update({ side: 'both' }) };
   const lacking = both.data?.totals.map(({ profiles }) => profiles === 0) ?? [];
@@ -82,12 +114,25 @@ function Sides({ theme, services }: Props) {
       {key && !lacking.includes(true) && <Headline result={result} tellsProblems={!showsChanges} />}
       <Notes notes={found ? found.notes : result.loading ? [] : both.data?.notes} />
       <div className="sides-line">
-        <span><i className="dot left" />{describeSide(state, 'left', left, now)}</span>
-        <span aria-label="compared with" role="img">→</span>
-        <span><i className="dot right" />{describeSide(state, 'right', right, now)}</span>
+        <span>
+          <i className="dot left" />
+          {describeSide(state, 'left', left, now)}
+        </span>
+        <span aria-label="compared with" role="img">
+          →
+        </span>
+        <span>
+          <i className="dot right" />
+          {describeSide(state, 'right', right, now)}
+        </span>
         <span className="spacer" />
         {!needsControls && (
-          <button type="button" className="button" aria-expanded={isUnfolded} onClick={() => update({ controls: isUnfolded ? 'few' : 'all' }, 'replace')}>
+          <button
+            type="button"
+            className="button"
+            aria-expanded={isUnfolded}
+            onClick={() => update({ controls: isUnfolded ? 'few' : 'all' }, 'replace')}
+          >
             <span>Sides and options</span> <Icon name="chevron" />
           </button>
         )}
@@ -108,13 +153,26 @@ function Sides({ theme, services }: Props) {
               ]}
               choose={(side) => update({ side, focus: '' })}
             />
-            <button type="button" className="button quiet" title="Swap baseline and comparison" onClick={() => update({ ...swapped(state, whole, now), focus: '' })}>
+            <button
+              type="button"
+              className="button quiet"
+              title="Swap baseline and comparison"
+              onClick={() => update({ ...swapped(state, whole, now), focus: '' })}
+            >
               <Icon name="swap" /> <span>Swap</span>
             </button>
             <Ranges />
             <LastRelease whole={whole} />
-            <label className="same-load" title="Both sides did the same work, as in a benchmark. Every change of cost then counts, even if all functions change alike">
-              <input type="checkbox" checked={state.load === 'same'} onChange={(event) => update({ load: event.target.checked ? 'same' : 'any' }, 'replace')} /> Same load
+            <label
+              className="same-load"
+              title="Both sides did the same work, as in a benchmark. Every change of cost then counts, even if all functions change alike"
+            >
+              <input
+                type="checkbox"
+                checked={state.load === 'same'}
+                onChange={(event) => update({ load: event.target.checked ? 'same' : 'any' }, 'replace')}
+              />{' '}
+              Same load
             </label>
             <span className="spacer" />
             {state.side === 'diff' && (
@@ -122,7 +180,11 @@ function Sides({ theme, services }: Props) {
                 label="Compare by"
                 value={scaled && !isPending(ofSelf) ? scaled.scale : state.scale}
                 options={[
-                  { value: 'work', text: 'Same work', title: 'Costs at the baseline’s amount of work. Only changes beyond the noise have a colour' },
+                  {
+                    value: 'work',
+                    text: 'Same work',
+                    title: 'Costs at the baseline’s amount of work. Only changes beyond the noise have a colour',
+                  },
                   { value: 'value', text: 'Cost', title: 'Costs as they were measured, including more or less work' },
                   { value: 'share', text: 'Share', title: 'Percentage of each side’s total' },
                 ]}
@@ -143,7 +205,11 @@ function Sides({ theme, services }: Props) {
           {both.data &&
             scaled &&
             (lacking.every(Boolean) ? (
-              <Notice title="Nothing to compare">Neither side has profiles. Choose other ranges or labels above.<WhyEmpty query={right} /><RefusedHint service={state.service} /></Notice>
+              <Notice title="Nothing to compare">
+                Neither side has profiles. Choose other ranges or labels above.
+                <WhyEmpty query={right} />
+                <RefusedHint service={state.service} />
+              </Notice>
             ) : lacking.includes(true) ? (
               <Notice title={`The ${lacking[0] ? 'baseline' : 'comparison'} has no profiles`} action={sideBySide}>
                 Choose another range, other labels or another type for it, or view the other side on its own.
@@ -151,7 +217,9 @@ function Sides({ theme, services }: Props) {
                 <RefusedHint service={state.service} />
               </Notice>
             ) : isEmpty(scaled.tree) ? (
-              <Notice title="Nothing to compare">The profiles of both sides have no samples{state.stacks && ' that pass the filter'}.</Notice>
+              <Notice title="Nothing to compare">
+                The profiles of both sides have no samples{state.stacks && ' that pass the filter'}.
+              </Notice>
             ) : (
               <>
                 <ScaleLegend scaled={scaled} result={ofSelf} />
@@ -164,7 +232,11 @@ function Sides({ theme, services }: Props) {
                   name={fileName(title)}
                   stale={both.stale || isPending(ofSelf)}
                   isCompact={!isUnfolded}
-                  remarks={[`Baseline: ${describeSelection(left)}`, `Comparison: ${describeSelection(right)}`, ...(found ? [found.summary] : [])]}
+                  remarks={[
+                    `Baseline: ${describeSelection(left)}`,
+                    `Comparison: ${describeSelection(right)}`,
+                    ...(found ? [found.summary] : []),
+                  ]}
                   changes={(open) => <Changes left={left} right={right} result={result} open={open} />}
                 />
               </>
@@ -172,7 +244,8 @@ function Sides({ theme, services }: Props) {
         </GraphState>
       ) : (
         <Notice title="These profile types have different units" action={sideBySide}>
-          {typeLabel(left.type)} is measured in {units[0]}, {typeLabel(right.type)} in {units[1]}. Choose types of one unit for a diff.
+          {typeLabel(left.type)} is measured in {units[0]}, {typeLabel(right.type)} in {units[1]}. Choose types of one
+          unit for a diff.
         </Notice>
       )}
     </>
@@ -184,9 +257,13 @@ const isPending = ({ stale, error, cancelled }: QueryState<Comparison>): boolean
 /** The diff in the values of its own result. While either of them loads, the last pair that belonged together stays. */
 function useScaledDiff(both: QueryState<Diff>, result: QueryState<Comparison>): ScaledDiff | undefined {
   const { scale } = usePage().state;
-  const [paired, setPaired] = useState<{ diff: Diff | undefined; result: Comparison | null }>({ diff: undefined, result: null });
+  const [paired, setPaired] = useState<{ diff: Diff | undefined; result: Comparison | null }>({
+    diff: undefined,
+    result: null,
+  });
   const latest = result.stale ? null : (result.data ?? null);
-  if (!both.stale && !isPending(result) && (paired.diff !== both.data || paired.result !== latest)) setPaired({ diff: both.data, result: latest });
+  if (!both.stale && !isPending(result) && (paired.diff !== both.data || paired.result !== latest))
+    setPaired({ diff: both.data, result: latest });
   const own = paired.diff === both.data ? paired.result : 'pending';
   return useMemo(() => both.data && scaleDiff(both.data, own, scale), [both.data, own, scale]);
 }
@@ -197,7 +274,12 @@ function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; t
   if (error || cancelled) {
     if (!tellsProblems) return null;
     return (
-      <Notice tone={error ? 'error' : 'plain'} title="The sides were not compared" line action={{ text: 'Try again', run: result.retry }}>
+      <Notice
+        tone={error ? 'error' : 'plain'}
+        title="The sides were not compared"
+        line
+        action={{ text: 'Try again', run: result.retry }}
+      >
         {error ?? 'The query was stopped before it was answered.'}
       </Notice>
     );
@@ -223,15 +305,24 @@ function ScaleLegend({ scaled: { scale, tree }, result }: { scaled: ScaledDiff; 
   const each = found ? perWhat(found) : '';
   const factor = 1 / (1 + (found?.work_change ?? 0)) - 1;
   const adjusted = Math.abs(factor) < 0.005 ? '' : `: the comparison is scaled by ${formatRelative(factor)}`;
-  const mix = found?.notes.some(({ kind }) => kind === 'mix_changed') ? '. Only the colours and Changes allow for some kinds of requests being more frequent' : '';
+  const mix = found?.notes.some(({ kind }) => kind === 'mix_changed')
+    ? '. Only the colours and Changes allow for some kinds of requests being more frequent'
+    : '';
   const lacksWork = found?.work_change === null;
-  const measured = lacksWork ? 'as measured, because the change of work is not known well enough' : 'as measured, including more or less work';
-  const meaning = { work: `Cost${each} for the same work${adjusted}${mix}`, value: `Cost${each} ${measured}`, share: 'Share of each side’s total' }[scale];
+  const measured = lacksWork
+    ? 'as measured, because the change of work is not known well enough'
+    : 'as measured, including more or less work';
+  const meaning = {
+    work: `Cost${each} for the same work${adjusted}${mix}`,
+    value: `Cost${each} ${measured}`,
+    share: 'Share of each side’s total',
+  }[scale];
   return (
     <p className="legend-diff scale-legend">
       <span>{isPending(result) ? 'Testing for changes…' : meaning}</span>
       <span>
-        <i className="swatch less" /> less <i className="swatch same" /> {tree.sides?.confirmed ? 'within the noise' : 'same'} <i className="swatch more" /> more
+        <i className="swatch less" /> less <i className="swatch same" />{' '}
+        {tree.sides?.confirmed ? 'within the noise' : 'same'} <i className="swatch more" /> more
       </span>
     </p>
   );
@@ -241,15 +332,33 @@ function ScaleLegend({ scaled: { scale, tree }, result }: { scaled: ScaledDiff; 
 function LastRelease({ whole }: { whole: Instants }) {
   const { state, update } = usePage();
   // The versions of different services do not follow each other.
-  const { result: versions } = useVersions(state.service && state.service !== ALL ? { ...whole, type: state.type, selector: selector(state.service, '') } : null);
+  const { result: versions } = useVersions(
+    state.service && state.service !== ALL
+      ? { ...whole, type: state.type, selector: selector(state.service, '') }
+      : null,
+  );
   const last = versions && lastReleases(versions.found);
   if (!last) return null;
   const { label } = versions;
   const [before, after] = last;
-  const side = (value: string): Side => ({ service: '', type: '', from: '', until: '', filter: formatMatcher({ name: label, op: '=', value }) });
+  const side = (value: string): Side => ({
+    service: '',
+    type: '',
+    from: '',
+    until: '',
+    filter: formatMatcher({ name: label, op: '=', value }),
+  });
   const isShown = state.left.filter === side(before).filter && state.right.filter === side(after).filter;
   return (
-    <button type="button" className="button small" aria-pressed={isShown} title={`${label} ${before} with ${after}`} onClick={() => update({ filter: withoutLabel(state.filter, label), left: side(before), right: side(after), focus: '' })}>
+    <button
+      type="button"
+      className="button small"
+      aria-pressed={isShown}
+      title={`${label} ${before} with ${after}`}
+      onClick={() =>
+        update({ filter: withoutLabel(state.filter, label), left: side(before), right: side(after), focus: '' })
+      }
+    >
       <span>
         Last release: {before} → {after}
       </span>
@@ -262,7 +371,12 @@ function Ranges() {
   const { state, update, now } = usePage();
   const value = rangesOf(state, now);
   return (
-    <select className="input small" aria-label="Ranges" value={value} onChange={(event) => update({ ...withRanges(state, event.target.value, now), focus: '' })}>
+    <select
+      className="input small"
+      aria-label="Ranges"
+      value={value}
+      onChange={(event) => update({ ...withRanges(state, event.target.value, now), focus: '' })}
+    >
       <option value="">{differ(state) ? 'At the same time' : 'Halves of the range'}</option>
       {BEFORE.map((each) => (
         <option key={each.value} value={each.value}>
@@ -276,8 +390,10 @@ function Ranges() {
 
 function Twin({ query, isReady, title, theme }: { query: SideQuery; isReady: boolean; title: string; theme: Theme }) {
   const { state } = usePage();
-  const graph = useQuery(`the flame graph (${title.toLowerCase()})`, isReady ? `twin|${queryKey(state.tenant, query)}|${state.nodes}` : null, (signal, progress) =>
-    graphOf(query, { maxNodes: state.nodes }, { tenant: state.tenant, signal, progress }),
+  const graph = useQuery(
+    `the flame graph (${title.toLowerCase()})`,
+    isReady ? `twin|${queryKey(state.tenant, query)}|${state.nodes}` : null,
+    (signal, progress) => graphOf(query, { maxNodes: state.nodes }, { tenant: state.tenant, signal, progress }),
   );
   const service = serviceLabel(query.service);
   const file = fileName(service, typeLabel(query.type), title);
@@ -289,7 +405,15 @@ function Twin({ query, isReady, title, theme }: { query: SideQuery; isReady: boo
           (isEmpty(graph.data.tree) ? (
             <Notice title="No profiles">This side has no profiles in its range.</Notice>
           ) : (
-            <Analysis graph={graph.data} theme={theme} title={`${service} · ${title}`} name={file} stale={graph.stale} second={title === 'Comparison'} pprof={(type, withLabels) => savePprof(file, { ...query, type }, {}, state.tenant, withLabels)} />
+            <Analysis
+              graph={graph.data}
+              theme={theme}
+              title={`${service} · ${title}`}
+              name={file}
+              stale={graph.stale}
+              second={title === 'Comparison'}
+              pprof={(type, withLabels) => savePprof(file, { ...query, type }, {}, state.tenant, withLabels)}
+            />
           ))}
       </GraphState>
     </div>

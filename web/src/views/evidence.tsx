@@ -3,7 +3,16 @@
 import { useEffect, useMemo, useState } from 'react';
 import type { Query } from '../data/api';
 import { diffOf } from '../data/comparison';
-import { comparisonState, evidenceState, isGrowth, rangeOf, useFindings, type Finding, type FindingList, type Scope } from '../data/findings';
+import {
+  comparisonState,
+  evidenceState,
+  isGrowth,
+  rangeOf,
+  useFindings,
+  type Finding,
+  type FindingList,
+  type Scope,
+} from '../data/findings';
 import { chartOf } from '../data/lines';
 import { fileName } from '../data/share';
 import { usePage } from '../data/state';
@@ -58,7 +67,10 @@ export function FindingView({ theme }: { theme: Theme }) {
   return (
     <GraphState query={answer}>
       {answer.data && !finding && (
-        <Notice title="This finding does not exist" action={{ text: 'Show all findings', run: () => update({ view: 'services', service: '', findings: 'all' }) }}>
+        <Notice
+          title="This finding does not exist"
+          action={{ text: 'Show all findings', run: () => update({ view: 'services', service: '', findings: 'all' }) }}
+        >
           It may have been deleted with its profiles, or belong to another tenant.
         </Notice>
       )}
@@ -73,22 +85,51 @@ export function FindingView({ theme }: { theme: Theme }) {
   );
 }
 
-const queryOf = (finding: Finding, scope: Scope): Query => ({ type: finding.profile_type, selector: scope.selector, ...rangeOf(scope) });
+const queryOf = (finding: Finding, scope: Scope): Query => ({
+  type: finding.profile_type,
+  selector: scope.selector,
+  ...rangeOf(scope),
+});
 
 /** One line per process, with its restarts. */
 function Processes({ finding, theme }: { finding: Finding; theme: Theme }) {
   const { state, now } = usePage();
   const { timeline, candidate, process_labels: groupBy, restarts } = finding.evidence;
   const query = queryOf(finding, timeline ?? candidate);
-  const answer = useQuery('the time series', `processes|${state.tenant}|${JSON.stringify([query, groupBy])}`, (signal) => chartOf(query, POINTS, { groupBy, limit: LINES_MAX }, now, { tenant: state.tenant, signal }));
+  const answer = useQuery(
+    'the time series',
+    `processes|${state.tenant}|${JSON.stringify([query, groupBy])}`,
+    (signal) => chartOf(query, POINTS, { groupBy, limit: LINES_MAX }, now, { tenant: state.tenant, signal }),
+  );
   const chart = answer.data;
-  const lines = useMemo(() => (chart?.lines ?? []).map(({ labels, times, values }) => ({ times, values, label: groupBy.map((name) => labels[name] ?? '').join('/') })), [chart, groupBy]);
-  const marks = useMemo(() => restarts.map(({ process, at_ms: time }) => ({ time, line: lines.findIndex(({ label }) => label === process) })), [restarts, lines]);
-  const named = useMemo(() => lines.map((line) => ({ ...line, label: line.label || finding.service })), [lines, finding.service]);
+  const lines = useMemo(
+    () =>
+      (chart?.lines ?? []).map(({ labels, times, values }) => ({
+        times,
+        values,
+        label: groupBy.map((name) => labels[name] ?? '').join('/'),
+      })),
+    [chart, groupBy],
+  );
+  const marks = useMemo(
+    () =>
+      restarts.map(({ process, at_ms: time }) => ({ time, line: lines.findIndex(({ label }) => label === process) })),
+    [restarts, lines],
+  );
+  const named = useMemo(
+    () => lines.map((line) => ({ ...line, label: line.label || finding.service })),
+    [lines, finding.service],
+  );
   const [over, setOver] = useState(-1);
   const lit = useMemo(() => (over < 0 ? null : new Set([over])), [over]);
   const label = typeLabel(finding.profile_type);
-  const facts = [describeRange(fixedRange(query), now), chart && chart.found > LINES_MAX && `top ${LINES_MAX} of ${formatCount(chart.found)}`, restarts.length ? `▲ ${formatCount(restarts.length)} ${restarts.length === 1 ? 'restart' : 'restarts'}` : 'no restarts'];
+  const facts = [
+    describeRange(fixedRange(query), now),
+    chart && chart.found > LINES_MAX && `top ${LINES_MAX} of ${formatCount(chart.found)}`,
+    restarts.length
+      ? `▲ ${formatCount(restarts.length)} ${restarts.length === 1 ? 'restart' : 'restarts'}`
+      : 'no restarts',
+  ];
   return (
     <section className={answer.stale && !answer.error ? 'card series stale' : 'card series'} aria-label="Processes">
       <div className="card-head">
@@ -96,9 +137,27 @@ function Processes({ finding, theme }: { finding: Finding; theme: Theme }) {
         <span className="muted">{facts.filter(Boolean).join(' · ')}</span>
       </div>
       {answer.error ? (
-        <Notice tone="error" title="The series could not be read" line action={{ text: 'Try again', run: answer.retry }}>{answer.error}</Notice>
+        <Notice
+          tone="error"
+          title="The series could not be read"
+          line
+          action={{ text: 'Try again', run: answer.retry }}
+        >
+          {answer.error}
+        </Notice>
       ) : (
-        <TimeChart lines={named} unit={chart?.unit ?? ''} type={query.type} range={query} step={chart?.step ?? 60} theme={theme} label={`${label} of each process`} height={148} lit={lit} marks={marks} />
+        <TimeChart
+          lines={named}
+          unit={chart?.unit ?? ''}
+          type={query.type}
+          range={query}
+          step={chart?.step ?? 60}
+          theme={theme}
+          label={`${label} of each process`}
+          height={148}
+          lit={lit}
+          marks={marks}
+        />
       )}
       <ul className="legend processes" aria-label="Lines" tabIndex={0}>
         {named.map((line, i) => (
@@ -116,11 +175,20 @@ function Processes({ finding, theme }: { finding: Finding; theme: Theme }) {
 function Growth({ finding, theme }: { finding: Finding; theme: Theme }) {
   const { state, now } = usePage();
   const { evidence, service, profile_type: type } = finding;
-  const [early, late] = [evidence.baseline ?? evidence.candidate, evidence.candidate].map((scope) => ({ ...queryOf(finding, scope), stacks: state.stacks }));
-  const answer = useQuery('the flame graph', `growth|${state.tenant}|${JSON.stringify([early, late])}|${state.nodes}`, (signal, progress) => diffOf(early, late, state.nodes, { tenant: state.tenant, signal, progress }));
+  const [early, late] = [evidence.baseline ?? evidence.candidate, evidence.candidate].map((scope) => ({
+    ...queryOf(finding, scope),
+    stacks: state.stacks,
+  }));
+  const answer = useQuery(
+    'the flame graph',
+    `growth|${state.tenant}|${JSON.stringify([early, late])}|${state.nodes}`,
+    (signal, progress) => diffOf(early, late, state.nodes, { tenant: state.tenant, signal, progress }),
+  );
   const diff = answer.data;
   const tree = useMemo(() => diff && growthOf(diff.tree), [diff]);
-  const side = (query: Query, at: number) => diff && `${formatValue(diff.totals[at].value, diff.totals[at].value_unit)} (${describeRange(fixedRange(query), now)})`;
+  const side = (query: Query, at: number) =>
+    diff &&
+    `${formatValue(diff.totals[at].value, diff.totals[at].value_unit)} (${describeRange(fixedRange(query), now)})`;
   return (
     <GraphState query={answer}>
       <StackTerms />
@@ -128,15 +196,34 @@ function Growth({ finding, theme }: { finding: Finding; theme: Theme }) {
         <>
           <p className="growth-legend">
             <span>
-              <b>Late minus early</b> <span className="muted">A process went from {side(early, 0)} to {side(late, 1)}. The graph has the stacks that grew.</span>
+              <b>Late minus early</b>{' '}
+              <span className="muted">
+                A process went from {side(early, 0)} to {side(late, 1)}. The graph has the stacks that grew.
+              </span>
             </span>
-            <StateLink to={{ ...comparisonState(state.tenant, service, type, evidence), scale: 'value', load: 'same', finding: finding.id }}>Open in Compare</StateLink>
+            <StateLink
+              to={{
+                ...comparisonState(state.tenant, service, type, evidence),
+                scale: 'value',
+                load: 'same',
+                finding: finding.id,
+              }}
+            >
+              Open in Compare
+            </StateLink>
           </p>
           <Notes notes={diff.notes.filter(({ kind }) => kind !== 'partial_coverage')} />
           {isEmpty(tree) ? (
             <Notice title="No stack grew">The profiles of this finding may have expired or been deleted.</Notice>
           ) : (
-            <Analysis tree={tree} unit={diff.totals[1].value_unit} theme={theme} title={`${service} · late minus early`} name={fileName(service, 'growth')} stale={answer.stale} />
+            <Analysis
+              tree={tree}
+              unit={diff.totals[1].value_unit}
+              theme={theme}
+              title={`${service} · late minus early`}
+              name={fileName(service, 'growth')}
+              stale={answer.stale}
+            />
           )}
         </>
       )}

@@ -49,21 +49,42 @@ export function Explore({ theme }: { theme: Theme }) {
     const apart = withoutIds(state.filter);
     if (apart.span || apart.trace) update(apart, 'replace');
   }, [state.filter, update]);
-  const graph = useQuery('the flame graph', key && `graph|${key}|${state.nodes}|${state.profile}|${state.span}|${state.trace}`, (signal, progress) =>
-    (state.stacks || state.service === ALL ? graphOf : graphWithOwnCode)(query, { maxNodes: state.nodes, ...narrowed }, { tenant: state.tenant, signal, progress }),
+  const graph = useQuery(
+    'the flame graph',
+    key && `graph|${key}|${state.nodes}|${state.profile}|${state.span}|${state.trace}`,
+    (signal, progress) =>
+      (state.stacks || state.service === ALL ? graphOf : graphWithOwnCode)(
+        query,
+        { maxNodes: state.nodes, ...narrowed },
+        { tenant: state.tenant, signal, progress },
+      ),
   );
-  const series = useQuery('the time series', hasChart ? key && `series|${key}|${state.group}` : null, (signal, progress) =>
-    chartOf(query, POINTS, { ...linesBy(state.group), limit: LINES_MAX }, now, { tenant: state.tenant, signal, progress }),
+  const series = useQuery(
+    'the time series',
+    hasChart ? key && `series|${key}|${state.group}` : null,
+    (signal, progress) =>
+      chartOf(query, POINTS, { ...linesBy(state.group), limit: LINES_MAX }, now, {
+        tenant: state.tenant,
+        signal,
+        progress,
+      }),
   );
   // The lines of all services are too many to read for their file names.
   const isDrawn = state.service !== ALL && graph.data !== undefined && !graph.stale && !isEmpty(graph.data.tree);
   const places = usePlaces(query, state.tenant, isDrawn);
-  const ownPlaces = usePlaces({ ...query, stacks: 'own' }, state.tenant, isDrawn && state.rows === 'own' && graph.data?.ownTable !== undefined);
+  const ownPlaces = usePlaces(
+    { ...query, stacks: 'own' },
+    state.tenant,
+    isDrawn && state.rows === 'own' && graph.data?.ownTable !== undefined,
+  );
   const service = serviceLabel(state.service);
   const title = `${service} · ${label} · ${describeRange(state, now)}`;
   const name = fileName(service, label);
   // That a single profile covers little of the range goes without saying.
-  const notes = [...(series.data?.notes ?? []), ...(graph.data?.notes ?? []).filter(({ kind }) => !isNarrowed || kind !== 'partial_coverage')];
+  const notes = [
+    ...(series.data?.notes ?? []),
+    ...(graph.data?.notes ?? []).filter(({ kind }) => !isNarrowed || kind !== 'partial_coverage'),
+  ];
   return (
     <>
       {hasChart && <SeriesCard theme={theme} query={query} label={label} answer={series} />}
@@ -90,12 +111,32 @@ export function Explore({ theme }: { theme: Theme }) {
           </>
         )}
       </GraphState>
-      {graph.data && !graph.loading && isEmpty(graph.data.tree) && graph.data.total.profiles > 0 && !isNarrowed && (
-        state.stacks ? <Notice title="No stack passes the filter" action={{ text: 'Show everything', run: () => update({ stacks: '' }) }}>Remove one of its terms above.</Notice> : <Notice title="The profiles are empty">The profiles in this range have no samples, so the value is 0.</Notice>
-      )}
+      {graph.data &&
+        !graph.loading &&
+        isEmpty(graph.data.tree) &&
+        graph.data.total.profiles > 0 &&
+        !isNarrowed &&
+        (state.stacks ? (
+          <Notice
+            title="No stack passes the filter"
+            action={{ text: 'Show everything', run: () => update({ stacks: '' }) }}
+          >
+            Remove one of its terms above.
+          </Notice>
+        ) : (
+          <Notice title="The profiles are empty">The profiles in this range have no samples, so the value is 0.</Notice>
+        ))}
       {graph.data && !graph.loading && isEmpty(graph.data.tree) && (graph.data.total.profiles === 0 || isNarrowed) && (
-        <Notice title="No profiles here" action={state.filter || isNarrowed ? { text: 'Clear filters', run: () => update({ filter: '', profile: '', span: '', trace: '' }) } : lastDay(state, update)}>
-          {state.service === ALL ? 'No service has' : `${state.service} has no`} {label} profiles in this range{state.filter ? ' with these labels' : ''}.
+        <Notice
+          title="No profiles here"
+          action={
+            state.filter || isNarrowed
+              ? { text: 'Clear filters', run: () => update({ filter: '', profile: '', span: '', trace: '' }) }
+              : lastDay(state, update)
+          }
+        >
+          {state.service === ALL ? 'No service has' : `${state.service} has no`} {label} profiles in this range
+          {state.filter ? ' with these labels' : ''}.
           <WhyEmpty query={query} narrowed={narrowed} />
           <RefusedHint service={state.service} />
         </Notice>
@@ -105,12 +146,15 @@ export function Explore({ theme }: { theme: Theme }) {
 }
 
 /** The selector and the times of a query, for people who do not have its link. */
-export const describeSelection = ({ selector: labels, start, end }: Query): string => `${labels}, ${dateTime(start)} to ${dateTime(end)} ${zoneName(end)}`;
+export const describeSelection = ({ selector: labels, start, end }: Query): string =>
+  `${labels}, ${dateTime(start)} to ${dateTime(end)} ${zoneName(end)}`;
 
 /** Offers a longer range, unless it is the one that is shown. */
 export function lastDay(state: State, update: Update): { text: string; run: () => void } | undefined {
   const day = { from: 'now-24h', until: 'now' };
-  return state.from === day.from && state.until === day.until ? undefined : { text: 'Last 24 hours', run: () => update(day) };
+  return state.from === day.from && state.until === day.until
+    ? undefined
+    : { text: 'Last 24 hours', run: () => update(day) };
 }
 
 const list = (text: string) => text.split(',').filter(Boolean);
@@ -122,14 +166,22 @@ export function narrowedBy(state: State): Required<Omit<Stacks, 'maxNodes'>> {
 }
 
 /** The pprof of what is shown, as a file. */
-export async function savePprof(name: string, query: Query, narrowed: Omit<Stacks, 'maxNodes'>, tenant: string, withLabels: boolean): Promise<void> {
+export async function savePprof(
+  name: string,
+  query: Query,
+  narrowed: Omit<Stacks, 'maxNodes'>,
+  tenant: string,
+  withLabels: boolean,
+): Promise<void> {
   const bytes = await averagePprof(query, narrowed, { tenant }, withLabels);
   save(`${name}.pb.gz`, await zip(bytes), 'application/gzip');
 }
 
 /** What a link says of a single profile: `1766361600000 pod=a, version=2`. */
 export function about(time: number, labels: Record<string, string>): string {
-  const told = Object.entries(labels).filter(([name]) => !name.startsWith('__') && name !== 'service_name').map(([name, value]) => `${name}=${value}`);
+  const told = Object.entries(labels)
+    .filter(([name]) => !name.startsWith('__') && name !== 'service_name')
+    .map(([name, value]) => `${name}=${value}`);
   return [String(time), told.join(', ')].filter(Boolean).join(' ');
 }
 
@@ -139,7 +191,11 @@ export function Selection() {
   const { profileIds, spans, traces } = narrowedBy(state);
   const ids = [...profileIds, ...spans, ...traces];
   if (!ids.length) return null;
-  const what = profileIds.length ? ['Single profile', 'profiles'] : spans.length ? ['Span', 'spans'] : ['Trace', 'traces'];
+  const what = profileIds.length
+    ? ['Single profile', 'profiles']
+    : spans.length
+      ? ['Span', 'spans']
+      : ['Trace', 'traces'];
   const [, time, labels] = (profileIds.length === 1 && state.about.match(/^(\d{13})(?: ([\s\S]*))?$/)) || [];
   return (
     <p className="selection" role="status">
@@ -149,13 +205,27 @@ export function Selection() {
         </span>
       ) : (
         <span>
-          {ids.length === 1 ? what[0] : `${ids.length} ${what[1]}`} <code>{ids.slice(0, 3).join(', ')}{ids.length > 3 && ' …'}</code>
+          {ids.length === 1 ? what[0] : `${ids.length} ${what[1]}`}{' '}
+          <code>
+            {ids.slice(0, 3).join(', ')}
+            {ids.length > 3 && ' …'}
+          </code>
         </span>
       )}
-      <button type="button" className="button quiet" onClick={() => update({ profile: '', span: '', trace: '', focus: '' })}>
+      <button
+        type="button"
+        className="button quiet"
+        onClick={() => update({ profile: '', span: '', trace: '', focus: '' })}
+      >
         <Icon name="close" /> <span>Show all</span>
       </button>
-      <button type="button" className="button quiet" onClick={() => { void copy(ids.join(',')).then(() => notify('Copied')); }}>
+      <button
+        type="button"
+        className="button quiet"
+        onClick={() => {
+          void copy(ids.join(',')).then(() => notify('Copied'));
+        }}
+      >
         <Icon name="copy" /> <span>Copy id</span>
       </button>
       {ids.length === 1 && !profileIds.length && (
@@ -190,19 +260,42 @@ export function sidesBy(left: string, right: string): Pick<State, 'left' | 'righ
   return { left: side(left), right: side(right) };
 }
 
-function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Query; label: string; answer: QueryState<Chart> }) {
+function SeriesCard({
+  theme,
+  query,
+  label,
+  answer,
+}: {
+  theme: Theme;
+  query: Query;
+  label: string;
+  answer: QueryState<Chart>;
+}) {
   const { state, update, now } = usePage();
   const { groupBy, callSite } = linesBy(state.group);
   const [over, setOver] = useState(-1);
   const lit = useMemo(() => (over < 0 ? null : new Set([over])), [over]);
-  const names = useQuery('labels', state.service ? `groups|${state.tenant}|${state.service}|${Math.floor(query.start / 6e4)}|${Math.floor(query.end / 6e4)}` : null, (signal) =>
-    labelNames([selector(state.service, '')], query, { tenant: state.tenant, signal }),
+  const names = useQuery(
+    'labels',
+    state.service
+      ? `groups|${state.tenant}|${state.service}|${Math.floor(query.start / 6e4)}|${Math.floor(query.end / 6e4)}`
+      : null,
+    (signal) => labelNames([selector(state.service, '')], query, { tenant: state.tenant, signal }),
   );
   const chart = answer.data;
   const unit = chart?.unit ?? '';
   const backdrop = useBackdrop(query, { step: chart?.step, showsTotal: !groupBy.length, callSite });
   const lines: Line[] = useMemo(
-    () => (chart?.lines ?? []).map(({ labels, times, values }) => ({ times, values, label: groupBy.length ? labels[groupBy[0]] || '(none)' : callSite.length ? callSite[callSite.length - 1] : label })),
+    () =>
+      (chart?.lines ?? []).map(({ labels, times, values }) => ({
+        times,
+        values,
+        label: groupBy.length
+          ? labels[groupBy[0]] || '(none)'
+          : callSite.length
+            ? callSite[callSite.length - 1]
+            : label,
+      })),
     // eslint-disable-next-line react-hooks/exhaustive-deps -- an answer belongs to the group and type that were asked for
     [chart],
   );
@@ -216,31 +309,101 @@ function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Quer
       <div className="card-head">
         <h2>{label || 'Series'}</h2>
         <span className="muted">
-          {chart && !answer.stale && chart.total.profiles > 0 && [readingText(chart.total), processesText(chart.total), chart.found > LINES_MAX && `top ${LINES_MAX} of ${formatCount(chart.found)}`].filter(Boolean).join(' · ')}
+          {chart &&
+            !answer.stale &&
+            chart.total.profiles > 0 &&
+            [
+              readingText(chart.total),
+              processesText(chart.total),
+              chart.found > LINES_MAX && `top ${LINES_MAX} of ${formatCount(chart.found)}`,
+            ]
+              .filter(Boolean)
+              .join(' · ')}
         </span>
-        {chart?.prices && !answer.stale && <span className="price-note" title={yearlyText(chart)}>{yearlyText(chart)}</span>}
+        {chart?.prices && !answer.stale && (
+          <span className="price-note" title={yearlyText(chart)}>
+            {yearlyText(chart)}
+          </span>
+        )}
         <span className="spacer" />
         {isZoomed && (
           <>
-            <button type="button" className="button quiet" title="Compare this range with the range just before it" onClick={() => update({ view: 'compare', left: { ...sidesBy('', '').left, ...fixedRange({ start: 2 * query.start - query.end, end: query.start }) }, right: { ...sidesBy('', '').right, ...here }, focus: '' })}>
+            <button
+              type="button"
+              className="button quiet"
+              title="Compare this range with the range just before it"
+              onClick={() =>
+                update({
+                  view: 'compare',
+                  left: {
+                    ...sidesBy('', '').left,
+                    ...fixedRange({ start: 2 * query.start - query.end, end: query.start }),
+                  },
+                  right: { ...sidesBy('', '').right, ...here },
+                  focus: '',
+                })
+              }
+            >
               <Icon name="swap" /> <span>Compare with previous</span>
             </button>
-            <button type="button" className="button quiet" title="Back to the previous range (or double-click the chart)" onClick={zoomOut}>
+            <button
+              type="button"
+              className="button quiet"
+              title="Back to the previous range (or double-click the chart)"
+              onClick={zoomOut}
+            >
               <Icon name="out" /> <span>Zoom out</span>
             </button>
           </>
         )}
         {callSite.length > 0 ? (
-          <button type="button" className="button quiet" title={callSite.join(' › ')} onClick={() => update({ group: '' })}>
+          <button
+            type="button"
+            className="button quiet"
+            title={callSite.join(' › ')}
+            onClick={() => update({ group: '' })}
+          >
             <span>Stack: {callSite[callSite.length - 1]}</span> <Icon name="close" />
           </button>
         ) : (
-          <Picker label="Group by" className="quiet" placeholder="none" align="right" value={state.group} options={options} text={(option) => option || 'none'} choose={(group) => update({ group })} />
+          <Picker
+            label="Group by"
+            className="quiet"
+            placeholder="none"
+            align="right"
+            value={state.group}
+            options={options}
+            text={(option) => option || 'none'}
+            choose={(group) => update({ group })}
+          />
         )}
       </div>
-      {answer.error && <Notice tone="error" title="The series could not be read" line action={{ text: 'Try again', run: answer.retry }}>{answer.error}</Notice>}
+      {answer.error && (
+        <Notice
+          tone="error"
+          title="The series could not be read"
+          line
+          action={{ text: 'Try again', run: answer.retry }}
+        >
+          {answer.error}
+        </Notice>
+      )}
       {(chart || !answer.error) && (
-        <TimeChart lines={lines} unit={unit} type={query.type} range={query} step={chart?.step ?? 60} theme={theme} label={`${label} over time`} height={124} brush={brush} lit={lit} unfinished={chart?.unfinished} zoomOut={zoomOut} backdrop={backdrop} />
+        <TimeChart
+          lines={lines}
+          unit={unit}
+          type={query.type}
+          range={query}
+          step={chart?.step ?? 60}
+          theme={theme}
+          label={`${label} over time`}
+          height={124}
+          brush={brush}
+          lit={lit}
+          unfinished={chart?.unfinished}
+          zoomOut={zoomOut}
+          backdrop={backdrop}
+        />
       )}
       {chart && groupBy.length > 0 && (
         <ul className="legend" aria-label={`Series by ${groupBy[0]}`}>
@@ -249,10 +412,30 @@ function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Quer
             const { reading } = chart.lines[i];
             return (
               <li key={line.label} onPointerEnter={() => setOver(i)} onPointerLeave={() => setOver(-1)}>
-                <button type="button" title="Show only this" onFocus={() => setOver(i)} onBlur={() => setOver(-1)} onClick={() => update(groupBy[0] === 'service_name' && value ? { service: value, group: '', focus: '' } : { filter: withMatcher(state.filter, { name: groupBy[0], op: '=', value }) })}>
+                <button
+                  type="button"
+                  title="Show only this"
+                  onFocus={() => setOver(i)}
+                  onBlur={() => setOver(-1)}
+                  onClick={() =>
+                    update(
+                      groupBy[0] === 'service_name' && value
+                        ? { service: value, group: '', focus: '' }
+                        : { filter: withMatcher(state.filter, { name: groupBy[0], op: '=', value }) },
+                    )
+                  }
+                >
                   <i style={{ background: lineColor(i, lines.length, theme) }} />
                   {line.label}
-                  <span className="muted">{[formatValue(reading.value, reading.value_unit), partTimeText(reading, chart.total), reading.cost_per_year_text && `${reading.cost_per_year_text} a year`].filter(Boolean).join(', ')}</span>
+                  <span className="muted">
+                    {[
+                      formatValue(reading.value, reading.value_unit),
+                      partTimeText(reading, chart.total),
+                      reading.cost_per_year_text && `${reading.cost_per_year_text} a year`,
+                    ]
+                      .filter(Boolean)
+                      .join(', ')}
+                  </span>
                 </button>
                 {lines.length > 1 && (
                   <button
@@ -262,7 +445,12 @@ function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Quer
                     title="Compare with the others"
                     onClick={() => {
                       const matcher = (op: '=' | '!=') => withMatcher('', { name: groupBy[0], op, value });
-                      update({ view: 'compare', filter: withoutLabel(state.filter, groupBy[0]), ...sidesBy(matcher('!='), matcher('=')), focus: '' });
+                      update({
+                        view: 'compare',
+                        filter: withoutLabel(state.filter, groupBy[0]),
+                        ...sidesBy(matcher('!='), matcher('=')),
+                        focus: '',
+                      });
                     }}
                   >
                     <Icon name="swap" />

@@ -42,23 +42,44 @@ export function Files({ theme, upload, barred }: Props) {
   const { state, update } = usePage();
   const call = { tenant: state.tenant };
   const list = useQuery('the files', `files|${state.tenant}`, (signal) => files({ ...call, signal }));
-  const known = useMemo(() => new Map<string, AdHocFile>((list.data ?? []).map((each) => [each.id, each])), [list.data]);
+  const known = useMemo(
+    () => new Map<string, AdHocFile>((list.data ?? []).map((each) => [each.id, each])),
+    [list.data],
+  );
   const ids = useMemo<string[]>(() => [...known.keys()], [known]);
-  const one = useQuery('the file', state.file && !state.against ? `file|${state.tenant}|${state.file}|${state.kind}|${state.stacks}|${state.nodes}` : null, (signal, progress) => file(state.file, state.kind, state.stacks, state.nodes, { ...call, signal, progress }));
-  const both = useQuery('the comparison', state.file && state.against ? `files|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}|${state.nodes}` : null, (signal, progress) =>
-    costDiff(state.file, state.against, state.kind, state.stacks, state.nodes, { ...call, signal, progress }),
+  const one = useQuery(
+    'the file',
+    state.file && !state.against
+      ? `file|${state.tenant}|${state.file}|${state.kind}|${state.stacks}|${state.nodes}`
+      : null,
+    (signal, progress) => file(state.file, state.kind, state.stacks, state.nodes, { ...call, signal, progress }),
+  );
+  const both = useQuery(
+    'the comparison',
+    state.file && state.against
+      ? `files|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}|${state.nodes}`
+      : null,
+    (signal, progress) =>
+      costDiff(state.file, state.against, state.kind, state.stacks, state.nodes, { ...call, signal, progress }),
   );
   const shown = state.against ? both : one;
   const data = shown.data;
   // The table must not depend on the number of nodes that the graph shows.
   const needsLarger = data !== undefined && !shown.stale && state.nodes < NODES_MAX && isCut(data.tree, state.nodes);
-  const larger = useQuery('the table of functions', needsLarger ? `larger|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}` : null, async (signal, progress) => {
-    const { tree } = await (state.against ? costDiff(state.file, state.against, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }) : file(state.file, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }));
-    return { tree, maxNodes: NODES_MAX };
-  });
+  const larger = useQuery(
+    'the table of functions',
+    needsLarger ? `larger|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}` : null,
+    async (signal, progress) => {
+      const { tree } = await (state.against
+        ? costDiff(state.file, state.against, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress })
+        : file(state.file, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }));
+      return { tree, maxNodes: NODES_MAX };
+    },
+  );
   // A kind of the file before, which this one has not: the server then says so; the page asks without.
   useEffect(() => {
-    if (shown.code === 'invalid_argument' && state.kind && !shown.error?.includes('filter of stacks')) update({ kind: '' }, 'replace');
+    if (shown.code === 'invalid_argument' && state.kind && !shown.error?.includes('filter of stacks'))
+      update({ kind: '' }, 'replace');
   }, [shown.code, shown.error, state.kind, update]);
 
   const name = (id: string) => known.get(id)?.name ?? nameOf(id);
@@ -66,7 +87,11 @@ export function Files({ theme, upload, barred }: Props) {
   const kind = data?.type ?? state.kind;
   const title = state.against ? `${name(state.file)} → ${name(state.against)}` : name(state.file);
   // The graph does not wait for it: the server merges stacks, and the file itself may be large.
-  const order = useQuery('', one.data && !state.against ? `order|${state.tenant}|${state.file}` : null, async (signal) => timelines(await fileAsSent(state.file, { ...call, signal })));
+  const order = useQuery(
+    '',
+    one.data && !state.against ? `order|${state.tenant}|${state.file}` : null,
+    async (signal) => timelines(await fileAsSent(state.file, { ...call, signal })),
+  );
   // The browser puts a file in order of time, so the server's filter cannot apply to that.
   const threads = (!state.stacks && !order.stale && order.data) || [];
   const thread = threads[Number(state.thread || -1)];
@@ -76,20 +101,62 @@ export function Files({ theme, upload, barred }: Props) {
   return (
     <>
       <div className="query" role="search" aria-label="Query">
-        <Picker id="service" label="File" shortcut="p" placeholder="choose" value={state.file} options={ids} text={name} note={when} loading={list.loading} choose={(id) => update({ file: id, against: '', focus: '', func: '' })} />
+        <Picker
+          id="service"
+          label="File"
+          shortcut="p"
+          placeholder="choose"
+          value={state.file}
+          options={ids}
+          text={name}
+          note={when}
+          loading={list.loading}
+          choose={(id) => update({ file: id, against: '', focus: '', func: '' })}
+        />
         {state.file && (
-          <Picker id="type" label="Type" shortcut="t" placeholder="choose" value={kind} options={data?.types ?? NONE} text={(word) => word.replaceAll('_', ' ')} note={() => ''} choose={(word) => update({ kind: word, focus: '' })} />
+          <Picker
+            id="type"
+            label="Type"
+            shortcut="t"
+            placeholder="choose"
+            value={kind}
+            options={data?.types ?? NONE}
+            text={(word) => word.replaceAll('_', ' ')}
+            note={() => ''}
+            choose={(word) => update({ kind: word, focus: '' })}
+          />
         )}
         {state.file && (
-          <Picker label="Compare with" placeholder="none" value={state.against} options={['', ...ids.filter((id) => id !== state.file)]} text={(id) => (id ? name(id) : 'none')} note={when} choose={(id) => update({ against: id, focus: '' })} />
+          <Picker
+            label="Compare with"
+            placeholder="none"
+            value={state.against}
+            options={['', ...ids.filter((id) => id !== state.file)]}
+            text={(id) => (id ? name(id) : 'none')}
+            note={when}
+            choose={(id) => update({ against: id, focus: '' })}
+          />
         )}
         {state.against && (
-          <button type="button" className="button quiet" title="Swap the two files" onClick={() => update({ file: state.against, against: state.file, focus: '' })}>
+          <button
+            type="button"
+            className="button quiet"
+            title="Swap the two files"
+            onClick={() => update({ file: state.against, against: state.file, focus: '' })}
+          >
             <Icon name="swap" /> <span>Swap</span>
           </button>
         )}
         {threads.length > 0 && (
-          <Picker label="Order" placeholder="merged" value={state.thread} options={['', ...threads.keys()].map(String)} text={(index) => (index ? `by time: ${threads[Number(index)].name}` : 'merged')} note={() => ''} choose={(index) => update({ thread: index, focus: '', part: '' })} />
+          <Picker
+            label="Order"
+            placeholder="merged"
+            value={state.thread}
+            options={['', ...threads.keys()].map(String)}
+            text={(index) => (index ? `by time: ${threads[Number(index)].name}` : 'merged')}
+            note={() => ''}
+            choose={(index) => update({ thread: index, focus: '', part: '' })}
+          />
         )}
         <span className="spacer" />
         <button type="button" className="button" onClick={upload}>
@@ -101,27 +168,47 @@ export function Files({ theme, upload, barred }: Props) {
         {refused ? (
           refused
         ) : list.error ? (
-          <Notice tone="error" title={unknown(list.code) ? 'This server does not support this view yet' : 'The files could not be listed'} action={{ text: 'Try again', run: list.retry }}>
+          <Notice
+            tone="error"
+            title={unknown(list.code) ? 'This server does not support this view yet' : 'The files could not be listed'}
+            action={{ text: 'Try again', run: list.retry }}
+          >
             {unknown(list.code) ? 'Upload the profile into a service instead.' : list.error}
           </Notice>
         ) : !state.file ? (
-          <List files={list.data} upload={upload} open={(id) => update({ file: id, against: '', focus: '', func: '' })} />
+          <List
+            files={list.data}
+            upload={upload}
+            open={(id) => update({ file: id, against: '', focus: '', func: '' })}
+          />
         ) : (
           <GraphState query={shown}>
             {data &&
               (isEmpty(data.tree) ? (
-                <Notice title="An empty profile">{title} has no samples of this type{state.stacks && ' that pass the filter'}.</Notice>
+                <Notice title="An empty profile">
+                  {title} has no samples of this type{state.stacks && ' that pass the filter'}.
+                </Notice>
               ) : (
                 <>
                   <div className="file-head">
-                    <button type="button" className="button quiet" onClick={() => update({ file: '', against: '', focus: '', func: '' })}>
+                    <button
+                      type="button"
+                      className="button quiet"
+                      onClick={() => update({ file: '', against: '', focus: '', func: '' })}
+                    >
                       <Icon name="back" /> <span>All files</span>
                     </button>
                     <h1 title={title}>{title}</h1>
                     {data.tree.sides && (
                       <p className="compare-sum">
-                        {formatValue(data.tree.sides.leftTicks, data.unit)} → {formatValue(data.tree.sides.rightTicks, data.unit)}
-                        {data.tree.sides.leftTicks > 0 && <span className="muted"> {formatChange((data.tree.sides.rightTicks / data.tree.sides.leftTicks - 1) * 100)} %</span>}
+                        {formatValue(data.tree.sides.leftTicks, data.unit)} →{' '}
+                        {formatValue(data.tree.sides.rightTicks, data.unit)}
+                        {data.tree.sides.leftTicks > 0 && (
+                          <span className="muted">
+                            {' '}
+                            {formatChange((data.tree.sides.rightTicks / data.tree.sides.leftTicks - 1) * 100)} %
+                          </span>
+                        )}
                       </p>
                     )}
                     <span className="spacer" />
@@ -129,9 +216,31 @@ export function Files({ theme, upload, barred }: Props) {
                   </div>
                   {!state.against && <Notes notes={one.data?.notes?.map((text) => ({ kind: 'file', text }))} />}
                   {isComing ? null : thread ? (
-                    <Analysis key={state.thread} tree={thread.tree} unit={thread.unit} theme={theme} title={`${title} · ${thread.name}`} name={fileName(title, thread.name)} stale={false} isOrdered />
+                    <Analysis
+                      key={state.thread}
+                      tree={thread.tree}
+                      unit={thread.unit}
+                      theme={theme}
+                      title={`${title} · ${thread.name}`}
+                      name={fileName(title, thread.name)}
+                      stale={false}
+                      isOrdered
+                    />
                   ) : (
-                    <Analysis tree={data.tree} unit={data.unit} larger={larger.stale ? undefined : larger.data} theme={theme} title={title} name={fileName(title, kind)} stale={shown.stale} lines={granularityOf(state.stacks) === 'function' ? (func) => <FileLines func={func} kind={kind} /> : undefined} />
+                    <Analysis
+                      tree={data.tree}
+                      unit={data.unit}
+                      larger={larger.stale ? undefined : larger.data}
+                      theme={theme}
+                      title={title}
+                      name={fileName(title, kind)}
+                      stale={shown.stale}
+                      lines={
+                        granularityOf(state.stacks) === 'function'
+                          ? (func) => <FileLines func={func} kind={kind} />
+                          : undefined
+                      }
+                    />
                   )}
                 </>
               ))}
@@ -146,28 +255,41 @@ export function Files({ theme, upload, barred }: Props) {
 function FileLines({ func, kind }: { func: string; kind: string }) {
   const { tenant, file: first, against, stacks } = usePage().state;
   const answer = useQuery('the lines', `file lines|${tenant}|${first}|${against}|${kind}|${stacks}`, (signal) =>
-    Promise.all([first, against].filter(Boolean).map(async (id) => {
-      const { tree, unit } = await file(id, kind, withGranularity(stacks, 'line'), NODES_MAX, { tenant, signal });
-      return { rows: functions(tree), whole: tree.total[0], unit };
-    })),
+    Promise.all(
+      [first, against].filter(Boolean).map(async (id) => {
+        const { tree, unit } = await file(id, kind, withGranularity(stacks, 'line'), NODES_MAX, { tenant, signal });
+        return { rows: functions(tree), whole: tree.total[0], unit };
+      }),
+    ),
   );
   const data = answer.data?.map(({ rows, whole, unit }) => {
     const amount = (value: number) => ({ sum: value, value, share: value / whole, text: formatValue(value, unit) });
     const lines = rows.flatMap(({ label, self, total }) => {
       const [, path = '', line = '0'] = label.slice(func.length).match(/^ (.*):(\d+)$/) ?? [];
-      return label.startsWith(func) && (path || label === func) ? [{ file: path, line: Number(line), start_line: 0, self: amount(self), total: amount(total), inlined: {} }] : [];
+      return label.startsWith(func) && (path || label === func)
+        ? [{ file: path, line: Number(line), start_line: 0, self: amount(self), total: amount(total), inlined: {} }]
+        : [];
     });
     return { lines, notes: [] };
   });
   return <LineTables func={func} owner={first} answer={{ ...answer, data }} />;
 }
 
-function List({ files: all, upload, open }: { files: AdHocFile[] | undefined; upload: () => void; open: (id: string) => void }) {
+function List({
+  files: all,
+  upload,
+  open,
+}: {
+  files: AdHocFile[] | undefined;
+  upload: () => void;
+  open: (id: string) => void;
+}) {
   if (!all) return null;
   if (!all.length)
     return (
       <Notice title="No files yet" action={{ text: 'Upload a file', run: upload }}>
-        Drop a pprof, JFR, speedscope, flamebearer, perf script or folded file anywhere on this page. It is stored for your tenant. Everyone with access to the tenant can open its link.
+        Drop a pprof, JFR, speedscope, flamebearer, perf script or folded file anywhere on this page. It is stored for
+        your tenant. Everyone with access to the tenant can open its link.
       </Notice>
     );
   return (

@@ -2,7 +2,14 @@
 
 import { useState, type ReactNode } from 'react';
 import { filterNames } from '../data/filter';
-import { comparisonState, evidenceState, releasesOf, VERDICTS, type FindingList, type JudgedRelease } from '../data/findings';
+import {
+  comparisonState,
+  evidenceState,
+  releasesOf,
+  VERDICTS,
+  type FindingList,
+  type JudgedRelease,
+} from '../data/findings';
 import { usePage } from '../data/state';
 import { formatCount } from '../data/units';
 import { useQuery, type QueryState } from '../data/use-query';
@@ -17,7 +24,9 @@ const MORE = 50;
 export function Findings({ answer }: { answer: QueryState<FindingList> }) {
   const { state, update, now } = usePage();
   const showsReleases = state.findings === 'releases';
-  const releases = useQuery('the releases', showsReleases ? `releases|${state.tenant}` : null, (signal) => releasesOf({ tenant: state.tenant, signal }));
+  const releases = useQuery('the releases', showsReleases ? `releases|${state.tenant}` : null, (signal) =>
+    releasesOf({ tenant: state.tenant, signal }),
+  );
   if (['404', 'not_found', 'unimplemented'].includes(answer.code)) return null;
   const list = answer.error ? undefined : answer.data;
   const search = state.find.trim();
@@ -27,15 +36,27 @@ export function Findings({ answer }: { answer: QueryState<FindingList> }) {
   };
   const findings = matching(list?.findings);
   const rows = showsReleases
-    ? matching(releases.data?.releases).map((release) => <ReleaseRow key={JSON.stringify([release.tenant, release.service, release.version, release.since_ms])} release={release} />)
+    ? matching(releases.data?.releases).map((release) => (
+        <ReleaseRow
+          key={JSON.stringify([release.tenant, release.service, release.version, release.since_ms])}
+          release={release}
+        />
+      ))
     : findings.map((finding) => <FindingRow key={`${finding.tenant} ${finding.id}`} finding={finding} />);
   const shown = showsReleases ? releases : answer;
   const what = { open: 'open findings', all: 'findings', releases: 'releases' }[state.findings];
   const found = search ? rows.length : (shown.data?.total ?? 0);
-  const count = found > 0 ? `${formatCount(found)} ${found === 1 ? what.slice(0, -1) : what}` : `No ${what}${search ? ' of these services' : ''}`;
+  const count =
+    found > 0
+      ? `${formatCount(found)} ${found === 1 ? what.slice(0, -1) : what}`
+      : `No ${what}${search ? ' of these services' : ''}`;
   const until = list?.checked.until_ms ? ` Checked up to ${momentText(list.checked.until_ms, now)}.` : '';
   // An empty list means something only together with what was checked.
-  const detail = !list ? '' : rows.length === 0 ? `${list.checked.summary}${until}` : `${!showsReleases && findings.some(({ cost_text: cost }) => cost) ? list.price_note : ''}${until}`;
+  const detail = !list
+    ? ''
+    : rows.length === 0
+      ? `${list.checked.summary}${until}`
+      : `${!showsReleases && findings.some(({ cost_text: cost }) => cost) ? list.price_note : ''}${until}`;
   return (
     <section className={shown.stale && !shown.error ? 'card findings stale' : 'card findings'} aria-label="Findings">
       <div className="card-head findings-head">
@@ -55,7 +76,11 @@ export function Findings({ answer }: { answer: QueryState<FindingList> }) {
           choose={(which) => update({ findings: which }, 'replace')}
         />
       </div>
-      {shown.error && <Notice title={`The ${what} could not be loaded`} line action={{ text: 'Load again', run: shown.retry }}>{shown.error}</Notice>}
+      {shown.error && (
+        <Notice title={`The ${what} could not be loaded`} line action={{ text: 'Load again', run: shown.retry }}>
+          {shown.error}
+        </Notice>
+      )}
       {rows.length > 0 && <Rows key={state.findings} rows={rows} label={what} />}
     </section>
   );
@@ -77,12 +102,22 @@ function Rows({ rows, label }: { rows: ReactNode[]; label: string }) {
   );
 }
 
-export function ReleaseRow({ release: { tenant, service, version, since_ms: since, verdict, reason, profile_types: types, evidence, finding } }: { release: JudgedRelease }) {
+export function ReleaseRow({
+  release: { tenant, service, version, since_ms: since, verdict, reason, profile_types: types, evidence, finding },
+}: {
+  release: JudgedRelease;
+}) {
   const { state, now } = usePage();
-  const to = finding ? evidenceState(state.tenant, finding) : evidence && comparisonState(tenant ?? state.tenant, service, types[0] ?? '', evidence);
+  const to = finding
+    ? evidenceState(state.tenant, finding)
+    : evidence && comparisonState(tenant ?? state.tenant, service, types[0] ?? '', evidence);
   const text = (
     <>
-      <b>{tenant && `${tenant}: `}{service} {version}</b> <Sentence text={reason} name={finding?.function ?? ''} />
+      <b>
+        {tenant && `${tenant}: `}
+        {service} {version}
+      </b>{' '}
+      <Sentence text={reason} name={finding?.function ?? ''} />
     </>
   );
   return (

@@ -32,7 +32,10 @@ export function Cost({ amount, total, services = 0 }: { amount: Amount; total: R
     <>
       <p className="ranked-cost">
         <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, amount.share)})` }} aria-hidden="true" />
-        <span className="value">{formatValue(value, total.value_unit)}</span> <span className="muted in-services">in {services === 1 ? '1 service' : `${formatCount(services)} services`}</span>{' '}
+        <span className="value">{formatValue(value, total.value_unit)}</span>{' '}
+        <span className="muted in-services">
+          in {services === 1 ? '1 service' : `${formatCount(services)} services`}
+        </span>{' '}
         <span className="muted share">{formatShare(amount.share, 1)}</span>
       </p>
       {amount.cost_per_year_text && <span className="ranked-yearly">{amount.cost_per_year_text} a year</span>}
@@ -64,7 +67,16 @@ export function FunctionItem({ name, row, places, by, total, kind, query }: Prop
   }, [expanded]);
   const files = [...new Set(places?.flatMap((each) => each.files))];
   const typeIn = (types: string[]) => kind?.types.find((id) => types.includes(id)) ?? preferredType(types);
-  const open = ({ service_name: service, profile_types: types }: IndexedService) => update({ ...OF_SERVICE, view: 'explore', service, type: typeIn(types), pane: 'both', func: name, search: `"${name}"` });
+  const open = ({ service_name: service, profile_types: types }: IndexedService) =>
+    update({
+      ...OF_SERVICE,
+      view: 'explore',
+      service,
+      type: typeIn(types),
+      pane: 'both',
+      func: name,
+      search: `"${name}"`,
+    });
   // A function that is not in the chosen kind shows its shares of another type.
   const otherType = row || !places ? '' : typeIn(places.flatMap((each) => each.profile_types));
   const isOther = otherType !== '' && !kind?.types.includes(otherType);
@@ -72,7 +84,8 @@ export function FunctionItem({ name, row, places, by, total, kind, query }: Prop
     <li ref={item} className={places || expanded ? undefined : 'ranked'}>
       <div className="function-name">
         <p title={name}>
-          <b>{shortName(name)}</b> {!shortName(name).startsWith(packageOf(name)) && <span className="muted">{packageOf(name)}</span>}
+          <b>{shortName(name)}</b>{' '}
+          {!shortName(name).startsWith(packageOf(name)) && <span className="muted">{packageOf(name)}</span>}
           {files[0] && (
             <span className="muted file" title={files.join('\n')}>
               {files[0].split('/').slice(-2).join('/')}
@@ -80,19 +93,43 @@ export function FunctionItem({ name, row, places, by, total, kind, query }: Prop
           )}
         </p>
         {row && total && <Cost amount={row[by]} total={total} services={row.services} />}
-        <button type="button" className="button quiet" aria-expanded={expanded} onClick={() => update({ func: expanded ? '' : name }, 'replace')}>
+        <button
+          type="button"
+          className="button quiet"
+          aria-expanded={expanded}
+          onClick={() => update({ func: expanded ? '' : name }, 'replace')}
+        >
           <span>Shares</span> <Icon name="chevron" />
         </button>
       </div>
-      {expanded && (isOther ? <Shares name={name} query={{ ...query, type: otherType, kind: undefined }} types={[otherType]} label={typeLabel(otherType)} open={open} /> : kind && <Shares name={name} query={query} types={kind.types} label={kind.label} open={open} />)}
+      {expanded &&
+        (isOther ? (
+          <Shares
+            name={name}
+            query={{ ...query, type: otherType, kind: undefined }}
+            types={[otherType]}
+            label={typeLabel(otherType)}
+            open={open}
+          />
+        ) : (
+          kind && <Shares name={name} query={query} types={kind.types} label={kind.label} open={open} />
+        ))}
       {!expanded && places && (
         <p className="function-services">
           {places.slice(0, SERVICES_SHOWN).map((each) => (
-            <button type="button" key={each.service_name} className="chip" title={`${each.profile_types.map(typeLabel).join(', ')}; last seen ${dateTime(each.last_ms)}`} onClick={() => open(each)}>
+            <button
+              type="button"
+              key={each.service_name}
+              className="chip"
+              title={`${each.profile_types.map(typeLabel).join(', ')}; last seen ${dateTime(each.last_ms)}`}
+              onClick={() => open(each)}
+            >
               {each.service_name}
             </button>
           ))}
-          {places.length > SERVICES_SHOWN && <span className="muted">and {formatCount(places.length - SERVICES_SHOWN)} more services</span>}
+          {places.length > SERVICES_SHOWN && (
+            <span className="muted">and {formatCount(places.length - SERVICES_SHOWN)} more services</span>
+          )}
         </p>
       )}
     </li>
@@ -112,22 +149,37 @@ interface SharesProps {
 function Shares({ name, query, types, label, open }: SharesProps) {
   const { state } = usePage();
   const [count, setCount] = useState(SERVICES_READ);
-  const answer = useQuery('shares of a function', `shares|${queryKey(state.tenant, query)}|${name}|${count}`, async (signal) => {
-    const call = { tenant: state.tenant, signal };
-    const found = (await Promise.all(types.map((type) => functionShares(name, type, query, call)))).flat();
-    const places = [...new Map(bySize(found.filter((place) => shareOf(place) !== null)).map((place) => [place.service_name, place])).values()];
-    const waiting = places.slice(0, count);
-    const rows: { place: IndexedService; amounts: FunctionAmounts; whole: Reading }[] = [];
-    const read = async () => {
-      for (let place = waiting.shift(); place; place = waiting.shift()) {
-        const { functions, total } = await readings({ ...query, selector: selector(place.service_name, '') }, { include: ['functions'], function: name }, call);
-        if (functions[0]) rows.push({ place, amounts: functions[0], whole: total });
-      }
-    };
-    await Promise.all(Array.from({ length: AT_ONCE }, read));
-    rows.sort((a, b) => b.amounts.total.value - a.amounts.total.value || (a.place.service_name < b.place.service_name ? -1 : 1));
-    return { rows, more: Math.max(0, places.length - count) };
-  });
+  const answer = useQuery(
+    'shares of a function',
+    `shares|${queryKey(state.tenant, query)}|${name}|${count}`,
+    async (signal) => {
+      const call = { tenant: state.tenant, signal };
+      const found = (await Promise.all(types.map((type) => functionShares(name, type, query, call)))).flat();
+      const places = [
+        ...new Map(
+          bySize(found.filter((place) => shareOf(place) !== null)).map((place) => [place.service_name, place]),
+        ).values(),
+      ];
+      const waiting = places.slice(0, count);
+      const rows: { place: IndexedService; amounts: FunctionAmounts; whole: Reading }[] = [];
+      const read = async () => {
+        for (let place = waiting.shift(); place; place = waiting.shift()) {
+          const { functions, total } = await readings(
+            { ...query, selector: selector(place.service_name, '') },
+            { include: ['functions'], function: name },
+            call,
+          );
+          if (functions[0]) rows.push({ place, amounts: functions[0], whole: total });
+        }
+      };
+      await Promise.all(Array.from({ length: AT_ONCE }, read));
+      rows.sort(
+        (a, b) =>
+          b.amounts.total.value - a.amounts.total.value || (a.place.service_name < b.place.service_name ? -1 : 1),
+      );
+      return { rows, more: Math.max(0, places.length - count) };
+    },
+  );
   const { rows = [], more = 0 } = answer.data ?? {};
   const per = rows[0]?.whole.measure === 'average' ? ' per process' : '';
   return (
@@ -142,9 +194,15 @@ function Shares({ name, query, types, label, open }: SharesProps) {
           <thead>
             <tr>
               <th scope="col">Service</th>
-              <th scope="col" className="number">Self{per}</th>
-              <th scope="col" className="number">Total{per}</th>
-              <th scope="col" className="number">Share of its {label}</th>
+              <th scope="col" className="number">
+                Self{per}
+              </th>
+              <th scope="col" className="number">
+                Total{per}
+              </th>
+              <th scope="col" className="number">
+                Share of its {label}
+              </th>
               <th scope="col">Last seen</th>
             </tr>
           </thead>
@@ -152,14 +210,25 @@ function Shares({ name, query, types, label, open }: SharesProps) {
             {rows.map(({ place, amounts: { self, total }, whole: { value_unit: unit } }) => (
               <tr key={place.service_name} onClick={() => open(place)}>
                 <td>
-                  <button type="button" className="link plain" onClick={(event) => { event.stopPropagation(); open(place); }}>
+                  <button
+                    type="button"
+                    className="link plain"
+                    onClick={(event) => {
+                      event.stopPropagation();
+                      open(place);
+                    }}
+                  >
                     {place.service_name}
                   </button>
                 </td>
                 <td className="number">{formatValue(self.value, unit)}</td>
                 <td className="number">{formatValue(total.value, unit)}</td>
                 <td className="number bar-cell">
-                  <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, total.share)})` }} aria-hidden="true" />
+                  <span
+                    className="share-bar"
+                    style={{ transform: `scaleX(${Math.min(1, total.share)})` }}
+                    aria-hidden="true"
+                  />
                   <span className="value">{formatShare(total.share, 1)}</span>
                 </td>
                 <td>{dateTime(place.last_ms)}</td>
@@ -182,5 +251,7 @@ const shareOf = ({ total }: IndexedService): number | null => total?.at(-1) ?? n
 
 /** The service that spends most in it first, then by name. */
 export function bySize(places: IndexedService[]): IndexedService[] {
-  return [...places].sort((a, b) => (shareOf(b) ?? -1) - (shareOf(a) ?? -1) || (a.service_name < b.service_name ? -1 : 1));
+  return [...places].sort(
+    (a, b) => (shareOf(b) ?? -1) - (shareOf(a) ?? -1) || (a.service_name < b.service_name ? -1 : 1),
+  );
 }

@@ -70,20 +70,39 @@ export function Functions({ range }: { range: Instants }) {
   const rank = wanted ? 'functions' : state.rank;
   // Most functions that people search for do their work in callees, so their own cost would be 0.
   const by = wanted ? 'total' : state.by;
-  const costs = useQuery('the costs of functions', kind ? `ranking|${queryKey(state.tenant, query)}|${rank}|${by}|${wanted}` : null, async (signal, progress) => ({
-    by,
-    report: await readings(query, { include: [rank], limit: LIMIT, by, ...asRegex(wanted) }, { tenant: state.tenant, signal, progress }),
-  }));
+  const costs = useQuery(
+    'the costs of functions',
+    kind ? `ranking|${queryKey(state.tenant, query)}|${rank}|${by}|${wanted}` : null,
+    async (signal, progress) => ({
+      by,
+      report: await readings(
+        query,
+        { include: [rank], limit: LIMIT, by, ...asRegex(wanted) },
+        { tenant: state.tenant, signal, progress },
+      ),
+    }),
+  );
   // The index also finds functions that appear only in profiles of other kinds.
-  const index = useQuery('functions', wanted ? `index|${state.tenant}|${range.start}|${range.end}|${wanted}` : null, (signal, progress) => functionIndex(pattern(wanted), range, LIMIT, { tenant: state.tenant, signal, progress }));
+  const index = useQuery(
+    'functions',
+    wanted ? `index|${state.tenant}|${range.start}|${range.end}|${wanted}` : null,
+    (signal, progress) => functionIndex(pattern(wanted), range, LIMIT, { tenant: state.tenant, signal, progress }),
+  );
   const report = costs.data?.report;
   const shownBy = costs.data?.by ?? by;
   const items = useMemo(() => {
     const ranked = new Map(report?.functions.filter((row) => row[shownBy].value > 0).map((row) => [row.function, row]));
     const indexed = new Map(index.data?.functions.map(({ name, services }) => [name, services]));
-    return [...new Set([...ranked.keys(), ...indexed.keys()])].map((name) => ({ name, row: ranked.get(name), places: indexed.get(name) }));
+    return [...new Set([...ranked.keys(), ...indexed.keys()])].map((name) => ({
+      name,
+      row: ranked.get(name),
+      places: indexed.get(name),
+    }));
   }, [report, shownBy, index.data]);
-  if (['404', 'not_found', 'unimplemented'].includes(index.code)) return <Notice title="This server does not support this view yet">Search within a service’s flame graph instead.</Notice>;
+  if (['404', 'not_found', 'unimplemented'].includes(index.code))
+    return (
+      <Notice title="This server does not support this view yet">Search within a service’s flame graph instead.</Notice>
+    );
   if (index.error)
     return (
       <Notice tone="error" title="The functions could not be found" action={{ text: 'Try again', run: index.retry }}>
@@ -97,7 +116,10 @@ export function Functions({ range }: { range: Instants }) {
   const isDone = knownKinds !== null && !costs.stale && !index.stale;
   const total = report?.total;
   const summary = [
-    shown > 0 && (found > shown ? `top ${formatCount(shown)} of ${formatCount(found)}` : `${formatCount(shown)}${index.data?.more ? ' and more' : ''}`),
+    shown > 0 &&
+      (found > shown
+        ? `top ${formatCount(shown)} of ${formatCount(found)}`
+        : `${formatCount(shown)}${index.data?.more ? ' and more' : ''}`),
     describeRange(state, now).toLowerCase(),
     total && total.profiles > 0 && `${formatValue(total.together, total.value_unit)} in all services`,
     wanted && 'costs include callees',
@@ -106,8 +128,14 @@ export function Functions({ range }: { range: Instants }) {
     <section className={costs.stale || index.stale ? 'card functions stale' : 'card functions'} aria-label="Functions">
       <div className="card-head ranking-head">
         <h1>{rank === 'packages' ? 'Packages' : 'Functions'}</h1>
-        <span className="muted" role="status">{summary.filter(Boolean).join(' · ')}</span>
-        {report?.prices && <span className="price-note" title={yearlyText(report)}>{yearlyText(report)}</span>}
+        <span className="muted" role="status">
+          {summary.filter(Boolean).join(' · ')}
+        </span>
+        {report?.prices && (
+          <span className="price-note" title={yearlyText(report)}>
+            {yearlyText(report)}
+          </span>
+        )}
         <span className="spacer" />
         {rank === 'functions' && !wanted && (
           <Segmented
@@ -131,7 +159,13 @@ export function Functions({ range }: { range: Instants }) {
             choose={(value) => update({ rank: value, func: '' })}
           />
         )}
-        <KindPicker label="Cost" align="right" kinds={kinds} value={kind?.id ?? ''} choose={(id) => update({ type: id }, 'replace')} />
+        <KindPicker
+          label="Cost"
+          align="right"
+          kinds={kinds}
+          value={kind?.id ?? ''}
+          choose={(id) => update({ type: id }, 'replace')}
+        />
       </div>
       <Notes notes={report?.notes} />
       <GraphState query={costs}>
@@ -147,7 +181,22 @@ export function Functions({ range }: { range: Instants }) {
                     <b>{row.package}</b>
                   </p>
                   {total && <Cost amount={row.self} total={total} services={row.services} />}
-                  <button type="button" className="button quiet" aria-label={`Graph of ${row.package}`} title="Find its functions in the flame graph of all services" onClick={() => update({ ...OF_SERVICE, view: 'explore', service: ALL, type: query.type, pane: 'both', search: `package:${row.package}` })}>
+                  <button
+                    type="button"
+                    className="button quiet"
+                    aria-label={`Graph of ${row.package}`}
+                    title="Find its functions in the flame graph of all services"
+                    onClick={() =>
+                      update({
+                        ...OF_SERVICE,
+                        view: 'explore',
+                        service: ALL,
+                        type: query.type,
+                        pane: 'both',
+                        search: `package:${row.package}`,
+                      })
+                    }
+                  >
                     <span>Graph</span>
                   </button>
                 </div>
@@ -158,10 +207,16 @@ export function Functions({ range }: { range: Instants }) {
         {shown === 0 && index.cancelled && <p className="nothing">Cancelled</p>}
         {shown === 0 && isDone && wanted && (
           <Notice title="No function name matches">
-            Nothing with “{wanted}” ran in this range. Type a part of a name in any case, a <code>"whole name"</code> or a <code>/regular expression/</code>.
+            Nothing with “{wanted}” ran in this range. Type a part of a name in any case, a <code>"whole name"</code> or
+            a <code>/regular expression/</code>.
           </Notice>
         )}
-        {shown === 0 && isDone && !wanted && <Notice title="No functions here">There are no profiles with function names in this range.<RefusedHint /></Notice>}
+        {shown === 0 && isDone && !wanted && (
+          <Notice title="No functions here">
+            There are no profiles with function names in this range.
+            <RefusedHint />
+          </Notice>
+        )}
       </GraphState>
     </section>
   );

@@ -41,12 +41,19 @@ export function useHeat(spans: boolean): Heat {
   const { state, update } = usePage();
   const { query, label } = useSelection();
   const every = step(query, COLUMNS);
-  const answer = useQuery('the heatmap', state.type ? `heat|${state.tenant}|${query.type}|${query.selector}|${query.start}|${query.end}|${every}|${spans}` : null, (signal, progress) =>
-    heatmap(query, every, spans, { tenant: state.tenant, signal, progress }),
+  const answer = useQuery(
+    'the heatmap',
+    state.type
+      ? `heat|${state.tenant}|${query.type}|${query.selector}|${query.start}|${query.end}|${every}|${spans}`
+      : null,
+    (signal, progress) => heatmap(query, every, spans, { tenant: state.tenant, signal, progress }),
   );
   const slots = useMemo(() => answer.data ?? [], [answer.data]);
   const cell = useMemo(() => findCell(slots, state.cell), [slots, state.cell]);
-  const setCell = useCallback((next: Cell | null) => update({ cell: next ? `${slots[next.slot].time}.${next.row}` : '' }, 'replace'), [slots, update]);
+  const setCell = useCallback(
+    (next: Cell | null) => update({ cell: next ? `${slots[next.slot].time}.${next.row}` : '' }, 'replace'),
+    [slots, update],
+  );
   const exemplars = useMemo(() => exemplarsOf(slots, cell), [slots, cell]);
   return { answer, query, label, every, slots, cell, setCell, exemplars };
 }
@@ -55,7 +62,16 @@ export function Heatmap({ theme }: { theme: Theme }) {
   const { state, update } = usePage();
   const { answer, query, label, every, slots, cell, setCell, exemplars } = useHeat(false);
   const { unit } = parseType(state.type);
-  const open = (each: Exemplar) => update({ view: 'explore', profile: each.profileId, about: about(each.time, each.labels), span: '', trace: '', focus: '', group: '' });
+  const open = (each: Exemplar) =>
+    update({
+      view: 'explore',
+      profile: each.profileId,
+      about: about(each.time, each.labels),
+      span: '',
+      trace: '',
+      focus: '',
+      group: '',
+    });
   return (
     <>
       <section className={answer.stale ? 'card heat stale' : 'card heat'} aria-label="Heatmap">
@@ -65,9 +81,24 @@ export function Heatmap({ theme }: { theme: Theme }) {
         </div>
         <GraphState query={answer}>
           {slots.length ? (
-            <HeatGrid slots={slots} range={query} every={every} unit={unit} theme={theme} height={HEIGHT} cell={cell} choose={setCell} />
+            <HeatGrid
+              slots={slots}
+              range={query}
+              every={every}
+              unit={unit}
+              theme={theme}
+              height={HEIGHT}
+              cell={cell}
+              choose={setCell}
+            />
           ) : (
-            answer.data && <Notice title="No profiles here">Choose another range, type or labels.<WhyEmpty query={query} /><RefusedHint service={state.service} /></Notice>
+            answer.data && (
+              <Notice title="No profiles here">
+                Choose another range, type or labels.
+                <WhyEmpty query={query} />
+                <RefusedHint service={state.service} />
+              </Notice>
+            )
           )}
         </GraphState>
       </section>
@@ -89,7 +120,9 @@ export function Heatmap({ theme }: { theme: Theme }) {
               <thead>
                 <tr>
                   <th scope="col">Time</th>
-                  <th scope="col" className="number">Value</th>
+                  <th scope="col" className="number">
+                    Value
+                  </th>
                   <th scope="col">Profile</th>
                   <th scope="col">Labels</th>
                 </tr>
@@ -119,7 +152,8 @@ export function Heatmap({ theme }: { theme: Theme }) {
 }
 
 /** A time of a range, with its date if the range has several days. */
-export const timeWithin = (time: number, { start, end }: Instants): string => (localDate(start) === localDate(end) ? localTime(time) : dateTime(time));
+export const timeWithin = (time: number, { start, end }: Instants): string =>
+  localDate(start) === localDate(end) ? localTime(time) : dateTime(time);
 
 /** What a heatmap leaves out. It shows the profiles of one stored type, because the values of others may have other buckets. */
 export function HeatNotes() {
@@ -130,7 +164,11 @@ export function HeatNotes() {
   return (
     <>
       {/* The other notes are about rates, which a heatmap does not show. */}
-      <Notes notes={answer.stale ? [] : answer.data?.notes.filter(({ kind }) => kind === 'range_cut' || kind === 'data_left_out')} />
+      <Notes
+        notes={
+          answer.stale ? [] : answer.data?.notes.filter(({ kind }) => kind === 'range_cut' || kind === 'data_left_out')
+        }
+      />
       {others.length > 0 && (
         <p className="selection quiet">
           The heatmap shows profiles of the type {state.type}. Show instead:

@@ -47,11 +47,17 @@ export const KEYS: { group: string; keys: [string, string][] }[] = [
   },
   {
     group: 'Changes',
-    keys: [['Arrows', 'Move'], ['Enter', 'Show it in the graph']],
+    keys: [
+      ['Arrows', 'Move'],
+      ['Enter', 'Show it in the graph'],
+    ],
   },
   {
     group: 'Heatmap',
-    keys: [['Arrows', 'From cell to cell'], ['Esc', 'No cell']],
+    keys: [
+      ['Arrows', 'From cell to cell'],
+      ['Esc', 'No cell'],
+    ],
   },
   {
     group: 'Chart',

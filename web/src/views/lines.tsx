@@ -21,13 +21,25 @@ type LinesOfSide = Pick<Report, 'lines' | 'notes'>;
 export function Lines({ func, source }: { func: string; source: Source }) {
   const { tenant, service } = usePage().state;
   const answer = useQuery('the lines', func ? `lines|${tenant}|${JSON.stringify(source)}|${func}` : null, (signal) =>
-    Promise.all(source.queries.map((query): Promise<LinesOfSide> => readings(query, { include: ['lines'], function: func, ...source.narrowed }, { tenant, signal }))),
+    Promise.all(
+      source.queries.map((query): Promise<LinesOfSide> =>
+        readings(query, { include: ['lines'], function: func, ...source.narrowed }, { tenant, signal }),
+      ),
+    ),
   );
   return <LineTables func={func} owner={service} answer={answer} />;
 }
 
 /** The sides have a table each, because an edit moves the lines. Source files that are opened belong to `owner`. */
-export function LineTables({ func, owner, answer }: { func: string; owner: string; answer: QueryState<LinesOfSide[]> }) {
+export function LineTables({
+  func,
+  owner,
+  answer,
+}: {
+  func: string;
+  owner: string;
+  answer: QueryState<LinesOfSide[]>;
+}) {
   return (
     <div className={answer.stale ? 'pane lines stale' : 'pane lines'} role="region" aria-label="Lines" tabIndex={0}>
       <GraphState query={answer}>
@@ -38,9 +50,20 @@ export function LineTables({ func, owner, answer }: { func: string; owner: strin
             </p>
             <Notes notes={notes.filter(({ kind }) => kind === 'several_versions')} />
             {lines.some(({ line }) => line > 0) ? (
-              [...new Set(lines.map(({ file }) => file))].map((file) => <Listing key={file} id={`${owner}|${side}|${file}`} func={func} rows={lines.filter((row) => row.file === file)} />)
+              [...new Set(lines.map(({ file }) => file))].map((file) => (
+                <Listing
+                  key={file}
+                  id={`${owner}|${side}|${file}`}
+                  func={func}
+                  rows={lines.filter((row) => row.file === file)}
+                />
+              ))
             ) : (
-              <p className="nothing">{lines.length ? 'The profiler does not state the lines of this function.' : 'The function has no cost here.'}</p>
+              <p className="nothing">
+                {lines.length
+                  ? 'The profiler does not state the lines of this function.'
+                  : 'The function has no cost here.'}
+              </p>
             )}
           </section>
         ))}
@@ -60,7 +83,12 @@ function Listing({ id, func, rows }: { id: string; func: string; rows: LineRow[]
   const text = (!misfit && given) || [];
   const byLine = new Map(rows.map((row) => [row.line, row]));
   const around = rows.flatMap(({ line }) => Array.from({ length: 2 * CONTEXT + 1 }, (_, at) => line - CONTEXT + at));
-  const numbers = [...new Set([...byLine.keys(), ...[start, ...around].filter((line) => line >= Math.max(1, start) && line <= text.length)])].sort((a, b) => a - b);
+  const numbers = [
+    ...new Set([
+      ...byLine.keys(),
+      ...[start, ...around].filter((line) => line >= Math.max(1, start) && line <= text.length),
+    ]),
+  ].sort((a, b) => a - b);
   const most = Math.max(...rows.map(({ total }) => total.value));
   const open = async (chosen?: File) => {
     if (chosen) opened.set(id, (await chosen.text()).split(/\r?\n/));
@@ -75,22 +103,44 @@ function Listing({ id, func, rows }: { id: string; func: string; rows: LineRow[]
           <input type="file" className="sr-only" onChange={(event) => void open(event.target.files?.[0])} />
         </label>
       </p>
-      {misfit && <p className="problem" role="alert">The file does not fit the profile: line {misfit.line} has a cost, but no code. Open the version that ran.</p>}
+      {misfit && (
+        <p className="problem" role="alert">
+          The file does not fit the profile: line {misfit.line} has a cost, but no code. Open the version that ran.
+        </p>
+      )}
       <table>
         <thead>
-          <tr>{['Line', 'Self', 'Total', text.length ? 'Source' : 'Inlined calls'].map((name) => <th key={name} scope="col">{name}</th>)}</tr>
+          <tr>
+            {['Line', 'Self', 'Total', text.length ? 'Source' : 'Inlined calls'].map((name) => (
+              <th key={name} scope="col">
+                {name}
+              </th>
+            ))}
+          </tr>
         </thead>
         <tbody>
           {numbers.map((line) => {
             const [row, link] = [byLine.get(line), sourceLink(template, func, { file, line })];
             return (
               <tr key={line} className={row && row.total.value >= most / 2 ? 'hot' : undefined}>
-                <td>{link ? <a className="link" href={link} target="_blank" rel="noreferrer">{line}</a> : line || '?'}</td>
+                <td>
+                  {link ? (
+                    <a className="link" href={link} target="_blank" rel="noreferrer">
+                      {line}
+                    </a>
+                  ) : (
+                    line || '?'
+                  )}
+                </td>
                 <td>{cost(row?.self)}</td>
                 <td>{cost(row?.total)}</td>
                 <td>
                   {text[line - 1]}
-                  {Object.entries(row?.inlined ?? {}).map(([name, amount]) => <div key={name} className="muted">inlined {name}: {amount.text}</div>)}
+                  {Object.entries(row?.inlined ?? {}).map(([name, amount]) => (
+                    <div key={name} className="muted">
+                      inlined {name}: {amount.text}
+                    </div>
+                  ))}
                 </td>
               </tr>
             );

@@ -10,7 +10,9 @@ import { findKey, nodeKey, type FlameTree } from '../flame/tree';
 import { FlameGraph, type FlameHandle } from '../ui/flame-graph';
 import { GraphState } from '../ui/graph-state';
 
-type HalfProps = Omit<Parameters<typeof FlameGraph>[0], 'zoom' | 'setZoom' | 'marked' | 'label' | 'found'> & { search: string };
+type HalfProps = Omit<Parameters<typeof FlameGraph>[0], 'zoom' | 'setZoom' | 'marked' | 'label' | 'found'> & {
+  search: string;
+};
 
 interface Props extends Omit<HalfProps, 'ref'> {
   func: string;
@@ -23,8 +25,10 @@ interface Props extends Omit<HalfProps, 'ref'> {
 
 export function Sandwich({ func, tree, source, arrange, handles, ...rest }: Props) {
   const { state } = usePage();
-  const answer = useQuery('callers and callees', source && func ? `calls|${state.tenant}|${JSON.stringify(source)}|${state.nodes}|${func}` : null, (signal, progress) =>
-    callTrees(source!, func, state.nodes, { tenant: state.tenant, signal, progress }),
+  const answer = useQuery(
+    'callers and callees',
+    source && func ? `calls|${state.tenant}|${JSON.stringify(source)}|${state.nodes}|${func}` : null,
+    (signal, progress) => callTrees(source!, func, state.nodes, { tenant: state.tenant, signal, progress }),
   );
   const isExact = source !== null;
   const halves = useMemo(() => {
@@ -53,13 +57,24 @@ function Half({ title, tree, focus, search: text, ...rest }: HalfProps & { title
   const name = tree.names[tree.name[0]];
   const found = useMemo(() => search(tree, text, rest.places), [tree, text, rest.places]);
   const zoom = useMemo(() => (key ? Math.max(0, findKey(tree, key)) : 0), [tree, key]);
-  const setZoom = useCallback((node: number) => update({ [focus]: node > 0 ? nodeKey(tree, node) : '' }), [tree, focus, update]);
+  const setZoom = useCallback(
+    (node: number) => update({ [focus]: node > 0 ? nodeKey(tree, node) : '' }),
+    [tree, focus, update],
+  );
   return (
     <div className="half">
       <p className="half-title">
         {title} of <b>{name}</b>
       </p>
-      <FlameGraph {...rest} tree={tree} found={found} label={`${title} of ${name}`} zoom={zoom} setZoom={setZoom} marked={-1} />
+      <FlameGraph
+        {...rest}
+        tree={tree}
+        found={found}
+        label={`${title} of ${name}`}
+        zoom={zoom}
+        setZoom={setZoom}
+        marked={-1}
+      />
     </div>
   );
 }

@@ -43,12 +43,20 @@ export interface ServiceRow {
 }
 
 /** The small chart of a service. A step that can still change would look like a fall, so it is left out. */
-export function sparkOf(report: Pick<Report, 'total' | 'timestamps' | 'step_ms' | 'until_ms'>, { series = [] }: Pick<GroupRow, 'series'>, now: number): Steps {
+export function sparkOf(
+  report: Pick<Report, 'total' | 'timestamps' | 'step_ms' | 'until_ms'>,
+  { series = [] }: Pick<GroupRow, 'series'>,
+  now: number,
+): Steps {
   const end = unfinished(report, now) ?? Number.POSITIVE_INFINITY;
-  return stepsOf(report, series.map((value, i) => (report.timestamps[i] < end ? value : null)));
+  return stepsOf(
+    report,
+    series.map((value, i) => (report.timestamps[i] < end ? value : null)),
+  );
 }
 
-const byService = (report: Report | undefined) => new Map(report?.groups.map((group) => [group.labels.service_name, group]));
+const byService = (report: Report | undefined) =>
+  new Map(report?.groups.map((group) => [group.labels.service_name, group]));
 
 const change = ({ cost, before }: ServiceRow) => (cost !== null && before ? cost / before - 1 : null);
 
@@ -57,7 +65,8 @@ export function sortServices(rows: readonly ServiceRow[], order: State['order'],
   const sign = ascending ? 1 : -1;
   if (order === 'name') return [...rows].sort((a, b) => -sign * byName(a, b));
   // What a service costs more than yesterday, not how many times as much: a small one that doubled is no news.
-  const value = (row: ServiceRow) => (order === 'cost' ? row.cost : change(row) === null ? null : (row.cost ?? 0) - (row.before ?? 0));
+  const value = (row: ServiceRow) =>
+    order === 'cost' ? row.cost : change(row) === null ? null : (row.cost ?? 0) - (row.before ?? 0);
   return [...rows].sort((a, b) => {
     const [one, two] = [value(a), value(b)];
     // Those without a value come last, whichever way.
@@ -102,16 +111,23 @@ export function Services() {
   // eslint-disable-next-line react-hooks/exhaustive-deps -- a range depends on these two of its fields
   const range = useMemo(() => resolve(state, now), [state.from, state.until, now]);
   const span = `${state.tenant}|${range.start}|${range.end}`;
-  const known = useQuery('the services', `inventory|${span}`, (signal) => inventory(range, { tenant: state.tenant, signal }));
+  const known = useQuery('the services', `inventory|${span}`, (signal) =>
+    inventory(range, { tenant: state.tenant, signal }),
+  );
   const kind = chosenKind(kinds, state.type);
   const query = { ...range, ...typeFields(kinds, kind?.id ?? ''), selector: '{}' };
   const key = kind && known.data ? queryKey(state.tenant, query) : null;
   const points = Math.max(POINTS_FEW, Math.min(POINTS, Math.floor(POINTS_ALL / Math.max(1, known.data?.size ?? 1))));
   const byName = { groupBy: ['service_name'], limit: ROWS_MAX };
   // Names are there at once; of thousands of services the costs take the server a while, and nobody has to wait for them.
-  const current = useQuery('', key && `services|now|${key}`, (signal) => readings(query, { ...byName, include: ['series'], step: step(range, points) }, { tenant: state.tenant, signal }));
+  const current = useQuery('', key && `services|now|${key}`, (signal) =>
+    readings(query, { ...byName, include: ['series'], step: step(range, points) }, { tenant: state.tenant, signal }),
+  );
   const past = useQuery('', key && current.data && !current.stale ? `services|before|${key}` : null, (signal) =>
-    readings({ ...query, start: daysBefore(range.start, 1), end: daysBefore(range.end, 1) }, byName, { tenant: state.tenant, signal }),
+    readings({ ...query, start: daysBefore(range.start, 1), end: daysBefore(range.end, 1) }, byName, {
+      tenant: state.tenant,
+      signal,
+    }),
   );
   const rows = useMemo(() => {
     const [today, yesterday] = [byService(current.data), byService(past.data)];
@@ -120,12 +136,26 @@ export function Services() {
       if (!current.data || !group) return { name, types, cost: null, before: null, times: [], values: [] };
       // A sum grows with the number of profiles, so it does not compare with another day.
       const compares = before !== undefined && before.measure === group.measure && group.measure !== 'sum';
-      return { name, types, group, cost: group.measure === current.data.total.measure ? group.value : 0, before: compares ? before.value : null, ...sparkOf(current.data, group, now) };
+      return {
+        name,
+        types,
+        group,
+        cost: group.measure === current.data.total.measure ? group.value : 0,
+        before: compares ? before.value : null,
+        ...sparkOf(current.data, group, now),
+      };
     });
   }, [known.data, current.data, past.data, now]);
   const search = useDeferredValue(state.find.trim());
   const shown = useMemo(() => {
-    const names = search ? new Set(filterNames(rows.map(({ name }) => name), search)) : null;
+    const names = search
+      ? new Set(
+          filterNames(
+            rows.map(({ name }) => name),
+            search,
+          ),
+        )
+      : null;
     return sortServices(names ? rows.filter(({ name }) => names.has(name)) : rows, state.order, state.ascending);
   }, [rows, search, state.order, state.ascending]);
   // A link to another view, without a service, leads to that view.
@@ -135,29 +165,64 @@ export function Services() {
     update({ ...OF_SERVICE, view: isStartPage ? 'overview' : state.view, service: row.name, type: own, find: '' });
   };
   const total = current.data?.total;
-  const openAll = () => update({ ...OF_SERVICE, view: isStartPage ? 'explore' : state.view, service: ALL, type: kind?.id ?? '', group: 'service_name', find: '' });
+  const openAll = () =>
+    update({
+      ...OF_SERVICE,
+      view: isStartPage ? 'explore' : state.view,
+      service: ALL,
+      type: kind?.id ?? '',
+      group: 'service_name',
+      find: '',
+    });
   return (
     <section className={current.stale ? 'card services stale' : 'card services'} aria-label="Services">
       <div className="card-head services-head">
         <h1>Services</h1>
         <span className="muted" role="status">
-          {search ? `${formatCount(shown.length)} of ${formatCount(rows.length)}` : formatCount(rows.length)} · {describeRange(state, now).toLowerCase()}
-          {total && total.profiles > 0 && !current.stale && ` · ${formatValue(total.together, total.value_unit)} together`}
+          {search ? `${formatCount(shown.length)} of ${formatCount(rows.length)}` : formatCount(rows.length)} ·{' '}
+          {describeRange(state, now).toLowerCase()}
+          {total &&
+            total.profiles > 0 &&
+            !current.stale &&
+            ` · ${formatValue(total.together, total.value_unit)} together`}
           {current.loading && ' · loading costs…'}
         </span>
-        {current.data?.prices && !current.stale && <span className="price-note" title={yearlyText(current.data)}>{yearlyText(current.data)}</span>}
+        {current.data?.prices && !current.stale && (
+          <span className="price-note" title={yearlyText(current.data)}>
+            {yearlyText(current.data)}
+          </span>
+        )}
         <span className="spacer" />
         <button type="button" className="button quiet" title="One flame graph of all services" onClick={openAll}>
           All services
         </button>
-        <KindPicker label="Cost" align="right" kinds={kinds} value={kind?.id ?? ''} choose={(id) => update({ type: id }, 'replace')} />
+        <KindPicker
+          label="Cost"
+          align="right"
+          kinds={kinds}
+          value={kind?.id ?? ''}
+          choose={(id) => update({ type: id }, 'replace')}
+        />
       </div>
       <Notes notes={current.data?.notes} />
       <GraphState query={known}>
         {known.data && (
           <>
-            {current.error && <Notice tone="error" title="The costs could not be loaded" line action={{ text: 'Try again', run: current.retry }}>{current.error}</Notice>}
-            {shown.length ? <Table rows={shown} total={total} kinds={kinds} label={kind?.label ?? ''} range={range} open={open} /> : <p className="nothing">{search ? `No service name contains “${search}”` : 'None'}</p>}
+            {current.error && (
+              <Notice
+                tone="error"
+                title="The costs could not be loaded"
+                line
+                action={{ text: 'Try again', run: current.retry }}
+              >
+                {current.error}
+              </Notice>
+            )}
+            {shown.length ? (
+              <Table rows={shown} total={total} kinds={kinds} label={kind?.label ?? ''} range={range} open={open} />
+            ) : (
+              <p className="nothing">{search ? `No service name contains “${search}”` : 'None'}</p>
+            )}
           </>
         )}
       </GraphState>
@@ -183,10 +248,20 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
   const isState = total?.measure === 'average';
   const isPriced = total?.cost_per_year !== undefined;
   const head = (order: State['order'], text: string, title: string) => (
-    <div role="columnheader" className={`cell ${order}`} aria-sort={state.order === order ? (state.ascending ? 'ascending' : 'descending') : 'none'}>
-      <button type="button" title={title} onClick={() => update({ order, ascending: state.order === order && !state.ascending }, 'replace')}>
+    <div
+      role="columnheader"
+      className={`cell ${order}`}
+      aria-sort={state.order === order ? (state.ascending ? 'ascending' : 'descending') : 'none'}
+    >
+      <button
+        type="button"
+        title={title}
+        onClick={() => update({ order, ascending: state.order === order && !state.ascending }, 'replace')}
+      >
         {text}
-        <span className="sort" aria-hidden="true">{state.order === order ? (state.ascending !== (order === 'name') ? '↑' : '↓') : ''}</span>
+        <span className="sort" aria-hidden="true">
+          {state.order === order ? (state.ascending !== (order === 'name') ? '↑' : '↓') : ''}
+        </span>
       </button>
     </div>
   );
@@ -211,11 +286,27 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
     >
       <div className="service-head" role="row" aria-rowindex={1}>
         {head('name', 'Service', 'Sort by name')}
-        {head('cost', isState ? `${label} per process` : label, isState ? 'Average over the profiles of a process' : 'Rate over the time that has profiles')}
-        {isPriced && <div role="columnheader" className="cell yearly" title="What all its processes cost if this goes on for a year">Per year</div>}
-        <div role="columnheader" className="cell line">Over time</div>
+        {head(
+          'cost',
+          isState ? `${label} per process` : label,
+          isState ? 'Average over the profiles of a process' : 'Rate over the time that has profiles',
+        )}
+        {isPriced && (
+          <div
+            role="columnheader"
+            className="cell yearly"
+            title="What all its processes cost if this goes on for a year"
+          >
+            Per year
+          </div>
+        )}
+        <div role="columnheader" className="cell line">
+          Over time
+        </div>
         {head('change', 'vs. yesterday', 'Compared with the same time yesterday. Sorts by the increase in cost')}
-        <div role="columnheader" className="cell types">Profiles</div>
+        <div role="columnheader" className="cell types">
+          Profiles
+        </div>
       </div>
       <div style={{ height, position: 'relative' }} role="rowgroup">
         <div style={{ transform: `translateY(${top}px)` }} role="presentation">
@@ -225,27 +316,63 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
             const partTime = group && total && partTimeText(group, total);
             const labels = [...new Set(sortTypes(row.types).map((id) => kindLabel(kinds, id)))].join(', ');
             return (
-              <div key={row.name} role="row" aria-rowindex={first + i + 2} className="service-row" onClick={() => open(row)}>
+              <div
+                key={row.name}
+                role="row"
+                aria-rowindex={first + i + 2}
+                className="service-row"
+                onClick={() => open(row)}
+              >
                 <div role="cell" className="cell name">
-                  <button type="button" className="link plain" title={row.name} onClick={(event) => { event.stopPropagation(); open(row); }}>
+                  <button
+                    type="button"
+                    className="link plain"
+                    title={row.name}
+                    onClick={(event) => {
+                      event.stopPropagation();
+                      open(row);
+                    }}
+                  >
                     {row.name}
                   </button>
-                  {partTime && <span className="part-time" title="The rate is spread over the time of all services, so that the rows add up">{partTime}</span>}
+                  {partTime && (
+                    <span
+                      className="part-time"
+                      title="The rate is spread over the time of all services, so that the rows add up"
+                    >
+                      {partTime}
+                    </span>
+                  )}
                 </div>
                 <div role="cell" className="cell cost">
                   {group && (
                     <>
-                      <span className="share-bar" style={{ transform: `scaleX(${(row.cost ?? 0) / most})` }} aria-hidden="true" />
+                      <span
+                        className="share-bar"
+                        style={{ transform: `scaleX(${(row.cost ?? 0) / most})` }}
+                        aria-hidden="true"
+                      />
                       <span className="value">{formatValue(group.value, group.value_unit)}</span>
-                      {!isState && <span className="share">{group.measure === total?.measure && formatShare(group.share, 1)}</span>}
+                      {!isState && (
+                        <span className="share">{group.measure === total?.measure && formatShare(group.share, 1)}</span>
+                      )}
                     </>
                   )}
                 </div>
-                {isPriced && <div role="cell" className="cell yearly">{group?.cost_per_year_text}</div>}
+                {isPriced && (
+                  <div role="cell" className="cell yearly">
+                    {group?.cost_per_year_text}
+                  </div>
+                )}
                 <div role="cell" className="cell line">
                   <Spark times={row.times} values={row.values} range={range} />
                 </div>
-                <div role="cell" className={`cell change ${by === null || Math.abs(by) < NOISE ? 'muted' : by > 0 ? 'more' : 'less'}`}>{by === null ? (row.cost !== null ? '–' : '') : formatRelative(by)}</div>
+                <div
+                  role="cell"
+                  className={`cell change ${by === null || Math.abs(by) < NOISE ? 'muted' : by > 0 ? 'more' : 'less'}`}
+                >
+                  {by === null ? (row.cost !== null ? '–' : '') : formatRelative(by)}
+                </div>
                 <div role="cell" className="cell types muted" title={labels}>
                   {labels}
                 </div>
@@ -265,9 +392,17 @@ function Spark({ times, values, range }: { times: number[]; values: number[]; ra
   const most = Math.max(...values);
   if (!(most > 0)) return null;
   const x = (time: number) => (((time - range.start) / (range.end - range.start)) * SPARK.width).toFixed(1);
-  const points = values.map((value, i) => `${x(times[i])},${(SPARK.height - 1 - (value / most) * (SPARK.height - 3)).toFixed(1)}`);
+  const points = values.map(
+    (value, i) => `${x(times[i])},${(SPARK.height - 1 - (value / most) * (SPARK.height - 3)).toFixed(1)}`,
+  );
   return (
-    <svg className="spark" viewBox={`0 0 ${SPARK.width} ${SPARK.height}`} preserveAspectRatio="none" height={SPARK.height} aria-hidden="true">
+    <svg
+      className="spark"
+      viewBox={`0 0 ${SPARK.width} ${SPARK.height}`}
+      preserveAspectRatio="none"
+      height={SPARK.height}
+      aria-hidden="true"
+    >
       {points.length === 1 ? <circle cx={x(times[0])} cy="4" r="1.5" /> : <polyline points={points.join(' ')} />}
     </svg>
   );

@@ -34,7 +34,13 @@ export function Spans({ theme }: { theme: Theme }) {
   const { state, update, notify } = usePage();
   const { answer, query, label, every, slots, cell, setCell, exemplars } = useHeat(true);
   const { unit } = parseType(state.type);
-  const spans = useMemo(() => distinct(exemplars).slice(0, SPANS).map((each) => ({ ...each, ...splitLabels(each.labels) })), [exemplars]);
+  const spans = useMemo(
+    () =>
+      distinct(exemplars)
+        .slice(0, SPANS)
+        .map((each) => ({ ...each, ...splitLabels(each.labels) })),
+    [exemplars],
+  );
   const narrowed = narrowedBy({ ...state, profile: '' });
   const chosen = new Set(narrowed.spans);
   const toggle = (id: string) => {
@@ -53,11 +59,22 @@ export function Spans({ theme }: { theme: Theme }) {
           </div>
           <GraphState query={answer}>
             {slots.length ? (
-              <HeatGrid slots={slots} range={query} every={every} unit={unit} theme={theme} height={HEIGHT} cell={cell} choose={setCell} />
+              <HeatGrid
+                slots={slots}
+                range={query}
+                every={every}
+                unit={unit}
+                theme={theme}
+                height={HEIGHT}
+                cell={cell}
+                choose={setCell}
+              />
             ) : (
               answer.data && (
                 <Notice title="No spans here">
-                  Samples have span ids if the SDK is connected to OpenTelemetry: <code>otelpyroscope</code> for Go, and similar packages for Java, Python, .NET and Ruby. Samples with the label <code>span_id</code> also count.
+                  Samples have span ids if the SDK is connected to OpenTelemetry: <code>otelpyroscope</code> for Go, and
+                  similar packages for Java, Python, .NET and Ruby. Samples with the label <code>span_id</code> also
+                  count.
                   <WhyEmpty query={query} />
                 </Notice>
               )
@@ -85,7 +102,9 @@ export function Spans({ theme }: { theme: Theme }) {
                   </th>
                   <th scope="col">Endpoint</th>
                   <th scope="col">Pod</th>
-                  <th scope="col" className="number">Value</th>
+                  <th scope="col" className="number">
+                    Value
+                  </th>
                   <th scope="col">Time</th>
                   <th scope="col">Span</th>
                   <th scope="col">Trace</th>
@@ -94,14 +113,28 @@ export function Spans({ theme }: { theme: Theme }) {
               </thead>
               <tbody>
                 {spans.map((each) => (
-                  <tr key={each.spanId} className={chosen.has(each.spanId) ? 'chosen' : undefined} onClick={() => toggle(each.spanId)}>
+                  <tr
+                    key={each.spanId}
+                    className={chosen.has(each.spanId) ? 'chosen' : undefined}
+                    onClick={() => toggle(each.spanId)}
+                  >
                     <td>
-                      <input type="checkbox" aria-label={`Span ${each.spanId}`} checked={chosen.has(each.spanId)} onChange={() => toggle(each.spanId)} onClick={(event) => event.stopPropagation()} />
+                      <input
+                        type="checkbox"
+                        aria-label={`Span ${each.spanId}`}
+                        checked={chosen.has(each.spanId)}
+                        onChange={() => toggle(each.spanId)}
+                        onClick={(event) => event.stopPropagation()}
+                      />
                     </td>
                     <td>{each.endpoint}</td>
                     <td>{each.pod}</td>
                     <td className="number bar-cell">
-                      <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, each.value / most)})` }} aria-hidden="true" />
+                      <span
+                        className="share-bar"
+                        style={{ transform: `scaleX(${Math.min(1, each.value / most)})` }}
+                        aria-hidden="true"
+                      />
                       <span className="value">{formatValue(each.value, unit)}</span>
                     </td>
                     <td>{timeWithin(each.time, query)}</td>
@@ -152,11 +185,24 @@ function Ids() {
       onSubmit={(event) => {
         event.preventDefault();
         if (!spans.length && !traces.length) return;
-        update({ span: spans.slice(0, CHOSEN_MAX).join(','), trace: spans.length ? '' : traces.slice(0, CHOSEN_MAX).join(','), profile: '', focus: '' });
+        update({
+          span: spans.slice(0, CHOSEN_MAX).join(','),
+          trace: spans.length ? '' : traces.slice(0, CHOSEN_MAX).join(','),
+          profile: '',
+          focus: '',
+        });
         setText('');
       }}
     >
-      <input className="input" aria-label="Span or trace ids" aria-invalid={problem} placeholder="Span id (16 hex) or trace id (32 hex)" spellCheck={false} value={text} onChange={(event) => setText(event.target.value)} />
+      <input
+        className="input"
+        aria-label="Span or trace ids"
+        aria-invalid={problem}
+        placeholder="Span id (16 hex) or trace id (32 hex)"
+        spellCheck={false}
+        value={text}
+        onChange={(event) => setText(event.target.value)}
+      />
       <button type="submit" className="button" disabled={!spans.length && !traces.length}>
         Open
       </button>
@@ -172,8 +218,11 @@ function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
   const isChosen = chosen.spans.length + chosen.traces.length > 0;
   const narrowed = isChosen ? chosen : { ...chosen, spans: costliest };
   const any = isChosen || costliest.length > 0;
-  const graph = useQuery('the flame graph of spans', any && key ? `graph|${key}|${state.nodes}||${narrowed.spans.join(',')}|${narrowed.traces.join(',')}` : null, (signal, progress) =>
-    graphOf(query, { maxNodes: state.nodes, ...narrowed }, { tenant: state.tenant, signal, progress }),
+  const graph = useQuery(
+    'the flame graph of spans',
+    any && key ? `graph|${key}|${state.nodes}||${narrowed.spans.join(',')}|${narrowed.traces.join(',')}` : null,
+    (signal, progress) =>
+      graphOf(query, { maxNodes: state.nodes, ...narrowed }, { tenant: state.tenant, signal, progress }),
   );
   const name = fileName(service, label, narrowed.spans.length ? 'spans' : 'trace');
   if (!any) return null;
@@ -182,7 +231,8 @@ function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
       <Selection />
       {!isChosen && (
         <p className="selection quiet" role="status">
-          The {costliest.length === 1 ? 'costliest span' : `${costliest.length} costliest spans together`}. Choose spans to see what they did alone.
+          The {costliest.length === 1 ? 'costliest span' : `${costliest.length} costliest spans together`}. Choose spans
+          to see what they did alone.
         </p>
       )}
       <StackTerms />
@@ -194,7 +244,14 @@ function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
               <WhyEmpty query={query} narrowed={narrowed} />
             </Notice>
           ) : (
-            <Analysis graph={graph.data} theme={theme} title={`${service} · ${narrowed.spans.length ? 'spans' : 'trace'}`} name={name} stale={graph.stale} pprof={(type, withLabels) => savePprof(name, { ...query, type }, narrowed, state.tenant, withLabels)} />
+            <Analysis
+              graph={graph.data}
+              theme={theme}
+              title={`${service} · ${narrowed.spans.length ? 'spans' : 'trace'}`}
+              name={name}
+              stale={graph.stale}
+              pprof={(type, withLabels) => savePprof(name, { ...query, type }, narrowed, state.tenant, withLabels)}
+            />
           ))}
       </GraphState>
     </>

@@ -14,7 +14,9 @@ import { lastDay } from './explore';
 export function Trace({ id }: { id: string }) {
   const { state, update } = usePage();
   const range = useRange();
-  const answer = useQuery('the trace', `trace|${state.tenant}|${id}|${range.start}|${range.end}`, (signal) => traceOf(id, range, { tenant: state.tenant, signal }));
+  const answer = useQuery('the trace', `trace|${state.tenant}|${id}|${range.start}|${range.end}`, (signal) =>
+    traceOf(id, range, { tenant: state.tenant, signal }),
+  );
   const report = answer.data;
   const longer = report?.parts.length === 0 && lastDay(state, update);
   return (
@@ -23,26 +25,47 @@ export function Trace({ id }: { id: string }) {
         <div className={answer.stale ? 'overview stale' : 'overview'}>
           <section className="card request" aria-label="Request">
             <div className="card-head findings-head">
-              <h1>{report.span_id ? 'Span' : 'Trace'} <code>{report.span_id || report.trace_id}</code></h1>
+              <h1>
+                {report.span_id ? 'Span' : 'Trace'} <code>{report.span_id || report.trace_id}</code>
+              </h1>
               <span className="spacer" />
-              <TraceLink request={{ traceId: report.trace_id, spanId: report.span_id, time: report.parts[0]?.first_ms ?? range.end }} />
+              <TraceLink
+                request={{
+                  traceId: report.trace_id,
+                  spanId: report.span_id,
+                  time: report.parts[0]?.first_ms ?? range.end,
+                }}
+              />
               <TraceUrlButton />
             </div>
             <p>
-              {report.summary} {longer && <button type="button" className="button small" onClick={longer.run}>Search the last 24 hours</button>}
+              {report.summary}{' '}
+              {longer && (
+                <button type="button" className="button small" onClick={longer.run}>
+                  Search the last 24 hours
+                </button>
+              )}
             </p>
           </section>
           <Notes notes={report.notes} />
           <div className="overview-tables">
-            {report.parts.map((part) => <Part key={`${part.to.service} ${part.to.kind}`} part={part} traceId={report.trace_id} />)}
+            {report.parts.map((part) => (
+              <Part key={`${part.to.service} ${part.to.kind}`} part={part} traceId={report.trace_id} />
+            ))}
           </div>
           {report.waits.length > 0 && (
             <section className="card findings" aria-label="Waiting">
               <div className="card-head findings-head">
-                <h2>{report.parts.length ? 'What its pods waited for at that moment' : 'What services waited for in this range'}</h2>
+                <h2>
+                  {report.parts.length
+                    ? 'What its pods waited for at that moment'
+                    : 'What services waited for in this range'}
+                </h2>
               </div>
               <ul className="finding-list">
-                {report.waits.map((lead) => <LeadRow key={`${lead.to.service} ${lead.text}`} lead={lead} namesService />)}
+                {report.waits.map((lead) => (
+                  <LeadRow key={`${lead.to.service} ${lead.text}`} lead={lead} namesService />
+                ))}
               </ul>
             </section>
           )}
@@ -53,16 +76,30 @@ export function Trace({ id }: { id: string }) {
   );
 }
 
-function Part({ part: { title, endpoint, pod, span_id: spanId, first_ms: time, text, functions, to }, traceId }: { part: TracePart; traceId: string }) {
+function Part({
+  part: { title, endpoint, pod, span_id: spanId, first_ms: time, text, functions, to },
+  traceId,
+}: {
+  part: TracePart;
+  traceId: string;
+}) {
   return (
     <section className="card kind" aria-label={`${title} in ${to.service}`}>
       <div className="card-head">
-        <h2><DestinationLink to={to} className="ranking-name">{[endpoint, pod || to.service].filter(Boolean).join(' · ')}</DestinationLink></h2>
+        <h2>
+          <DestinationLink to={to} className="ranking-name">
+            {[endpoint, pod || to.service].filter(Boolean).join(' · ')}
+          </DestinationLink>
+        </h2>
         <span className="spacer" />
-        <b className="ranking-cost">{title}: {withSpace(text)}</b>
+        <b className="ranking-cost">
+          {title}: {withSpace(text)}
+        </b>
       </div>
       <p className="level-text muted">
-        <span>{to.service}, {dateTime(time)}</span>
+        <span>
+          {to.service}, {dateTime(time)}
+        </span>
         <TraceLink request={{ traceId, spanId, time }}>Open span</TraceLink>
       </p>
       <OwnFunctions functions={functions} to={to} />

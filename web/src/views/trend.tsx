@@ -35,11 +35,25 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
   const [over, setOver] = useState(-1);
   const { by, top } = state;
   const search = useDeferredValue(state.search.trim());
-  const answer = useQuery('functions over time', key && `functions|${key}|${top}|${by}|${search}`, async (signal, progress) => {
-    const report = await readings(query, { include: ['series', 'functions', 'function_series'], step: step(query, POINTS), limit: top, by, ...asRegex(search) }, { tenant: state.tenant, signal, progress });
-    const functions = report.functions.filter((row) => row[by].value > 0);
-    return { report, steps: functionSteps({ ...report, functions }, by), amounts: functions.map((row) => row[by]) };
-  });
+  const answer = useQuery(
+    'functions over time',
+    key && `functions|${key}|${top}|${by}|${search}`,
+    async (signal, progress) => {
+      const report = await readings(
+        query,
+        {
+          include: ['series', 'functions', 'function_series'],
+          step: step(query, POINTS),
+          limit: top,
+          by,
+          ...asRegex(search),
+        },
+        { tenant: state.tenant, signal, progress },
+      );
+      const functions = report.functions.filter((row) => row[by].value > 0);
+      return { report, steps: functionSteps({ ...report, functions }, by), amounts: functions.map((row) => row[by]) };
+    },
+  );
   const { report, steps, amounts = [] } = answer.data ?? {};
   const unit = report?.total.value_unit ?? '';
   // Totals of functions that call each other lie within each other: a stack of them would count twice.
@@ -49,14 +63,20 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
   // The top of a stack is the total.
   const backdrop = useBackdrop(query, { step: report && report.step_ms / 1000, showsTotal: stacked });
   if (answer.code === '404' || answer.code === 'not_found' || answer.code === 'unimplemented')
-    return <Notice title="This server does not support this view yet">The flame graph and the table show the whole range.</Notice>;
+    return (
+      <Notice title="This server does not support this view yet">
+        The flame graph and the table show the whole range.
+      </Notice>
+    );
   return (
     <GraphState query={answer}>
       <div className={answer.stale ? 'trend stale' : 'trend'}>
         <div className="card-head">
           <h2>Top functions by {by === 'self' ? 'own' : 'total'} value</h2>
           <span className="muted">
-            {report && report.functions_found > amounts.length && `${formatCount(amounts.length)} of ${formatCount(report.functions_found)}`}
+            {report &&
+              report.functions_found > amounts.length &&
+              `${formatCount(amounts.length)} of ${formatCount(report.functions_found)}`}
           </span>
           <span className="spacer" />
           <Segmented
@@ -79,7 +99,12 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
               choose={(shape) => update({ shape }, 'replace')}
             />
           )}
-          <select className="input small" aria-label="How many functions" value={top} onChange={(event) => update({ top: Number(event.target.value) }, 'replace')}>
+          <select
+            className="input small"
+            aria-label="How many functions"
+            value={top}
+            onChange={(event) => update({ top: Number(event.target.value) }, 'replace')}
+          >
             {TOPS.map((each) => (
               <option key={each} value={each}>
                 Top {each}
@@ -88,9 +113,27 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
           </select>
         </div>
         {answer.data && lines.length === 0 ? (
-          <Notice title="No functions here">{search ? `No function name matches${by === 'self' ? ', or those that do cost nothing by themselves' : ''}.` : 'There are no samples in this range.'}</Notice>
+          <Notice title="No functions here">
+            {search
+              ? `No function name matches${by === 'self' ? ', or those that do cost nothing by themselves' : ''}.`
+              : 'There are no samples in this range.'}
+          </Notice>
         ) : (
-          <TimeChart lines={lines} unit={unit} type={query.type} range={query} step={report ? report.step_ms / 1000 : 60} unfinished={report && unfinished(report, now)} theme={theme} label="Top functions over time" height={300} lit={lit} stacked={stacked} backdrop={backdrop} brush={(range) => update(fixedRange(range))} />
+          <TimeChart
+            lines={lines}
+            unit={unit}
+            type={query.type}
+            range={query}
+            step={report ? report.step_ms / 1000 : 60}
+            unfinished={report && unfinished(report, now)}
+            theme={theme}
+            label="Top functions over time"
+            height={300}
+            lit={lit}
+            stacked={stacked}
+            backdrop={backdrop}
+            brush={(range) => update(fixedRange(range))}
+          />
         )}
         <ol className="legend column" aria-label="Top functions">
           {lines.map((line, i) =>
@@ -121,19 +164,38 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
 }
 
 /** The steps in which a profile starts. In the others, the server does not know the shares of functions, which is not the same as zero. */
-export function functionSteps(report: Pick<Report, 'timestamps' | 'step_ms' | 'series' | 'functions'>, by: 'self' | 'total'): FunctionSteps {
+export function functionSteps(
+  report: Pick<Report, 'timestamps' | 'step_ms' | 'series' | 'functions'>,
+  by: 'self' | 'total',
+): FunctionSteps {
   const series = report.functions.map((row) => row[`${by}_series`] ?? []);
   const known = report.series.map((total, i) => (series.some((values) => values[i] === null) ? null : total));
   const { times, values: totals } = stepsOf(report, known);
-  return { times, totals, functions: report.functions.map((row, at) => ({ name: row.function, values: known.flatMap((total, i) => (total === null ? [] : [series[at][i] ?? 0])) })) };
+  return {
+    times,
+    totals,
+    functions: report.functions.map((row, at) => ({
+      name: row.function,
+      values: known.flatMap((total, i) => (total === null ? [] : [series[at][i] ?? 0])),
+    })),
+  };
 }
 
 /** A line for each function; in a stack, what is left of the whole lies on top. */
 export function linesOf(found: FunctionSteps, theme: Theme, withRest: boolean): Line[] {
   const count = Math.max(2, found.functions.length);
-  const lines: Line[] = found.functions.map((each, i) => ({ label: each.name, times: found.times, values: each.values, color: lineColor(i, count, theme) }));
+  const lines: Line[] = found.functions.map((each, i) => ({
+    label: each.name,
+    times: found.times,
+    values: each.values,
+    color: lineColor(i, count, theme),
+  }));
   if (!withRest || lines.length === 0 || lines.length >= LINES_MAX) return lines;
-  const rest = found.totals.map((total, i) => Math.max(0, total - lines.reduce((sum, line) => sum + (line.values[i] ?? 0), 0)));
+  const rest = found.totals.map((total, i) =>
+    Math.max(0, total - lines.reduce((sum, line) => sum + (line.values[i] ?? 0), 0)),
+  );
   // Rates do not add up to the last digit.
-  return rest.some((value, i) => value > found.totals[i] * 1e-9) ? [...lines, { label: REST, times: found.times, values: rest, color: theme === 'light' ? '#c9cad1' : '#4b4d55' }] : lines;
+  return rest.some((value, i) => value > found.totals[i] * 1e-9)
+    ? [...lines, { label: REST, times: found.times, values: rest, color: theme === 'light' ? '#c9cad1' : '#4b4d55' }]
+    : lines;
 }

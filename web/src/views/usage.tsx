@@ -9,15 +9,37 @@ import { SortedTable, type Column } from '../ui/sorted-table';
 import type { Limit, UsageReport, UsageRow as Row } from '../data/wire';
 
 const SOURCES: Record<string, string> = { api: 'admin API', file: 'runtime-config.file', default: 'default' };
-const USUAL_LIMITS = ['ingestion_rate_mb', 'max_stored_bytes', 'retention_period', 'max_global_series_per_tenant', 'max_services_per_tenant', 'max_profile_size_bytes'];
+const USUAL_LIMITS = [
+  'ingestion_rate_mb',
+  'max_stored_bytes',
+  'retention_period',
+  'max_global_series_per_tenant',
+  'max_services_per_tenant',
+  'max_profile_size_bytes',
+];
 const FIGURES: Column<Row>[] = [
-  { title: 'Profiles', unit: 'count', value: (row) => row.profiles, show: (row) => <span title={row.is_estimate ? 'Counted on arrival. The exact count follows within a day' : undefined}>{formatCount(row.profiles)}</span> },
+  {
+    title: 'Profiles',
+    unit: 'count',
+    value: (row) => row.profiles,
+    show: (row) => (
+      <span title={row.is_estimate ? 'Counted on arrival. The exact count follows within a day' : undefined}>
+        {formatCount(row.profiles)}
+      </span>
+    ),
+  },
   { title: 'Received', unit: 'bytes', value: (row) => row.bytes },
   { title: 'Stored', unit: 'bytes', value: (row) => row.stored_bytes || null },
   { title: 'Queries', unit: 'count', value: (row) => row.queries || null },
   { title: 'Query time', unit: 'ms', value: (row) => row.query_ms || null },
   { title: 'Rows read', unit: 'count', value: (row) => row.query_rows || null },
-  { title: 'Not stored', value: (row) => Object.entries(row.refused).map(([reason, count]) => `${formatCount(count)} ${reason}`).join(', ') },
+  {
+    title: 'Not stored',
+    value: (row) =>
+      Object.entries(row.refused)
+        .map(([reason, count]) => `${formatCount(count)} ${reason}`)
+        .join(', '),
+  },
 ];
 
 /** Limits are texts, in which numbers have neither units nor groups of digits. */
@@ -35,7 +57,9 @@ const LIMITS: Column<Limit>[] = [
 /** This month and the twelve before it, in UTC. */
 function listMonths(): string[] {
   const now = new Date(Date.now());
-  return Array.from({ length: 13 }, (_, ago) => new Date(Date.UTC(now.getUTCFullYear(), now.getUTCMonth() - ago)).toISOString().slice(0, 7));
+  return Array.from({ length: 13 }, (_, ago) =>
+    new Date(Date.UTC(now.getUTCFullYear(), now.getUTCMonth() - ago)).toISOString().slice(0, 7),
+  );
 }
 
 interface Props {
@@ -50,29 +74,84 @@ interface Props {
 export default function Usage({ tenant, month, chooseMonth, isOperator = false, barred }: Props) {
   const [showsAll, setShowsAll] = useState(false);
   const query = useQuery('the usage', `usage|${tenant}|${month}`, (signal) => {
-    const read = (by: string) => get<UsageReport>(`api/v1/${isOperator ? 'admin/' : ''}usage`, { month, by, ...(isOperator && { tenant }) }, { tenant, signal });
+    const read = (by: string) =>
+      get<UsageReport>(
+        `api/v1/${isOperator ? 'admin/' : ''}usage`,
+        { month, by, ...(isOperator && { tenant }) },
+        { tenant, signal },
+      );
     return Promise.all(['tenant', 'day', 'service'].map(read));
   });
-  if (query.error) return barred?.(query.code, query.error) ?? <Notice tone="error" title="The usage could not be read" action={{ text: 'Try again', run: query.retry }}>{query.error}</Notice>;
+  if (query.error)
+    return (
+      barred?.(query.code, query.error) ?? (
+        <Notice tone="error" title="The usage could not be read" action={{ text: 'Try again', run: query.retry }}>
+          {query.error}
+        </Notice>
+      )
+    );
   if (!query.data) return null;
   const [total, days, services] = query.data;
-  const named = (title: string, name: (row: Row) => string | undefined): Column<Row>[] => [{ title, value: (row) => `${total.limits ? '' : `${row.tenant}: `}${name(row)}${row.is_earlier_life ? ` (earlier tenant ${row.life + 1} of this name)` : ''}` }, ...FIGURES];
+  const named = (title: string, name: (row: Row) => string | undefined): Column<Row>[] => [
+    {
+      title,
+      value: (row) =>
+        `${total.limits ? '' : `${row.tenant}: `}${name(row)}${row.is_earlier_life ? ` (earlier tenant ${row.life + 1} of this name)` : ''}`,
+    },
+    ...FIGURES,
+  ];
   return (
     <>
-      <SortedTable title="Usage" rows={total.rows} columns={named('Month', () => total.month)} empty="No usage is recorded for this month.">
-        <select className="input" aria-label="Month" value={total.month} onChange={(event) => chooseMonth(event.target.value)}>
-          {[...new Set([...listMonths(), total.month])].map((each) => <option key={each}>{each}</option>)}
+      <SortedTable
+        title="Usage"
+        rows={total.rows}
+        columns={named('Month', () => total.month)}
+        empty="No usage is recorded for this month."
+      >
+        <select
+          className="input"
+          aria-label="Month"
+          value={total.month}
+          onChange={(event) => chooseMonth(event.target.value)}
+        >
+          {[...new Set([...listMonths(), total.month])].map((each) => (
+            <option key={each}>{each}</option>
+          ))}
         </select>
         <span className="muted">Days are in UTC. An exact count of profiles and stored bytes is made each day.</span>
       </SortedTable>
       {total.limits && (
-        <SortedTable title="Limits" rows={total.limits.filter(({ name, source }) => showsAll || source !== 'default' || USUAL_LIMITS.includes(name))} columns={LIMITS} empty="">
-          <label><input type="checkbox" checked={showsAll} onChange={(event) => setShowsAll(event.target.checked)} /> Show all</label>
+        <SortedTable
+          title="Limits"
+          rows={total.limits.filter(
+            ({ name, source }) => showsAll || source !== 'default' || USUAL_LIMITS.includes(name),
+          )}
+          columns={LIMITS}
+          empty=""
+        >
+          <label>
+            <input type="checkbox" checked={showsAll} onChange={(event) => setShowsAll(event.target.checked)} /> Show
+            all
+          </label>
           <span className="muted">A maximum of 0 means no limit.</span>
         </SortedTable>
       )}
-      {total.rows.length > 0 && <SortedTable title="By day" rows={[...days.rows].reverse()} columns={named('Day', (row) => row.day ?? '')} empty="" />}
-      {total.rows.length > 0 && <SortedTable title="By service" rows={[...services.rows].sort((a, b) => b.bytes - a.bytes)} columns={named('Service', (row) => row.service || '(no single service)')} empty="" />}
+      {total.rows.length > 0 && (
+        <SortedTable
+          title="By day"
+          rows={[...days.rows].reverse()}
+          columns={named('Day', (row) => row.day ?? '')}
+          empty=""
+        />
+      )}
+      {total.rows.length > 0 && (
+        <SortedTable
+          title="By service"
+          rows={[...services.rows].sort((a, b) => b.bytes - a.bytes)}
+          columns={named('Service', (row) => row.service || '(no single service)')}
+          empty=""
+        />
+      )}
     </>
   );
 }

@@ -63,11 +63,18 @@ export function Welcome({ upload }: { upload: () => void }) {
   const { state, update, refresh, notify } = usePage();
   const others = recentTenants().filter((each) => each !== state.tenant);
   // With the path below which a proxy shows the server.
-  const all = commands(new URL('.', location.href).href.slice(0, -1), /^[\w.-]*$/.test(state.tenant) ? state.tenant : 'TENANT');
+  const all = commands(
+    new URL('.', location.href).href.slice(0, -1),
+    /^[\w.-]*$/.test(state.tenant) ? state.tenant : 'TENANT',
+  );
   const [chosen, choose] = useState(0);
   useEffect(() => {
     const ending = new AbortController();
-    const look = () => stats({ tenant: state.tenant, signal: ending.signal }).then(({ ingested }) => ingested && refresh(), () => undefined);
+    const look = () =>
+      stats({ tenant: state.tenant, signal: ending.signal }).then(
+        ({ ingested }) => ingested && refresh(),
+        () => undefined,
+      );
     const timer = setInterval(() => !document.hidden && void look(), POLL_MS);
     return () => {
       clearInterval(timer);
@@ -82,7 +89,12 @@ export function Welcome({ upload }: { upload: () => void }) {
           <p className="muted">Check the spelling, or choose another tenant.</p>
           <div className="welcome-actions">
             {others.map((each) => (
-              <button type="button" key={each} className="chip" onClick={() => update({ ...OF_SERVICE, tenant: each, service: '' })}>
+              <button
+                type="button"
+                key={each}
+                className="chip"
+                onClick={() => update({ ...OF_SERVICE, tenant: each, service: '' })}
+              >
                 {each}
               </button>
             ))}
@@ -93,7 +105,10 @@ export function Welcome({ upload }: { upload: () => void }) {
         </div>
       )}
       {state.tenant ? <h2>If this tenant is new, send the first profile</h2> : <h1>Send the first profile</h1>}
-      <p className="muted">This server has no profiles{state.tenant ? ` for tenant ${state.tenant}` : ''} yet. This page shows the first one when it arrives. To look around with example data, run <code>flamelake demo</code>.</p>
+      <p className="muted">
+        This server has no profiles{state.tenant ? ` for tenant ${state.tenant}` : ''} yet. This page shows the first
+        one when it arrives. To look around with example data, run <code>flamelake demo</code>.
+      </p>
       <RefusedHint />
       <div className="tabs" role="tablist" aria-label="Ways to send">
         {all.map((each, i) => (
@@ -122,7 +137,11 @@ export function Welcome({ upload }: { upload: () => void }) {
         <pre tabIndex={0}>
           <code>{all[chosen].text}</code>
         </pre>
-        <button type="button" className="button" onClick={() => void copy(all[chosen].text).then(() => notify('Copied'))}>
+        <button
+          type="button"
+          className="button"
+          onClick={() => void copy(all[chosen].text).then(() => notify('Copied'))}
+        >
           <Icon name="copy" /> <span>Copy</span>
         </button>
       </div>
