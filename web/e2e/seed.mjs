@@ -2,25 +2,9 @@
 //
 // usage: node e2e/seed.mjs http://127.0.0.1:4040 [services]
 
-const text = new TextEncoder();
+import { MessageWriter } from './protobuf.mjs';
 
-function varint(value) {
-  const bytes = [];
-  let rest = BigInt(value);
-  while (rest > 127n) {
-    bytes.push(Number(rest & 127n) | 128);
-    rest >>= 7n;
-  }
-  bytes.push(Number(rest));
-  return bytes;
-}
-export const int = (field, value) => (value ? [...varint(field << 3), ...varint(value)] : []);
-export const bytes = (field, value) => [...varint((field << 3) | 2), ...varint(value.length), ...value];
-const packed = (field, values) =>
-  bytes(
-    field,
-    values.flatMap((value) => varint(value)),
-  );
+const BUILD_ID = 'b1946ac92492d2347c6235b4d2611184';
 
 /** A pprof message. Stacks are root first; values one a sample type. With `binary` it has addresses of that program in place of names. */
 export function pprof({ types, samples, timeMs, period = 10_000_000, duration = 15e9, binary = '' }) {
@@ -34,43 +18,33 @@ export function pprof({ types, samples, timeMs, period = 10_000_000, duration = 
     if (!functions.has(name)) functions.set(name, functions.size + 1);
     return functions.get(name);
   };
-  const out = [];
-  for (const [type, unit] of types) out.push(...bytes(1, [...int(1, string(type)), ...int(2, string(unit))]));
+  const out = new MessageWriter();
+  const valueType = (field, [type, unit]) => out.message(field, () => out.int(1, string(type)).int(2, string(unit)));
+  for (const type of types) valueType(1, type);
   for (const { stack, values, labels = {} } of samples) {
-    const pairs = Object.entries(labels).flatMap(([key, value]) =>
-      bytes(3, [...int(1, string(key)), ...int(2, string(value))]),
-    );
-    out.push(...bytes(2, [...packed(1, stack.map(fn).reverse()), ...packed(2, values), ...pairs]));
+    out.message(2, () => {
+      out.packed(1, stack.map(fn).reverse()).packed(2, values);
+      for (const [key, value] of Object.entries(labels))
+        out.message(3, () => out.int(1, string(key)).int(2, string(value)));
+    });
   }
   if (binary)
-    out.push(
-      ...bytes(3, [
-        ...int(1, 1),
-        ...int(2, 0x400000),
-        ...int(3, 0x500000),
-        ...int(5, string(binary)),
-        ...int(6, string('b1946ac92492d2347c6235b4d2611184')),
-      ]),
+    out.message(3, () =>
+      out.int(1, 1).int(2, 0x400000).int(3, 0x500000).int(5, string(binary)).int(6, string(BUILD_ID)),
     );
   for (const [name, id] of functions) {
     if (binary) {
-      out.push(...bytes(4, [...int(1, id), ...int(2, 1), ...int(3, 0x400000 + id * 0x1234)]));
+      const address = 0x400000 + id * 0x1234;
+      out.message(4, () => out.int(1, id).int(2, 1).int(3, address));
       continue;
     }
-    out.push(...bytes(4, [...int(1, id), ...bytes(4, [...int(1, id), ...int(2, 10)])]));
-    out.push(
-      ...bytes(5, [...int(1, id), ...int(2, string(name)), ...int(3, string(name)), ...int(4, string('main.go'))]),
-    );
+    out.message(4, () => out.int(1, id).message(4, () => out.int(1, id).int(2, 10)));
+    out.message(5, () => out.int(1, id).int(2, string(name)).int(3, string(name)).int(4, string('main.go')));
   }
-  const periodType = bytes(11, [...int(1, string(types.at(-1)[0])), ...int(2, string(types.at(-1)[1]))]);
-  for (const value of strings.keys()) out.push(...bytes(6, [...text.encode(value)]));
-  return Uint8Array.from([
-    ...out,
-    ...int(9, BigInt(timeMs) * 1_000_000n),
-    ...int(10, duration),
-    ...periodType,
-    ...int(12, period),
-  ]);
+  for (const value of strings.keys()) out.string(6, value);
+  out.int(9, BigInt(timeMs) * 1_000_000n).int(10, duration);
+  valueType(11, types.at(-1));
+  return out.int(12, period).toBuffer();
 }
 
 export async function push(url, tenant, series, token = '') {
@@ -426,7 +400,8 @@ export function largeProfile(nodes, timeMs = Date.now()) {
   for (const [i, node] of all.entries()) {
     if (node.inner && i % 7) continue;
     const stack = [];
-    for (let at = i; at >= 0; at = all[at].parent) stack.unshift(all[at].name);
+    for (let at = i; at >= 0; at = all[at].parent) stack.push(all[at].name);
+    stack.reverse();
     const count = Math.floor(random() ** 6 * 1e4) + 1;
     samples.push({ stack, values: [count, count * 1e7] });
   }

@@ -5,7 +5,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { brotliCompressSync, brotliDecompressSync, constants, gunzipSync } from 'node:zlib';
-import { bytes, int, push } from '../seed.mjs';
+import { MessageWriter } from '../protobuf.mjs';
+import { push } from '../seed.mjs';
 
 export const SERVICES = fileURLToPath(new URL('../../../integration-tests/clients/incidents', import.meta.url));
 const FILE = fileURLToPath(new URL('recording.br', import.meta.url));
@@ -46,7 +47,7 @@ function portable(pprof, paths) {
   const kept = fields.filter(({ field }) => field !== TIME_NANOS);
   const profile = Buffer.concat(
     kept.map(({ field, value, whole }) =>
-      field === STRING_TABLE ? Buffer.from(bytes(field, [...Buffer.from(rewrite(String(value)))])) : whole,
+      field === STRING_TABLE ? new MessageWriter().string(field, rewrite(String(value))).toBuffer() : whole,
     ),
   );
   return { profile, timeMs: Number(fields.find(({ field }) => field === TIME_NANOS).value / 1_000_000n) };
@@ -96,7 +97,7 @@ export function readRecording() {
 
 async function send(url, { labels, parameters, lengthMs, config, profile, timeMs }, shiftMs) {
   const from = timeMs + shiftMs;
-  const timed = Buffer.concat([profile, Buffer.from(int(TIME_NANOS, BigInt(from) * 1_000_000n))]);
+  const timed = Buffer.concat([profile, new MessageWriter().int(TIME_NANOS, BigInt(from) * 1_000_000n).toBuffer()]);
   if (labels) return push(url, '', [{ labels, profile: timed }]);
   const form = new FormData();
   form.set('profile', new Blob([timed]));
