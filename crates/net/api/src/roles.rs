@@ -5,6 +5,7 @@ mod member;
 mod ingester;
 mod store_gateway;
 mod queries;
+mod query_executor;
 mod derived;
 mod own_code;
 mod source_maps;
@@ -23,5 +24,6 @@ pub use self::queries::{
     ProfileAbsenceQuery, ProfileQueryRunner, ProfileTotalsQuery, ProfileTotalsReader, QueryPriority,
     SeriesGroupAggregate, StacktraceMerger,
 };
+pub use self::query_executor::{QueryExecutor, RequestWork};
 pub use self::source_maps::{SourceMapLookupResult, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};

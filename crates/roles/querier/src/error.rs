@@ -36,10 +36,7 @@ pub enum QuerierError {
         /// Why the last attempt failed.
         last: String,
     },
-    /// A partial result does not match its query. This is a bug in Flamelake.
-    #[error("internal error: a partial result does not match the query; please report this")]
-    Mismatch,
-    /// A task that merges or renders ended without a result. This is a bug in Flamelake.
+    /// A task that plans or merges ended without a result. This is a bug in Flamelake.
     #[error("internal error: a background task of the query panicked or was cancelled; please report this")]
     Worker(#[source] tokio::task::JoinError),
 }
@@ -50,7 +47,7 @@ impl HasErrorCode for QuerierError {
             Self::TooManyQueries { .. } => ErrorCode::ResourceExhausted,
             Self::Timeout { .. } => ErrorCode::DeadlineExceeded,
             Self::TooManyReplans { .. } => ErrorCode::Unavailable,
-            Self::Mismatch | Self::Worker(_) => ErrorCode::Internal,
+            Self::Worker(_) => ErrorCode::Internal,
         }
     }
 }

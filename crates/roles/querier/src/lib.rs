@@ -1,5 +1,5 @@
-//! The querier serves the public query API. It validates a request, plans it at one catalog version, and queries ingesters and
-//! store-gateways. It then merges their exact partial results, truncates the merged result once, and renders it.
+//! The querier runs the queries of the public API, which the crate `query-api` has validated. It plans a query at one catalog version,
+//! queries ingesters and store-gateways, and merges their exact partial results.
 //!
 //! Guarantees:
 //!
@@ -7,16 +7,11 @@
 //! - An answer never depends on how the rows are distributed.
 //! - The number of queries, their queue and their duration are bounded.
 //!
-//! The querier reads the catalog, but does not depend on the block format, the query engine or the bucket.
+//! The querier reads the catalog, but does not depend on the block format, the query engine or the bucket. It has no routes, and does not
+//! interpret results.
 
 mod config;
 mod service;
-mod rpc;
-mod http;
-mod check;
-mod limits;
-mod range_cut;
-mod hourly_sums;
 mod admission;
 mod plan;
 mod tenant_label;
@@ -27,26 +22,11 @@ mod members;
 mod gateways;
 mod failover;
 mod merge;
-mod budget;
-mod render;
-mod series;
-mod heatmap;
-mod coverage;
-mod selection;
-mod functions;
-mod readings;
-mod compare;
-mod overview;
-mod window_totals;
-mod profile_reads;
-mod labels;
-mod prometheus_api;
-mod about;
+mod silence;
 mod error;
 mod metrics;
 
 pub use config::QuerierConfig;
 pub use error::QuerierError;
 pub use gateways::ShardedStoreGatewayClient;
-pub use overview::ServiceFindingsCallback;
 pub use service::{Querier, QuerierDeps};

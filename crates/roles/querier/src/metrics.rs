@@ -11,9 +11,5 @@ flamelake_runtime::metrics! {
         replans: IntCounterVec = "flamelake_querier_replans_total", "Queries that were planned again because data had moved, by cause.",
             &["cause"];
         partial_answers: IntCounter = "flamelake_querier_partial_answers_total", "Answers that left out damaged or missing data.";
-        later_rounds: IntCounter = "flamelake_querier_tree_rounds_total",
-            "Queries that a flame graph needed after its first one, because the heaviest nodes of its parts left the cut open.";
-        whole_trees: IntCounter = "flamelake_querier_whole_trees_total",
-            "Flame graphs with a limit on nodes that had to be cut from whole trees.";
     }
 }

@@ -11,6 +11,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, ServiceNamesInSelector, Ulid};
 use flamelake_model::heatmap::HeatmapDotKind;
+use flamelake_model::hourly::HourlySumsBlock as _;
 use flamelake_model::query::{
     PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, TimeSpan,
 };

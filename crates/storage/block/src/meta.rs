@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
-use flamelake_model::label_name;
-use flamelake_model::selector::{MatchOp, Matcher};
+use flamelake_model::hourly::HourlySumsBlock;
+use flamelake_model::{TimestampNs, label_name};
 use serde::{Deserialize, Serialize};
 pub use ulid::Ulid;
 use xxhash_rust::xxh3::Xxh3;
@@ -236,6 +236,19 @@ fn compare_json_checksum(bytes: &[u8]) -> Option<bool> {
     Some(digits == format!("{:08x}\",", crc32c::crc32c(rest)).as_bytes())
 }
 
+impl HourlySumsBlock for BlockMeta {
+    fn time_bounds(&self) -> [TimestampNs; 2] {
+        [TimestampNs(self.min_time_ns), TimestampNs(self.max_time_ns)]
+    }
+
+    fn hourly_sums_may_omit_label(&self, label: &str) -> bool {
+        self.is_hourly
+            && !LABELS_KEPT_IN_HOURLY_SUMS.contains(&label)
+            && ![label_name::HOURLY_SUM_WEIGHT_LABEL, label_name::TENANT_ID].contains(&label)
+            && !self.hourly_labels.iter().flatten().any(|kept| kept == label)
+    }
+}
+
 impl BlockMeta {
     /// Serialises the metadata as `block.json`.
     pub fn to_json(&self) -> Vec<u8> {
@@ -299,22 +312,6 @@ impl BlockMeta {
             return Err(MetaError::Version(version));
         }
         Ok(Self { summary: None, ..serde_json::from_slice(bytes)? })
-    }
-
-    /// Whether the label `label` may have been dropped when the block's profiles were replaced by hourly sums. If so, a
-    /// series without the label may still contain profiles that had it.
-    pub fn hourly_sums_may_omit_label(&self, label: &str) -> bool {
-        self.is_hourly
-            && !LABELS_KEPT_IN_HOURLY_SUMS.contains(&label)
-            && ![label_name::HOURLY_SUM_WEIGHT_LABEL, label_name::TENANT_ID].contains(&label)
-            && !self.hourly_labels.iter().flatten().any(|kept| kept == label)
-    }
-
-    /// Whether the label that `matcher` tests may have been dropped when the block's profiles were replaced by hourly sums. Returns false
-    /// for the matcher `=~".*"`, which matches whether or not the label exists. See
-    /// [`hourly_sums_may_omit_label`](Self::hourly_sums_may_omit_label).
-    pub fn may_have_dropped_matcher_label(&self, matcher: &Matcher) -> bool {
-        self.hourly_sums_may_omit_label(matcher.name()) && (matcher.op(), matcher.value()) != (MatchOp::Matches, ".*")
     }
 
     /// Number of partitions.

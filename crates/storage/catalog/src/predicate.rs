@@ -2,6 +2,7 @@
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::reader::{BlockReader, PartitionDataToRead, ReadError};
+use flamelake_model::hourly::HourlySumsBlock as _;
 use flamelake_model::selector::Selector;
 use flamelake_model::{
     HOUR_MS, Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, empty_profile, hourly,

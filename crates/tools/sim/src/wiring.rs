@@ -15,6 +15,7 @@ use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_querier::{Querier, QuerierConfig, QuerierDeps};
+use flamelake_query_api::{QueryApi, QueryApiDeps};
 use flamelake_ring::{ClusterRole, MemberId, MemberIdentity, Ring, RingConfig, RingDeps};
 use flamelake_rpc::TenancyMode;
 use flamelake_runtime::clock::SharedClock;
@@ -203,10 +204,17 @@ impl ProcessContext {
             catalog,
             limits: Arc::new(WorldLimits(Arc::clone(&self.world))),
             clock: Arc::clone(&self.clock),
-            registry,
+            registry: registry.clone(),
         };
         let config = QuerierConfig { timeout: Duration::from_secs(30), ..QuerierConfig::default() };
-        let read = Querier::new(config, deps).http_routes(TenancyMode::Multi);
+        let api = QueryApi::new(QueryApiDeps {
+            limits: Arc::clone(&deps.limits),
+            promql_samples_max: config.promql_samples_max,
+            executor: Arc::new(Querier::new(config, deps)),
+            clock: Arc::clone(&self.clock),
+            registry,
+        });
+        let read = api.http_routes(TenancyMode::Multi);
         self.serve(&cluster, None);
         self.endpoints.set_front(FrontEnd { write: Arc::new(write), admin: cluster.members(), read });
         self.run_member(lifecycle, &cluster, None, stop).await

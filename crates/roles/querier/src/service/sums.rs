@@ -1,37 +1,44 @@
 //! Finds, from the tenants' catalogs, the hours whose individual profiles have been replaced by one sum per hour.
 
-use flamelake_model::{HOUR_MS, StatusError};
+use std::sync::Arc;
+use std::time::Duration;
 
-use super::{Caller, Querier};
-use crate::hourly_sums::{HourlySums, block_hours};
+use flamelake_catalog::CatalogState;
+use flamelake_model::hourly::HourlySumsBlock;
+use flamelake_model::{HOUR_MS, StatusError, TenantId, TimestampNs};
+
+use super::Querier;
 
 impl Querier {
-    /// Returns the blocks in which old profiles are stored as one sum per hour, according to the cached catalogs. The cache is up to date
-    /// after a query, or after [`Self::hourly_sums`].
-    pub(crate) fn cached_hourly_sums(&self, caller: &Caller) -> HourlySums {
-        HourlySums::from_catalogs(
-            caller.tenants.iter().filter_map(|tenant| self.fan_out().catalog.cached_state(tenant)),
-        )
+    /// Returns a catalog that lists all hourly sums from `start_ms` on. It reloads the catalog only if that time is old enough to have such
+    /// sums. So queries of recent data need no extra request to the bucket.
+    pub(super) async fn catalog_with_current_sums(
+        &self,
+        tenant: &TenantId,
+        start_ms: i64,
+    ) -> Result<Option<Arc<CatalogState>>, StatusError> {
+        let catalog = &self.shared.fan_out.catalog;
+        let now_ms = TimestampNs(self.shared.clock.unix_nanos()).to_ms().0;
+        let age = Duration::from_millis(u64::try_from(now_ms.saturating_sub(start_ms)).unwrap_or(0));
+        let known = catalog.cached_state(tenant);
+        let can_have_sums = match &known {
+            Some(state) => state.blocks.values().any(|block| block.is_hourly && start_ms <= block.whole_hours().1),
+            None => start_ms < now_ms - 2 * HOUR_MS,
+        };
+        let summed_after = self.shared.limits.for_tenant(tenant).profile_age_for_hourly_sums();
+        let is_due = summed_after.is_some_and(|summed_after| age > summed_after);
+        // Do not load the catalog if the range's start is 0, which means "not set". Such a request is either rejected, or covers only the
+        // last hour.
+        if start_ms != 0 && (can_have_sums || is_due) { catalog.load(tenant).await.map(Some) } else { Ok(known) }
     }
+}
 
-    /// Returns the blocks in which old profiles are stored as one sum per hour, for a range that begins at `start`. It reloads a catalog
-    /// only if the range is old enough to have such blocks. So queries of recent data need no extra request to the bucket.
-    pub(crate) async fn hourly_sums(&self, caller: &Caller, start: i64) -> Result<HourlySums, StatusError> {
-        let catalog = &self.fan_out().catalog;
-        let now = self.now();
-        let read = caller.tenants.iter().map(|tenant| async move {
-            let known = catalog.cached_state(tenant);
-            let can_have_sums = match &known {
-                Some(state) => state.blocks.values().any(|block| block.is_hourly && start <= block_hours(block).1),
-                None => start < now.0.0 - 2 * HOUR_MS,
-            };
-            let is_due =
-                self.tenant_limits(tenant).profile_age_for_hourly_sums().is_some_and(|age| start < now.before(age).0);
-            // Do not load the catalog if the range's start is 0, which means "not set". Such a request is either rejected, or covers only
-            // the last hour.
-            if start != 0 && (can_have_sums || is_due) { catalog.load(tenant).await.map(Some) } else { Ok(known) }
-        });
-        let read = Vec::from_iter(read);
-        Ok(HourlySums::from_catalogs(futures::future::try_join_all(read).await?.into_iter().flatten()))
+/// Lists the blocks of the catalogs that hold hourly sums.
+pub(super) fn list_hourly_blocks(catalogs: impl Iterator<Item = Arc<CatalogState>>) -> Vec<Arc<dyn HourlySumsBlock>> {
+    let mut blocks = Vec::new();
+    for catalog in catalogs {
+        let hourly = catalog.blocks.values().filter(|block| block.is_hourly && block.profile_count() > 0);
+        blocks.extend(hourly.map(|block| Arc::clone(block) as Arc<dyn HourlySumsBlock>));
     }
+    blocks
 }

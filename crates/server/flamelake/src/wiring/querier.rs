@@ -1,4 +1,4 @@
-//! Builds the querier, the web UI, and the other services that the web UI calls.
+//! Builds the querier with its query API, the web UI, and the other services that the web UI calls.
 
 use std::sync::Arc;
 
@@ -7,7 +7,8 @@ use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::LocalRingView;
 use flamelake_findings::{FindingsService, FindingsServiceDeps, ShouldCheckTenantFn};
 use flamelake_model::TenantId;
-use flamelake_querier::{Querier, QuerierDeps, ServiceFindingsCallback, ShardedStoreGatewayClient};
+use flamelake_querier::{Querier, QuerierDeps, ShardedStoreGatewayClient};
+use flamelake_query_api::{QueryApi, QueryApiDeps, ServiceFindingsCallback};
 use flamelake_recording_rules::{RecordingRuleOwnership, RecordingRules, RecordingRulesDeps};
 use flamelake_ring::ClusterRole;
 use flamelake_rpc::RouterBuilder;
@@ -25,8 +26,9 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     }
     let settings = TenantSettingsService::new(store.bucket.clone(), Arc::clone(deps.clock), deps.limits.lives());
     let querier = querier(deps, store, local).with_own_code_rules(Arc::new(settings.clone()));
+    let api = query_api(deps, &querier);
     let adhoc = adhoc_profiles(deps, store);
-    let findings = findings(deps, store, &querier)?;
+    let findings = findings(deps, store, &api)?;
     let watched = querier.clone();
     let forgetting = removed_tenants::watch(deps, "call tries of removed tenants", move |tenant| {
         watched.evict_tenant_caches(&tenant);
@@ -34,10 +36,10 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     });
     Ok(Contribution::from_iter([
         forgetting,
-        Contribution { meters: vec![Arc::clone(querier.usage_meter())], ..queries(deps, store, &querier, &findings) },
-        mcp_queries(deps, &querier, &findings),
+        Contribution { meters: vec![Arc::clone(querier.usage_meter())], ..queries(deps, store, &api, &findings) },
+        mcp_queries(deps, &api, &findings),
         Contribution::default().with_task("findings", |stop| findings.run(stop)),
-        recording_rules(deps, store, querier)?,
+        recording_rules(deps, store, api)?,
         public(RouterBuilder::new().with_http_routes(flamelake_web::web_ui_routes())),
         public(RouterBuilder::new().with_rpc_methods(settings.rpc_routes())),
         public(
@@ -76,10 +78,20 @@ fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
     )
 }
 
-/// Returns the query API, with asynchronous queries if they are enabled.
-fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &FindingsService) -> Contribution {
+fn query_api(deps: &Deps<'_>, querier: &Querier) -> QueryApi {
+    QueryApi::new(QueryApiDeps {
+        executor: Arc::new(querier.clone()),
+        limits: Arc::clone(&deps.limits),
+        promql_samples_max: deps.settings.querier.promql_samples_max,
+        clock: Arc::clone(deps.clock),
+        registry: deps.registry.clone(),
+    })
+}
+
+/// Returns the routes of the query API, with asynchronous queries if they are enabled.
+fn queries(deps: &Deps<'_>, store: &Store, api: &QueryApi, findings: &FindingsService) -> Contribution {
     let async_queries = || AsyncQueriesDeps {
-        querier: Arc::new(querier.clone()),
+        querier: Arc::new(api.clone()),
         bucket: store.bucket.clone(),
         limits: Arc::clone(&deps.limits),
         result_bytes_max: deps.settings.querier.async_result_bytes_max,
@@ -89,40 +101,37 @@ fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &Finding
     let async_queries = deps.settings.querier.async_queries_enabled.then(|| AsyncQueries::new(async_queries()));
     let has_rules = deps.settings.recording_rules.enabled;
     let app = RouterBuilder::new()
-        .with_rpc_methods(querier.rpc_routes(async_queries.clone().map(|queries| Arc::new(queries) as _), has_rules))
-        .with_http_routes(plain_routes(deps, querier, findings));
+        .with_rpc_methods(api.rpc_routes(async_queries.clone().map(|queries| Arc::new(queries) as _), has_rules))
+        .with_http_routes(plain_routes(deps, api, findings));
     match async_queries {
         Some(async_queries) => public(app).with_task("asynchronous queries", |stop| async_queries.run(stop)),
         None => public(app),
     }
 }
 
-fn mcp_queries(deps: &Deps<'_>, querier: &Querier, findings: &FindingsService) -> Contribution {
+fn mcp_queries(deps: &Deps<'_>, api: &QueryApi, findings: &FindingsService) -> Contribution {
     let queries = RouterBuilder::new()
-        .with_rpc_methods(querier.rpc_routes(None, false))
-        .with_http_routes(plain_routes(deps, querier, findings));
+        .with_rpc_methods(api.rpc_routes(None, false))
+        .with_http_routes(plain_routes(deps, api, findings));
     Contribution { queries: Some(queries), ..Contribution::default() }
 }
 
-fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &FindingsService) -> axum::Router {
+fn plain_routes(deps: &Deps<'_>, api: &QueryApi, findings: &FindingsService) -> axum::Router {
     let tenancy = deps.settings.tenancy();
     let all = findings.clone();
     let of_service: ServiceFindingsCallback = Arc::new(move |tenants, service| {
         let all = all.clone();
         Box::pin(async move { all.list_open_findings_and_newest_releases(&tenants, &service).await })
     });
-    querier
-        .http_routes(tenancy)
-        .merge(querier.overview_routes(tenancy, of_service))
-        .merge(findings.http_routes(tenancy))
+    api.http_routes(tenancy).merge(api.overview_routes(tenancy, of_service)).merge(findings.http_routes(tenancy))
 }
 
-fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<FindingsService> {
+fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<FindingsService> {
     // The querier that evaluates a tenant's recording rules also checks that tenant for findings, such as regressions and leaks.
     let owned = OwnedTenants::new(deps, store);
     let owns: ShouldCheckTenantFn = Arc::new(move |tenant| owned.owns(tenant));
     let findings_deps = FindingsServiceDeps {
-        querier: Arc::new(querier.clone()),
+        querier: Arc::new(api.clone()),
         bucket: store.bucket.clone(),
         limits: Arc::clone(&deps.limits),
         owns,
@@ -132,7 +141,7 @@ fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result
     Ok(FindingsService::new(&deps.settings.findings, findings_deps)?)
 }
 
-fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::Result<Contribution> {
+fn recording_rules(deps: &Deps<'_>, store: &Store, api: QueryApi) -> anyhow::Result<Contribution> {
     if !deps.settings.recording_rules.enabled {
         return Ok(Contribution::default());
     }
@@ -140,7 +149,7 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::
     let rules = RecordingRules::new(
         deps.settings.recording_rules.clone(),
         RecordingRulesDeps {
-            querier: Arc::new(querier),
+            querier: Arc::new(api),
             bucket: store.bucket.clone(),
             limits: Arc::clone(&deps.limits),
             ownership,

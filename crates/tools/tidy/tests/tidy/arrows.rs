@@ -37,6 +37,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "debuginfo" => &["api", "config", "model", "object-storage", "outgoing", "query-engine", "rpc", "runtime", "symbols"],
         "findings" => &["analysis", "api", "config", "model", "object-storage", "outgoing", "rpc", "runtime", "wire"],
         "promql" => &["model", "runtime"],
+        "query-api" => &["analysis", "api", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry", "wire"],
         "recording-rules" => &["api", "config", "model", "object-storage", "outgoing", "rpc", "runtime"],
         "tenant-documents" => &["analysis", "api", "config", "model", "object-storage", "pprof", "rpc", "runtime", "symbols"],
         "vcs" => &["api", "auth", "config", "model", "outgoing", "rpc", "runtime"],
@@ -48,7 +49,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
             "runtime", "symbols",
         ],
         "store-gateway" => &["api", "block", "config", "debuginfo", "model", "object-storage", "query-engine", "rpc", "runtime"],
-        "querier" => &["analysis", "api", "catalog", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry", "wire"],
+        "querier" => &["api", "catalog", "config", "model", "pprof", "runtime"],
         "compactor" => &["analysis", "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols", "wire"],
         // The `clients` layer uses only the public API.
         "client" => &["analysis", "api", "config", "model", "outgoing", "pprof", "runtime", "wire"],
@@ -59,13 +60,13 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
             "admin", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo",
-            "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc",
-            "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web", "wire",
+            "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "query-api",
+            "recording-rules", "ring", "rpc", "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web", "wire",
         ],
         // In the `tools` layer, the simulation assembles the roles itself. The other tools reach a server only over the network.
         "sim" => &[
             "api", "catalog", "cluster", "compactor", "config", "distributor", "ingester", "journal", "model", "object-storage",
-            "querier", "ring", "rpc", "runtime", "store-gateway", "testkit",
+            "querier", "query-api", "ring", "rpc", "runtime", "store-gateway", "testkit",
         ],
         "testkit" => &["model", "pprof", "runtime"],
         "integration-tests" => &["api", "testkit"],

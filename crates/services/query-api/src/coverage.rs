@@ -1,0 +1,116 @@
+//! Reads when each selected process pushed profiles, and their durations and totals. This is called the *coverage*. `flamelake_analysis`
+//! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
+
+use flamelake_analysis::reading::{ProfileAggregationParams, ProfileAggregator, TimeSteps};
+use flamelake_model::coverage::{ProfilingActivity, ProfilingActivityQuery};
+use flamelake_model::process::SampleLabelNamesByService;
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
+
+use crate::QueryApi;
+use crate::blocking::run_blocking;
+use crate::hourly_sums::reads_hourly_sums;
+use crate::service::Caller;
+
+/// The maximum number of rounds of coverage queries. Each round can discover more sample labels, which are labels that differ between the
+/// samples of one push. Two or three rounds usually find all of them.
+const ROUNDS_MAX: usize = 8;
+/// If an answer has too many points, the query is repeated with the time between points multiplied by this factor.
+const COARSER: i64 = 8;
+
+/// The parameters of a coverage query, which reads when each process pushed profiles, and their durations and totals.
+#[derive(Clone, Debug)]
+pub(crate) struct CoverageInput {
+    /// One selection per stored profile type, all with the same range. Never empty.
+    pub(crate) selections: Vec<ProfileSelectionCriteria>,
+    pub(crate) profile_ids: Vec<ProfileId>,
+    pub(crate) group_by: Vec<String>,
+    /// The time between two points of the resulting series, in milliseconds. With `None`, it is chosen from the length of the range.
+    pub(crate) step_ms: Option<i64>,
+    /// If true, the answer may add up similar processes of a service instead of listing each one. Such a sum is called a pool.
+    pub(crate) may_pool: bool,
+}
+
+impl CoverageInput {
+    /// Builds the input for one selection, such that the answer lists each process separately. Processes are neither grouped by labels nor
+    /// added up.
+    pub(crate) fn per_process(selection: ProfileSelectionCriteria, step_ms: Option<i64>) -> Self {
+        Self { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms, may_pool: false }
+    }
+}
+
+impl QueryApi {
+    /// Computes the rates or averages of a selection. It reads the time, duration and total of each profile, but no samples.
+    pub(crate) async fn read_coverage(
+        &self,
+        caller: &Caller,
+        input: &CoverageInput,
+    ) -> Result<ProfileAggregator, StatusError> {
+        let first = input.selections.first().and_then(|first| Some((first.range, first.profile_type.clone()?)));
+        let (range, profile_type) =
+            first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type: specify one"))?;
+        let mut steps = TimeSteps::new(range, input.step_ms);
+        let step_ms = self.cached_hourly_sums(caller).step_ms(range.start().0, range.end().0, steps.step_ms());
+        if step_ms != steps.step_ms() && reads_hourly_sums(&input.selections[0].selector) {
+            steps = TimeSteps::new(range, Some(step_ms));
+        }
+        let mut cell_ms = steps.push_summary_resolution_ms();
+        let mut sample_labels = SampleLabelNamesByService::default();
+        let parts = loop {
+            match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
+                Ok(parts) => break parts,
+                Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
+                // The answer was too large. The query asked for time buckets that are shorter than one step of the chart. Retry with one
+                // bucket per step, which shrinks the answer but keeps every point of the chart.
+                Err(_) if cell_ms < steps.step_ms() => cell_ms = steps.step_ms(),
+                // A chart of a very large fleet gets fewer points instead of an error.
+                Err(_) if input.step_ms.is_none() && steps.count() > COARSER as usize => {
+                    steps = TimeSteps::new(range, Some(steps.step_ms().saturating_mul(COARSER)));
+                    cell_ms = steps.step_ms();
+                }
+                Err(error) => return Err(error),
+            }
+        };
+        let scope = ProfileAggregationParams { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
+        run_blocking(move || ProfileAggregator::new(parts, scope)).await
+    }
+
+    /// Queries when profiles of each selected type were pushed, and their totals.
+    ///
+    /// An answer can reveal a new sample label. Series that differ only in such a label come from the same process. So the label is added
+    /// to `sample_labels`, and all queries are repeated.
+    pub(crate) async fn fetch_coverage(
+        &self,
+        caller: &Caller,
+        input: &CoverageInput,
+        cell_ms: i64,
+        sample_labels: &mut SampleLabelNamesByService,
+    ) -> Result<Vec<ProfilingActivity>, StatusError> {
+        for _ in 0..ROUNDS_MAX {
+            let mut all = Vec::new();
+            let mut new_labels = SampleLabelNamesByService::default();
+            for selection in &input.selections {
+                let query = ProfilingActivityQuery {
+                    selection: selection.clone(),
+                    profile_ids: input.profile_ids.clone(),
+                    // Also group by the label `SAMPLING_RULE_LABEL`, which says what fraction of the pushed profiles was stored.
+                    // `ProfileAggregator::new` expects it to be the last label.
+                    group_by: [&input.group_by[..], &[label_name::SAMPLING_RULE_LABEL.to_owned()]].concat(),
+                    cell_ms,
+                    sample_labels: sample_labels.clone(),
+                    may_pool: input.may_pool,
+                };
+                let mut answer: ProfilingActivity = self.execute(caller, PartialQuery::Coverage(query)).await?;
+                new_labels.merge(std::mem::take(&mut answer.new_sample_labels));
+                all.push(answer);
+            }
+            if new_labels.is_empty() {
+                return Ok(all);
+            }
+            sample_labels.merge(new_labels);
+        }
+        Err(StatusError::invalid_argument(
+            "cannot run the query, because its label selector filters on too many sample labels (labels whose value varies within one profile). Remove some of the conditions on these labels from the selector",
+        ))
+    }
+}

@@ -1,0 +1,24 @@
+//! Finds the services that run a function.
+
+use flamelake_model::StatusError;
+use flamelake_model::function_index::FunctionSearchResult;
+use flamelake_model::query::PartialQuery;
+
+use crate::QueryApi;
+use crate::check::FunctionIndexInput;
+use crate::service::Caller;
+
+impl QueryApi {
+    /// Searches for functions by name, and returns the services that run them. Empty if the range is older than the look-back limit.
+    pub(crate) async fn function_index(
+        &self,
+        caller: &Caller,
+        input: &FunctionIndexInput,
+    ) -> Result<FunctionSearchResult, StatusError> {
+        let query = self.check(caller, input.start, |checker| checker.function_index(input)).await?;
+        let Some(query) = query else {
+            return Ok(FunctionSearchResult::new(input.limit));
+        };
+        self.execute(caller, PartialQuery::Functions(query)).await
+    }
+}

@@ -1,0 +1,82 @@
+//! The HTTP routes that return the overview of a service, find the samples of a trace, and explain why a query found nothing.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{RawQuery, State};
+use axum::response::Response;
+use axum::routing::get;
+use flamelake_analysis::overview::request_id::TraceOrSpanId;
+use flamelake_model::{HOUR_MS, StatusError};
+use flamelake_rpc::{HttpError, TenancyMode};
+use http::HeaderMap;
+use tower_http::compression::CompressionLayer;
+
+use super::selector::split;
+use super::{Params, Routes, json};
+use crate::QueryApi;
+use crate::overview::ServiceFindingsCallback;
+use crate::service::Caller;
+
+impl QueryApi {
+    /// Returns the route `/api/v1/overview`. It is separate from [`Self::http_routes`] because it needs the findings service, which is
+    /// created after this API.
+    pub fn overview_routes(&self, tenancy: TenancyMode, load_findings: ServiceFindingsCallback) -> Router {
+        Router::new()
+            .route("/api/v1/overview", get(overview))
+            .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
+            .with_state((Arc::new(Routes { api: self.clone(), tenancy }), load_findings))
+    }
+}
+
+/// The parameters that the routes for overviews, traces and empty results have in common.
+struct Request {
+    caller: Caller,
+    kind: String,
+    selector: String,
+    range: (i64, i64),
+}
+
+impl Request {
+    fn new(routes: &Routes, headers: &HeaderMap, params: &Params) -> Result<Self, StatusError> {
+        let caller = routes.caller(headers)?;
+        let (kind, selector) = split("query", params.get("query"))?;
+        let (from, until) = params.range(["from", "until"], HOUR_MS, routes.api.now().0)?;
+        Ok(Self { caller, kind: kind.unwrap_or_default(), selector, range: (from.0, until.0) })
+    }
+}
+
+async fn overview(
+    State((routes, findings)): State<(Arc<Routes>, ServiceFindingsCallback)>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Result<Response, HttpError> {
+    let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &Params::new(query))?;
+    let read = Box::pin(routes.api.overview(&caller, &selector, range.0, range.1, &findings));
+    let overview = routes.api.run(&caller, "overview", read).await?;
+    json(overview.map(|overview| move || Ok(overview))).await
+}
+
+pub(super) async fn trace(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Result<Response, HttpError> {
+    let params = Params::new(query);
+    let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &params)?;
+    let id = TraceOrSpanId::parse(params.get("id"))?;
+    let find = Box::pin(routes.api.find_trace(&caller, &id, &selector, range));
+    let report = routes.api.run(&caller, "trace", find).await?;
+    json(report.map(|report| move || Ok(report))).await
+}
+
+pub(super) async fn why_empty(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Result<Response, HttpError> {
+    let Request { caller, kind, selector, range } = Request::new(&routes, &headers, &Params::new(query))?;
+    let explain = Box::pin(routes.api.explain_empty(&caller, &kind, &selector, range));
+    let reason = routes.api.run(&caller, "why-empty", explain).await?;
+    json(reason.map(|reason| move || Ok(reason))).await
+}

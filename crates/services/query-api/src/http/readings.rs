@@ -1,0 +1,114 @@
+//! `/api/v1/readings` returns the rate or average of a selection with optional tables, and `/api/v1/readings/types` lists its kinds of
+//! measurement.
+
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{RawQuery, State};
+use axum::response::Response;
+use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
+use flamelake_rpc::HttpError;
+use flamelake_wire::parameters::{ProfileReportParameters, ProfileReportSection};
+use http::HeaderMap;
+use serde::Deserialize as _;
+use serde::de::value::{Error as ValueError, StrDeserializer};
+
+use super::functions::{by, functions, limit, step};
+use super::selector::split;
+use super::{GROUP_BY_MAX, Params, Routes, json, parse_range};
+use crate::check::FunctionSeriesInput;
+use crate::readings::ReadingsInput;
+
+/// The default number of rows in each table of a report. A request may ask for up to `LIMIT_MAX`.
+const LIMIT: usize = 100;
+const LIMIT_MAX: usize = 100_000;
+/// The maximum size of a request body with URL-encoded parameters.
+const BODY_BYTES_MAX: usize = 1 << 20;
+
+pub(super) async fn readings(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, HttpError> {
+    let caller = routes.caller(&headers)?;
+    let api = &routes.api;
+    let input = input(&with_form(query, body).await?, api.now().0)?;
+    let report = Box::pin(api.run(&caller, "readings", api.readings(&caller, &input))).await?;
+    json(report.map(|report| move || Ok(report))).await
+}
+
+pub(super) async fn types(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, HttpError> {
+    let caller = routes.caller(&headers)?;
+    let api = &routes.api;
+    let params = with_form(query, body).await?;
+    let (_, selector) = split("query", params.get("query"))?;
+    let (from, until) = params.range(["from", "until"], HOUR_MS, api.now().0)?;
+    let kinds = api.list_selected_kinds(&caller, &selector, from.0, until.0);
+    let kinds = Box::pin(api.run(&caller, "readings-types", kinds)).await?;
+    json(kinds.map(|kinds| move || Ok(kinds))).await
+}
+
+/// Reads the parameters of the query string, followed by those of a form in the body.
+pub(super) async fn with_form(query: Option<String>, body: Body) -> Result<Params, StatusError> {
+    let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await.map_err(|_| {
+        StatusError::invalid_argument(format!(
+            "the request body could not be read, or is larger than {BODY_BYTES_MAX} bytes"
+        ))
+    })?;
+    if body.starts_with(b"{") {
+        return Err(StatusError::invalid_argument(
+            "this route does not accept a JSON body: send the parameters as a URL-encoded form",
+        ));
+    }
+    let mut params = Params::new(query);
+    params.0.extend(url::form_urlencoded::parse(&body).into_owned());
+    Ok(params)
+}
+
+fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError> {
+    let filter = params.sample_filter();
+    let params = &params.read::<ProfileReportParameters>();
+    let (profile_type, label_selector) = split("query", &params.query)?;
+    let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], HOUR_MS, now)?;
+    let query = FunctionSeriesInput {
+        profile_type: profile_type.unwrap_or_default(),
+        label_selector,
+        start: from.0,
+        end: until.0,
+        group_by: params.group_by.iter().filter(|name| !name.is_empty()).take(GROUP_BY_MAX).cloned().collect(),
+        step: step(&params.step, from, until)?,
+        filter,
+        functions: functions(params)?,
+    };
+    Ok(ReadingsInput {
+        query,
+        is_step_given: !params.step.is_empty(),
+        parts: parts(&params.include)?,
+        by: by(&params.by)?,
+        limit: limit(&params.limit, LIMIT, LIMIT_MAX)?,
+        depth: number("depth", &params.depth)?.unwrap_or(usize::MAX),
+        max_nodes: number("maxNodes", &params.max_nodes)?.unwrap_or(0),
+    })
+}
+
+fn parts(lists: &[String]) -> Result<Vec<ProfileReportSection>, StatusError> {
+    let names = lists.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|name| !name.is_empty());
+    let invalid = |error: ValueError| {
+        StatusError::invalid_argument(format!(
+            "the parameter `include` names a part of the report that does not exist: {error}"
+        ))
+    };
+    names.map(|name| ProfileReportSection::deserialize(StrDeserializer::new(name)).map_err(invalid)).collect()
+}
+
+fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<Option<T>, StatusError> {
+    let invalid =
+        |_| StatusError::invalid_argument(format!("{name} must be a whole number of at least 0, not {text:?}"));
+    (!text.is_empty()).then(|| text.parse().map_err(invalid)).transpose()
+}

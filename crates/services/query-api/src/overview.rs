@@ -1,0 +1,253 @@
+//! Builds the overview of a service (docs/design/overview.md). The rules that judge a series are in `flamelake_analysis::overview`.
+
+mod source;
+mod leads;
+mod trace;
+mod empty;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flamelake_analysis::finding::{Finding, FindingKind, FindingsOverview};
+use flamelake_analysis::overview::level::SeriesBaseline;
+use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
+use flamelake_analysis::overview::{
+    EndpointOrPodCostShare, EndpointOrPodCosts, PerformanceHint, ProfileTypeOverview, ServiceOverviewResponse,
+};
+use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_analysis::report::GroupByResultRow;
+use flamelake_model::label_meaning::WellKnownLabelKind;
+use flamelake_model::{DAY_MS, StatusError, TenantId};
+use futures::future::{BoxFuture, try_join_all};
+
+use self::source::{KindProfiles, Measurement, service_of};
+use crate::QueryApi;
+use crate::selection::{join_first_names, missing_data_notes};
+use crate::service::Caller;
+
+/// The maximum number of kinds of measurement, such as CPU or memory, in an overview. `KINDS_AT_ONCE` of them are read concurrently.
+const KINDS_MAX: usize = 9;
+const KINDS_AT_ONCE: usize = 3;
+/// The maximum number of rows in the lists of endpoints, pods and functions.
+const ROWS: usize = 6;
+/// A function is listed only if it has at least this share of the total of its kind of measurement.
+const SHARE_MIN: f64 = 0.001;
+
+/// A callback that takes a list of tenants and a service name. It returns the open findings of that service, such as regressions and
+/// leaks, and its newest releases.
+pub type ServiceFindingsCallback =
+    Arc<dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<FindingsOverview, StatusError>> + Send + Sync>;
+
+/// The part of a service's overview for one kind of measurement, such as CPU time or memory in use.
+struct Section {
+    overview: ProfileTypeOverview,
+    change: Option<PerformanceHint>,
+    endpoints: Vec<(String, EndpointOrPodCostShare)>,
+    pods: Vec<(String, EndpointOrPodCostShare)>,
+    notes: Vec<QueryResultCaveat>,
+    measured: Measurement,
+}
+
+impl QueryApi {
+    /// Returns the overview of the one service that a selector names.
+    pub(crate) async fn overview(
+        &self,
+        caller: &Caller,
+        selector: &str,
+        start: i64,
+        end: i64,
+        findings: &ServiceFindingsCallback,
+    ) -> Result<ServiceOverviewResponse, StatusError> {
+        let selection = self.check_selection(caller, selector, start, end).await?;
+        let mut overview =
+            ServiceOverviewResponse { from_ms: start, until_ms: end, ..ServiceOverviewResponse::default() };
+        overview.notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &[]);
+        let Some(selection) = selection else { return Ok(overview) };
+        overview.service = service_of(&selection.selector).ok_or_else(|| {
+            StatusError::invalid_argument(
+                "an overview requires exactly one service: select it with service_name=\"NAME\"",
+            )
+        })?;
+        match findings(caller.tenants.clone(), overview.service.clone()).await {
+            Ok(found) => {
+                overview.findings = found.open_findings;
+                overview.releases = found.newest_releases;
+            }
+            Err(error) => {
+                let text = format!("The findings could not be read: {}.", error.message);
+                overview.notes.push(QueryResultCaveat::new("findings_left_out", text));
+            }
+        }
+
+        let (mut sources, missing) = self.list_sources(caller, &selection).await?;
+        overview.notes.extend(limit_kinds(&mut sources, |source| source.title()));
+        overview.missing = missing;
+        let mut sections = Vec::new();
+        for some in sources.chunks(KINDS_AT_ONCE) {
+            let reads = Vec::from_iter(some.iter().map(|source| Box::pin(read_section(source))));
+            sections.extend(try_join_all(reads).await?);
+        }
+
+        let has_finding = |kind: FindingKind, source: &KindProfiles<'_>| {
+            overview.findings.iter().any(|it| it.kind == kind && source.kind.types.contains(&it.profile_type))
+        };
+        let mut leads = Vec::<PerformanceHint>::new();
+        for (source, section) in sources.iter().zip(&mut sections) {
+            // Avoid duplicate reports about one function. A function that is called more often usually causes a rise in both CPU and
+            // memory, so report only one of these rises. Report no rise if the function is already listed as a regression.
+            let is_reported = |lead: &PerformanceHint| {
+                let function = &lead.to.function;
+                let is_regressed = |it: &Finding| it.kind == FindingKind::Regression && it.function == *function;
+                !function.is_empty()
+                    && (leads.iter().any(|it| it.kind == lead.kind && it.to.function == *function)
+                        || lead.kind == "rise" && overview.findings.iter().any(is_regressed))
+            };
+            let lead =
+                section.change.take().filter(|lead| !is_reported(lead) && !has_finding(FindingKind::Leak, source));
+            leads.extend(lead);
+        }
+        let measured = Vec::from_iter(sources.iter().zip(sections.iter().map(|section| &section.measured)));
+        leads.extend(leads::find_waits(&measured));
+        if let Some(first) = sources.first().filter(|first| !has_finding(FindingKind::Regression, first)) {
+            leads.extend(Box::pin(leads::find_release(first)).await?);
+        }
+        overview.leads = leads;
+        overview.endpoints = rank_values(sections.iter().flat_map(|section| &section.endpoints));
+        overview.pods = rank_values(sections.iter().flat_map(|section| &section.pods));
+        for section in sections {
+            overview.notes.extend(section.notes);
+            overview.kinds.push(section.overview);
+        }
+        overview.notes.extend(missing_data_notes(None, &caller.list_excluded()));
+        Ok(overview)
+    }
+}
+
+/// Keeps the first [`KINDS_MAX`] kinds of measurement. If that drops any, it returns a note that names them by `title`.
+fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<QueryResultCaveat> {
+    let found = kinds.len();
+    if found <= KINDS_MAX {
+        return None;
+    }
+    let dropped: Vec<String> = kinds[KINDS_MAX..].iter().map(title).collect();
+    kinds.truncate(KINDS_MAX);
+    let text = format!(
+        "The overview shows only {KINDS_MAX} of the {found} kinds of measurement of this service. Query the others separately: {}.",
+        join_first_names(&dropped)
+    );
+    Some(QueryResultCaveat::new("kinds_left_out", text))
+}
+
+/// Reads the part of the overview for one kind of measurement, such as CPU time. That is its time series, the periods with unusual values,
+/// and its costs by endpoint and pod.
+async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError> {
+    let pod_label = source.find_label(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY));
+    let measured = source.measure_without_idle_threads(pod_label).await?;
+    let source = &source.with_stacks(&measured.stacks);
+    let total = measured.totals.total();
+    let step_ms = measured.totals.readings.step_ms();
+    let points = measured.points();
+
+    let (usual, usual_source) = read_usual(source, &points, step_ms).await?;
+    let deviations = usual.map(|level| level.find_deviations(&points, step_ms, &total.value_unit)).unwrap_or_default();
+    let listed = measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
+    let overview = ProfileTypeOverview {
+        functions: listed.cloned().collect(),
+        topic: ProfileCategory::from_profile_types(&source.kind),
+        title: source.title(),
+        total,
+        step_ms,
+        timestamps: measured.totals.readings.timestamps(),
+        series: measured.totals.chart_values_by_time_step(None),
+        usual: usual.map(|level| level.value),
+        deviations,
+        to: source.destination(),
+    };
+    let change = Box::pin(leads::explain_change(source, &usual_source, &overview, &points, pod_label)).await?;
+
+    let mut endpoints = Vec::new();
+    if let Some(label) = source.find_label(ENDPOINT_LABELS) {
+        endpoints = list_costs(source, label, source.read_groups(label).await?);
+    }
+    let pods = pod_label.map(|label| list_costs(source, label, measured.groups(label))).unwrap_or_default();
+    let describe = |label: &String| {
+        let title = profile_kind_title(&source.kind.name);
+        QueryResultCaveat::new(
+            "filter_left_out",
+            format!("{title} profiles have no label {label}, so that filter does not apply to them."),
+        )
+    };
+    let notes = source.absent_labels.iter().map(describe).collect();
+    Ok(Section { overview, change, endpoints, pods, notes, measured })
+}
+
+/// Returns the typical value of a time series, which serves as the reference for finding unusual periods. Also returns the profiles from
+/// which it was computed. These are the profiles of the same range one day earlier if possible, and otherwise those of the first third of
+/// the range.
+async fn read_usual<'a>(
+    source: &KindProfiles<'a>,
+    points: &[(i64, f64)],
+    step_ms: i64,
+) -> Result<(Option<SeriesBaseline>, KindProfiles<'a>), StatusError> {
+    let level_of =
+        |points: &[(i64, f64)]| SeriesBaseline::from_values(&Vec::from_iter(points.iter().map(|point| point.1)));
+    let (start, end) = source.range();
+    if end - start <= DAY_MS && source.can_read(start - DAY_MS) {
+        let yesterday = source.within(start - DAY_MS, end - DAY_MS);
+        if let Some(level) = level_of(&yesterday.read_points().await?) {
+            return Ok((Some(level), yesterday));
+        }
+    }
+    let early = &points[..points.len() / 3];
+    let until_ms = early.last().map_or(end, |last| last.0 + step_ms);
+    Ok((level_of(early), source.within(start, until_ms)))
+}
+
+/// Pairs each value of `label` with its cost. Groups without the label or without any cost are skipped.
+fn list_costs(
+    source: &KindProfiles<'_>,
+    label: &str,
+    groups: Vec<GroupByResultRow>,
+) -> Vec<(String, EndpointOrPodCostShare)> {
+    let cost = |group: GroupByResultRow| {
+        let value = group.labels.get(label).filter(|_| group.reading.sum != 0)?.clone();
+        let to = source.with_label(label, &value).destination();
+        Some((value, EndpointOrPodCostShare { text: group.reading.text, share: group.share, to }))
+    };
+    groups.into_iter().filter_map(cost).collect()
+}
+
+/// Keeps the endpoints or pods with the largest share in any kind of measurement. CPU time alone would miss an endpoint that only waits.
+fn rank_values<'a>(costs: impl Iterator<Item = &'a (String, EndpointOrPodCostShare)>) -> Vec<EndpointOrPodCosts> {
+    let mut by_value = BTreeMap::<&String, Vec<EndpointOrPodCostShare>>::new();
+    for (value, cost) in costs {
+        by_value.entry(value).or_default().push(cost.clone());
+    }
+    let mut rows =
+        Vec::from_iter(by_value.into_iter().map(|(value, costs)| EndpointOrPodCosts { value: value.clone(), costs }));
+    let largest_share = |row: &EndpointOrPodCosts| row.costs.iter().map(|cost| cost.share).fold(0.0, f64::max);
+    rows.sort_by(|one, other| largest_share(other).total_cmp(&largest_share(one)));
+    rows.truncate(ROWS);
+    rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_note_names_the_kinds_beyond_the_limit() {
+        let title = |number: &usize| format!("kind {number}");
+        let mut kinds: Vec<usize> = (1..=11).collect();
+        let note = limit_kinds(&mut kinds, title).unwrap();
+        assert_eq!(kinds, [1, 2, 3, 4, 5, 6, 7, 8, 9]);
+        assert_eq!(note.kind, "kinds_left_out");
+        assert_eq!(
+            note.text,
+            "The overview shows only 9 of the 11 kinds of measurement of this service. Query the others separately: kind 10, kind 11."
+        );
+
+        assert_eq!(limit_kinds(&mut kinds, title), None, "exactly nine kinds need no note");
+        assert_eq!(kinds.len(), 9);
+    }
+}

@@ -1,0 +1,339 @@
+//! Selects the profiles of one kind of measurement in one service, and runs the queries from which overviews and trace reports are built.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use flamelake_analysis::kind::EquivalentProfileTypes;
+use flamelake_analysis::overview::sdk::{SDK_LABELS, hints_for_missing_profiles};
+use flamelake_analysis::overview::topic::{
+    OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
+    profile_kind_title,
+};
+use flamelake_analysis::overview::{FunctionWithHottestLine, ProfileQueryDescription, ProfilingSetupHint};
+use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
+use flamelake_analysis::report::GroupByResultRow;
+use flamelake_analysis::totals::{FilteredProfileAggregates, SampleFilterOutcome};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::sample_ids::CorrelationIdMatcher;
+use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
+use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_runtime::query_memory::MemoryReservation;
+
+use crate::QueryApi;
+use crate::blocking::run_blocking;
+use crate::budget::in_budget;
+use crate::selection::{Detail, ResolvedSelection};
+use crate::service::Caller;
+
+/// The shortest step of a series. A step below the usual interval between pushes would only show the jitter of the pushes.
+const STEP_MIN_MS: i64 = 15 * SECOND_MS;
+/// The number of costliest functions that are kept per measurement. The search for the function that has grown considers only these.
+const FUNCTIONS_MAX: usize = 500;
+
+/// The selected profiles of one kind of measurement, such as CPU time or memory in use, with methods to query them.
+#[derive(Clone)]
+pub(super) struct KindProfiles<'a> {
+    api: &'a QueryApi,
+    caller: &'a Caller,
+    pub(super) kind: EquivalentProfileTypes,
+    /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] combines each with the
+    /// request's matchers and time range, which are in the field `selection`.
+    typed: Vec<ProfileSelectionCriteria>,
+    /// The label matchers and time range of the request, without a profile type. Matchers on labels that these profiles lack
+    /// (`absent_labels`) have been removed.
+    selection: ProfileSelectionCriteria,
+    stacks: String,
+    label_names: BTreeSet<String>,
+    /// The labels that the request filters by, and that these profiles lack.
+    pub(super) absent_labels: Vec<String>,
+}
+
+/// The totals and the costliest functions of one kind of measurement.
+pub(super) struct Measurement {
+    pub(super) totals: FilteredProfileAggregates,
+    /// The functions of the user's own code, as opposed to libraries, costliest first. Without such code, all functions are ranked.
+    pub(super) functions: Vec<FunctionWithHottestLine>,
+    /// The stack filter, as text, that chose which stacks were measured. Empty if all stacks were measured.
+    pub(super) stacks: String,
+    /// Keeps the memory of `totals` charged to the query.
+    _charges: Vec<MemoryReservation>,
+}
+
+impl Measurement {
+    pub(super) fn points(&self) -> Vec<(i64, f64)> {
+        points_of(&self.totals)
+    }
+
+    pub(super) fn groups(&self, label: &str) -> Vec<GroupByResultRow> {
+        groups_of(&self.totals, label)
+    }
+}
+
+fn points_of(totals: &FilteredProfileAggregates) -> Vec<(i64, f64)> {
+    let steps = totals.readings.timestamps().into_iter().zip(totals.chart_values_by_time_step(None));
+    steps.filter_map(|(at_ms, value)| Some((at_ms, value?))).collect()
+}
+
+fn groups_of(totals: &FilteredProfileAggregates, label: &str) -> Vec<GroupByResultRow> {
+    totals.rows_by_label_group(&[label.to_owned()]).into_iter().map(|group| group.row).collect()
+}
+
+fn names_service(matcher: &Matcher) -> bool {
+    matcher.name() == label_name::SERVICE_NAME && matcher.op() == MatchOp::Equal
+}
+
+pub(super) fn service_of(selector: &Selector) -> Option<String> {
+    selector.matchers().iter().find(|matcher| names_service(matcher)).map(|matcher| matcher.value().to_owned())
+}
+
+pub(super) fn keep_matchers(
+    selection: &ProfileSelectionCriteria,
+    keep: impl Fn(&Matcher) -> bool,
+) -> ProfileSelectionCriteria {
+    let matchers = selection.selector.matchers().iter().filter(|matcher| keep(matcher)).cloned().collect();
+    ProfileSelectionCriteria { selector: Selector::from_matchers(matchers), ..selection.clone() }
+}
+
+/// Widens a selection to whole services: it keeps only the matchers on the service name and the tenant.
+pub(super) fn widen_to_service(selection: &ProfileSelectionCriteria) -> ProfileSelectionCriteria {
+    keep_matchers(selection, |matcher| [label_name::SERVICE_NAME, label_name::TENANT_ID].contains(&matcher.name()))
+}
+
+/// Formats the matchers of a selection for [`ProfileQueryDescription::labels`]: without braces, and without the matcher on the service name.
+pub(super) fn write_labels(selection: &ProfileSelectionCriteria) -> String {
+    let text = keep_matchers(selection, |matcher| !names_service(matcher)).selector.to_string();
+    text[1..text.len() - 1].to_owned()
+}
+
+impl QueryApi {
+    /// Validates a selector and a range. Returns `None` if the range is older than the look-back limit.
+    pub(super) async fn check_selection(
+        &self,
+        caller: &Caller,
+        selector: &str,
+        start: i64,
+        end: i64,
+    ) -> Result<Option<ProfileSelectionCriteria>, StatusError> {
+        self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await
+    }
+
+    /// Lists the main kinds of measurement, such as CPU time, that the selected services send. The second list has the kinds that the
+    /// services do not send although their profiling SDK supports them.
+    pub(super) async fn list_sources<'a>(
+        &'a self,
+        caller: &'a Caller,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<(Vec<KindProfiles<'a>>, Vec<ProfilingSetupHint>), StatusError> {
+        let whole = widen_to_service(selection);
+        let label_names = SDK_LABELS.iter().chain([&label_name::PROFILE_TYPE]).map(|name| (*name).to_owned()).collect();
+        let query = PartialQuery::Series { selection: whole, label_names };
+        let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
+        let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
+        let kinds = group_types_for_overview(&Vec::from_iter(types.into_iter().map(str::to_owned)));
+        let marks = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
+        let topics = Vec::from_iter(kinds.iter().map(ProfileCategory::from_profile_types));
+        let service = service_of(&selection.selector).filter(|_| !kinds.is_empty());
+        let missing = service.map(|service| hints_for_missing_profiles(&service, &marks, &topics)).unwrap_or_default();
+        let mut sources = Vec::new();
+        for kind in kinds {
+            sources.push(Box::pin(self.open_source(caller, kind, selection)).await?);
+        }
+        Ok((sources, missing))
+    }
+
+    /// Selects the profiles of one kind of measurement. Matchers on labels that these profiles lack are ignored, because the result would
+    /// be empty.
+    pub(super) async fn open_source<'a>(
+        &'a self,
+        caller: &'a Caller,
+        kind: EquivalentProfileTypes,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<KindProfiles<'a>, StatusError> {
+        let whole = widen_to_service(selection);
+        let name = if kind.types.len() == 1 { &kind.types[0] } else { &kind.name };
+        let typed = self.resolve_types(caller, name, &whole).await?.selections;
+        let mut label_names = BTreeSet::new();
+        for one in &typed {
+            label_names.append(&mut self.execute(caller, PartialQuery::LabelNames(one.clone())).await?);
+        }
+        let is_absent = |matcher: &Matcher| {
+            !label_names.contains(matcher.name())
+                && !matcher.matches_value("")
+                && CorrelationIdMatcher::new(matcher).is_none()
+        };
+        let absent = selection.selector.matchers().iter().filter(|matcher| is_absent(matcher));
+        let absent_labels = absent.map(|matcher| matcher.name().to_owned()).collect();
+        let selection = keep_matchers(selection, |matcher| !is_absent(matcher));
+        Ok(KindProfiles {
+            api: self,
+            caller,
+            kind,
+            typed,
+            selection,
+            stacks: String::new(),
+            label_names,
+            absent_labels,
+        })
+    }
+}
+
+impl<'a> KindProfiles<'a> {
+    pub(super) fn range(&self) -> (i64, i64) {
+        (self.selection.range.start().0, self.selection.range.end().0)
+    }
+
+    /// Whether `from_ms` is within the look-back limit.
+    pub(super) fn can_read(&self, from_ms: i64) -> bool {
+        self.api.now().retained_range(self.api.limits(self.caller).lookback).start().0 <= from_ms
+    }
+
+    /// Returns the same selection with another time range. If the new start is older than the look-back limit, the current start is kept.
+    pub(super) fn within(&self, from_ms: i64, until_ms: i64) -> Self {
+        let from_ms = if self.can_read(from_ms) { from_ms } else { self.range().0 };
+        let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(until_ms)).unwrap_or(self.selection.range);
+        Self { selection: ProfileSelectionCriteria { range, ..self.selection.clone() }, ..self.clone() }
+    }
+
+    pub(super) fn with_label(&self, name: &str, value: &str) -> Self {
+        let selector = self.selection.selector.clone().with_equal(name, value);
+        Self { selection: ProfileSelectionCriteria { selector, ..self.selection.clone() }, ..self.clone() }
+    }
+
+    pub(super) fn with_stacks(&self, stacks: &str) -> Self {
+        Self { stacks: stacks.to_owned(), ..self.clone() }
+    }
+
+    /// Returns the first label in `names` that the selected profiles have.
+    pub(super) fn find_label(&self, names: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
+        names.into_iter().find(|name| self.label_names.contains(*name))
+    }
+
+    pub(super) fn title(&self) -> String {
+        let title = profile_kind_title(&self.kind.name);
+        match self.stacks.as_str() {
+            "" => title.to_owned(),
+            OWN_CODE_IN_HANDLERS_FILTER => format!("{title} in requests"),
+            _ => format!("{title} in own code"),
+        }
+    }
+
+    pub(super) fn destination(&self) -> ProfileQueryDescription {
+        let (from_ms, until_ms) = self.range();
+        ProfileQueryDescription {
+            service: service_of(&self.selection.selector).unwrap_or_default(),
+            kind: self.kind.name.clone(),
+            labels: write_labels(&self.selection),
+            stacks: self.stacks.clone(),
+            from_ms,
+            until_ms,
+            ..ProfileQueryDescription::default()
+        }
+    }
+
+    pub(super) fn selections(&self) -> Vec<ProfileSelectionCriteria> {
+        let narrow = |typed: &ProfileSelectionCriteria| ProfileSelectionCriteria {
+            profile_type: typed.profile_type.clone(),
+            selector: typed.selector.clone().and(self.selection.selector.clone()),
+            range: self.selection.range,
+        };
+        self.typed.iter().map(narrow).collect()
+    }
+
+    /// Like [`Self::measure`], but leaves out idle threads, which wall-clock profiles and some others include.
+    ///
+    /// It measures only the stacks that serve requests. If no stack does, it measures the stacks that contain the user's code, as opposed
+    /// to libraries. As a last resort, it measures all stacks.
+    pub(super) async fn measure_without_idle_threads(
+        &self,
+        group_by: Option<&str>,
+    ) -> Result<Measurement, StatusError> {
+        for stacks in [OWN_CODE_IN_HANDLERS_FILTER, "own"].into_iter().filter(|_| includes_idle_thread_time(&self.kind))
+        {
+            let measured = self.with_stacks(stacks).measure(group_by).await?;
+            if measured.totals.total().sum != 0 {
+                return Ok(measured);
+            }
+        }
+        self.measure(group_by).await
+    }
+
+    /// Reads the time series, the totals by the label `group_by`, and the costliest functions of the service's own code.
+    pub(super) async fn measure(&self, group_by: Option<&str>) -> Result<Measurement, StatusError> {
+        in_budget(|| async {
+            let (weighted, totals, charges) = Box::pin(self.read_totals(group_by, Detail::Samples)).await?;
+            let functions = Box::pin(rank_functions(&weighted, &totals.total())).await?;
+            Ok(Measurement { totals, functions, stacks: self.stacks.clone(), _charges: charges })
+        })
+        .await
+    }
+
+    /// Ranks the functions of the user's own code, as opposed to libraries, by the plain sums of their samples. This is for a single trace
+    /// or span, which has no meaningful rate.
+    pub(super) async fn sum_functions(
+        &self,
+        total: &AggregatedProfileValue,
+    ) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
+        let all = ResolvedSelection::unweighted(self.api, self.caller, &self.selections(), &SampleFilter::default());
+        in_budget(|| Box::pin(rank_functions(&all, total))).await
+    }
+
+    pub(super) async fn read_points(&self) -> Result<Vec<(i64, f64)>, StatusError> {
+        let (_, totals, _charges) = in_budget(|| Box::pin(self.read_totals(None, Detail::Totals))).await?;
+        Ok(points_of(&totals))
+    }
+
+    /// Reads the cost of each value of a label, the largest first.
+    pub(super) async fn read_groups(&self, label: &str) -> Result<Vec<GroupByResultRow>, StatusError> {
+        let (_, totals, _charges) = in_budget(|| Box::pin(self.read_totals(Some(label), Detail::Totals))).await?;
+        Ok(groups_of(&totals, label))
+    }
+
+    /// Reads the total rate or average of the selected profiles. Also returns the selection with the weight of each profile, for further
+    /// queries. The caller must keep the returned memory reservations for as long as it keeps the totals.
+    async fn read_totals(
+        &self,
+        group_by: Option<&str>,
+        detail: Detail,
+    ) -> Result<(ResolvedSelection<'a>, FilteredProfileAggregates, Vec<MemoryReservation>), StatusError> {
+        let stacks = StackFilter::parse(&self.stacks)?;
+        let filter = SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() };
+        let detail = if filter.may_drop_stacks() { Detail::Samples } else { detail };
+        let step_ms = (2 * TimeSteps::new(self.selection.range, None).step_ms()).max(STEP_MIN_MS);
+        let group_by = Vec::from_iter(group_by.map(str::to_owned));
+        let selection = self.selection.clone();
+        let query = FunctionSeriesQuery { selection, filter, functions: FunctionSelector::All, group_by, step_ms };
+        let selections = self.selections();
+        let resolve = ResolvedSelection::resolve(self.api, self.caller, &selections, &query, Some(step_ms), detail);
+        let (weighted, readings) = Box::pin(resolve).await?;
+        let (samples, charges) = if query.filter.may_drop_stacks() && readings.total().profiles > 0 {
+            weighted.read_filtered_stacks(None, &query.group_by, Some(readings.time_steps())).await?
+        } else {
+            (SampleFilterOutcome::All, Vec::new())
+        };
+        Ok((weighted, FilteredProfileAggregates { readings, samples }, charges))
+    }
+}
+
+/// Ranks the functions of the service's own code, or all functions if there is no own code. A single query by source line gives both their
+/// costs and their locations.
+async fn rank_functions(
+    selection: &ResolvedSelection<'_>,
+    total: &AggregatedProfileValue,
+) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
+    for is_own_only in [true, false].into_iter().filter(|_| total.sum != 0) {
+        let by_line = selection.refilter(|filter| {
+            let stacks = Arc::make_mut(filter.stacks.get_or_insert_default());
+            stacks.is_own_only = is_own_only;
+            stacks.granularity = FrameGranularity::Position;
+        });
+        let (table, _charge) = by_line.table(&FunctionSelector::All).await?;
+        let unit = total.value_unit.clone();
+        let functions = run_blocking(move || table.list_functions_with_hottest_line(FUNCTIONS_MAX, &unit)).await?;
+        if !functions.is_empty() {
+            return Ok(functions);
+        }
+    }
+    Ok(Vec::new())
+}

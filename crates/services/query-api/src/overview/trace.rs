@@ -1,0 +1,230 @@
+//! Finds the samples of a trace or a span in all services, and what these services waited for meanwhile.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_analysis::amount::{format_aggregated_value, format_count_with_noun};
+use flamelake_analysis::overview::request_id::TraceOrSpanId;
+use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory};
+use flamelake_analysis::overview::{ServiceTraceSummary, TraceReport};
+use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
+use flamelake_analysis::type_name::sample_unit_of;
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
+use flamelake_model::label_meaning::WellKnownLabelKind;
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::{SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
+
+use super::leads::find_waits;
+use super::source::{KindProfiles, widen_to_service};
+use crate::QueryApi;
+use crate::selection::missing_data_notes;
+use crate::service::Caller;
+
+/// The maximum number of sections in a trace report, which has one section per service and kind of measurement. `FUNCTIONS_MAX` limits the
+/// functions per section, and `SERVICES_MAX` the services whose waiting time is read.
+const PARTS_MAX: usize = 24;
+const FUNCTIONS_MAX: usize = 3;
+const SERVICES_MAX: usize = 8;
+/// Profiles within this many milliseconds before or after the profiles of a traced request count as concurrent with that request.
+const MOMENT_MS: i64 = 30 * SECOND_MS;
+
+const NOT_FOUND: &str = "No sample in the range has this id. Most profilers label a request only while it runs on a CPU, so it \
+    probably waited, or ran for less than 10 ms. It can also be outside the range, or come from an SDK without tracing.";
+
+impl QueryApi {
+    /// Finds the samples of a trace or span in the services that match a selector, and what these services were waiting for.
+    pub(crate) async fn find_trace(
+        &self,
+        caller: &Caller,
+        id: &TraceOrSpanId,
+        selector: &str,
+        range: (i64, i64),
+    ) -> Result<TraceReport, StatusError> {
+        let mut report = TraceReport { summary: NOT_FOUND.to_owned(), ..TraceReport::default() };
+        match id {
+            TraceOrSpanId::Trace(id) => report.trace_id.clone_from(id),
+            TraceOrSpanId::Span(id) => report.span_id.clone_from(id),
+        }
+        if let Some(selection) = self.check_selection(caller, selector, range.0, range.1).await? {
+            let (sources, _) = Box::pin(self.list_sources(caller, &selection)).await?;
+            let mut places = Box::pin(self.add_parts(caller, id, &sources, &selection, &mut report)).await?;
+            if places.is_empty() {
+                places = Box::pin(self.list_waiting_services(caller, &sources, &selection)).await?;
+            }
+            for place in places.iter().take(SERVICES_MAX) {
+                Box::pin(self.add_waits(caller, place, &mut report)).await?;
+            }
+        }
+        report.notes.extend(missing_data_notes(self.range_cut(caller, range, selector, &[]), &caller.list_excluded()));
+        Ok(report)
+    }
+
+    /// Adds the samples of the trace or span to the report. For each service that has such samples, it returns a selection of the pod and
+    /// the time range in which the traced request ran.
+    async fn add_parts(
+        &self,
+        caller: &Caller,
+        id: &TraceOrSpanId,
+        sources: &[KindProfiles<'_>],
+        selection: &ProfileSelectionCriteria,
+        report: &mut TraceReport,
+    ) -> Result<Vec<ProfileSelectionCriteria>, StatusError> {
+        let (label, value) = id.label_name_and_value();
+        let mut found = Vec::new();
+        for source in sources.iter().filter(|it| {
+            matches!(
+                ProfileCategory::from_profile_types(&it.kind),
+                ProfileCategory::Cpu | ProfileCategory::Waiting | ProfileCategory::Goroutines
+            )
+        }) {
+            let source = source.with_label(label, value);
+            let mut by_service = BTreeMap::<String, Vec<HeatmapDot>>::new();
+            for dot in self.read_dots(caller, &source, HeatmapDotKind::Profile).await? {
+                by_service.entry(dot.labels.value_or_empty(label_name::SERVICE_NAME).to_owned()).or_default().push(dot);
+            }
+            found.extend(by_service.into_iter().map(|(service, dots)| (source.clone(), service, dots)));
+        }
+        let sum_of = |dots: &[HeatmapDot]| dots.iter().fold(0_i64, |sum, dot| sum.wrapping_add(dot.value));
+        found.sort_by_key(|(source, _, dots)| {
+            (ProfileCategory::from_profile_types(&source.kind), Reverse(sum_of(dots)))
+        });
+        if found.len() > PARTS_MAX {
+            report.notes.push(QueryResultCaveat::new(
+                "parts_left_out",
+                format!("These are {PARTS_MAX} of {} parts.", found.len()),
+            ));
+        }
+        let services = BTreeSet::from_iter(found.iter().map(|(_, service, _)| service));
+        if let Some((first, ..)) = found.first() {
+            let mostly = if ProfileCategory::from_profile_types(&first.kind) == ProfileCategory::Cpu {
+                ""
+            } else {
+                ", but no CPU time"
+            };
+            report.summary =
+                format!("The request has samples in {}{mostly}.", format_count_with_noun(services.len(), "service"));
+        }
+
+        let mut places = BTreeMap::new();
+        for (source, service, dots) in found.iter().take(PARTS_MAX) {
+            let Some(largest) = dots.iter().max_by_key(|dot| dot.value) else { continue };
+            let times = || dots.iter().map(|dot| dot.key.time.to_ms().0);
+            let first_ms = times().min().unwrap_or_default();
+            let from_ms = (first_ms - MOMENT_MS).max(selection.range.start().0);
+            let until_ms = times().max().unwrap_or_default() + MOMENT_MS;
+            let source = source.with_label(label_name::SERVICE_NAME, service).within(from_ms, until_ms);
+            let spans = self.read_dots(caller, &source, HeatmapDotKind::Span).await?;
+            let span = spans.iter().max_by_key(|dot| dot.value).map(|dot| dot.key);
+            if let Some(key) = span.filter(|key| report.trace_id.is_empty() && key.trace_id != [0; 16]) {
+                report.trace_id = hex::encode(key.trace_id);
+            }
+            let sum = sum_of(dots);
+            let total = AggregatedProfileValue {
+                sum,
+                value_unit: sample_unit_of(&source.kind.types[0]),
+                ..AggregatedProfileValue::default()
+            };
+            let mut functions = source.sum_functions(&total).await?;
+            functions.truncate(FUNCTIONS_MAX);
+            let mut to = source.destination();
+            to.function = functions.first().map(|first| first.function.clone()).unwrap_or_default();
+            let pod = WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY)
+                .find_map(|name| Some((name, largest.labels.get(name)?)));
+            report.parts.push(ServiceTraceSummary {
+                title: source.title(),
+                endpoint: ENDPOINT_LABELS
+                    .iter()
+                    .find_map(|name| largest.labels.get(name))
+                    .unwrap_or_default()
+                    .to_owned(),
+                pod: pod.map(|(_, pod)| pod.to_owned()).unwrap_or_default(),
+                span_id: span.map(|key| hex::encode(key.span_id.to_le_bytes())).unwrap_or_default(),
+                first_ms,
+                text: format_aggregated_value(sum as f64, &total.value_unit),
+                functions,
+                to,
+            });
+
+            let mut place = select_service(selection, service);
+            place.range = TimeRange::new(TimestampMs(from_ms), TimestampMs(until_ms)).unwrap_or(place.range);
+            if let Some((name, pod)) = pod {
+                place.selector = place.selector.with_equal(name, pod);
+            }
+            places.entry(service).or_insert(place);
+        }
+        Ok(places.into_values().collect())
+    }
+
+    async fn read_dots(
+        &self,
+        caller: &Caller,
+        source: &KindProfiles<'_>,
+        kind: HeatmapDotKind,
+    ) -> Result<Vec<HeatmapDot>, StatusError> {
+        let mut dots = Vec::new();
+        for selection in source.selections() {
+            let query = HeatmapQuery { selection, group_by: Vec::new(), step_ms: 1, kind, labels: true };
+            let groups: Vec<HeatmapDotGroup> = self.execute(caller, PartialQuery::Heatmap(query)).await?;
+            dots.extend(groups.into_iter().flat_map(|group| group.dots).filter(|dot| dot.value != 0));
+        }
+        Ok(dots)
+    }
+
+    /// Chooses the services in which a traced request may have waited. It is used if no sample has the request's id. Returns all selected
+    /// services if there are few, and otherwise those with the most waiting time.
+    async fn list_waiting_services(
+        &self,
+        caller: &Caller,
+        sources: &[KindProfiles<'_>],
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<Vec<ProfileSelectionCriteria>, StatusError> {
+        let name = label_name::SERVICE_NAME.to_owned();
+        let query = PartialQuery::LabelValues { selection: selection.clone(), name };
+        let mut services: BTreeSet<String> = self.execute(caller, query).await?;
+        if services.len() > SERVICES_MAX {
+            services.clear();
+            let waiting = Vec::from_iter(
+                sources
+                    .iter()
+                    .filter(|source| ProfileCategory::from_profile_types(&source.kind) == ProfileCategory::Waiting),
+            );
+            for source in &waiting {
+                let groups = source.read_groups(label_name::SERVICE_NAME).await?;
+                let largest = groups.into_iter().take((SERVICES_MAX / waiting.len()).max(1));
+                services.extend(largest.flat_map(|group| group.labels.into_values()));
+            }
+        }
+        let select = |service: &String| ProfileSelectionCriteria {
+            selector: selection.selector.clone().with_equal(label_name::SERVICE_NAME, service),
+            ..selection.clone()
+        };
+        Ok(services.iter().map(select).collect())
+    }
+
+    /// Adds the functions in which one service waited. If the service does not record waiting time, it adds advice on how to enable that.
+    async fn add_waits(
+        &self,
+        caller: &Caller,
+        place: &ProfileSelectionCriteria,
+        report: &mut TraceReport,
+    ) -> Result<(), StatusError> {
+        let (mut sources, missing) = self.list_sources(caller, place).await?;
+        report.missing.extend(missing.into_iter().filter(|kind| kind.topic == ProfileCategory::Waiting));
+        let has_wall = sources.iter().any(|source| source.kind.name == "wall");
+        sources.retain(|source| {
+            ProfileCategory::from_profile_types(&source.kind) == ProfileCategory::Waiting
+                || has_wall && source.kind.name == "cpu"
+        });
+        let mut measured = Vec::new();
+        for source in &sources {
+            measured.push(source.measure_without_idle_threads(None).await?);
+        }
+        report.waits.extend(find_waits(&Vec::from_iter(sources.iter().zip(&measured))));
+        Ok(())
+    }
+}
+
+fn select_service(selection: &ProfileSelectionCriteria, service: &str) -> ProfileSelectionCriteria {
+    let whole = widen_to_service(selection);
+    ProfileSelectionCriteria { selector: whole.selector.with_equal(label_name::SERVICE_NAME, service), ..whole }
+}

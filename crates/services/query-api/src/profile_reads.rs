@@ -1,0 +1,86 @@
+//! Runs the queries of the background task that looks for findings, such as regressions and leaks. These queries have a lower priority than
+//! those of clients.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
+use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::process::SampleLabelNamesByService;
+use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+
+use crate::QueryApi;
+use crate::coverage::CoverageInput;
+use crate::service::{Caller, PossiblyIncompleteAnswer, ResultPayload};
+
+/// The interval at which a waiting background query checks whether the querier is idle.
+const YIELD_PAUSE: Duration = Duration::from_millis(50);
+/// A background query waits for the querier to become idle, but for at most this many pauses. Otherwise a busy querier would never check
+/// new releases of services for regressions.
+const YIELD_PAUSES_MAX: u32 = 10;
+
+impl ResultPayload for PartialResult {
+    fn from_result(result: PartialResult) -> Option<Self> {
+        Some(result)
+    }
+}
+
+#[async_trait]
+impl ProfileQueryRunner for QueryApi {
+    async fn read(
+        &self,
+        tenant: &TenantId,
+        mut query: PartialQuery,
+        urgency: QueryPriority,
+    ) -> Result<PartialResult, StatusError> {
+        let caller = Caller::new(std::slice::from_ref(tenant), true);
+        self.exclude_sums(&caller, query.selection_mut()).await?;
+        Box::pin(self.run_complete(&caller, urgency, self.execute(&caller, query))).await
+    }
+
+    async fn read_pushes(
+        &self,
+        tenant: &TenantId,
+        mut selection: ProfileSelectionCriteria,
+        cell_ms: i64,
+        urgency: QueryPriority,
+    ) -> Result<(ProfilingActivity, SampleLabelNamesByService), StatusError> {
+        let caller = Caller::new(std::slice::from_ref(tenant), true);
+        self.exclude_sums(&caller, &mut selection).await?;
+        let input = CoverageInput::per_process(selection, None);
+        let mut sample_labels = SampleLabelNamesByService::default();
+        let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
+        let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;
+        Ok((parts.pop().unwrap_or_else(|| ProfilingActivity::new(cell_ms)), sample_labels))
+    }
+}
+
+impl QueryApi {
+    /// Makes a selection skip old data that is stored as one sum per hour. The search for regressions and leaks needs values per process
+    /// and per minute, which these sums do not have.
+    async fn exclude_sums(&self, caller: &Caller, selection: &mut ProfileSelectionCriteria) -> Result<(), StatusError> {
+        Box::pin(self.hourly_sums(caller, selection.range.start().0)).await?.exclude(selection);
+        Ok(())
+    }
+
+    /// Runs a query, and fails if its answer is incomplete. Missing data would otherwise look like a change in the profiled code.
+    async fn run_complete<T: Send>(
+        &self,
+        caller: &Caller,
+        urgency: QueryPriority,
+        call: impl Future<Output = Result<T, StatusError>> + Send,
+    ) -> Result<T, StatusError> {
+        for _ in 0..YIELD_PAUSES_MAX {
+            if urgency == QueryPriority::Interactive || self.executor().is_idle() {
+                break;
+            }
+            self.sleep(YIELD_PAUSE).await;
+        }
+        let PossiblyIncompleteAnswer { value, excluded } = self.run(caller, "Findings", call).await?;
+        match excluded.first() {
+            None => Ok(value),
+            Some(what) => Err(StatusError::new(ErrorCode::DataLoss, format!("some data could not be read: {what}"))),
+        }
+    }
+}

@@ -1,0 +1,347 @@
+//! Serves `querier.v1.QuerierService` on the public port. This module only converts requests to inputs and answers to responses.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use flamelake_api::FastEncodingStacktracesResponse;
+use flamelake_api::querier::v1;
+use flamelake_api::roles::StacktraceMerger;
+use flamelake_api::types::v1 as types;
+use flamelake_model::query::{GoPgoOptions, TimeSpan};
+use flamelake_model::{StatusError, TenantId};
+use flamelake_rpc::{MethodIdempotence, RequestContext, ResponseWithHeaders, RpcRouter};
+use http::{HeaderName, HeaderValue};
+
+use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
+use crate::render::ProfileConsumer;
+use crate::service::{Caller, PossiblyIncompleteAnswer};
+use crate::{QueryApi, about, range_cut};
+
+/// The response header that lists the data that an answer had to exclude.
+pub(crate) const PARTIAL_HEADER: HeaderName = HeaderName::from_static("x-flamelake-partial");
+/// The maximum length of the value of [`PARTIAL_HEADER`].
+const PARTIAL_HEADER_BYTES_MAX: usize = 2048;
+
+/// Wraps an RPC handler so that it waits in the query queue and runs within the timeout. Response headers report excluded data and a
+/// shortened range.
+macro_rules! in_turn {
+    ($api:expr, $name:literal, $handler:expr) => {{
+        let api = $api.clone();
+        move |context: RequestContext, request| {
+            let api = api.clone();
+            async move {
+                let caller = caller(&context);
+                let call = Box::pin(api.run(&caller, $name, $handler(&api, &caller, request)));
+                reply(call).await
+            }
+        }
+    }};
+}
+
+/// Registers one method of the query service with the router.
+macro_rules! method {
+    ($router:expr, $api:expr, $name:literal, $handler:expr) => {{
+        let path = concat!("/querier.v1.QuerierService/", $name);
+        $router.with_unary_method_returning_headers(path, MethodIdempotence::Yes, in_turn!($api, $name, $handler))
+    }};
+}
+
+impl QueryApi {
+    /// Returns the methods of the public query service.
+    ///
+    /// `async_query_handler` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_recording_rules` is true
+    /// if the server also offers recording rules.
+    pub fn rpc_routes(
+        &self,
+        async_query_handler: Option<Arc<dyn StacktraceMerger>>,
+        has_recording_rules: bool,
+    ) -> RpcRouter {
+        let router = about::rpc(has_recording_rules);
+        let router = method!(router, self, "ProfileTypes", profile_types);
+        let router = method!(router, self, "LabelNames", label_names);
+        let router = method!(router, self, "LabelValues", label_values);
+        let router = method!(router, self, "Series", series_labels);
+        let router = stacktraces(router, self.clone(), async_query_handler.unwrap_or_else(|| Arc::new(self.clone())));
+        let router = method!(router, self, "SelectMergeSpanProfile", merge_span_profile);
+        let export = in_turn!(self, "SelectMergeProfile", merge_profile);
+        let router = router.with_pre_encoded_method(
+            "/querier.v1.QuerierService/SelectMergeProfile",
+            flamelake_api::profile_to_json,
+            export,
+        );
+        let router = method!(router, self, "SelectSeries", select_series);
+        let router = method!(router, self, "SelectHeatmap", select_heatmap);
+        let router = method!(router, self, "GetProfileStats", profile_stats);
+        let router = method!(router, self, "AnalyzeQuery", analyze_query);
+        method!(router, self, "Diff", diff)
+    }
+}
+
+/// Registers `SelectMergeStacktraces`, which asynchronous queries may answer instead of this API.
+fn stacktraces(router: RpcRouter, api: QueryApi, answers: Arc<dyn StacktraceMerger>) -> RpcRouter {
+    router.with_unary_method_returning_headers(
+        "/querier.v1.QuerierService/SelectMergeStacktraces",
+        MethodIdempotence::Yes,
+        move |context, request: v1::SelectMergeStacktracesRequest| {
+            let api = api.clone();
+            let answers = Arc::clone(&answers);
+            reply(async move {
+                // If the look-back limit shortens the range, a response header must say so. An asynchronous query validates its range in
+                // another task, which cannot set that header, so check the range here.
+                api.range_cut(&caller(&context), (request.start, request.end), &request.label_selector, &[]);
+                Ok(answers
+                    .merge_stacktraces(context.tenants.as_slice(), request)
+                    .await?
+                    .map(FastEncodingStacktracesResponse))
+            })
+        },
+    )
+}
+
+#[async_trait]
+impl StacktraceMerger for QueryApi {
+    async fn merge_stacktraces(
+        &self,
+        tenants: &[TenantId],
+        request: v1::SelectMergeStacktracesRequest,
+    ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
+        if request.r#async.as_ref().is_some_and(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32) {
+            return Err(StatusError::unimplemented(
+                "asynchronous queries are disabled: send the request without the field async, or set query-frontend.async-queries-enabled",
+            ));
+        }
+        // Support for UTF-8 label names does not matter here, because the response contains no label names.
+        let caller = Caller::new(tenants, false);
+        let call = merge_stacktraces(self, &caller, request);
+        Box::pin(self.run(&caller, "SelectMergeStacktraces", call)).await
+    }
+}
+
+fn caller(context: &RequestContext) -> Caller {
+    Caller::new(context.tenants.as_slice(), context.utf8_label_names)
+}
+
+async fn reply<T>(
+    call: impl Future<Output = Result<PossiblyIncompleteAnswer<T>, StatusError>>,
+) -> Result<ResponseWithHeaders<T>, StatusError> {
+    let (answer, mut headers) = range_cut::with_header(call).await;
+    let answer = answer?;
+    if let Some(value) = partial_header(&answer.excluded) {
+        headers.insert(PARTIAL_HEADER, value);
+    }
+    Ok(ResponseWithHeaders { message: answer.value, headers })
+}
+
+pub(crate) fn partial_header(excluded: &[String]) -> Option<HeaderValue> {
+    if excluded.is_empty() {
+        return None;
+    }
+    let text = excluded.join("; ");
+    // A header value must be printable ASCII, and the notes can quote arbitrary text.
+    let plain = text.chars().map(|char| if char == ' ' || char.is_ascii_graphic() { char } else { '?' });
+    HeaderValue::try_from(plain.take(PARTIAL_HEADER_BYTES_MAX).collect::<String>()).ok()
+}
+
+async fn profile_types(
+    api: &QueryApi,
+    caller: &Caller,
+    request: v1::ProfileTypesRequest,
+) -> Result<v1::ProfileTypesResponse, StatusError> {
+    let found = api.profile_types(caller, request.start, request.end).await?;
+    Ok(v1::ProfileTypesResponse { profile_types: found.iter().map(Into::into).collect() })
+}
+
+async fn label_names(
+    api: &QueryApi,
+    caller: &Caller,
+    request: types::LabelNamesRequest,
+) -> Result<types::LabelNamesResponse, StatusError> {
+    Ok(types::LabelNamesResponse { names: api.label_names(caller, request).await? })
+}
+
+async fn label_values(
+    api: &QueryApi,
+    caller: &Caller,
+    request: types::LabelValuesRequest,
+) -> Result<types::LabelValuesResponse, StatusError> {
+    Ok(types::LabelValuesResponse { names: api.label_values(caller, request).await? })
+}
+
+async fn series_labels(
+    api: &QueryApi,
+    caller: &Caller,
+    request: v1::SeriesRequest,
+) -> Result<v1::SeriesResponse, StatusError> {
+    let labels_set = api.series_labels(caller, request).await?;
+    Ok(v1::SeriesResponse { labels_set })
+}
+
+async fn merge_stacktraces(
+    api: &QueryApi,
+    caller: &Caller,
+    request: v1::SelectMergeStacktracesRequest,
+) -> Result<v1::SelectMergeStacktracesResponse, StatusError> {
+    use v1::ProfileFormat;
+    let format = ProfileFormat::try_from(request.format).unwrap_or(ProfileFormat::Flamegraph);
+    let input = stacktraces_input(request)?;
+    let mut response = v1::SelectMergeStacktracesResponse::default();
+    match format {
+        ProfileFormat::Unspecified | ProfileFormat::Flamegraph => {
+            response.flamegraph = Some(api.flamegraph(caller, &input).await?)
+        }
+        ProfileFormat::Tree => response.tree = api.tree_bytes(caller, &input).await?.into(),
+        ProfileFormat::Dot => response.dot = api.dot(caller, &input).await?,
+        ProfileFormat::Pprof => {
+            response.pprof = Some(v1::PprofProfile { profile: Some(api.pprof(caller, &input).await?) })
+        }
+    }
+    Ok(response)
+}
+
+async fn merge_span_profile(
+    api: &QueryApi,
+    caller: &Caller,
+    request: v1::SelectMergeSpanProfileRequest,
+) -> Result<v1::SelectMergeSpanProfileResponse, StatusError> {
+    let wants_tree = request.format == v1::ProfileFormat::Tree as i32;
+    let input = StacktracesInput {
+        profile_type: request.profile_type_id,
+        label_selector: request.label_selector,
+        start: request.start,
+        end: request.end,
+        max_nodes: request.max_nodes.unwrap_or_default(),
+        filter: SampleFilterInput { span_ids: request.span_selector, ..SampleFilterInput::default() },
+    };
+    let empty = v1::SelectMergeSpanProfileResponse::default;
+    if wants_tree {
+        let tree = api.tree_bytes(caller, &input).await?;
+        return Ok(v1::SelectMergeSpanProfileResponse { tree: tree.into(), ..empty() });
+    }
+    let graph = api.flamegraph(caller, &input).await?;
+    Ok(v1::SelectMergeSpanProfileResponse { flamegraph: Some(graph), ..empty() })
+}
+
+async fn merge_profile(
+    api: &QueryApi,
+    caller: &Caller,
+    request: v1::SelectMergeProfileRequest,
+) -> Result<Vec<u8>, StatusError> {
+    let filter = SampleFilterInput {
+        profile_ids: request.profile_id_selector,
+        trace_ids: request.trace_id_selector,
+        ..stack_trace_selector(request.stack_trace_selector)?
+    };
+    let input = StacktracesInput {
+        profile_type: request.profile_type_id,
+        label_selector: request.label_selector,
+        start: request.start,
+        end: request.end,
+        max_nodes: request.max_nodes.unwrap_or_default(),
+        filter,
+    };
+    api.encoded_pprof(caller, &input, ProfileConsumer::Program).await
+}
+
+async fn select_series(
+    api: &QueryApi,
+    caller: &Caller,
+    request: v1::SelectSeriesRequest,
+) -> Result<v1::SelectSeriesResponse, StatusError> {
+    let input = SeriesInput {
+        profile_type: request.profile_type_id,
+        label_selector: request.label_selector,
+        start: request.start,
+        end: request.end,
+        group_by: request.group_by,
+        step: request.step,
+        average: request.aggregation == Some(types::TimeSeriesAggregationType::Average as i32),
+        filter: stack_trace_selector(request.stack_trace_selector)?,
+        limit: request.limit.unwrap_or_default(),
+        exemplar_type: request.exemplar_type,
+    };
+    Ok(v1::SelectSeriesResponse { series: api.series(caller, &input).await? })
+}
+
+async fn select_heatmap(
+    api: &QueryApi,
+    caller: &Caller,
+    request: v1::SelectHeatmapRequest,
+) -> Result<v1::SelectHeatmapResponse, StatusError> {
+    let input = HeatmapInput {
+        profile_type: request.profile_type_id,
+        label_selector: request.label_selector,
+        start: request.start,
+        end: request.end,
+        step: request.step,
+        group_by: request.group_by,
+        query_type: request.query_type,
+        exemplar_type: request.exemplar_type,
+        limit: request.limit.unwrap_or_default(),
+    };
+    Ok(v1::SelectHeatmapResponse { series: api.heatmap(caller, &input).await? })
+}
+
+async fn profile_stats(
+    api: &QueryApi,
+    caller: &Caller,
+    _request: types::GetProfileStatsRequest,
+) -> Result<types::GetProfileStatsResponse, StatusError> {
+    let stats = |span: TimeSpan| types::GetProfileStatsResponse {
+        data_ingested: true,
+        oldest_profile_time: span.min.to_ms().0,
+        newest_profile_time: span.max.to_ms().0,
+    };
+    Ok(api.time_span(caller).await?.map(stats).unwrap_or_default())
+}
+
+/// Always returns an empty response. The method `AnalyzeQuery` compares storage tiers, and clients expect an empty response from a server
+/// that has only one.
+async fn analyze_query(
+    _api: &QueryApi,
+    _caller: &Caller,
+    _request: v1::AnalyzeQueryRequest,
+) -> Result<v1::AnalyzeQueryResponse, StatusError> {
+    Ok(Default::default())
+}
+
+async fn diff(api: &QueryApi, caller: &Caller, request: v1::DiffRequest) -> Result<v1::DiffResponse, StatusError> {
+    let left = stacktraces_input(request.left.unwrap_or_default())?;
+    let right = stacktraces_input(request.right.unwrap_or_default())?;
+    let graph = api.diff(caller, &left, &right).await?;
+    Ok(v1::DiffResponse { flamegraph: Some(graph) })
+}
+
+fn stacktraces_input(request: v1::SelectMergeStacktracesRequest) -> Result<StacktracesInput, StatusError> {
+    let filter = SampleFilterInput {
+        profile_ids: request.profile_id_selector,
+        span_ids: request.span_selector,
+        trace_ids: request.trace_id_selector,
+        ..stack_trace_selector(request.stack_trace_selector)?
+    };
+    Ok(StacktracesInput {
+        profile_type: request.profile_type_id,
+        label_selector: request.label_selector,
+        start: request.start,
+        end: request.end,
+        max_nodes: request.max_nodes.unwrap_or_default(),
+        filter,
+    })
+}
+
+fn stack_trace_selector(selector: Option<types::StackTraceSelector>) -> Result<SampleFilterInput, StatusError> {
+    let selector = selector.unwrap_or_default();
+    // A newer client may send a filter that this server does not know. Ignoring it would give a wrong answer.
+    if let Some(field) = selector.unknown_field {
+        return Err(StatusError::unimplemented(format!(
+            "stack_trace_selector has the field {field:.100}, which this server does not support and so cannot filter by: remove the field, or upgrade the server"
+        )));
+    }
+    let call_site = selector.call_site.into_iter().map(|location| location.name).collect();
+    let go_pgo = selector
+        .go_pgo
+        .map(|pgo| GoPgoOptions { keep_locations: pgo.keep_locations, aggregate_callees: pgo.aggregate_callees });
+    Ok(SampleFilterInput { call_site, go_pgo, ..SampleFilterInput::default() })
+}
+
+#[cfg(test)]
+mod tests;

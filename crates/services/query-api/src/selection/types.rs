@@ -1,0 +1,294 @@
+//! Resolves a name such as `cpu` to the stored profile types of a selection, and lists the kinds of measurement that a selection has.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use flamelake_analysis::kind::{
+    EquivalentProfileTypes, allocation_fallback_warning, are_equivalent_profile_types, are_related_profile_types,
+    conventional_profile_type_id, default_profile_type_if_absent, group_equivalent_profile_types,
+    is_preferred_over_duplicate, resolve_profile_types,
+};
+use flamelake_analysis::reading::{AggregationMethod, ProfileAggregator, QueryResultCaveat};
+use flamelake_analysis::report::{ProfileTypeListEntry, ProfileTypeListResponse};
+use flamelake_analysis::type_name::sample_unit_of;
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::{Labels, ProfileType, StatusError, is_gauge_profile_type, label_name};
+
+use crate::QueryApi;
+use crate::coverage::CoverageInput;
+use crate::service::Caller;
+
+/// A placeholder profile type ID with valid syntax. It lets a request be validated before a name such as `cpu` has been resolved to the
+/// stored profile types.
+pub(crate) const ANY_TYPE: &str = "::::";
+
+/// The result of resolving a profile type name: the selections that the request must read.
+#[derive(Debug)]
+pub(crate) struct StoredSelections {
+    /// One selection per stored profile type. Never empty.
+    pub(crate) selections: Vec<ProfileSelectionCriteria>,
+    /// Whether the requested name, such as `cpu`, matched a stored profile type. If not, `selections` has one entry, for the type that this
+    /// name most commonly stands for.
+    pub(crate) is_stored: bool,
+    /// Notes for the user, for example about related profile types that are not included.
+    pub(crate) notes: Vec<QueryResultCaveat>,
+}
+
+/// The profile types that occur in a selection.
+#[derive(Debug, Default)]
+struct StoredTypes {
+    /// The services that have each type.
+    services: BTreeMap<String, BTreeSet<String>>,
+    /// The types whose stacks were estimated from a call graph instead of being recorded.
+    estimated: BTreeSet<String>,
+}
+
+impl StoredTypes {
+    fn ids(&self) -> Vec<String> {
+        self.services.keys().cloned().collect()
+    }
+
+    fn services_of(&self, id: &str) -> impl Iterator<Item = &String> {
+        self.services.get(id).into_iter().flatten()
+    }
+
+    /// Returns a note for the user if the selection has other profile types that measure the same thing as those in `read`, or something
+    /// related. The note says that these types are not included.
+    fn left_out(&self, read: &[String]) -> Option<QueryResultCaveat> {
+        let covered: BTreeSet<&String> = read.iter().flat_map(|id| self.services_of(id)).collect();
+        let is_missed = |(id, services): &(&String, &BTreeSet<String>)| {
+            let has_others = || services.iter().any(|service| !covered.contains(service));
+            !read.contains(id)
+                && (are_equivalent_profile_types(&read[0], id)
+                    || are_related_profile_types(&read[0], id) && has_others())
+        };
+        let missed: Vec<&String> = self.services.iter().filter(is_missed).map(|(id, _)| id).collect();
+        let text = || {
+            format!(
+                "The selection also has related profile types, which are not included: {}.",
+                join_first_names(&missed)
+            )
+        };
+        (!missed.is_empty()).then(|| QueryResultCaveat::new("other_types", text()))
+    }
+}
+
+impl QueryApi {
+    /// Resolves a type ID, or a short name such as `cpu`, among the types that a selection has. The selection's own type is ignored.
+    pub(crate) async fn resolve_types(
+        &self,
+        caller: &Caller,
+        name: &str,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<StoredSelections, StatusError> {
+        let stored = self.stored_types(caller, selection).await?;
+        let typed = |profile_type| ProfileSelectionCriteria { profile_type: Some(profile_type), ..selection.clone() };
+        // A profile type ID has five parts separated by colons, and can have a sixth. Parsing and formatting it drops the sixth.
+        let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
+        // The list of stored types omits a type whose profiles are all empty, so check directly whether such profiles were pushed. For
+        // example, a process that has freed all its memory sends empty profiles of memory in use. Without this check, the query would
+        // return its allocations instead.
+        if let Some(id) = default_profile_type_if_absent(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
+            let selections = vec![typed(presumed_type(id)?)];
+            if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
+                return Ok(StoredSelections { selections, is_stored: true, notes: Vec::new() });
+            }
+        }
+        let ids = resolve_profile_types(&name, &stored.ids()).map_err(|error| ambiguous(&name, &error.candidates))?;
+        if ids.is_empty() {
+            let kinds = group_equivalent_profile_types(&stored.ids());
+            let text = || format!("No profile type matches {name:?}. The selection has {}.", choices(&kinds));
+            let notes =
+                (!kinds.is_empty()).then(|| QueryResultCaveat::new("other_types", text())).into_iter().collect();
+            return Ok(StoredSelections { selections: vec![typed(presumed_type(&name)?)], is_stored: false, notes });
+        }
+        let mut selections = Vec::new();
+        let mut notes = Vec::from_iter(stored.left_out(&ids));
+        notes.extend(allocation_fallback_warning(&name, &ids).map(|text| QueryResultCaveat::new("other_types", text)));
+        notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_estimated_stacks));
+        for id in &ids {
+            let whole = typed(presumed_type(id)?);
+            let mut repeated = BTreeSet::new();
+            for preferred in ids.iter().filter(|preferred| is_preferred_over_duplicate(preferred, id)) {
+                let has_both = |service: &&String| stored.services[preferred].contains(*service);
+                let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
+                let both = [&typed(presumed_type(preferred)?), &whole];
+                repeated.extend(Box::pin(self.measured_twice(caller, both, &services)).await?);
+            }
+            if repeated.is_empty() {
+                selections.push(whole);
+                continue;
+            }
+            let repeated = Vec::from_iter(repeated);
+            let text = format!(
+                "{id} is left out for {}: the same processes store this measurement under another type too.",
+                join_first_names(&repeated)
+            );
+            notes.push(QueryResultCaveat::new("other_types", text));
+            if stored.services_of(id).any(|service| !repeated.contains(service)) {
+                selections.push(restrict_to_services(&whole, MatchOp::MatchesNot, &repeated)?);
+            }
+        }
+        Ok(StoredSelections { selections, is_stored: true, notes })
+    }
+
+    /// Lists the kinds of measurement of the series that match a selector.
+    pub(crate) async fn list_selected_kinds(
+        &self,
+        caller: &Caller,
+        selector: &str,
+        start: i64,
+        end: i64,
+    ) -> Result<ProfileTypeListResponse, StatusError> {
+        let selection =
+            self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await?;
+        let (stored, declared) = match &selection {
+            Some(selection) => {
+                (self.stored_types(caller, selection).await?, self.declared_states(caller, selection).await?)
+            }
+            None => Default::default(),
+        };
+        let row = |EquivalentProfileTypes { name, types }: EquivalentProfileTypes| {
+            let are_states = types.iter().any(|id| is_gauge_profile_type(id) || declared.contains(id));
+            let measure = if are_states { AggregationMethod::Average } else { AggregationMethod::Rate };
+            ProfileTypeListEntry { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
+        };
+        let kinds = group_equivalent_profile_types(&stored.ids()).into_iter().map(row).collect();
+        let notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &caller.list_excluded());
+        Ok(ProfileTypeListResponse { kinds, notes })
+    }
+
+    /// Lists the custom profile types that their clients have declared to be gauges, like memory in use. Label queries do not return that
+    /// declaration, so this function reads the pushes of each type that may have it.
+    async fn declared_states(
+        &self,
+        caller: &Caller,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<Vec<String>, StatusError> {
+        let declares =
+            Selector::from_matchers(vec![Matcher::new(label_name::GAUGE_SAMPLE_TYPES_LABEL, MatchOp::NotEqual, "")?]);
+        let selection =
+            ProfileSelectionCriteria { selector: selection.selector.clone().and(declares), ..selection.clone() };
+        let candidates = self.stored_types(caller, &selection).await?;
+        let mut states = Vec::new();
+        for id in candidates.ids().into_iter().filter(|id| !is_gauge_profile_type(id)) {
+            let typed = ProfileSelectionCriteria { profile_type: Some(presumed_type(&id)?), ..selection.clone() };
+            if self.read_coverage_of(caller, typed).await?.total().measure == AggregationMethod::Average {
+                states.push(id);
+            }
+        }
+        Ok(states)
+    }
+
+    async fn read_coverage_of(
+        &self,
+        caller: &Caller,
+        selection: ProfileSelectionCriteria,
+    ) -> Result<ProfileAggregator, StatusError> {
+        Box::pin(self.read_coverage(caller, &CoverageInput::per_process(selection, None))).await
+    }
+
+    async fn stored_types(
+        &self,
+        caller: &Caller,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<StoredTypes, StatusError> {
+        let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
+        // The label `HAS_ESTIMATED_STACKS_LABEL` marks series whose stacks were estimated rather than recorded. The catalog does not store it, so
+        // asking for it forces the query to read series. Omit it if there is no selector, because the catalog alone can then answer the
+        // query.
+        label_names.extend((!selection.selector.is_empty()).then(|| label_name::HAS_ESTIMATED_STACKS_LABEL.to_owned()));
+        let selection = ProfileSelectionCriteria { profile_type: None, ..selection.clone() };
+        let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
+        let mut stored = StoredTypes::default();
+        for (id, labels) in sets.iter().filter_map(|labels| Some((labels.get(label_name::PROFILE_TYPE)?, labels))) {
+            let service = labels.value_or_empty(label_name::SERVICE_NAME);
+            stored.services.entry(id.to_owned()).or_default().insert(service.to_owned());
+            stored.estimated.extend(labels.get(label_name::HAS_ESTIMATED_STACKS_LABEL).map(|_| id.to_owned()));
+        }
+        Ok(stored)
+    }
+
+    /// Returns the services in which one process pushes both profile types during the same time. A process that switched from one type to
+    /// the other does not count.
+    async fn measured_twice(
+        &self,
+        caller: &Caller,
+        both: [&ProfileSelectionCriteria; 2],
+        services: &[&String],
+    ) -> Result<BTreeSet<String>, StatusError> {
+        let mut twice = BTreeSet::new();
+        let mut push_times = HashMap::new();
+        if services.is_empty() {
+            return Ok(twice);
+        }
+        for (side, selection) in both.into_iter().enumerate() {
+            let weighted =
+                self.read_coverage_of(caller, restrict_to_services(selection, MatchOp::Matches, services)?).await?;
+            for process in weighted.profiled_processes() {
+                let (Some(first), Some(last)) = (process.periods.first(), process.periods.last()) else { continue };
+                let first_ms = first.first_ms;
+                let last_ms = last.last_ms;
+                if side == 0 {
+                    push_times.insert(process.labels.clone(), (first_ms, last_ms));
+                } else if push_times.get(&process.labels).is_some_and(|times| times.0 <= last_ms && first_ms <= times.1)
+                {
+                    twice.insert(process.labels.value_or_empty(label_name::SERVICE_NAME).to_owned());
+                }
+            }
+        }
+        Ok(twice)
+    }
+}
+
+/// Parses a full profile type ID. For a short name such as `cpu`, it returns the type that this name most commonly stands for.
+pub(crate) fn presumed_type(name: &str) -> Result<ProfileType, StatusError> {
+    let parsed = ProfileType::parse(name).or_else(|_| ProfileType::parse(conventional_profile_type_id(name)));
+    parsed.map_err(|error| StatusError::from_error_with_code(&error))
+}
+
+/// Builds the notes that warn the user about missing data. `cut` is the notice that the query's range was [shortened](QueryApi::range_cut),
+/// and `excluded` lists the data that could not be read.
+pub(crate) fn missing_data_notes(cut: Option<String>, excluded: &[String]) -> Vec<QueryResultCaveat> {
+    let cut = cut.map(|cut| QueryResultCaveat::new("range_cut", cut));
+    let text = || format!("Some data could not be read, so the numbers can be wrong: {}.", join_first_names(excluded));
+    cut.into_iter().chain((!excluded.is_empty()).then(|| QueryResultCaveat::new("data_left_out", text()))).collect()
+}
+
+fn ambiguous(name: &str, kinds: &[EquivalentProfileTypes]) -> StatusError {
+    StatusError::invalid_argument(match name {
+        "" => format!("the selection has no CPU profiles: choose one of {}", choices(kinds)),
+        _ => format!("{name:?} matches several profile types: choose one of {}", choices(kinds)),
+    })
+}
+
+/// Formats kinds of measurement for a message. Each is written as its name, followed by its profile types in parentheses.
+fn choices(kinds: &[EquivalentProfileTypes]) -> String {
+    join_first_names(&kinds.iter().map(|kind| format!("{} ({})", kind.name, kind.types.join(", "))).collect::<Vec<_>>())
+}
+
+/// Joins the first few names, and says how many more there are.
+pub(crate) fn join_first_names(names: &[impl AsRef<str>]) -> String {
+    const LISTED_MAX: usize = 12;
+    let listed = names.iter().take(LISTED_MAX).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
+    match names.len().saturating_sub(LISTED_MAX) {
+        0 => listed,
+        more => format!("{listed} and {more} more"),
+    }
+}
+
+/// Restricts a selection to the named services if `op` is `Matches`, or to all other services if it is `MatchesNot`.
+pub(super) fn restrict_to_services(
+    selection: &ProfileSelectionCriteria,
+    op: MatchOp,
+    services: &[impl AsRef<str>],
+) -> Result<ProfileSelectionCriteria, StatusError> {
+    let escape = |name: &str| -> String {
+        name.chars()
+            .flat_map(|char| r"\.+*?()|[]{}^$".contains(char).then_some('\\').into_iter().chain([char]))
+            .collect()
+    };
+    let pattern = services.iter().map(|name| escape(name.as_ref())).collect::<Vec<_>>().join("|");
+    let matcher = Selector::from_matchers(vec![Matcher::new(label_name::SERVICE_NAME, op, &pattern)?]);
+    Ok(ProfileSelectionCriteria { selector: selection.selector.clone().and(matcher), ..selection.clone() })
+}

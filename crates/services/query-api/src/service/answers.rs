@@ -1,0 +1,277 @@
+//! One method per kind of query. Each validates the request, calls `execute` to get the merged result, and then truncates and renders.
+//!
+//! If the range is older than the look-back limit, validation returns `None`, and the answer is empty without reading any data.
+
+use std::collections::BTreeSet;
+
+use flamelake_api::querier::v1;
+use flamelake_api::types::v1 as types;
+use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::flamegraph::FlameGraph;
+use flamelake_model::function_index::FunctionSearchResult;
+use flamelake_model::function_series::FunctionSeriesResult;
+use flamelake_model::function_sums::SelfAndTotalByFunction;
+use flamelake_model::heatmap::HeatmapDotGroup;
+use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, ProfileSelectionCriteria, TimeSpan};
+use flamelake_model::selector::Selector;
+use flamelake_model::top_k::{CallTreeSet, HeaviestCallTreeNodes, HeaviestFlameGraphNodes};
+use flamelake_model::tree::{Tree, TreeView};
+use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
+
+use super::top_k::WeightedSelections;
+use super::{Caller, QueryApi};
+use crate::blocking::run_blocking;
+use crate::budget::{ChargedTree, in_budget};
+use crate::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
+use crate::{heatmap, labels, render, series};
+
+/// The payload of one variant of [`PartialResult`].
+pub(crate) trait ResultPayload: Sized {
+    /// Extracts the payload. Returns `None` if the result is another variant.
+    fn from_result(result: PartialResult) -> Option<Self>;
+}
+
+macro_rules! result_payloads {
+    ($($kind:ident($merged:ty),)*) => {$(
+        impl ResultPayload for $merged {
+            fn from_result(result: PartialResult) -> Option<Self> {
+                match result {
+                    PartialResult::$kind(merged) => Some(merged),
+                    _ => None,
+                }
+            }
+        }
+    )*};
+}
+
+result_payloads! {
+    Strings(BTreeSet<String>),
+    LabelSets(BTreeSet<Labels>),
+    Tree(Tree),
+    Pprof(Vec<u8>),
+    TimeSeries(Vec<PartialTimeSeries>),
+    Heatmap(Vec<HeatmapDotGroup>),
+    TimeSpan(Option<TimeSpan>),
+    FunctionSeries(FunctionSeriesResult),
+    Functions(FunctionSearchResult),
+    Coverage(ProfilingActivity),
+}
+
+impl ResultPayload for CallTreeSet {
+    fn from_result(result: PartialResult) -> Option<Self> {
+        result.into_tree_set()
+    }
+}
+
+impl ResultPayload for SelfAndTotalByFunction {
+    fn from_result(result: PartialResult) -> Option<Self> {
+        result.into_function_sums()
+    }
+}
+
+impl QueryApi {
+    /// Lists the profile types in the range.
+    pub(crate) async fn profile_types(
+        &self,
+        caller: &Caller,
+        start: i64,
+        end: i64,
+    ) -> Result<Vec<ProfileType>, StatusError> {
+        let selection = self.check(caller, start, |checker| checker.profile_types(start, end)).await?;
+        let Some(selection) = selection else { return Ok(Default::default()) };
+        let name = label_name::PROFILE_TYPE.to_owned();
+        let ids = self.execute(caller, PartialQuery::LabelValues { selection, name }).await?;
+        Ok(labels::profile_types(&ids))
+    }
+
+    /// Lists the label names of the matching series.
+    pub(crate) async fn label_names(
+        &self,
+        caller: &Caller,
+        request: types::LabelNamesRequest,
+    ) -> Result<Vec<String>, StatusError> {
+        let types::LabelNamesRequest { start, end, ref matchers, .. } = request;
+        let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
+        let Some(selection) = selection else { return Ok(Default::default()) };
+        let names = self.execute(caller, PartialQuery::LabelNames(selection)).await?;
+        Ok(labels::names_for_client(names, caller.utf8_label_names))
+    }
+
+    /// Lists the values of one label in the matching series.
+    pub(crate) async fn label_values(
+        &self,
+        caller: &Caller,
+        request: types::LabelValuesRequest,
+    ) -> Result<Vec<String>, StatusError> {
+        let types::LabelValuesRequest { start, end, ref matchers, name, .. } = request;
+        let named = || match name.is_empty() {
+            true => Err(StatusError::invalid_argument(
+                "name is required: set the request field `name` to a label name, such as service_name",
+            )),
+            false => Ok(()),
+        };
+        let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, named)).await?;
+        let Some(selection) = selection else { return Ok(Default::default()) };
+        let values: BTreeSet<String> = self.execute(caller, PartialQuery::LabelValues { selection, name }).await?;
+        run_blocking(|| values.into_iter().collect()).await
+    }
+
+    /// Lists the label sets of the matching series.
+    pub(crate) async fn series_labels(
+        &self,
+        caller: &Caller,
+        request: v1::SeriesRequest,
+    ) -> Result<Vec<types::Labels>, StatusError> {
+        let v1::SeriesRequest { start, end, ref matchers, label_names, .. } = request;
+        let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
+        let Some(selection) = selection else { return Ok(Default::default()) };
+        // If the client asks for specific label names, assume that it supports them, even if they contain UTF-8 characters.
+        let utf8 = caller.utf8_label_names || !label_names.is_empty();
+        let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
+        run_blocking(move || labels::sets_for_client(sets, utf8).iter().map(Into::into).collect()).await
+    }
+
+    /// Returns a flame graph. The tree is truncated only once, after all parts are merged.
+    pub(crate) async fn flamegraph(
+        &self,
+        caller: &Caller,
+        input: &StacktracesInput,
+    ) -> Result<v1::FlameGraph, StatusError> {
+        Ok(self.draw(caller, input, HeaviestCallTreeNodes::flame_graph, FlameGraph::new).await?.into())
+    }
+
+    /// Like [`Self::flamegraph`], but returns the tree in its binary encoding.
+    pub(crate) async fn tree_bytes(&self, caller: &Caller, input: &StacktracesInput) -> Result<Vec<u8>, StatusError> {
+        self.draw(caller, input, |top_k| top_k.view().to_bytes(), |view| view.to_bytes()).await
+    }
+
+    /// Renders the nodes of the call tree with the largest values, up to the request's node limit. Nodes that tie with the smallest kept
+    /// node are kept too.
+    ///
+    /// It first tries to fetch only those nodes, and renders them with `of_top_k`. If that is not possible, it fetches the whole tree and
+    /// renders it with `of_whole`.
+    async fn draw<T: Send + 'static>(
+        &self,
+        caller: &Caller,
+        input: &StacktracesInput,
+        of_top_k: fn(&HeaviestFlameGraphNodes) -> T,
+        of_whole: fn(&TreeView<'_>) -> T,
+    ) -> Result<T, StatusError> {
+        let checked = self.check(caller, input.start, |checker| checker.tree(input)).await?;
+        let max_nodes = max_nodes(checked.as_ref());
+        in_budget(|| async {
+            if let Some(drawn) = self.top_k(caller, [side(&checked)], max_nodes, move |top_k| of_top_k(&top_k)).await? {
+                return Ok(drawn);
+            }
+            let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
+            run_blocking(move || of_whole(&tree.truncated_view(max_nodes))).await
+        })
+        .await
+    }
+
+    /// Returns a diff flame graph of the profiles selected by `left` and `right`. The node limit applies to the combined graph, not to each
+    /// call tree separately.
+    pub(crate) async fn diff(
+        &self,
+        caller: &Caller,
+        left: &StacktracesInput,
+        right: &StacktracesInput,
+    ) -> Result<v1::FlameGraphDiff, StatusError> {
+        let check = |checker: &Checker<'_>| {
+            Checker::diff_types(left, right)?;
+            let mut left = left.clone();
+            let mut right = right.clone();
+            if (&left.profile_type, &left.label_selector) == (&right.profile_type, &right.label_selector) {
+                checker.sums.separate([(&mut left.start, &mut left.end), (&mut right.start, &mut right.end)])?;
+            }
+            Ok((checker.diff_nodes(&left, &right)?.0, checker.tree(&left)?, checker.tree(&right)?))
+        };
+        let (max_nodes, left, right) = self.check(caller, left.start.min(right.start), check).await?;
+        in_budget(|| async {
+            if let Some(drawn) =
+                self.top_k(caller, [side(&left), side(&right)], max_nodes, |top_k| top_k.to_flame_graph_diff()).await?
+            {
+                return Ok(drawn?.into());
+            }
+            let whole = |checked: &Option<CheckedTree>| self.tree(caller, checked.clone(), max_nodes, 2);
+            let (left, right) = futures::try_join!(whole(&left), whole(&right))?;
+            run_blocking(move || render::diff(&left, &right, max_nodes)).await?
+        })
+        .await
+    }
+
+    /// Fetches the complete call tree, and reserves query memory for it with [`ChargedTree::new`]. The tree is empty if `checked` is
+    /// `None`.
+    async fn tree(
+        &self,
+        caller: &Caller,
+        checked: Option<CheckedTree>,
+        max_nodes: Option<usize>,
+        copies: usize,
+    ) -> Result<ChargedTree, StatusError> {
+        let tree = match checked {
+            Some(CheckedTree { selection, filter, .. }) => {
+                self.execute(caller, PartialQuery::Tree { selection, filter }).await?
+            }
+            None => Tree::default(),
+        };
+        ChargedTree::new(tree, max_nodes, copies).await
+    }
+
+    /// Returns the totals of profiles over time, in the form of the public API.
+    pub(crate) async fn series(&self, caller: &Caller, input: &SeriesInput) -> Result<Vec<types::Series>, StatusError> {
+        let checked = self.check(caller, input.start, |checker| checker.series(input)).await?;
+        let Some(checked) = checked else { return Ok(Default::default()) };
+        let merged = self.execute(caller, PartialQuery::TimeSeries(checked.query.clone())).await?;
+        run_blocking(move || series::render(merged, &checked)).await
+    }
+
+    /// Like [`Self::series`], but returns the exact integer sums of all groups.
+    pub(crate) async fn series_sums(
+        &self,
+        caller: &Caller,
+        input: &SeriesInput,
+    ) -> Result<Vec<PartialTimeSeries>, StatusError> {
+        let checked = self.check(caller, input.start, |checker| checker.series(input)).await?;
+        let Some(checked) = checked else { return Ok(Default::default()) };
+        self.execute(caller, PartialQuery::TimeSeries(checked.query)).await
+    }
+
+    /// Counts profiles or spans by time and value.
+    pub(crate) async fn heatmap(
+        &self,
+        caller: &Caller,
+        input: &HeatmapInput,
+    ) -> Result<Vec<types::HeatmapSeries>, StatusError> {
+        let checked = self.check(caller, input.start, |checker| checker.heatmap(input)).await?;
+        let Some(checked) = checked else { return Ok(Default::default()) };
+        let groups: Vec<HeatmapDotGroup> = self.execute(caller, PartialQuery::Heatmap(checked.query.clone())).await?;
+        run_blocking(move || heatmap::render(&groups, &checked)).await?
+    }
+
+    /// Returns the times of the first and the last profile within the retention, or `None` if there are no such profiles.
+    pub(crate) async fn time_span(&self, caller: &Caller) -> Result<Option<TimeSpan>, StatusError> {
+        let Ok([tenant]) = <&[TenantId; 1]>::try_from(caller.tenants.as_slice()) else {
+            let count = caller.tenants.len();
+            return Err(StatusError::invalid_argument(format!(
+                "profile stats require exactly one tenant, but the request names {count}"
+            )));
+        };
+        let range = self.now().retained_range(self.tenant_limits(tenant).longest_retention_period());
+        let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
+        let merged: Option<TimeSpan> = self.execute(caller, PartialQuery::TimeSpan(selection)).await?;
+        // Expired data may not have been deleted yet, but must not be visible.
+        Ok(merged.map(|span| TimeSpan { min: span.min.max(range.start_ns()), ..span }))
+    }
+}
+
+/// Converts a validated flame graph request to the input of the search for the largest nodes. All its profiles get the weight 1. The result
+/// is empty if `checked` is `None`.
+fn side(checked: &Option<CheckedTree>) -> WeightedSelections {
+    checked.iter().map(|tree| (tree.selection.clone(), tree.filter.clone(), 1)).collect()
+}
+
+/// Returns the node limit of the request. `None` means that the tree is not truncated.
+fn max_nodes(checked: Option<&CheckedTree>) -> Option<usize> {
+    checked.and_then(|checked| checked.max_nodes.0)
+}

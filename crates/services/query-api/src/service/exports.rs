@@ -1,0 +1,127 @@
+//! Exports the merge of the selected profiles as pprof or as Graphviz text (docs/design/queries.md#exports-with-a-limit-on-nodes).
+
+use std::convert::identity;
+use std::sync::Arc;
+
+use flamelake_api::google::v1 as pprof;
+use flamelake_model::query::PartialQuery;
+use flamelake_model::top_k::PrunedCallTree;
+use flamelake_model::{StatusError, TimestampMs};
+use flamelake_pprof::{DOT_NODES_DEFAULT, FlameGraphCutoff, MIN_NODE_BUDGET_FOR_DOT, PprofBuilder};
+use flamelake_runtime::query_memory::MemoryReservation;
+
+use super::{Caller, QueryApi};
+use crate::blocking::run_blocking;
+use crate::budget::{charge_profile_cut, charge_profile_response, in_budget};
+use crate::check::{CheckedPprof, StacktracesInput};
+use crate::render::{self, ProfileConsumer};
+
+impl QueryApi {
+    /// Returns the merge of the selected profiles, in the form that tools such as `go tool pprof` expect of a pprof file.
+    pub(crate) async fn pprof(&self, caller: &Caller, input: &StacktracesInput) -> Result<pprof::Profile, StatusError> {
+        let encoded = self.encoded_pprof(caller, input, ProfileConsumer::File).await?;
+        run_blocking(move || render::decode_message(&encoded)).await?
+    }
+
+    /// Returns a merged profile, which is empty if nothing matched.
+    pub(crate) async fn encoded_pprof(
+        &self,
+        caller: &Caller,
+        input: &StacktracesInput,
+        reader: ProfileConsumer,
+    ) -> Result<Vec<u8>, StatusError> {
+        let checked = self.check(caller, input.start, |checker| checker.pprof(input)).await?;
+        let Some(checked) = checked else { return Ok(Default::default()) };
+        let max_nodes =
+            (checked.go_pgo.is_none() && input.filter.labels.is_empty()).then_some(checked.max_nodes.0).flatten();
+        let end = TimestampMs(input.end);
+        in_budget(|| async {
+            let profile_type = checked.profile_type.clone();
+            let encoded = if let Some(max_nodes) = max_nodes {
+                let cut = self.truncated_profile(caller, &checked, max_nodes, reader).await?;
+                let encode = move |(cut, _charge)| render::encode_profile(&cut, &profile_type, end, reader);
+                run_blocking(move || encode(cut)).await?
+            } else {
+                let merged = self.pprof_bytes(caller, checked.clone(), None).await?;
+                let finish = move |(merged, _charge)| render::encode_whole_profile(merged, &profile_type, end, reader);
+                run_blocking(move || finish(merged)).await??
+            };
+            charge_profile_response(&encoded).await;
+            Ok(encoded)
+        })
+        .await
+    }
+
+    /// Returns the merged profile as Graphviz text, which is empty if there are no samples.
+    pub(crate) async fn dot(&self, caller: &Caller, input: &StacktracesInput) -> Result<String, StatusError> {
+        let checked = self.check(caller, input.start, |checker| checker.pprof(input)).await?;
+        let Some(checked) = checked else { return Ok(Default::default()) };
+        let max_nodes = checked.max_nodes.0.unwrap_or(DOT_NODES_DEFAULT);
+        in_budget(|| async {
+            let kind = checked.profile_type.clone();
+            let source_nodes = max_nodes.max(MIN_NODE_BUDGET_FOR_DOT);
+            let cut = self.truncated_profile(caller, &checked, source_nodes, ProfileConsumer::File).await?;
+            let draw = move |(cut, _charge)| {
+                flamelake_pprof::render_dot_graph(&cut, &kind.to_string(), &kind.sample_unit, max_nodes)
+            };
+            run_blocking(move || draw(cut)).await
+        })
+        .await
+    }
+
+    /// Returns the merged profile, truncated to `max_nodes`. It first finds the heaviest call paths, so that ingesters and store-gateways
+    /// need to send only those.
+    async fn truncated_profile(
+        &self,
+        caller: &Caller,
+        checked: &CheckedPprof,
+        max_nodes: usize,
+        reader: ProfileConsumer,
+    ) -> Result<(PprofBuilder, MemoryReservation), StatusError> {
+        let side = vec![(checked.selection.clone(), checked.filter.clone(), 1)];
+        let can_cut = checked.go_pgo.is_none() && checked.filter.stacks.is_none();
+        let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
+        let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
+        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.visible_paths_within_size_limit()?, top_k))) {
+            let expected = FlameGraphCutoff {
+                total: top_k.root_total(),
+                threshold: top_k.smallest_visible_node_total(),
+                nodes: top_k.node_count(),
+            };
+            let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;
+            let finish = move |(merged, charge)| {
+                let mut builder = render::decode_builder(merged)?;
+                if !builder.has_truncation_marker() {
+                    return Ok(Some((render::truncate(builder, max_nodes, reader), charge)));
+                }
+                let is_truncated = builder.try_truncate_like_flame_graph(expected).is_ok();
+                Ok::<_, StatusError>(is_truncated.then_some((builder, charge)))
+            };
+            if let Some(cut) = run_blocking(move || finish(merged)).await?? {
+                return Ok(cut);
+            }
+            self.shared.metrics.whole_trees.inc();
+        }
+        let merged = self.pprof_bytes(caller, checked.clone(), None).await?;
+        let cut =
+            move |(merged, charge)| Ok((render::truncate(render::decode_builder(merged)?, max_nodes, reader), charge));
+        run_blocking(move || cut(merged)).await?
+    }
+
+    /// Returns the merged profile as encoded pprof, and reserves the memory needed to truncate it.
+    ///
+    /// `shown` lists the call paths that will remain after truncation. If it is set, ingesters and store-gateways may replace the other
+    /// stack frames with placeholders.
+    async fn pprof_bytes(
+        &self,
+        caller: &Caller,
+        checked: CheckedPprof,
+        shown: Option<Arc<PrunedCallTree>>,
+    ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
+        let CheckedPprof { selection, filter, go_pgo, .. } = checked;
+        let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };
+        let merged: Vec<u8> = self.execute(caller, query).await?;
+        let charge = charge_profile_cut(&merged).await;
+        Ok((merged, charge))
+    }
+}
