@@ -7,6 +7,7 @@ import { fillByKeys, isFirefox } from './firefox.mjs';
 import { SHOP } from './page.mjs';
 import { seed } from './seed.mjs';
 import { startServer } from './server.mjs';
+import { SharedTabs } from './tabs.mjs';
 import { STEP_TIMEOUT_MS } from './timeouts.mjs';
 
 export { expect };
@@ -54,22 +55,32 @@ export const test = base.extend({
 
   baseURL: ({ server }, use) => use(server.ui),
 
+  sharedTabs: [
+    async ({ browser, server }, use) => {
+      const tabs = new SharedTabs(browser, server.ui);
+      await use(tabs);
+      await tabs.close();
+    },
+    PER_WORKER,
+  ],
+
   /**
-   * `open(query, options)` opens the UI in a new browser context. `at` is the address of another server's UI; unknown options go to the context.
+   * `open(query, options)` opens the UI in a new tab with empty storage. `at` is the address of another server's UI; other options are those of a browser context.
    * The test fails if a page throws, logs an error, violates the content security policy, or sends a request to another origin.
    *
    * The page's clock stands still at the end of the seeded data, so that "the last hour" holds the same profiles however long earlier tests took.
-   * A test of profiles that get the current time needs `realTime`.
+   * A test of profiles that get the current time needs `realTime`, and a test of what the browser downloads needs `coldCache`.
    */
-  open: async ({ browser, server }, use) => {
+  open: async ({ browser, browserName, server, sharedTabs }, use) => {
     const problems = [];
-    const contexts = [];
-    await use(async (query = SHOP, { at = server.ui, realTime = false, ...options } = {}) => {
-      const context = await browser.newContext(options);
-      contexts.push(context);
+    const pages = [];
+    await use(async (query = SHOP, { at = server.ui, realTime = false, coldCache = false, ...options } = {}) => {
+      const isShared = browserName === 'chromium' && !coldCache && sharedTabs.canOpen(at, options);
+      // `browser.newPage` creates a context that is closed with the page.
+      const page = await (isShared ? sharedTabs.open(options) : browser.newPage(options));
+      pages.push(page);
       // Playwright's own clock would also replace animation frames and the performance entries, which tests read.
-      if (!realTime) await context.addInitScript((now) => (Date.now = () => now), server.seededAt);
-      const page = await context.newPage();
+      if (!realTime) await page.addInitScript((now) => (Date.now = () => now), server.seededAt);
       if (isFirefox(page)) fillByKeys(page);
       page.on('pageerror', (error) => problems.push(`error: ${error.message}`));
       page.on(
@@ -88,7 +99,7 @@ export const test = base.extend({
       return page;
     });
     const found = [...problems];
-    for (const context of contexts) await context.close();
+    for (const page of pages) await page.close();
     expect(found, 'errors and foreign requests of the pages').toEqual([]);
   },
 });

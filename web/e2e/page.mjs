@@ -33,24 +33,28 @@ export const nextFrame = (page) =>
  * depends on it. So the page must have no outdated result and no placeholder either, and must stay that way for three frames.
  */
 export async function settled(page, selector = 'main') {
-  const isSettled = async (selector) => {
-    for (let frame = 0; frame < 3; frame++) {
+  const waitInPage = async (selector) => {
+    const isLoaded = () =>
+      document.querySelector('main[aria-busy=false]') &&
+      !document.querySelector('.stale, .skeleton') &&
+      document.querySelector(selector);
+    // Polling would take CPU time from the server that the page is waiting for.
+    const nextChange = () =>
+      new Promise((done) =>
+        new MutationObserver((_, observer) => done(observer.disconnect())).observe(document, {
+          subtree: true,
+          childList: true,
+          attributes: true,
+        }),
+      );
+    for (let loadedFrames = 0; loadedFrames < 3;) {
       await new Promise((done) => requestAnimationFrame(done));
-      if (
-        !document.querySelector('main[aria-busy=false]') ||
-        document.querySelector('.stale, .skeleton') ||
-        !document.querySelector(selector)
-      )
-        return false;
+      loadedFrames = isLoaded() ? loadedFrames + 1 : 0;
+      while (!isLoaded()) await nextChange();
     }
     return true;
   };
-  await expect
-    .poll(() => page.evaluate(isSettled, selector), {
-      message: `the page has loaded and shows ${selector}`,
-      intervals: [50],
-    })
-    .toBe(true);
+  await expect.poll(() => page.evaluate(waitInPage, selector), `the page has loaded and shows ${selector}`).toBe(true);
 }
 
 /** Waits until the page shows the flame graph for its current address. */
@@ -91,7 +95,7 @@ export async function download(page, name) {
 export async function expectAccessible(page, name, options = {}) {
   // Outdated results are dimmed, which would count as low contrast.
   await settled(page);
-  await page.evaluate(AXE);
+  if (!(await page.evaluate(() => 'axe' in window))) await page.evaluate(AXE);
   const { violations } = await page.evaluate(
     (options) => window.axe.run(document, { resultTypes: ['violations'], ...options }),
     options,

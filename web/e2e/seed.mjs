@@ -2,6 +2,9 @@
 //
 // usage: node e2e/seed.mjs http://127.0.0.1:4040 [services]
 
+import http from 'node:http';
+import https from 'node:https';
+import { text } from 'node:stream/consumers';
 import { MessageWriter } from './protobuf.mjs';
 
 const BUILD_ID = 'b1946ac92492d2347c6235b4d2611184';
@@ -47,6 +50,18 @@ export function pprof({ types, samples, timeMs, period = 10_000_000, duration = 
   return out.int(12, period).toBuffer();
 }
 
+/** Sends a request, and throws if it fails. With `fetch`, sending a push would cost more CPU time than storing it. */
+export async function post(url, headers, body) {
+  const response = await new Promise((resolve, reject) =>
+    (url.startsWith('https:') ? https : http)
+      .request(url, { method: 'POST', headers }, resolve)
+      .on('error', reject)
+      .end(body),
+  );
+  const answer = await text(response);
+  if (response.statusCode !== 200) throw new Error(`${url}: ${response.statusCode} ${answer}`);
+}
+
 export async function push(url, tenant, series, token = '') {
   const body = {
     series: series.map(({ labels, profile }) => ({
@@ -54,17 +69,21 @@ export async function push(url, tenant, series, token = '') {
       samples: [{ rawProfile: Buffer.from(profile).toString('base64') }],
     })),
   };
-  const response = await fetch(`${url}/push.v1.PusherService/Push`, {
-    method: 'POST',
-    headers: {
-      'content-type': 'application/json',
-      ...(tenant ? { 'X-Scope-OrgID': tenant } : {}),
-      ...(token ? { authorization: `Bearer ${token}` } : {}),
-    },
-    body: JSON.stringify(body),
-  });
-  if (!response.ok) throw new Error(`push: ${response.status} ${await response.text()}`);
+  const headers = {
+    'content-type': 'application/json',
+    ...(tenant ? { 'X-Scope-OrgID': tenant } : {}),
+    ...(token ? { authorization: `Bearer ${token}` } : {}),
+  };
+  await post(`${url}/push.v1.PusherService/Push`, headers, JSON.stringify(body));
 }
+
+/** Gives the Files view something to list. */
+export const uploadSmallFile = (url) =>
+  post(
+    `${url}/adhocprofiles.v1.AdHocProfileService/Upload`,
+    { 'content-type': 'application/json' },
+    JSON.stringify({ name: 'run.folded', profile: btoa('main;work 1') }),
+  );
 
 const SERVE = [
   'runtime.goexit',

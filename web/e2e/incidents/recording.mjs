@@ -6,7 +6,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { brotliCompressSync, brotliDecompressSync, constants, gunzipSync } from 'node:zlib';
 import { MessageWriter } from '../protobuf.mjs';
-import { push } from '../seed.mjs';
+import { post, push } from '../seed.mjs';
 
 export const SERVICES = fileURLToPath(new URL('../../../integration-tests/clients/incidents', import.meta.url));
 const FILE = fileURLToPath(new URL('recording.br', import.meta.url));
@@ -14,6 +14,7 @@ const FILE = fileURLToPath(new URL('recording.br', import.meta.url));
 const STRING_TABLE = 6;
 const TIME_NANOS = 9;
 const PUSHES_AT_ONCE = 16;
+const BOUNDARY = 'boundary-of-a-recorded-push';
 
 /** Lists the fields of a protobuf message that has only varints and fields with a length. */
 function fieldsOf(message) {
@@ -95,18 +96,26 @@ export function readRecording() {
   return recording;
 }
 
+/** Encodes files as the body of a multipart form. */
+function encodeForm(files) {
+  const parts = Object.entries(files).flatMap(([name, content]) => [
+    `--${BOUNDARY}\r\nContent-Disposition: form-data; name="${name}"; filename="blob"\r\n`,
+    'Content-Type: application/octet-stream\r\n\r\n',
+    content,
+    '\r\n',
+  ]);
+  return Buffer.concat([...parts, `--${BOUNDARY}--\r\n`].map((part) => Buffer.from(part)));
+}
+
 async function send(url, { labels, parameters, lengthMs, config, profile, timeMs }, shiftMs) {
   const from = timeMs + shiftMs;
   const timed = Buffer.concat([profile, new MessageWriter().int(TIME_NANOS, BigInt(from) * 1_000_000n).toBuffer()]);
   if (labels) return push(url, '', [{ labels, profile: timed }]);
-  const form = new FormData();
-  form.set('profile', new Blob([timed]));
-  if (config) form.set('sample_type_config', new Blob([config]));
-  const response = await fetch(
+  await post(
     `${url}/ingest?${new URLSearchParams({ ...parameters, from, until: from + lengthMs })}`,
-    { method: 'POST', body: form },
+    { 'content-type': `multipart/form-data; boundary=${BOUNDARY}` },
+    encodeForm({ profile: timed, ...(config && { sample_type_config: config }) }),
   );
-  if (!response.ok) throw new Error(`ingest: ${response.status} ${await response.text()}`);
 }
 
 /** Pushes the recording so that it ends at `endMs`. */

@@ -2,6 +2,7 @@
 
 import { expect, test } from '../fixtures.mjs';
 import { drawn, expectAccessible, graph, moveGraph, nextFrame, settled, SHOP, state } from '../page.mjs';
+import { uploadSmallFile } from '../seed.mjs';
 
 test('is usable at 360 px', { tag: '@chromium' }, async ({ open }) => {
   for (const query of [
@@ -24,7 +25,7 @@ test('is usable at 360 px', { tag: '@chromium' }, async ({ open }) => {
       `${query}: no room for the table`,
     ).toBe(true);
     expect(head.y, `${query}: the table is at ${head.y}`).toBeGreaterThan(120);
-    await page.context().close();
+    await page.close();
   }
   const overview = await open(`${SHOP}&view=overview`, { viewport: { width: 360, height: 740 } });
   await settled(overview, '.kind');
@@ -77,13 +78,7 @@ test('axe finds nothing serious', { tag: '@chromium' }, async ({ open, server })
     files: 'view=files',
     search: `${SHOP}&search=json&pane=table`,
   };
-  const file = JSON.stringify({ name: 'run.folded', profile: btoa('main;work 1') });
-  const uploaded = await fetch(`${server.url}/adhocprofiles.v1.AdHocProfileService/Upload`, {
-    method: 'POST',
-    headers: { 'Content-Type': 'application/json' },
-    body: file,
-  });
-  expect(uploaded.status).toBe(200);
+  await uploadSmallFile(server.url);
   for (const [name, query] of Object.entries(queries)) {
     const page = await open(query, { colorScheme: 'light' });
     await settled(page, '.table, .verdict, .exemplars, .service-row');
@@ -92,7 +87,7 @@ test('axe finds nothing serious', { tag: '@chromium' }, async ({ open, server })
     await page.emulateMedia({ colorScheme: 'dark' });
     await expect(page.locator('html')).toHaveAttribute('data-theme', 'dark');
     await expectAccessible(page, `${name}, dark`, { runOnly: ['color-contrast'] });
-    await page.context().close();
+    await page.close();
   }
   const page = await open();
   await drawn(page);

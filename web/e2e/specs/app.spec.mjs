@@ -69,7 +69,7 @@ test('opens panels by key, which Escape closes', async ({ open }) => {
 });
 
 test('its scripts are within the budget', async ({ open }) => {
-  const page = await open();
+  const page = await open(SHOP, { coldCache: true });
   await drawn(page);
   const bytes = await page.evaluate(() =>
     performance

@@ -62,7 +62,7 @@ test('compares two services, and types of one unit', async ({ open, server }) =>
   await drawn(other);
   const firstRow = (of) => of.locator('.table-row').first().innerText();
   await expect(async () => expect(await firstRow(other)).toBe(await firstRow(page))).toPass();
-  await other.context().close();
+  await other.close();
   await page.getByRole('button', { name: 'Swap' }).click();
   await page.waitForURL(/left\.service=shop%2Fcatalog/);
   await drawn(page);

@@ -2,9 +2,12 @@
 
 import { expect, test } from '../fixtures.mjs';
 import { settled, SHOP } from '../page.mjs';
+import { uploadSmallFile } from '../seed.mjs';
 
 /** These views need a service. Their keys are 1 to 4. */
 const TABS = ['Explore', 'Compare', 'Heatmap', 'Spans'];
+
+test.beforeAll(({ server }) => uploadSmallFile(server.url));
 
 const currentTab = (page) => page.locator('nav[aria-label=Views] > [aria-current=page]');
 

@@ -78,7 +78,7 @@ test('a service without profiles says so, in every view', async ({ open }) => {
   for (const view of ['explore', 'compare', 'heatmap', 'spans']) {
     const page = await open(`service=nobody&view=${view}`);
     await page.getByText('nobody has none here').first().waitFor();
-    await page.context().close();
+    await page.close();
   }
   const page = await open(`service=${encodeURIComponent('shop/checkout')}&from=now-20h&until=now-19h`);
   await page.getByRole('button', { name: 'Show the newest' }).click();
@@ -96,7 +96,7 @@ test('an error of the server is shown with its words', async ({ open, server }) 
     await refused.getByText('The server refused the request').first().waitFor();
     await refused.getByRole('button', { name: 'Last hour' }).click();
     await drawn(refused);
-    await refused.context().close();
+    await refused.close();
   } finally {
     await limited.stop();
   }

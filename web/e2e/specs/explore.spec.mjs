@@ -88,7 +88,7 @@ test('a link shows the same to somebody else', async ({ open }) => {
   await expect(other.getByRole('radio', { name: 'Up', exact: true })).toHaveAttribute('aria-checked', 'true');
   await expect(other.locator('.table-row.marked')).toHaveCount(1);
   expect(other.url()).toBe(page.url());
-  await other.context().close();
+  await other.close();
 });
 
 test('a native program without symbols has addresses, and says how it gets names', async ({ open, server }) => {

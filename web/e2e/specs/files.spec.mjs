@@ -57,7 +57,7 @@ test('looks at files that are dropped, shares and compares them', async ({ open 
   // Its address shows the same to somebody else.
   const other = await open(page.url().split('?')[1]);
   await other.getByRole('heading', { name: 'before.folded → after.folded' }).waitFor();
-  await other.context().close();
+  await other.close();
   await page.getByRole('button', { name: 'All files' }).click();
   await page
     .getByRole('region', { name: 'Files, scrolls' })

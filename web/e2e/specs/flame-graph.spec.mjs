@@ -2,10 +2,13 @@
 
 import { expect, test } from '../fixtures.mjs';
 import { LARGE, move, uploadLarge } from '../large.mjs';
-import { drawn, functionNames, graph, moveGraph, RENDERED, state } from '../page.mjs';
+import { drawn, functionNames, graph, moveGraph, RENDERED, SHOP, state } from '../page.mjs';
+
+/** Other tests run without animations. */
+const ANIMATED = { reducedMotion: 'no-preference' };
 
 test('zooms by click and by keys, and goes back', async ({ open }) => {
-  const page = await open();
+  const page = await open(SHOP, ANIMATED);
   await drawn(page);
   const box = await graph(page).boundingBox();
   await page.mouse.click(box.x + 40, box.y + 5 * 20 + 8);
@@ -22,7 +25,7 @@ test('zooms by click and by keys, and goes back', async ({ open }) => {
 });
 
 test('of a flame graph of 200,000 nodes a frame draws what is visible, once', async ({ open }) => {
-  const page = await open(LARGE, { viewport: { width: 1440, height: 900 } });
+  const page = await open(LARGE, { ...ANIMATED, viewport: { width: 1440, height: 900 } });
   await uploadLarge(page);
   await drawn(page);
   // After 250 ms without input the graph ends the gesture and draws once more. On a busy machine one frame takes longer than that, so timers are disabled.
@@ -46,7 +49,7 @@ test('of a flame graph of 200,000 nodes a frame draws what is visible, once', as
 });
 
 test('zooms by wheel and by keys, drags, and keeps it in the address', async ({ open }) => {
-  const page = await open();
+  const page = await open(SHOP, ANIMATED);
   await drawn(page);
   const box = await graph(page).boundingBox();
   await page.mouse.move(box.x + box.width / 2, box.y + 90);

@@ -78,7 +78,7 @@ test('every view shows 7 and 30 days', async ({ open }) => {
     await expect(page.locator('.service-row .value')).toHaveText(/^0\.2\d\d cores$/);
     await page.goto(at({ view: 'functions', find: 'safeAdd' }));
     await expect(page.locator('.function-list > li')).toHaveText(/0\.6\d\d cores\s+in 21 services/, RENDERED);
-    await page.context().close();
+    await page.close();
   }
 });
 
@@ -220,6 +220,6 @@ test('goroutines of two profilers are one kind, in whole numbers, whichever type
     await page.goto(`/?${toQuery({ service: 'pushed', type })}`);
     await expect(row(page, 'main.export')).toHaveText(/10\s+46\.3 %\s+10\s+46\.3 %/, RENDERED);
     expect(await functionNames(page)).toEqual(['main.export', 'main.serve']);
-    await page.context().close();
+    await page.close();
   }
 });
