@@ -2,34 +2,38 @@
 
 import { defineConfig } from '@playwright/test';
 import { executable } from './e2e/browser.mjs';
+import { DEFAULT_PROJECT, SPECS_BY_PROJECT } from './e2e/projects.mjs';
 import { STEP_TIMEOUT_MS } from './e2e/timeouts.mjs';
 
 if (!executable())
   throw new Error('Chromium was not found: run `apt-get install chromium-headless-shell`, or set CHROMIUM to its path');
 
-const specs = (...names) => names.map((name) => `${name}.spec.mjs`);
-const launchOptions = { executablePath: executable() };
-const crossSite = {
-  testMatch: specs('cross-site'),
+const toFiles = (specs) => specs.map((name) => `${name}.spec.mjs`);
+/** These flags save CPU time. The tabs of a server share one renderer process, which keeps its compiled scripts (e2e/tabs.mjs). */
+const CHROMIUM_FLAGS = ['--disable-gpu', '--process-per-site'];
+const V8_FLAGS = '--no-flush-bytecode --no-memory-reducer --min-semi-space-size=32';
+
+/** Most pages are closed before V8's optimising compilers have paid off, so these are off unless `optimises` is set. */
+const launchOptions = ({ flags = [], optimises = false } = {}) => ({
+  executablePath: executable(),
+  args: [...CHROMIUM_FLAGS, `--js-flags=${V8_FLAGS}${optimises ? '' : ' --no-opt --no-maglev'}`, ...flags],
+});
+const crossSiteLaunchOptions = launchOptions({
   // These names exist only in this browser. It treats them as plain HTTP sites, unlike localhost, which it trusts.
-  use: {
-    launchOptions: {
-      ...launchOptions,
-      args: ['--host-resolver-rules=MAP profiles.example 127.0.0.1, MAP other.example 127.0.0.1'],
-    },
-  },
+  flags: ['--host-resolver-rules=MAP profiles.example 127.0.0.1, MAP other.example 127.0.0.1'],
+});
+const optionsByProject = {
+  'many-services': { extraServices: process.env.FLAMELAKE_FULL_TESTS ? 10_000 : 1_200 },
+  // This project draws a graph of 200,000 nodes hundreds of times.
+  files: { launchOptions: launchOptions({ optimises: true }) },
+  'cross-site': { launchOptions: crossSiteLaunchOptions },
+  'cross-site-password': { launchOptions: crossSiteLaunchOptions, storedPassword: true },
 };
-const projects = [
-  {
-    name: 'many-services',
-    testMatch: specs('services', 'explore', 'trend', 'compare', 'changes', 'heatmap', 'spans', 'functions'),
-    use: { extraServices: process.env.FLAMELAKE_FULL_TESTS ? 10_000 : 1_200 },
-  },
-  { name: 'tasks', testMatch: specs('tasks', 'numbers', 'rhythms', 'fleet') },
-  { name: 'cross-site', ...crossSite },
-  { name: 'cross-site-password', ...crossSite, use: { ...crossSite.use, storedPassword: true } },
-  { name: 'sign-on', testMatch: specs('sign-on') },
-];
+const projects = Object.entries(SPECS_BY_PROJECT).map(([name, specs]) => ({
+  name,
+  testMatch: toFiles(specs),
+  use: optionsByProject[name],
+}));
 
 export default defineConfig({
   testDir: 'e2e/specs',
@@ -41,11 +45,12 @@ export default defineConfig({
   timeout: 5 * STEP_TIMEOUT_MS,
   expect: { timeout: STEP_TIMEOUT_MS, toPass: { timeout: STEP_TIMEOUT_MS } },
   use: {
-    launchOptions,
+    launchOptions: launchOptions(),
+    // Without this, the browser draws the progress bar 60 times a second while a test waits for the server.
+    reducedMotion: 'reduce',
     viewport: { width: 1280, height: 860 },
     actionTimeout: STEP_TIMEOUT_MS,
     navigationTimeout: STEP_TIMEOUT_MS,
   },
-  // The last project takes all other files, so a new file cannot be left out.
-  projects: [...projects, { name: 'few-services', testIgnore: projects.flatMap(({ testMatch }) => testMatch) }],
+  projects: [...projects, { name: DEFAULT_PROJECT, testIgnore: projects.flatMap(({ testMatch }) => testMatch) }],
 });

@@ -5,12 +5,18 @@
 
 import usual from '../playwright.config.mjs';
 
+const CHROMIUM_PROJECTS = ['tasks', 'fleet', 'cross-site', 'cross-site-password'];
+
+/** The launch options of a project are for Chromium. */
+const withoutLaunchOptions = (project) => ({ ...project, use: { ...project.use, launchOptions: undefined } });
+
 export default {
   ...usual,
   testDir: '../e2e/specs',
   use: {
     ...usual.use,
     browserName: 'firefox',
+    reducedMotion: undefined,
     channel: 'moz-firefox',
     launchOptions: {
       executablePath: process.env.FIREFOX,
@@ -25,5 +31,5 @@ export default {
   },
   // These tests emulate fingers or a colour scheme, or repeat an intercepted request with its body. Playwright cannot do that here.
   grepInvert: /@chromium/,
-  projects: usual.projects.filter(({ name }) => ['many-services', 'few-services', 'sign-on'].includes(name)),
+  projects: usual.projects.filter(({ name }) => !CHROMIUM_PROJECTS.includes(name)).map(withoutLaunchOptions),
 };

@@ -55,16 +55,51 @@ fn the_page_works_in_a_browser() -> anyhow::Result<()> {
     run_browser_tests("many-services")
 }
 
-/// Tests the views and features that the `many-services` project does not cover. This is a separate test so that both run at the same time.
+/// Also runs every test file that no other project names.
 #[test]
-fn the_rest_of_the_page_works_in_a_browser() -> anyhow::Result<()> {
-    run_browser_tests("few-services")
+fn first_steps_links_keys_and_errors_work_in_a_browser() -> anyhow::Result<()> {
+    run_browser_tests("basics")
+}
+
+#[test]
+fn every_control_of_the_page_does_something() -> anyhow::Result<()> {
+    run_browser_tests("controls")
+}
+
+#[test]
+fn the_page_is_accessible_and_fits_a_phone() -> anyhow::Result<()> {
+    run_browser_tests("accessibility")
+}
+
+#[test]
+fn uploaded_files_and_the_flame_graph_work_in_a_browser() -> anyhow::Result<()> {
+    run_browser_tests("files")
+}
+
+#[test]
+fn incidents_lead_to_their_lines_of_code() -> anyhow::Result<()> {
+    run_browser_tests("incidents")
+}
+
+#[test]
+fn findings_and_verdicts_show_their_evidence() -> anyhow::Result<()> {
+    run_browser_tests("findings")
+}
+
+#[test]
+fn operators_see_tenants_usage_and_refusals() -> anyhow::Result<()> {
+    run_browser_tests("operators")
 }
 
 /// Checks that common tasks need no more than a set number of clicks, and that every view shows the same value for a known load.
 #[test]
 fn engineers_need_few_clicks_and_read_one_number() -> anyhow::Result<()> {
     run_browser_tests("tasks")
+}
+
+#[test]
+fn a_fleet_has_exact_numbers_in_every_view() -> anyhow::Result<()> {
+    run_browser_tests("fleet")
 }
 
 #[test]
@@ -82,7 +117,9 @@ fn people_sign_in_at_their_provider() -> anyhow::Result<()> {
     run_browser_tests("sign-on")
 }
 
-/// Runs one project of `web/playwright.config.mjs`. The project starts its own servers from the binary under test.
+/// Runs one project of `web/e2e/projects.mjs`. The project starts its own servers from the binary under test.
+///
+/// `web/test/projects.test.mjs` checks that each project has a test in this file.
 fn run_browser_tests(project: &str) -> anyhow::Result<()> {
     if !has_real_clock_or_report_skip(project) {
         return Ok(());
@@ -109,6 +146,8 @@ fn run_browser_tests(project: &str) -> anyhow::Result<()> {
     let status = node()
         .args([PLAYWRIGHT, "test", "--project", project, "--output"])
         .arg(output.path())
+        // The tests are plain JavaScript, so Playwright does not have to start its compiler in each process.
+        .env("PW_DISABLE_TS_ESM", "1")
         .env("FLAMELAKE_BIN", std::path::absolute(server::binary_path()?)?)
         .status()?;
     ensure!(status.success(), "the browser tests of the project {project} failed: see their output");
