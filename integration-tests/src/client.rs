@@ -78,9 +78,9 @@ pub struct Client {
 }
 
 impl Client {
-    /// Creates a client that sends no tenant. `base` is the server's URL without a trailing slash.
+    /// Creates a client for plain HTTP that sends no tenant. `base` is the server's URL without a trailing slash.
     pub fn new(base: &str) -> Self {
-        Self::with_builder(base, reqwest::Client::builder())
+        Self::with_builder(base, plain_http_builder())
     }
 
     /// Creates a client for HTTPS that trusts only the CA certificates in the PEM file `authorities`. gRPC over TLS is not supported.
@@ -323,6 +323,12 @@ impl Client {
             None => request,
         }
     }
+}
+
+/// Starts building a client for plain HTTP without a proxy. By default, reqwest would read and parse all CA certificates of the machine for
+/// each client, which costs more than most requests.
+pub fn plain_http_builder() -> reqwest::ClientBuilder {
+    reqwest::Client::builder().no_proxy().tls_certs_only([])
 }
 
 fn connect_error(body: &[u8]) -> anyhow::Result<RpcError> {

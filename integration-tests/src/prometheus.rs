@@ -108,5 +108,5 @@ impl Drop for Prometheus {
 }
 
 fn client() -> anyhow::Result<reqwest::Client> {
-    Ok(reqwest::Client::builder().no_proxy().timeout(Duration::from_secs(30)).build()?)
+    Ok(crate::client::plain_http_builder().timeout(Duration::from_secs(30)).build()?)
 }

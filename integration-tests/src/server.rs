@@ -6,7 +6,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, bail, ensure};
-use flamelake_testkit::{MissingTestPrerequisite, free_port, report_skipped_test};
+use flamelake_testkit::{MissingTestPrerequisite, cargo_package_dir, free_port, report_skipped_test};
 
 use crate::Client;
 
@@ -241,6 +241,7 @@ impl Server {
                 command
             }
         };
+        replace_system_ca_certificates(&mut command);
         command
             .args(base_flags(port, internal_port))
             .args(&self.options.flags)
@@ -446,17 +447,30 @@ fn base_flags(port: u16, internal_port: u16) -> Vec<String> {
     ]
 }
 
+/// Makes the process trust a single unused CA certificate instead of those of the machine. No test needs the latter, and reading them for
+/// each HTTP client takes about half of the CPU time of a short command.
+fn replace_system_ca_certificates(command: &mut Command) {
+    command.env("SSL_CERT_FILE", cargo_package_dir().join("testdata/unused-ca.pem")).env_remove("SSL_CERT_DIR");
+}
+
+/// A command that runs the binary under test without the CA certificates of the machine. Use it in tests that run many commands.
+pub fn flamelake_command() -> anyhow::Result<Command> {
+    let mut command = Command::new(binary_path()?);
+    replace_system_ca_certificates(&mut command);
+    Ok(command)
+}
+
 /// The path of the `flamelake` binary under test.
 pub fn binary_path() -> anyhow::Result<PathBuf> {
     if let Some(path) = std::env::var_os("FLAMELAKE_BIN") {
         return Ok(PathBuf::from(path));
     }
-    // The test binary is `<target>/release/deps/<name>`.
+    // The test binary is `<target>/<profile>/deps/<name>`.
     let test = std::env::current_exe()?;
     let path = test
         .parent()
         .and_then(Path::parent)
-        .context("the test binary is not in <target>/release/deps")?
+        .context("the test binary is not in <target>/<profile>/deps")?
         .join("flamelake");
     ensure!(path.is_file(), "{} does not exist: build it with `make test`, or set FLAMELAKE_BIN", path.display());
     Ok(path)

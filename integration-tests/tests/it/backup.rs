@@ -32,7 +32,7 @@ fn bucket(store: &TestObjectStore) -> StorageSettings {
 
 /// Runs `flamelake admin WORDS` on a storage and its backup, and returns the output. If the command fails, the error contains the output.
 pub(crate) async fn run(words: &str, storage: &StorageSettings, backup: &StorageSettings) -> anyhow::Result<String> {
-    let mut command = tokio::process::Command::new(server::binary_path()?);
+    let mut command = tokio::process::Command::from(server::flamelake_command()?);
     command.kill_on_drop(true).arg("admin").args(words.split(' ')).args(storage.iter().map(|key| format!("--{key}")));
     let output = command.args(backup.iter().map(|key| key.replacen("storage.", "--backup.", 1))).output().await?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();

@@ -1,12 +1,12 @@
 //! Tests that `flamelake diff` finds a function that has become more expensive. It must not report a function if only the load, the number
 //! of pods or the profiling interval has changed.
 
-use std::process::{Command, Output};
+use std::process::Output;
 
 use anyhow::ensure;
 use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::server::binary_path;
+use flamelake_integration_tests::server::flamelake_command;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 use flamelake_testkit::{ProfileBuilder, seeded_rng};
 use serde_json::{Value, json};
@@ -33,7 +33,7 @@ fn diff(server: &Server, before: &str, after: &str, more: &[&str]) -> anyhow::Re
     let base = selector(before);
     let url = server.url();
     let arguments = ["diff", "--url", &url, "--query", &query, "--base-query", &base, "--confidence", "99.9%"];
-    Ok(Command::new(binary_path()?).args(arguments).args(more).output()?)
+    Ok(flamelake_command()?.args(arguments).args(more).output()?)
 }
 
 fn text(output: &Output) -> String {
@@ -210,7 +210,7 @@ async fn both_gates_fail_for_regressions_only() -> anyhow::Result<()> {
             let query = selector(&format!("{version}{suffix}"));
             let base = selector(&format!("usual{suffix}"));
             let arguments = ["--url", &server.url(), "--query", &query, "--base-query", &base, "--fail-over", "2%"];
-            let output = Command::new(binary_path()?).args(command).args(arguments).args(flags).output()?;
+            let output = flamelake_command()?.args(command).args(arguments).args(flags).output()?;
             let text = text(&output).replace('-', "−");
             ensure!(
                 output.status.code() == Some(code) && text.contains(said),

@@ -4,6 +4,7 @@
 use std::process::Command;
 
 use anyhow::{Context as _, ensure};
+use flamelake_integration_tests::client::plain_http_builder;
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, wait_until};
@@ -103,7 +104,7 @@ async fn ask(server: &Server, method: &str, mut request: Value) -> anyhow::Resul
         request["labelSelector"] = "{}".into();
     }
     let url = format!("{}/querier.v1.QuerierService/{method}", server.url());
-    let post = reqwest::Client::builder().no_proxy().build()?.post(url).header("content-type", "application/json");
+    let post = plain_http_builder().build()?.post(url).header("content-type", "application/json");
     let response = post.body(request.to_string()).send().await?;
     let note = response
         .headers()

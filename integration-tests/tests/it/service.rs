@@ -7,12 +7,11 @@ mod neighbours;
 mod expiry_bills;
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::faults::list_files;
-use flamelake_integration_tests::server::binary_path;
+use flamelake_integration_tests::server::flamelake_command;
 use flamelake_integration_tests::{
     Client, Server, ServerOptions, avoid_midnight, cpu_profile, now_ns, push_cpu, wait_until,
 };
@@ -31,7 +30,7 @@ struct Shell {
 
 impl Shell {
     fn run(&self, words: &str) -> anyhow::Result<String> {
-        let mut command = Command::new(binary_path()?);
+        let mut command = flamelake_command()?;
         command
             .args(words.split(' '))
             .current_dir(&self.folder)

@@ -9,7 +9,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_api::google::v1::Profile;
 use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::pushes::{push, push_cpu};
-use flamelake_integration_tests::server::binary_path;
+use flamelake_integration_tests::server::flamelake_command;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 use flamelake_testkit::{cargo_package_dir, seeded_rng, shared_test_data_path_or_skip, test_iteration_count, tools};
 use prost::Message as _;
@@ -31,7 +31,7 @@ fn output_of(command: &mut Command) -> anyhow::Result<String> {
 /// Runs a command in the folder that has the source of the example profile.
 fn run(server: &Server, words: &[&str]) -> anyhow::Result<String> {
     output_of(
-        Command::new(binary_path()?)
+        flamelake_command()?
             .args(words)
             .args(["--url", &server.url()])
             .current_dir(cargo_package_dir().join("../scripts/generate")),

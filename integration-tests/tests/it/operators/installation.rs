@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::TimeRange;
 use flamelake_integration_tests::faults::none_if_not_found;
-use flamelake_integration_tests::server::binary_path;
+use flamelake_integration_tests::server::flamelake_command;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns};
 use serde_json::Value;
 
@@ -75,7 +75,7 @@ impl CommandOutput {
 }
 
 async fn run(words: &str, flags: &[String], token: &str) -> anyhow::Result<CommandOutput> {
-    let mut command = tokio::process::Command::new(binary_path()?);
+    let mut command = tokio::process::Command::from(flamelake_command()?);
     let output = command.args(words.split_whitespace()).args(flags).env("FLAMELAKE_TOKEN", token).output().await?;
     let [stdout, stderr] = [output.stdout, output.stderr].map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
     Ok(CommandOutput { code: output.status.code(), stdout, stderr })

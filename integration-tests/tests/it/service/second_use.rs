@@ -6,6 +6,7 @@ use std::net::TcpStream;
 
 use base64::Engine as _;
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
+use flamelake_integration_tests::client::plain_http_builder;
 
 use super::*;
 use crate::admin::admin;
@@ -23,7 +24,7 @@ pub(super) async fn start(folder: &Path, flags: &[&str]) -> anyhow::Result<(Shel
 
 impl Shell {
     pub(super) async fn put(&self, path: &str, body: Value) -> anyhow::Result<(u16, Value)> {
-        let request = reqwest::Client::new().put(format!("{}/api/v1/admin/{path}", self.url));
+        let request = plain_http_builder().build()?.put(format!("{}/api/v1/admin/{path}", self.url));
         let response = request.bearer_auth(&self.token).body(body.to_string()).send().await?;
         Ok((response.status().as_u16(), serde_json::from_str(&response.text().await?)?))
     }
