@@ -16,6 +16,10 @@ use crate::{CallTree, Client, Server, cpu_profile, now_ns, push_request};
 const CLIENTS: usize = 6;
 /// How long a failing query is retried.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a [paced](BackgroundPushers::paced) client rests between two pushes.
+const PAUSE: Duration = Duration::from_millis(100);
+/// How long paced clients push at full speed before a fault, and again after it. This exceeds [`PAUSE`], so that no client still rests.
+const FULL_SPEED_AROUND_FAULT: Duration = Duration::from_millis(150);
 
 /// A record of which profiles were sent and which were acknowledged. Each profile has a unique function with the value 1, so a flame graph
 /// shows how often the server counted that profile.
@@ -25,6 +29,8 @@ pub struct PushLedger {
     sent: Mutex<HashSet<String>>,
     acknowledged: Mutex<HashSet<String>>,
     stop: AtomicBool,
+    /// The time from which the clients rest between pushes. `None`: they push at full speed.
+    paced_from: Mutex<Option<Instant>>,
 }
 
 /// Background clients that push until they are stopped.
@@ -47,6 +53,7 @@ impl BackgroundPushers {
             sent: Mutex::default(),
             acknowledged: Mutex::default(),
             stop: AtomicBool::new(false),
+            paced_from: Mutex::default(),
         });
         let start_ns = now_ns() - 1_200_000_000_000;
         let client = |n: usize| {
@@ -55,6 +62,22 @@ impl BackgroundPushers {
         };
         let clients = (0..CLIENTS).map(client).collect();
         Self { ledger, clients }
+    }
+
+    /// Makes the clients rest between pushes. Use this in tests that mostly wait for timers, where pushes at full speed would only cost CPU
+    /// time. Call [`wait_before_fault`](Self::wait_before_fault) before each fault.
+    pub fn paced(self) -> Self {
+        *lock(&self.ledger.paced_from) = Some(Instant::now());
+        self
+    }
+
+    /// Sleeps for `delay`, but at least until all paced clients push at full speed. A fault that follows therefore hits pushes in flight.
+    /// The clients slow down again shortly afterwards.
+    pub async fn wait_before_fault(&self, delay: Duration) {
+        tokio::time::sleep(delay.saturating_sub(FULL_SPEED_AROUND_FAULT)).await;
+        *lock(&self.ledger.paced_from) = None;
+        tokio::time::sleep(FULL_SPEED_AROUND_FAULT).await;
+        *lock(&self.ledger.paced_from) = Some(Instant::now() + FULL_SPEED_AROUND_FAULT);
     }
 
     /// The record of sent and acknowledged pushes, which the running clients keep updating.
@@ -96,7 +119,14 @@ impl PushLedger {
                     break;
                 }
             }
+            if self.is_paced() {
+                tokio::time::sleep(PAUSE).await;
+            }
         }
+    }
+
+    fn is_paced(&self) -> bool {
+        lock(&self.paced_from).is_some_and(|from| from <= Instant::now())
     }
 
     /// The number of profiles that have been sent, whether or not the server acknowledged them.
@@ -149,7 +179,7 @@ impl PushLedger {
 
     #[expect(clippy::print_stdout, reason = "the account is what a reader of the test wants to see")]
     fn compare(&self, tree: &CallTree, acknowledged: &HashSet<String>) -> anyhow::Result<()> {
-        let sent = lock(&self.sent).clone();
+        let sent = lock(&self.sent);
         let seen: Vec<(&str, i64)> =
             tree.iter().filter_map(|(path, sums)| Some((path.strip_prefix("main;")?, sums.1))).collect();
         let names: HashSet<&str> = seen.iter().map(|(name, _)| *name).collect();

@@ -37,10 +37,11 @@ async fn run(who: &str, faults: &str, flags: &[&str]) -> anyhow::Result<()> {
     let quick = ["ingester.flush-interval=300ms", "ingester.retain-after-commit=1s", "storage.attempts-max=2"];
     let options = ServerOptions::new().high_rate_limits().flags(quick).flags(flags.iter().copied());
     let mut server = Server::start(options).await?;
-    let pushers = BackgroundPushers::start(&server, 3);
+    let pushers = BackgroundPushers::start(&server, 3).paced();
     let mut flushes = 0.0;
     let mut failures = 0.0;
     for life in 1..=LIVES_MAX {
+        pushers.wait_before_fault(Duration::ZERO).await;
         server.kill()?;
         launch(&mut server, faults, &mut rng).await?;
         let until = Instant::now() + random_duration_around(&mut rng, LIFE);

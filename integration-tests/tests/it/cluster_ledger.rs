@@ -57,13 +57,20 @@ impl ClusterUnderLoad {
 
     /// Starts background pushes to the cluster, which must have the processes `front-0` and `front-1`.
     pub(crate) fn with_cluster(who: &str, cluster: Cluster) -> Self {
-        let pushers = BackgroundPushers::start_on(&[cluster.client("front-0"), cluster.client("front-1")], 0);
+        let pushers = BackgroundPushers::start_on(&[cluster.client("front-0"), cluster.client("front-1")], 0).paced();
         Self { cluster, pushers, rng: seeded_rng(who) }
     }
 
-    /// Sleeps for a random time of about half a second, so that faults hit the cluster at varying moments.
+    /// Sleeps for a random time of about half a second, so that faults hit the cluster at varying moments. The clients then push at
+    /// full speed for a moment.
     pub(crate) async fn wait_briefly(&mut self) {
-        tokio::time::sleep(random_duration_around(&mut self.rng, MEAN_PAUSE)).await;
+        let delay = random_duration_around(&mut self.rng, MEAN_PAUSE);
+        self.pushers.wait_before_fault(delay).await;
+    }
+
+    /// Like `wait_briefly`, but waits only until the clients push at full speed.
+    pub(crate) async fn wait_for_full_load(&self) {
+        self.pushers.wait_before_fault(Duration::ZERO).await;
     }
 
     fn any(&mut self, of: &[&'static str]) -> &'static str {
@@ -114,6 +121,7 @@ async fn survives_the_death_of_everybody() -> anyhow::Result<()> {
     // Two ingesters are down at once, for long enough that the third recovers their logs.
     let a = INGESTERS[0];
     let b = INGESTERS[1];
+    run.wait_for_full_load().await;
     run.cluster.server(a).kill()?;
     run.cluster.server(b).kill()?;
     run.expect_available("two ingesters lost").await?;
@@ -155,6 +163,7 @@ async fn survives_the_loss_of_etcd_and_of_the_bucket() -> anyhow::Result<()> {
     run.cluster.s3.restart_and_check_ready()?;
     run.expect_available("bucket back").await?;
     let victim = run.any(&INGESTERS);
+    run.wait_for_full_load().await;
     run.cluster.server(victim).kill_and_restart().await?;
     run.expect_available(victim).await?;
     run.finish().await
@@ -164,6 +173,7 @@ async fn survives_the_loss_of_etcd_and_of_the_bucket() -> anyhow::Result<()> {
 async fn survives_rolling_restarts_and_scaling() -> anyhow::Result<()> {
     let Some(mut run) = ClusterUnderLoad::start("survives_rolling_restarts").await? else { return Ok(()) };
     for (name, _) in PROCESSES {
+        run.wait_for_full_load().await;
         run.cluster.server(name).restart().await?;
         run.expect_available(name).await?;
     }

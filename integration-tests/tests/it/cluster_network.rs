@@ -152,12 +152,14 @@ async fn survives_the_loss_of_members_of_etcd() -> anyhow::Result<()> {
     run.cluster.add("ingester-3", "ingester").await?;
     run.expect_available("an ingester joined by two of three etcds").await?;
     let mut server = run.cluster.take("ingester-3").expect("it runs");
+    run.wait_for_full_load().await;
     ensure!(server.stop().await?.success(), "it leaves");
     run.cluster.etcds[at].restart();
     let at = leader(&run);
     run.cluster.etcds[at].pause();
     tokio::time::sleep(MEMBER_LOSS_DELAY).await;
     run.expect_available("the leader of etcd sleeps").await?;
+    run.wait_for_full_load().await;
     run.cluster.server("ingester-0").kill_and_restart().await?;
     run.cluster.etcds[at].resume();
     run.expect_available("it woke up, an ingester began anew").await?;
@@ -190,6 +192,7 @@ async fn survives_clocks_that_are_off_by_minutes() -> anyhow::Result<()> {
         run.expect_available(name).await?;
     }
     let victim = "ingester-1";
+    run.wait_for_full_load().await;
     run.cluster.server(victim).kill()?;
     run.expect_available("an ingester with a late clock was recovered by one with an early clock").await?;
     run.cluster.server(victim).launch().await?;

@@ -13,10 +13,10 @@ use flamelake_testkit::seeded_rng;
 async fn run(who: &str, kills: usize, mean: Duration, retrying_clients: usize, flags: &[&str]) -> anyhow::Result<()> {
     let mut rng = seeded_rng(who);
     let mut server = Server::start(ServerOptions::new().high_rate_limits().flags(flags.iter().copied())).await?;
-    let pushers = BackgroundPushers::start(&server, retrying_clients);
+    let pushers = BackgroundPushers::start(&server, retrying_clients).paced();
     let mut ready = Vec::new();
     for _ in 0..kills {
-        tokio::time::sleep(random_duration_around(&mut rng, mean)).await;
+        pushers.wait_before_fault(random_duration_around(&mut rng, mean)).await;
         ready.push(server.kill_and_restart().await?);
     }
     tokio::time::sleep(mean).await;

@@ -269,6 +269,8 @@ async fn a_cluster_on_minio_gets_yesterdays_tenant_back_under_load() -> anyhow::
             for client in clients("neighbour") {
                 pushers.ledger().verify_once(&client).await?;
             }
+            // New profiles are acknowledged only once per log write, so more frequent queries would mostly repeat the same check.
+            tokio::time::sleep(std::time::Duration::from_millis(50)).await;
         }
         anyhow::Ok(())
     };
