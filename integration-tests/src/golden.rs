@@ -1,5 +1,6 @@
 //! Replays the recorded scenarios of `../shared/golden` against a server. `check.py` in that folder sends the queries and compares the results.
 
+use std::collections::HashMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -8,6 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use flamelake_testkit::{shared_test_data_path_or_skip, tools};
 use serde_json::Value;
+use serde_json::value::RawValue;
 
 use crate::Server;
 
@@ -101,9 +103,10 @@ impl GoldenScenarios {
             fs::create_dir(&to)?;
             fs::write(to.join("pushes.jsonl"), pushes(&from.join("pushes.jsonl"))?)?;
             let mut kept = String::new();
+            let own = Vec::from_iter(exclusions(WRONG).filter(|exclusion| exclusion.scenario == scenario.as_str()));
             for row in fs::read_to_string(from.join("queries.jsonl"))?.lines() {
-                let parsed: Value = serde_json::from_str(row)?;
-                if !exclusions(WRONG).any(|exclusion| exclusion.matches(scenario, &parsed)) {
+                let query = if own.is_empty() { String::new() } else { query_text(row)? };
+                if !own.iter().any(|exclusion| exclusion.matches(&query)) {
                     kept.extend([row, "\n"]);
                 }
             }
@@ -134,10 +137,16 @@ struct Exclusion<'a> {
 }
 
 impl Exclusion<'_> {
-    fn matches(&self, scenario: &str, query: &Value) -> bool {
-        let query = format!("{}{}", text(query, "path"), query["request"]);
-        self.scenario == scenario && self.words.split_whitespace().all(|word| query.contains(word))
+    fn matches(&self, query: &str) -> bool {
+        self.words.split_whitespace().all(|word| query.contains(word))
     }
+}
+
+/// The path and the request of a recorded query, in which exclusions look for their words. The large recorded response is skipped.
+fn query_text(row: &str) -> anyhow::Result<String> {
+    let fields: HashMap<String, &RawValue> = serde_json::from_str(row)?;
+    let parse = |name: &str| fields.get(name).map_or(Ok(Value::Null), |raw| serde_json::from_str::<Value>(raw.get()));
+    Ok(format!("{}{}", parse("path")?.as_str().unwrap_or_default(), parse("request")?))
 }
 
 fn exclusions(table: &str) -> impl Iterator<Item = Exclusion<'_>> {
@@ -153,9 +162,8 @@ fn check_exclusions(table: &str, folder: &Path) -> anyhow::Result<()> {
         let Exclusion { scenario, words } = exclusion;
         let rows = fs::read_to_string(folder.join(scenario).join("queries.jsonl"))
             .with_context(|| format!("read the scenario {scenario}, which golden-wrong.tsv names"))?;
-        let queries: Vec<Value> = rows.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
         ensure!(
-            queries.iter().any(|query| exclusion.matches(scenario, query)),
+            rows.lines().any(|row| query_text(row).is_ok_and(|query| exclusion.matches(&query))),
             "no query of {scenario} contains {words}: remove that line from golden-wrong.tsv"
         );
     }
