@@ -89,9 +89,9 @@ pub async fn query_tree(
     let request = json!({
         "profileTypeID": profile_type, "labelSelector": selector, "start": start_ms, "end": end_ms, "maxNodes": 1_048_576,
     });
-    let (status, answer) = client.json("querier.v1.QuerierService/SelectMergeStacktraces", &request).await?;
+    let (status, mut answer) = client.json("querier.v1.QuerierService/SelectMergeStacktraces", &request).await?;
     ensure!(status == 200, "SelectMergeStacktraces: {status} {answer}");
-    let graph = answer.get("flamegraph").cloned().unwrap_or(Value::Null);
+    let graph = answer.get_mut("flamegraph").map_or(Value::Null, Value::take);
     decode_flame_graph(&serde_json::from_value(graph)?)
 }
 

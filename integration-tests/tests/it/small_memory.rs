@@ -213,13 +213,13 @@ async fn many_large_uploads_at_once_are_taken_or_refused() -> anyhow::Result<()>
     let client = server.client();
     // Random bytes do not compress, so the body is just as large on the wire.
     let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let noise = std::iter::repeat_with(|| {
+    let mut noise = Vec::with_capacity(30 * MIB);
+    for _ in 0..30 * MIB / 8 {
         state ^= state << 13;
         state ^= state >> 7;
         state ^= state << 17;
-        state.to_le_bytes()
-    });
-    let noise: Vec<u8> = noise.take(30 * MIB / 8).flatten().collect();
+        noise.extend_from_slice(&state.to_le_bytes());
+    }
     let body =
         field(1, &[field(1, &[field(1, b"__name__"), field(2, b"x")].concat()), field(2, &field(1, &noise))].concat());
     let send = || client.post(PUSH, &[("content-type", PROTO)], body.clone());

@@ -54,18 +54,19 @@ async fn send(servers: &[Server], profiles: &[Pushed], with_states: bool) -> any
         );
         (profile.time_ns(it.time_ms * 1_000_000).duration_ns(it.duration_ms * 1_000_000).encode_uncompressed(), "")
     };
-    for server in servers {
-        for own in profiles.chunk_by(|one, next| (one.service, one.pod) == (next.service, next.pod)) {
+    for own in profiles.chunk_by(|one, next| (one.service, one.pod) == (next.service, next.pod)) {
+        let encoded: Vec<_> = own.iter().map(encode).collect();
+        for server in servers {
             let labels = [
                 ("__name__", "process_cpu"),
                 ("service_name", own[0].service),
                 ("pod", &own[0].pod.to_string()),
                 ("version", ["a", "b"][usize::from(own[0].pod > 2)]),
             ];
-            push(&server.client(), &push_request(&labels, own.iter().map(encode).collect())).await??;
+            push(&server.client(), &push_request(&labels, encoded.clone())).await??;
             let states = [&[("__name__", "level"), ("__states__", "*")], &labels[1..]].concat();
             if with_states {
-                push(&server.client(), &push_request(&states, own.iter().map(encode).collect())).await??;
+                push(&server.client(), &push_request(&states, encoded.clone())).await??;
             }
         }
     }

@@ -3,7 +3,9 @@
 use anyhow::ensure;
 use base64::Engine as _;
 use flamelake_integration_tests::answers::{CPU, TimeRange};
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
+use flamelake_integration_tests::pushes::push;
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, push_request};
+use flamelake_testkit::ProfileBuilder;
 use futures::future::join_all;
 use serde_json::{Value, json};
 
@@ -29,9 +31,13 @@ async fn ask(server: &Server, method: &str) -> anyhow::Result<(u16, Value)> {
 #[tokio::test]
 async fn wide_queries_wait_or_are_refused_and_pushes_go_on() -> anyhow::Result<()> {
     let mut server = Server::start(ServerOptions::new().high_rate_limits().flag("compactor.window-grace=30d")).await?;
+    let profiles = Vec::from_iter((0..SERVICES).map(|service| ProfileBuilder::cpu().folded_stacks(&stacks(service))));
     for _ in 0..2 {
-        for service in 0..SERVICES {
-            push_cpu(&server.client(), &format!("s{service}"), &stacks(service), now_ns()).await?;
+        for (service, profile) in profiles.iter().enumerate() {
+            let service = format!("s{service}");
+            let labels = [("__name__", "process_cpu"), ("service_name", service.as_str())];
+            let request = push_request(&labels, vec![(profile.clone().time_ns(now_ns()).gzip(), "")]);
+            push(&server.client(), &request).await??;
         }
         server.flush().await?;
     }

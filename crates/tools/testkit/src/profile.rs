@@ -63,7 +63,9 @@ pub struct ProfileBuilder {
     default_sample_type: u64,
     functions: HashMap<(u64, u64), u64>,
     function_bytes: Vec<u8>,
-    locations: HashMap<(String, u64), u64>,
+    /// The ids of the locations in the current mapping, by frame.
+    locations: HashMap<String, u64>,
+    location_count: u64,
     location_bytes: Vec<u8>,
     mapping_bytes: Vec<u8>,
     mappings: u64,
@@ -93,6 +95,7 @@ impl ProfileBuilder {
             functions: HashMap::new(),
             function_bytes: Vec::new(),
             locations: HashMap::new(),
+            location_count: 0,
             location_bytes: Vec::new(),
             mapping_bytes: Vec::new(),
             mappings: 0,
@@ -285,6 +288,10 @@ impl ProfileBuilder {
     }
 
     fn push_mapping(&mut self, file: u64, build_id: u64, start: u64, limit: u64, has_functions: bool) {
+        // Locations that were added before the first mapping belong to that mapping.
+        if self.mappings > 0 {
+            self.locations.clear();
+        }
         self.mappings += 1;
         let message = [
             wire::varint_field(1, self.mappings as i64),
@@ -306,18 +313,19 @@ impl ProfileBuilder {
         let id = self.functions.len() as u64 + 1;
         self.functions.insert(key, id);
         let fields = [(1, id), (2, name), (3, name), (4, self.file)];
-        let message: Vec<u8> = fields.iter().flat_map(|(n, v)| wire::varint_field(*n, *v as i64)).collect();
+        let message = fields.map(|(n, v)| wire::varint_field(n, v as i64)).concat();
         self.function_bytes.extend(wire::bytes_field(5, message));
         id
     }
 
     fn location(&mut self, frame: &str) -> u64 {
         let mapping = self.mappings.max(1);
-        if let Some(id) = self.locations.get(&(frame.to_owned(), mapping)) {
+        if let Some(id) = self.locations.get(frame) {
             return *id;
         }
-        let id = self.locations.len() as u64 + 1;
-        self.locations.insert((frame.to_owned(), mapping), id);
+        self.location_count += 1;
+        let id = self.location_count;
+        self.locations.insert(frame.to_owned(), id);
         let (names, address) = split_address(frame);
         let mut message = [wire::varint_field(1, id as i64), wire::varint_field(2, mapping as i64)].concat();
         if address != 0 {
