@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 
 use flamelake_model::Labels;
 use flamelake_model::selector::Selector;
-use flamelake_model::tree::Tree;
+use flamelake_model::tree::{InputTreeNode, Tree};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -15,7 +15,7 @@ use crate::compare::{
     ProfileComparisonOptions, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
-use crate::recorded_runs::{RecordedRun, read_recording};
+use crate::recorded_runs::{read_recording, to_trees};
 use crate::watch::{
     MeasuredResource, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, Regression, RegressionSearch,
     ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS,
@@ -34,16 +34,17 @@ const FAULTS: [(&str, &str, &str); 3] = [
 ];
 
 /// The profiles of both pods for each fault.
-static RECORDINGS: LazyLock<BTreeMap<&str, [Vec<RecordedRun>; 2]>> = LazyLock::new(|| {
-    let read =
-        |fault: &'static str| (fault, [0, 1].map(|pod| read_recording(&format!("verdicts/library-{fault}-{pod}"))));
+static RECORDINGS: LazyLock<BTreeMap<&str, [Vec<Tree>; 2]>> = LazyLock::new(|| {
+    let read = |fault: &'static str| {
+        (fault, [0, 1].map(|pod| to_trees(&read_recording(&format!("verdicts/library-{fault}-{pod}")))))
+    };
     ["none", "regexp", "buffer", "append"].map(read).into()
 });
 
 struct RecordedProfile {
     labels: Labels,
     at_ms: i64,
-    stacks: &'static RecordedRun,
+    stacks: &'static Tree,
 }
 
 /// A simulated deployment: version 1 runs without a fault, and is followed by version 2.
@@ -84,7 +85,7 @@ impl Deploy {
     }
 
     fn sum(&self, profile: &RecordedProfile) -> f64 {
-        profile.stacks.iter().map(|(_, value)| (value * self.stretch) as f64).sum()
+        (profile.stacks.total() * self.stretch) as f64
     }
 
     fn select(&self, part: &ProfileSelection) -> Vec<&RecordedProfile> {
@@ -94,10 +95,18 @@ impl Deploy {
 
     fn merge(&self, profiles: &[&RecordedProfile]) -> Tree {
         let mut tree = Tree::new();
-        for (stack, value) in profiles.iter().flat_map(|profile| profile.stacks) {
-            tree.add(stack.split(';'), value * self.stretch);
+        profiles.iter().for_each(|profile| tree.merge(profile.stacks));
+        if self.stretch == 1 {
+            return tree;
         }
-        tree
+        let mut stretched = Tree::new();
+        stretched.merge_nodes((1..).zip(tree.iter()).map(|(id, (parent, name, value))| InputTreeNode {
+            id,
+            parent,
+            name,
+            self_value: value * self.stretch,
+        }));
+        stretched
     }
 
     fn select_version(version: &str) -> ProfileSelection {

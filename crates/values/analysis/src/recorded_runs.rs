@@ -3,12 +3,25 @@
 
 use std::io::Read as _;
 
+use flamelake_model::tree::Tree;
+
 /// The stacks of one profile, with their stored values.
 pub(crate) type RecordedRun = Vec<(String, i64)>;
 
 /// Returns one profile for each recorded run of the test program's build named `build`, in the order of recording.
 pub(crate) fn read_runs(build: &str) -> Vec<RecordedRun> {
     read_recording(&format!("runs/{build}"))
+}
+
+/// Builds the call tree of each profile. Tests that combine the same profiles many times merge these trees, which is much cheaper than
+/// parsing the stacks again.
+pub(crate) fn to_trees(runs: &[RecordedRun]) -> Vec<Tree> {
+    let to_tree = |run: &RecordedRun| {
+        let mut tree = Tree::new();
+        run.iter().for_each(|(stack, value)| tree.add(stack.split(';'), *value));
+        tree
+    };
+    runs.iter().map(to_tree).collect()
 }
 
 /// Returns the profiles of a file below `testdata`, in the order in which they were recorded.

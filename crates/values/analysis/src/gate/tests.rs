@@ -8,7 +8,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use super::*;
-use crate::recorded_runs::{self, read_recording};
+use crate::recorded_runs::{self, read_recording, to_trees};
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const SAMPLE: i64 = 10_000_000;
@@ -31,7 +31,16 @@ fn to_run(path: &str, stacks: &[(String, i64)]) -> BenchmarkRun {
 }
 
 fn number_files(runs: &[recorded_runs::RecordedRun]) -> Vec<BenchmarkRun> {
-    runs.iter().enumerate().map(|(number, stacks)| to_run(&format!("{number}.pb.gz"), stacks)).collect()
+    number_trees(&to_trees(runs))
+}
+
+fn number_trees(runs: &[Tree]) -> Vec<BenchmarkRun> {
+    let to_file = |(number, tree): (usize, &Tree)| BenchmarkRun {
+        path: format!("{number}.pb.gz"),
+        filtered: tree.clone(),
+        whole: tree.clone(),
+    };
+    runs.iter().enumerate().map(to_file).collect()
 }
 
 fn read_build(build: &str) -> Vec<BenchmarkRun> {
@@ -100,12 +109,12 @@ fn added_and_removed_benchmarks_are_listed_and_not_judged() {
 
 #[test]
 fn the_chance_of_a_false_alarm_holds_for_all_benchmarks_together() {
-    let mut runs = read_recording("verdicts/uuid-base");
+    let mut runs = to_trees(&read_recording("verdicts/uuid-base"));
     let rounds = flamelake_testkit::test_iteration_count(60, 400);
     let fails = |seed: &u64| {
         runs.shuffle(&mut StdRng::seed_from_u64(*seed));
         let (old, new) = runs.split_at(runs.len() / 2);
-        !list_slower(&compare_benchmark_runs(number_files(old), number_files(new), &setup())).is_empty()
+        !list_slower(&compare_benchmark_runs(number_trees(old), number_trees(new), &setup())).is_empty()
     };
     let alarms = Vec::from_iter((0..rounds).filter(fails));
     println!("equal builds with many benchmarks: {} of {rounds} fail", alarms.len());

@@ -47,8 +47,22 @@ impl Storage {
         if part.is_own_only {
             return Tree::new();
         }
-        let mut sums: BTreeMap<&str, i64> = BTreeMap::new();
-        self.select(part).flat_map(|it| &it.stacks).for_each(|(stack, value)| *sums.entry(stack).or_default() += value);
+        let mut sums: Vec<(&str, i64)> = Vec::new();
+        let mut slots: BTreeMap<&str, usize> = BTreeMap::new();
+        for (position, (stack, value)) in self.select(part).flat_map(|it| it.stacks.iter().enumerate()) {
+            let stack = stack.as_str();
+            // Most profiles list the same stacks in the same order, which saves the lookup.
+            let slot = if sums.get(position).is_some_and(|known| known.0 == stack) {
+                position
+            } else {
+                *slots.entry(stack).or_insert(sums.len())
+            };
+            if slot == sums.len() {
+                sums.push((stack, 0));
+            }
+            sums[slot].1 += value;
+        }
+        sums.sort_unstable();
         let mut tree = Tree::new();
         sums.into_iter().filter(|(_, sum)| *sum > 0).for_each(|(stack, sum)| tree.add(stack.split(';'), sum));
         tree

@@ -8,22 +8,22 @@ use rand::seq::SliceRandom;
 use super::OPTIONS;
 use crate::compare::*;
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
-use crate::recorded_runs::{RecordedRun, read_runs};
+use crate::recorded_runs::{RecordedRun, read_runs, to_trees};
 use crate::watch;
 
 const LANGUAGES: [&str; 3] = ["go", "node", "python"];
 const BOUND: f64 = 0.02;
 
-fn merge(runs: &[RecordedRun]) -> Tree {
+fn merge(runs: &[&Tree]) -> Tree {
     let mut tree = Tree::new();
-    runs.iter().flatten().for_each(|(stack, value)| tree.add(stack.split(';'), *value));
+    runs.iter().for_each(|run| tree.merge(run));
     tree
 }
 
 /// Each run is a process that keeps one core busy.
-fn observe(side: usize, runs: &[RecordedRun]) -> ComparisonSideCosts {
-    let process = |(at, run): (usize, &RecordedRun)| {
-        let sum = run.iter().map(|it| it.1 as f64).sum();
+fn observe(side: usize, runs: &[&Tree]) -> ComparisonSideCosts {
+    let process = |(at, run): (usize, &&Tree)| {
+        let sum = run.total() as f64;
         ProcessCost { fingerprint: (side * 1000 + at) as u64, cost: sum, sum, levels: vec![1.0] }
     };
     let processes: Vec<ProcessCost> = runs.iter().enumerate().map(process).collect();
@@ -44,6 +44,12 @@ fn observe(side: usize, runs: &[RecordedRun]) -> ComparisonSideCosts {
 
 /// Returns the comparisons for the same work and for the same load.
 fn compare_runs(runs: [&[RecordedRun]; 2]) -> [Comparison; 2] {
+    let trees = runs.map(to_trees);
+    let [old, new] = trees.each_ref().map(Vec::from_iter);
+    compare_trees([&old, &new])
+}
+
+fn compare_trees(runs: [&[&Tree]; 2]) -> [Comparison; 2] {
     let cost = Some(watch::MeasuredResource::Cpu);
     let subject = ComparisonParameters {
         unit: "nanoseconds".to_owned(),
@@ -69,13 +75,13 @@ fn compare_builds(old: &str, new: &str) -> [Comparison; 2] {
 /// Returns the percentage of random choices of six runs per side for which `is_counted` is true.
 fn percent(old: &str, new: &str, is_counted: impl Fn(&[Comparison; 2]) -> bool) -> f64 {
     let rounds = flamelake_testkit::test_iteration_count(60, 400);
-    let builds = [old, new].map(read_runs);
+    let builds = [old, new].map(|build| to_trees(&read_runs(build)));
     let counted = (0..rounds).filter(|seed| {
         let random = &mut StdRng::seed_from_u64(*seed);
-        let [mut before, mut after] = builds.clone();
+        let [mut before, mut after] = builds.each_ref().map(Vec::from_iter);
         before.shuffle(random);
         after.shuffle(random);
-        is_counted(&compare_runs([&before[..6], if old == new { &before[6..12] } else { &after[..6] }]))
+        is_counted(&compare_trees([&before[..6], if old == new { &before[6..12] } else { &after[..6] }]))
     });
     let percent = 100.0 * counted.count() as f64 / rounds as f64;
     println!("{old} against {new}: {percent:.1} % of {rounds}");
