@@ -14,19 +14,19 @@ mod convert;
 pub mod flamebearer;
 mod go_pgo;
 pub mod roles;
-mod stacktraces_answer;
+mod flame_graph_responses;
 mod profile_json;
 
 pub use convert::{
     QueryAnswerChunkAssembler, encode_answer_as_chunks, labels_from_pairs, labels_to_protobuf_pairs, parse_tenant_id,
 };
+pub use flame_graph_responses::{FastEncodingDiffResponse, FastEncodingStacktracesResponse};
 pub use generated::{
     adhocprofiles, capabilities, debuginfo, flamelake, google, push, querier, settings, status, types, vcs, version,
 };
 pub use go_pgo::go_pgo_rejection_reason;
 pub use method::{METHODS, RpcMethod};
 pub use profile_json::profile_to_json;
-pub use stacktraces_answer::FastEncodingStacktracesResponse;
 
 /// The public part of `proto/` as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.
 pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptors.bin"));

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use flamelake_model::{ErrorCode, StatusError};
-use serde::Serialize;
+use flamelake_wire::response::RpcResponse;
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Number, Value};
 
@@ -33,39 +33,15 @@ impl Codec {
     }
 
     /// Encodes a message.
-    pub(crate) fn encode<M: prost::Message + Serialize>(self, message: &M) -> Result<Bytes, StatusError> {
+    pub(crate) fn encode(self, message: &dyn RpcResponse) -> Result<Bytes, StatusError> {
         match self {
-            Self::Proto => Ok(message.encode_to_vec().into()),
+            Self::Proto => Ok(message.encode_as_protobuf().into()),
             Self::Json => {
-                let mut json = JsonBuffer(Vec::new());
-                let written = serde_json::to_writer(&mut json, message);
-                written.map_err(|error| StatusError::new(ErrorCode::Internal, format!("marshal message: {error}")))?;
-                Ok(json.0.into())
+                let json = message.encode_as_json();
+                json.map(Bytes::from)
+                    .map_err(|error| StatusError::new(ErrorCode::Internal, format!("marshal message: {error}")))
             }
         }
-    }
-}
-
-/// An output buffer for JSON that is optimised for one-byte writes. Most writes are just one byte, such as `"` or `,`, and a plain vector
-/// would call `memcpy` for each of them.
-struct JsonBuffer(Vec<u8>);
-
-impl std::io::Write for JsonBuffer {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.write_all(bytes).map(|()| bytes.len())
-    }
-
-    #[inline(always)]
-    fn write_all(&mut self, bytes: &[u8]) -> std::io::Result<()> {
-        match bytes {
-            [byte] => self.0.push(*byte),
-            _ => self.0.extend_from_slice(bytes),
-        }
-        Ok(())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
     }
 }
 

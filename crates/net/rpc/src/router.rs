@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use flamelake_model::StatusError;
+use flamelake_wire::response::RpcResponse;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, TryFutureExt as _};
 use http::HeaderMap;
-use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::Codec;
@@ -84,7 +84,7 @@ impl RpcRouter {
     ) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
-        Resp: prost::Message + Serialize + 'static,
+        Resp: RpcResponse + 'static,
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Resp, StatusError>> + Send + 'static,
     {
@@ -102,7 +102,7 @@ impl RpcRouter {
     ) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
-        Resp: prost::Message + Serialize + 'static,
+        Resp: RpcResponse + 'static,
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<ResponseWithHeaders<Resp>, StatusError>> + Send + 'static,
     {
@@ -143,7 +143,7 @@ impl RpcRouter {
     ) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
-        Resp: prost::Message + Serialize + 'static,
+        Resp: RpcResponse + 'static,
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Resp, StatusError>> + Send + 'static,
     {
@@ -158,7 +158,7 @@ impl RpcRouter {
     pub fn with_otlp_method<Req, Resp, F, Fut>(mut self, path: &'static str, handler: F) -> Self
     where
         Req: prost::Message + Default + DeserializeOwned + 'static,
-        Resp: prost::Message + Serialize + 'static,
+        Resp: RpcResponse + 'static,
         F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
         Fut: Future<Output = Result<Resp, RpcError>> + Send + 'static,
     {
@@ -211,7 +211,7 @@ impl RpcRouter {
 fn erase<Req, Resp, E, F, Fut>(is_query: bool, handler: F) -> Handler
 where
     Req: prost::Message + Default + DeserializeOwned + 'static,
-    Resp: prost::Message + Serialize + 'static,
+    Resp: RpcResponse + 'static,
     E: Into<RpcError> + 'static,
     F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
     Fut: Future<Output = Result<ResponseWithHeaders<Resp>, E>> + Send + 'static,
@@ -220,7 +220,7 @@ where
         Ok(request) => handler(context, request)
             .err_into::<RpcError>()
             .and_then(move |reply| async move {
-                if is_query || reply.message.encoded_len() > INLINE_BYTES_MAX {
+                if is_query || reply.message.protobuf_len() > INLINE_BYTES_MAX {
                     leave_async_thread().await;
                 }
                 Ok((codec.encode(&reply.message)?, reply.headers))

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::FastEncodingStacktracesResponse;
 use flamelake_api::querier::v1;
 use flamelake_api::roles::StacktraceMerger;
 use flamelake_api::types::v1 as types;
+use flamelake_api::{FastEncodingDiffResponse, FastEncodingStacktracesResponse};
 use flamelake_model::query::{GoPgoOptions, TimeSpan};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::{MethodIdempotence, RequestContext, ResponseWithHeaders, RpcRouter};
@@ -304,11 +304,15 @@ async fn analyze_query(
     Ok(Default::default())
 }
 
-async fn diff(api: &QueryApi, caller: &Caller, request: v1::DiffRequest) -> Result<v1::DiffResponse, StatusError> {
+async fn diff(
+    api: &QueryApi,
+    caller: &Caller,
+    request: v1::DiffRequest,
+) -> Result<FastEncodingDiffResponse, StatusError> {
     let left = stacktraces_input(request.left.unwrap_or_default())?;
     let right = stacktraces_input(request.right.unwrap_or_default())?;
     let graph = api.diff(caller, &left, &right).await?;
-    Ok(v1::DiffResponse { flamegraph: Some(graph) })
+    Ok(FastEncodingDiffResponse(v1::DiffResponse { flamegraph: Some(graph) }))
 }
 
 fn stacktraces_input(request: v1::SelectMergeStacktracesRequest) -> Result<StacktracesInput, StatusError> {

@@ -41,7 +41,9 @@ use crate::tree::Tree;
 pub use self::call_trie::{CallTrie, CallTrieHash};
 pub use self::common_paths::{CallPathId, CallPathInterner};
 pub use self::function_fold::{SelfAndTotal, SelfAndTotalByNameId, SelfAndTotalCalculator};
-pub use self::global::{HeaviestCallTreeNodes, HeaviestDiffNodes, HeaviestFlameGraphNodes, TopKSearchOutcome};
+pub use self::global::{
+    HeaviestCallTreeNodes, HeaviestDiffNodes, HeaviestFlameGraphNodes, HeaviestNodesSearch, TopKSearchOutcome,
+};
 pub use self::local::{CallTreeResponse, HeaviestNodesRequest, PrunedCallTree, PrunedCallTreeNode};
 pub use self::source_tree::DataSourceCallTree;
 pub use self::whole::{CallTriesKnownToQuerier, UnprunedResponseOptions};

@@ -12,6 +12,7 @@ pub mod pushes;
 pub mod deletes;
 pub mod admin;
 pub mod cluster;
+pub mod response;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -22,7 +22,9 @@ use flamelake_model::query::{
 };
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{HeaviestCallTreeNodes, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_model::top_k::{
+    HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch as _, TopKSearchOutcome,
+};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};

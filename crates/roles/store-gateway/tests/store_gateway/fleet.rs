@@ -19,8 +19,8 @@ use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::{
-    CallTrie, CallTriesKnownToQuerier, HeaviestCallTreeNodes, HeaviestNodesRequest, TopKSearchOutcome,
-    UnprunedResponseOptions,
+    CallTrie, CallTriesKnownToQuerier, HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch as _,
+    TopKSearchOutcome, UnprunedResponseOptions,
 };
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};

@@ -6,7 +6,9 @@
 
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
-use flamelake_model::top_k::{CallTreeSet, HeaviestCallTreeNodes, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_model::top_k::{
+    CallTreeSet, HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch, TopKSearchOutcome,
+};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::future::try_join_all;
 
@@ -36,7 +38,10 @@ impl QueryApi {
         sides: [WeightedSelections; SIDES],
         max_nodes: Option<usize>,
         draw: impl Fn(HeaviestCallTreeNodes<SIDES>) -> T + Copy + Send + 'static,
-    ) -> Result<Option<T>, StatusError> {
+    ) -> Result<Option<T>, StatusError>
+    where
+        HeaviestCallTreeNodes<SIDES>: HeaviestNodesSearch<SIDES>,
+    {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
         // Skip the search for the largest nodes if the query is short of memory, and let the caller use the whole tree. Such a query merges
         // its trees as they arrive, and the search would make another copy of the merged tree.

@@ -1,6 +1,8 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
-use flamelake_model::top_k::{HeaviestCallTreeNodes, HeaviestNodesRequest, TopKSearchOutcome};
+use flamelake_model::top_k::{
+    HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch as _, TopKSearchOutcome,
+};
 use flamelake_pprof::{
     FlameGraphCutoff, PprofBuilder, PprofMetadata, UnsymbolisedLocationPolicy, try_append_pprof_metadata,
 };

@@ -43,6 +43,40 @@ pub enum TopKSearchOutcome<const PROFILE_COUNT: usize> {
     NeedsWholeTrees,
 }
 
+/// The search for the heaviest nodes of a flame graph or of a diff.
+///
+/// It is a trait with two implementations, because a generic function is compiled in each crate that calls it. The local build optimises
+/// this crate, but not those.
+pub trait HeaviestNodesSearch<const PROFILE_COUNT: usize> {
+    /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for `last_request`. `max_nodes` must not
+    /// be 0. `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
+    fn search_server_results(
+        tree_set_per_profile: [CallTreeSet; PROFILE_COUNT],
+        max_nodes: usize,
+        last_request: &HeaviestNodesRequest,
+    ) -> TopKSearchOutcome<PROFILE_COUNT>;
+}
+
+impl HeaviestNodesSearch<1> for HeaviestFlameGraphNodes {
+    fn search_server_results(
+        trees: [CallTreeSet; 1],
+        max_nodes: usize,
+        last_request: &HeaviestNodesRequest,
+    ) -> TopKSearchOutcome<1> {
+        Self::search(trees, max_nodes, last_request)
+    }
+}
+
+impl HeaviestNodesSearch<2> for HeaviestDiffNodes {
+    fn search_server_results(
+        trees: [CallTreeSet; 2],
+        max_nodes: usize,
+        last_request: &HeaviestNodesRequest,
+    ) -> TopKSearchOutcome<2> {
+        Self::search(trees, max_nodes, last_request)
+    }
+}
+
 impl HeaviestFlameGraphNodes {
     /// Returns the same view that [`Tree::truncated_view`](crate::tree::Tree::truncated_view) would return for the fully merged tree.
     pub fn view(&self) -> TreeView<'_> {
@@ -86,9 +120,7 @@ impl<const PROFILE_COUNT: usize> HeaviestCallTreeNodes<PROFILE_COUNT> {
         self.0.nodes().len() - 1
     }
 
-    /// Finds the `max_nodes` heaviest nodes in the trees that the servers returned for `last_request`. `max_nodes` must not
-    /// be 0. `tree_set_per_profile` has one set of trees for a flame graph, and two for a diff: one per compared profile.
-    pub fn search_server_results(
+    fn search(
         tree_set_per_profile: [CallTreeSet; PROFILE_COUNT],
         max_nodes: usize,
         last_request: &HeaviestNodesRequest,

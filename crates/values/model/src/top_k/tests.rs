@@ -151,7 +151,10 @@ fn settle<const SIDES: usize>(
     sides: impl Fn(usize) -> [Vec<Stack>; SIDES],
     links: &[Link],
     max_nodes: usize,
-) -> (Option<HeaviestCallTreeNodes<SIDES>>, usize) {
+) -> (Option<HeaviestCallTreeNodes<SIDES>>, usize)
+where
+    HeaviestCallTreeNodes<SIDES>: HeaviestNodesSearch<SIDES>,
+{
     let mut demand = HeaviestNodesRequest::for_first_round(max_nodes);
     for round in 0..8 {
         match HeaviestCallTreeNodes::search_server_results(

@@ -1,26 +1,53 @@
-//! A fast protobuf encoder for responses that contain a flame graph. It makes a single pass over the graph's numbers.
+//! Fast encoders for the responses that contain a flame graph.
 //!
-//! The generated encoder computes the length of each number once per enclosing message, and then writes it byte by byte. That would take
-//! about a tenth of the time of a query.
+//! The generated protobuf encoder computes the length of each number once per enclosing message, and then writes it byte by byte. That
+//! would take about a tenth of the time of a query. Ours makes a single pass over the graph's numbers.
+//!
+//! The generated encoders are also generic, so they would be compiled in the crate that calls them. The local build does not optimise that
+//! crate, but it does optimise this one.
 
 use flamelake_model::varint::VarintWriter;
-use prost::bytes::{Buf, BufMut};
-use prost::encoding::{DecodeContext, WireType, encode_key, encode_varint, int64, string};
-use prost::{DecodeError, Message};
-use serde::Serialize;
+use flamelake_wire::response::RpcResponse;
+use prost::Message as _;
+use prost::encoding::{WireType, encode_key, encode_varint, int64, string};
 
-use crate::querier::v1::{FlameGraph, Level, SelectMergeStacktracesResponse};
+use crate::querier::v1::{DiffResponse, FlameGraph, Level, SelectMergeStacktracesResponse};
 
 /// The size of the protobuf tag and length prefix of a flame graph between 16 KiB and 2 MiB, which covers most flame graphs.
 const HEADER_BYTES_USUAL: usize = 4;
 
 /// A wrapper that encodes a `SelectMergeStacktracesResponse` faster. Its protobuf and JSON output equal those of the wrapped message.
-#[derive(Clone, Debug, Default, Serialize)]
-#[serde(transparent)]
+#[derive(Clone, Debug, Default)]
 pub struct FastEncodingStacktracesResponse(pub SelectMergeStacktracesResponse);
 
-impl Message for FastEncodingStacktracesResponse {
-    fn encode_to_vec(&self) -> Vec<u8> {
+/// Like [`FastEncodingStacktracesResponse`], for a `DiffResponse`.
+#[derive(Clone, Debug, Default)]
+pub struct FastEncodingDiffResponse(pub DiffResponse);
+
+impl RpcResponse for FastEncodingDiffResponse {
+    fn protobuf_len(&self) -> usize {
+        self.0.protobuf_len()
+    }
+
+    fn encode_as_protobuf(&self) -> Vec<u8> {
+        self.0.encode_as_protobuf()
+    }
+
+    fn encode_as_json(&self) -> serde_json::Result<Vec<u8>> {
+        self.0.encode_as_json()
+    }
+}
+
+impl RpcResponse for FastEncodingStacktracesResponse {
+    fn protobuf_len(&self) -> usize {
+        self.0.protobuf_len()
+    }
+
+    fn encode_as_json(&self) -> serde_json::Result<Vec<u8>> {
+        self.0.encode_as_json()
+    }
+
+    fn encode_as_protobuf(&self) -> Vec<u8> {
         let SelectMergeStacktracesResponse { flamegraph: Some(graph), tree, dot, r#async, pprof } = &self.0 else {
             return self.0.encode_to_vec();
         };
@@ -36,28 +63,6 @@ impl Message for FastEncodingStacktracesResponse {
         bytes.splice(..HEADER_BYTES_USUAL, header);
         rest.encode_raw(&mut bytes);
         bytes
-    }
-
-    fn encode_raw(&self, buffer: &mut impl BufMut) {
-        self.0.encode_raw(buffer);
-    }
-
-    fn merge_field(
-        &mut self,
-        tag: u32,
-        wire_type: WireType,
-        buffer: &mut impl Buf,
-        context: DecodeContext,
-    ) -> Result<(), DecodeError> {
-        self.0.merge_field(tag, wire_type, buffer, context)
-    }
-
-    fn encoded_len(&self) -> usize {
-        self.0.encoded_len()
-    }
-
-    fn clear(&mut self) {
-        self.0.clear();
     }
 }
 
@@ -91,7 +96,7 @@ fn put_header(tag: u32, length: usize, bytes: &mut Vec<u8>) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::querier::v1::AsyncQueryResponse;
+    use crate::querier::v1::{AsyncQueryResponse, FlameGraphDiff};
 
     #[test]
     fn the_bytes_are_those_of_the_generated_code() {
@@ -109,9 +114,21 @@ mod tests {
                 let message =
                     SelectMergeStacktracesResponse { flamegraph: flamegraph.clone(), r#async, ..Default::default() };
                 let answer = FastEncodingStacktracesResponse(message.clone());
-                assert_eq!(answer.encode_to_vec(), message.encode_to_vec());
-                assert_eq!(serde_json::to_value(&answer).unwrap(), serde_json::to_value(&message).unwrap());
+                assert_eq!(answer.encode_as_protobuf(), message.encode_to_vec());
+                assert_eq!(answer.encode_as_json().unwrap(), serde_json::to_vec(&message).unwrap());
             }
+        }
+    }
+
+    #[test]
+    fn a_diff_has_the_bytes_of_the_generated_code() {
+        let levels = vec![Level { values: vec![0, 7, 0, 0, -1, i64::MAX, 1] }];
+        let graph = FlameGraphDiff { names: vec!["größe \"a\"".into()], levels, total: 7, ..Default::default() };
+        for flamegraph in [None, Some(graph)] {
+            let message = DiffResponse { flamegraph };
+            let answer = FastEncodingDiffResponse(message.clone());
+            assert_eq!(answer.encode_as_protobuf(), message.encode_to_vec());
+            assert_eq!(answer.encode_as_json().unwrap(), serde_json::to_vec(&message).unwrap());
         }
     }
 }
