@@ -4,8 +4,8 @@
 //! A good reading order:
 //!
 //! - [`WriteAheadLogSegment`] is the unit that is written.
-//! - [`log`] defines the traits. [`file_log`] implements them on a disk and [`object_log`] in a bucket. One test suite (feature
-//!   `test-suite`) checks both.
+//! - [`log`] defines the traits. [`file_log`] implements them on a disk and [`object_log`] in a bucket. The tests in [`suite`] check
+//!   both.
 //! - [`Journal`] appends to the current log, and groups concurrent pushes into one write.
 //! - [`ReplayableLogHandle`] replays the log of an earlier run.
 //!
@@ -23,7 +23,6 @@ mod old_epoch;
 mod metrics;
 mod open;
 mod combined;
-#[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
 pub use combined::MultiLocationLogStore;

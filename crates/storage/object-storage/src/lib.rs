@@ -25,7 +25,6 @@ mod failure;
 mod metrics;
 pub mod backup_status;
 pub mod faulty;
-#[cfg(any(test, feature = "test-suite"))]
 pub mod suite;
 
 pub use bucket::arbiter::{ConcurrentWriteArbiter, ConcurrentWriteArbiterError, InterruptedWriteCleanupReport};
