@@ -1,5 +1,5 @@
-//! Embeds the git revision in the binary. `FLAMELAKE_REVISION` takes precedence. Without that variable and without git, the revision is
-//! empty.
+//! Embeds the git revision and the kind of build in the binary. `FLAMELAKE_REVISION` takes precedence. Without that variable and without
+//! git, the revision is empty.
 //!
 //! This is done in the one crate on which nothing depends, so that a commit recompiles only the binary and not the whole workspace.
 
@@ -17,6 +17,19 @@ fn main() {
     let branch = env_value("FLAMELAKE_BRANCH").or_else(|| git(&["rev-parse", "--abbrev-ref", "HEAD"]));
     println!("cargo::rustc-env=FLAMELAKE_BUILD_REVISION={}", revision.unwrap_or_default());
     println!("cargo::rustc-env=FLAMELAKE_BUILD_BRANCH={}", branch.unwrap_or_default());
+    println!("cargo::rustc-env=FLAMELAKE_BUILD_KIND={}", build_kind());
+}
+
+/// Names the cargo profile in words for users. Cargo tells a build script only which built-in profile it derives from, so the others are
+/// told apart by their settings.
+fn build_kind() -> &'static str {
+    if env_value("PROFILE").as_deref() == Some("release") {
+        "optimised"
+    } else if std::env::var_os("CARGO_CFG_DEBUG_ASSERTIONS").is_some() {
+        "unoptimised"
+    } else {
+        "local"
+    }
 }
 
 /// Returns the files in `.git` that change when HEAD moves to another commit: HEAD, its reflog, the current branch and the packed refs.

@@ -13,6 +13,7 @@ use flamelake_config::{
 use flamelake_telemetry::BuildInfo;
 
 use crate::allocator::Arenas;
+use crate::build_kind::BUILD_KIND;
 use crate::config::ServerSettings;
 use crate::sql::Sql;
 use crate::{backup, check, help, memory, offline, server, server_for_files};
@@ -75,7 +76,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         return print_to_stdout(&help::all());
     }
     if flags.take_flag_value("version").is_some() {
-        return print_to_stdout(&format!("flamelake {}\n", BuildInfo::current()));
+        return print_to_stdout(&format!("flamelake {} {BUILD_KIND} build\n", BuildInfo::current()));
     }
     if flags.take_flag_value("config.docs").is_some() {
         return print_to_stdout(&render_config_reference_markdown(&ServerSettings::keys()));

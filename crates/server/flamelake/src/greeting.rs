@@ -7,6 +7,7 @@ use std::time::Duration;
 use flamelake_telemetry::BuildInfo;
 use tracing::{info, warn};
 
+use crate::build_kind::{BUILD_KIND, describe_slower_build};
 use crate::config::ServerSettings;
 use crate::ports::ListenAddresses;
 
@@ -18,7 +19,7 @@ pub(crate) fn greet(settings: &ServerSettings, listening: &ListenAddresses, took
     // If there is an admin port, `/config` is served only there.
     let config = if settings.admin_listen_port == 0 { format!(" {url}/config") } else { String::new() };
     let ports = &listening.ports;
-    info!(version = %BuildInfo::current(), url, ports, milliseconds = took.as_millis() as u64, "ready");
+    info!(version = %BuildInfo::current(), build = BUILD_KIND, url, ports, milliseconds = took.as_millis() as u64, "ready");
     // With JSON logs, do not print the plain-text greeting. Container runtimes merge standard output and standard error, so the text would
     // reach a log collector that expects JSON.
     if settings.telemetry.has_json_logs() {
@@ -28,13 +29,14 @@ pub(crate) fn greet(settings: &ServerSettings, listening: &ListenAddresses, took
         "Flamelake {} is ready on {url} ({} ms)\n  web UI: open {url} in a browser\n  send:   flamelake scrape http://localhost:6060 --url \
          {url}\n          flamelake push cpu.pb.gz --label service_name=my-app --url {url}\n          any Pyroscope SDK or agent to \
          {url}\n  query:  flamelake top --url {url}\n          Grafana, data source Grafana Pyroscope, URL {url}\n\
-         \x20 ports:  {ports}\n  data:   {}\n  state:  {url}/ready {url}/metrics{config}\n",
+         \x20 ports:  {ports}\n  data:   {}\n  state:  {url}/ready {url}/metrics{config}\n{}",
         BuildInfo::current(),
         took.as_millis(),
         match settings.storage.backend.as_str() {
             "filesystem" => settings.storage.filesystem.dir.as_str(),
             other => other,
         },
+        describe_slower_build(),
     );
     // Ignore errors, because a closed standard output must not stop the server.
     let _ = std::io::stdout().write_all(text.as_bytes());

@@ -36,7 +36,7 @@ Flags of the server
   --config.file=FILE   Read keys from this YAML file
   --config.check       Check the configuration and the files that it names, and exit
   --config.show        Print the resolved configuration, and exit
-  --version            Print the version, and exit
+  --version            Print the version and the kind of build, and exit
 
 You can write every key as a flag, with one or two dashes, or in the YAML file, where dots become levels.
 ";

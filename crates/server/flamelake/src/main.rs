@@ -38,6 +38,7 @@ mod guard;
 mod ports;
 mod check;
 mod greeting;
+mod build_kind;
 mod server;
 mod server_for_files;
 

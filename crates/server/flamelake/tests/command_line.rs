@@ -89,8 +89,20 @@ fn help_lists_every_key() {
     assert!(help.starts_with(&short) && short.lines().count() < 24, "{short}");
     assert_eq!(stdout(&["-h"]), short);
     assert_eq!(stdout(&["help"]), short);
-    assert!(stdout(&["--version"]).starts_with("flamelake "));
     assert!(stdout(&["query", "--help"]).contains("flamegraph"));
+}
+
+#[test]
+fn the_version_names_the_build_that_its_folder_holds() {
+    let folder = std::path::Path::new(env!("CARGO_BIN_EXE_flamelake")).parent().unwrap();
+    let kind = match folder.file_name().unwrap().to_str().unwrap() {
+        "release" => "optimised",
+        "local" => "local",
+        _ => "unoptimised",
+    };
+    let version = stdout(&["--version"]);
+    assert!(version.starts_with(concat!("flamelake ", env!("CARGO_PKG_VERSION"), " ")), "{version}");
+    assert!(version.ends_with(&format!(" {kind} build\n")), "{version}");
 }
 
 #[test]

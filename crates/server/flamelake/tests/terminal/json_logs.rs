@@ -30,6 +30,7 @@ fn json_logs_contain_no_plain_text() {
     let mut logs = BufReader::new(server.process.stderr.take().unwrap()).lines().map(|line| parse(&line.unwrap()));
     let ready = logs.find(|line| line["message"] == "ready").unwrap();
     assert!(ready["url"].as_str().unwrap().starts_with("http://127.0.0.1:"), "{ready}");
+    assert!(["optimised", "local", "unoptimised"].contains(&ready["build"].as_str().unwrap()), "{ready}");
 
     // A second server on the same folder cannot start.
     let second = command(folder.path()).output().unwrap();
