@@ -108,12 +108,9 @@ test_compiled() {
       || say "could not build grpcurl: its test will skip, saying so"
   fi
   s3
-  # Programs with the SDKs of Rust and Go. Cargo knows whether there is something to do; then it takes minutes.
+  # A program with the SDK of Go. Go knows whether there is something to do.
   local clients="${CARGO_TARGET_DIR:?}/clients" sources
   sources="$(cd "$(dirname "$0")/../../integration-tests/clients" && pwd)"
-  [ -x "$clients/debug/flamelake-rust-client" ] || say "building a client with the Rust SDK into $clients (minutes, once)"
-  cargo build --quiet --locked --manifest-path "$sources/rust/Cargo.toml" --target-dir "$clients" \
-    || say "could not build the client with the Rust SDK: its test will skip, saying so"
   if command -v go >/dev/null; then
     (cd "$sources/go" && go build -o "$clients/goclient" .) || say "could not build the client with the Go SDK: its test will skip, saying so"
   fi

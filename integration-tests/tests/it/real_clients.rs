@@ -3,8 +3,8 @@
 //! The SDKs for Node, Java and Go are tested in `live_senders.rs`, gRPC clients in `grpc_clients.rs`, and DuckDB in `duckdb.rs`.
 #![expect(clippy::disallowed_methods, reason = "it waits for real processes")]
 
+use std::collections::BTreeMap;
 use std::fs;
-use std::path::PathBuf;
 use std::process::{Command, Output};
 use std::time::Duration;
 
@@ -14,8 +14,9 @@ use flamelake_api::querier::v1::SelectMergeProfileRequest;
 use flamelake_integration_tests::answers::{CPU, TimeRange, query_cpu_tree};
 use flamelake_integration_tests::client::{RpcResult, gzip};
 use flamelake_integration_tests::{Protocol, Server, ServerOptions, now_ns, push_cpu};
-use flamelake_testkit::{MissingTestPrerequisite, report_skipped_test, tools};
+use flamelake_testkit::tools;
 use prost::Message as _;
+use serde::Deserialize;
 
 fn run(program: &str, args: &[&str]) -> anyhow::Result<Output> {
     Command::new(program).args(args).output().with_context(|| program.to_owned())
@@ -68,35 +69,29 @@ async fn wait_for_function(server: &Server, selector: &str, function: &str, clie
     anyhow::bail!("no profile with {function} arrived; the client said: {client_output}; server: {}", server.log())
 }
 
-/// Builds the program in `clients/rust` into `<target>/clients`. If the build fails, reports a skip and returns `None`.
-fn rust_client() -> anyhow::Result<Option<PathBuf>> {
-    let manifest = flamelake_testkit::cargo_package_dir().join("clients/rust/Cargo.toml");
-    // The test binary is `<target>/release/deps/<name>`.
-    let test = std::env::current_exe()?;
-    let target = test.ancestors().nth(3).context("a test lies in deps/")?.join("clients");
-    let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-    let manifest = manifest.to_string_lossy();
-    let folder = target.to_string_lossy();
-    let built = run(&cargo, &["build", "--quiet", "--locked", "--manifest-path", &manifest, "--target-dir", &folder])?;
-    if !built.status.success() {
-        report_skipped_test(
-            "the_rust_sdk_pushes",
-            MissingTestPrerequisite::Tool,
-            format!("the client with the Rust SDK does not build\n{}", text(&built)),
-        );
-        return Ok(None);
-    }
-    Ok(Some(target.join("debug/flamelake-rust-client")))
-}
-
+/// Replays a request of the SDK, because compiling the SDK takes minutes. `scripts/real/rust-sdk-test.py` runs it for real, and records
+/// the request.
 #[tokio::test]
 async fn the_rust_sdk_pushes() -> anyhow::Result<()> {
-    let Some(client) = tokio::task::spawn_blocking(rust_client).await?? else { return Ok(()) };
-    let server = Server::start(ServerOptions::new()).await?;
-    let url = server.url();
-    let output = tokio::task::spawn_blocking(move || run(&client.to_string_lossy(), &[&url, "12"])).await??;
-    ensure!(output.status.success(), "{}", text(&output));
-    wait_for_function(&server, r#"{service_name="rustbusy", region="eu"}"#, "rust_spin_here", &text(&output)).await
+    #[derive(Deserialize)]
+    struct Request {
+        path: String,
+        headers: BTreeMap<String, String>,
+        sent_at_ms: i64,
+    }
+    let recording = flamelake_testkit::cargo_package_dir().join("testdata/rust-sdk");
+    let request: Request = serde_json::from_slice(&fs::read(recording.join("request.json"))?)?;
+    let headers = Vec::from_iter(request.headers.iter().map(|(name, value)| (name.as_str(), value.as_str())));
+    let any_age = ["validation.reject-older-than=0", "validation.reject-newer-than=0", "retention-period=0"];
+    let server = Server::start(ServerOptions::new().flags(any_age)).await?;
+    let (status, _, answer) =
+        server.client().post(&request.path, &headers, fs::read(recording.join("body.bin"))?).await?;
+    ensure!(status == 200, "{status} {}", String::from_utf8_lossy(&answer));
+
+    let range = TimeRange { start_ms: request.sent_at_ms - 60_000, end_ms: request.sent_at_ms + 60_000 };
+    let tree = query_cpu_tree(&server.client(), r#"{service_name="rustbusy", region="eu"}"#, range).await?;
+    ensure!(tree.keys().any(|path| path.contains("rust_spin_here")), "{tree:#?}");
+    Ok(())
 }
 
 #[tokio::test]
