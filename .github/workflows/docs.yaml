@@ -16,7 +16,7 @@ jobs:
       - uses: actions/checkout@v6
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
-      - run: make build && scripts/lib/install-tools.sh test && scripts/lib/install-tools.sh recipes
+      - run: make build && scripts/lib/install-tools.sh test && scripts/lib/install-tools.sh s3 && scripts/lib/install-tools.sh recipes
       # As root, for a network of its own in which port 4040 is free.
       - run: sudo --preserve-env env "PATH=$PATH" DOCS_BUILD=1 FLAMELAKE_BIN="$(make -s print-bin)/flamelake" python3 scripts/check/docs-check.py
       - run: FLAMELAKE_BIN="$(make -s print-bin)/flamelake" python3 scripts/check/runbooks-check.py

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Compares two builds, each as a cluster with three ingesters and three store-gateways: the CPU time of all its Flamelake processes, and the bytes
 between them for each query. The load of docs/benchmarks.md arrives in three parts with a flush after each, so every service has three sources.
-Requires `ss` (iproute2), and etcd and versitygw from `scripts/lib/install-tools.sh test`. FLAMELAKE_LOADGEN names the load generator."""
+Requires `ss` (iproute2), and etcd and versitygw from `scripts/lib/install-tools.sh test` and `s3`. FLAMELAKE_LOADGEN names the load generator."""
 import argparse
 import contextlib
 import pathlib

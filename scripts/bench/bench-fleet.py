@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the last hour of a fleet with the chart's memory, for one build or for several: as one process, and as a cluster of seven.
 All services run one generated program, each with own code of its own. They send for 70 minutes with a flush every 15, and go on between the requests.
-The cluster requires etcd and versitygw from `scripts/lib/install-tools.sh test`. The figures are CPU ms of all Flamelake processes.
+The cluster requires etcd and versitygw from `scripts/lib/install-tools.sh test` and `s3`. The figures are CPU ms of all Flamelake processes.
 The script fails if two flame graphs of the same profiles differ."""
 import argparse
 import collections

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures the last hour of a running system, for one build or for several side by side: as one process, and as a cluster of seven.
 Four services of the load of docs/benchmarks.md send for 70 minutes with a flush every 15, so the hour is in four blocks and the head.
-The cluster requires etcd and versitygw from `scripts/lib/install-tools.sh test`. The figures are CPU ms of all Flamelake processes."""
+The cluster requires etcd and versitygw from `scripts/lib/install-tools.sh test` and `s3`. The figures are CPU ms of all Flamelake processes."""
 import argparse
 import contextlib
 import pathlib

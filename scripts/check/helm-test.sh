@@ -29,7 +29,7 @@ else
       "$python" helm/tests/pods.py || failed=1
       [ "$(id -u)" != 0 ] || "$python" helm/tests/pods.py --ipv6 || failed=1
     else
-      echo "helm-test: etcd or versitygw is missing (scripts/lib/install-tools.sh test): the chart is not started"
+      echo "helm-test: etcd or versitygw is missing (scripts/lib/install-tools.sh test, and s3): the chart is not started"
     fi
   fi
   if command -v promtool >/dev/null && command -v prometheus >/dev/null; then

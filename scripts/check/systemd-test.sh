@@ -53,7 +53,7 @@ ends_well flamelake
 
 echo "systemd-test: flamelake@ROLE.service, with etcd and an S3 server"
 for tool in etcd versitygw; do
-  [ -x "$tools/$tool" ] || { echo "systemd-test: $tool is missing (scripts/lib/install-tools.sh test): the roles are not started"; exit 0; }
+  [ -x "$tools/$tool" ] || { echo "systemd-test: $tool is missing (scripts/lib/install-tools.sh test, and s3): the roles are not started"; exit 0; }
   install_into "$tools/$tool" "/usr/local/bin/$tool" 755
 done
 inside mkdir -p /srv/etcd /srv/s3/profiles

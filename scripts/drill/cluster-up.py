@@ -33,7 +33,7 @@ def fixed_ports(first: int, etcd: int, s3: int) -> dict[str, int]:
 def main() -> None:
     for tool in ("etcd", "versitygw"):
         if not os.access(TOOLS / tool, os.X_OK):
-            sys.exit(f"{tool} is missing: run scripts/lib/install-tools.sh test")
+            sys.exit(f"{tool} is missing: run scripts/lib/install-tools.sh test, and scripts/lib/install-tools.sh s3")
     ports = fixed_ports(*(int(os.environ.get(name, default)) for name, default in (("PORT", "4040"), ("ETCD_PORT", "23790"), ("S3_PORT", "9099"))))
     flags = [f"--{setting.removeprefix('--')}" for setting in sys.argv[1:]]
     cluster = Cluster(os.environ.get("DATA", "./data-cluster"), flags=flags, etcds=ETCDS, ports=ports)

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what a step needs and says so. Steps: build (compile), check (lints), test (real components for integration tests),
 # runner (what runs the tests), chart (helm, promtool and what checks manifests), docs (mdBook), image (what builds and runs the image),
-# recipes (the profilers of docs/agents.md), s3 (versitygw alone), collector, datadog, debuginfod, firefox, keycloak, lake, openapi and seaweedfs (for the tests of these names in scripts/real).
+# recipes (the profilers of docs/agents.md), s3 (versitygw, for drills and benchmarks), collector, datadog, debuginfod, firefox, keycloak, lake, openapi and seaweedfs (for the tests of these names in scripts/real).
 #
 # If the step `test` cannot install a tool, it continues, and the tests that need the tool report a skip. With CI=true, such a skip is a failure.
 # When you add or remove a program here, update INSTALLED_PROGRAMS in crates/tools/testkit/src/tools.rs, unless scripts/lib/stores starts it.
@@ -83,10 +83,12 @@ test() {
   wait "$compiled"
   wait "$stores"
 }
-# The object stores that scripts/lib/stores starts in `make test`.
+# The object stores of `make test`.
 stores() {
   local bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}" folder="${CARGO_TARGET_DIR:?}/clients/azurite"
   [ -x "$bin/minio" ] || from_conda minio 2025.01.20.14.49.07 minio-server || say "could not get MinIO (it needs micromamba): its tests will skip, saying so"
+  # The tests of clusters then need the other S3 server.
+  [ -x "$bin/minio" ] || s3
   # npm writes this file last.
   if command -v npm >/dev/null && ! [ -e "$folder/node_modules/.package-lock.json" ]; then
     say "installing Azurite into $folder"
@@ -107,7 +109,6 @@ test_compiled() {
     GOBIN="$bin" go install -trimpath -ldflags "-s -w" github.com/fullstorydev/grpcurl/cmd/grpcurl@v1.9.4 \
       || say "could not build grpcurl: its test will skip, saying so"
   fi
-  s3
   # A program with the SDK of Go. Go knows whether there is something to do.
   local clients="${CARGO_TARGET_DIR:?}/clients" sources
   sources="$(cd "$(dirname "$0")/../../integration-tests/clients" && pwd)"
@@ -115,7 +116,7 @@ test_compiled() {
     (cd "$sources/go" && go build -o "$clients/goclient" .) || say "could not build the client with the Go SDK: its test will skip, saying so"
   fi
 }
-# A real S3 server: its creates are atomic under races.
+# The S3 server of the chart's trial. Neither Debian nor conda-forge has it, so it is built from source.
 s3() {
   local bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
   if ! "$bin/versitygw" --version >/dev/null 2>&1 && command -v go >/dev/null; then

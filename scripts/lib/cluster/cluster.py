@@ -1,5 +1,6 @@
 """A local cluster: etcd, an S3 server, and the Flamelake processes that use both."""
 import pathlib
+import sys
 from collections.abc import Callable, Mapping, Sequence
 from typing import Self
 
@@ -17,11 +18,13 @@ class Cluster(Processes):
     may stop a process, and restart it with other flags or another build (see `role`)."""
 
     def __init__(self, folder: str | pathlib.Path, roles: Mapping[str, str] = ROLES, flags: Sequence[str] = (), *, binary: str | None = None,
-                 flags_of: Callable[["Cluster", str], list[str]] = lambda _, _name: [], etcds: int = 1, ports: Mapping[str, int] | None = None) -> None:
+                 flags_of: Callable[["Cluster", str], list[str]] = lambda _, _name: [], etcds: int = 1, ports: Mapping[str, int] | None = None,
+                 s3_server: str = "versitygw") -> None:
         """`flags` apply to all Flamelake processes, and `flags_of` returns the initial flags of one process. Ports that are not in `ports` are chosen
-        automatically."""
+        automatically. `s3_server` can also be "minio"."""
         super().__init__(folder, ports)
         self.roles, self.flags, self.flags_of = dict(roles), list(flags), flags_of
+        self.s3_server = s3_server
         self.binary = binary or exercised.binary()
         self.etcds = ["etcd"] if etcds == 1 else [f"etcd-{n}" for n in range(etcds)]
 
@@ -54,10 +57,10 @@ class Cluster(Processes):
                    f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={members}")
 
     def s3(self) -> None:
-        objects = self.folder / "objects"
-        (objects / "profiles").mkdir(parents=True, exist_ok=True)
-        self.start("s3", TOOLS / "versitygw", "--access", "flamelake", "--secret", "flamelake-secret", "--quiet", "--port", f"{LOOPBACK}:{self.port('s3')}",
-                   "posix", objects)
+        if not (TOOLS / self.s3_server).exists():
+            sys.exit(f"{self.s3_server} is missing: run scripts/lib/install-tools.sh s3")
+        launcher = pathlib.Path(__file__).parents[1] / "s3-server.sh"
+        self.start("s3", launcher, TOOLS / self.s3_server, self.folder, f"{LOOPBACK}:{self.port('s3')}")
 
     def role(self, name: str, *flags: str, before: Sequence[str] = (), binary: str | None = None) -> None:
         """Starts a Flamelake process of the cluster. `before` is a wrapper command to run it with, and `binary` selects another build."""

@@ -33,3 +33,10 @@ pub use shared::{
 };
 pub use skips::{MissingTestPrerequisite, report_skipped_test};
 pub use tokio_clock::TokioClock;
+
+/// Returns the repository's folder `scripts/lib`.
+fn script_library() -> std::path::PathBuf {
+    let package = cargo_package_dir();
+    let found = package.ancestors().map(|folder| folder.join("scripts/lib")).find(|folder| folder.is_dir());
+    found.expect("find scripts/lib")
+}

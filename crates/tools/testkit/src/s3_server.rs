@@ -1,13 +1,14 @@
-//! A real S3 server for tests: versitygw on a free loopback port, backed by a local folder.
+//! A real S3 server for tests, on a free loopback port, backed by a local folder.
+//!
+//! It is MinIO, or versitygw where MinIO is not installed. `FLAMELAKE_TEST_S3=versitygw` chooses that one anyway.
 
 use std::io;
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use crate::certificates::{CertificateFiles, TestCertificateAuthority};
-use crate::{free_port, tools};
+use crate::{free_port, script_library, tools};
 
 /// The access key of every test server.
 pub const TEST_S3_ACCESS_KEY: &str = "flamelake";
@@ -17,7 +18,7 @@ pub const TEST_S3_SECRET_KEY: &str = "flamelake-secret";
 pub const TEST_S3_BUCKET_NAME: &str = "profiles";
 
 const STARTS_MAX: usize = 5;
-const READY_POLLS_MAX: usize = 1_000;
+const READY_POLLS_MAX: usize = 600;
 
 /// An S3 server process, which is killed on drop. Its conditional creates are atomic: it honours `If-None-Match: *` even when requests
 /// race.
@@ -31,10 +32,10 @@ pub struct S3Server {
 }
 
 impl S3Server {
-    /// Starts a server that stores its objects in `folder`. If versitygw is not installed, reports a skip and returns `None`.
+    /// Starts a server that stores its objects in `folder`. If no S3 server is installed, reports a skip and returns `None`.
     ///
     /// # Errors
-    /// If versitygw is installed but does not start.
+    /// If the server is installed but does not start.
     pub fn start(test_name: &str, folder: &Path) -> io::Result<Option<Self>> {
         Self::start_as(test_name, folder, None)
     }
@@ -42,7 +43,7 @@ impl S3Server {
     /// Like [`start`](Self::start), but serves TLS with a certificate issued by `authority`.
     ///
     /// # Errors
-    /// If versitygw is installed but does not start.
+    /// If the server is installed but does not start.
     pub fn start_with_tls(
         test_name: &str,
         folder: &Path,
@@ -52,10 +53,7 @@ impl S3Server {
     }
 
     fn start_as(test_name: &str, folder: &Path, tls: Option<CertificateFiles>) -> io::Result<Option<Self>> {
-        let Some(program) = tools::find_program_or_skip_test(test_name, "versitygw", &["--version"]) else {
-            return Ok(None);
-        };
-        std::fs::create_dir_all(folder.join("objects").join(TEST_S3_BUCKET_NAME))?;
+        let Some(program) = find_server_or_skip_test(test_name) else { return Ok(None) };
         for _ in 0..STARTS_MAX {
             let port = free_port();
             let mut server =
@@ -64,28 +62,24 @@ impl S3Server {
                 return Ok(Some(server));
             }
         }
-        Err(io::Error::other("the S3 test server versitygw failed to start"))
+        Err(io::Error::other(format!("the S3 test server {} failed to start", program.display())))
     }
 
-    /// Restarts the server after [`kill`](Self::kill), with the same folder and port, and waits until it listens.
+    /// Restarts the server after [`kill`](Self::kill), with the same folder and port, and waits until it answers.
     ///
     /// # Errors
-    /// If the process cannot be spawned, exits, or does not start listening in time.
+    /// If the process cannot be spawned, exits, or does not answer in time.
     pub fn restart_and_check_ready(&mut self) -> io::Result<()> {
         if self.try_start()? { Ok(()) } else { Err(io::Error::other("the S3 server does not come back")) }
     }
 
-    /// Spawns the server. Returns false if it exits or does not start listening in time.
+    /// Spawns the server. Returns false if it exits or does not answer in time.
     fn try_start(&mut self) -> io::Result<bool> {
-        let tls = self.tls.iter().flat_map(|own| [Path::new("--cert"), &own.certificate, Path::new("--key"), &own.key]);
-        let child = Command::new(&self.program)
-            .args(["--access", TEST_S3_ACCESS_KEY, "--secret", TEST_S3_SECRET_KEY, "--quiet"])
-            .args(["--port", &self.endpoint()])
+        let tls = self.tls.iter().flat_map(|own| [&own.certificate, &own.key]);
+        let child = Command::new(script_library().join("s3-server.sh"))
+            .args([&self.program, &self.folder])
+            .arg(self.endpoint())
             .args(tls)
-            // Let the server keep object metadata in extended attributes, and do not pass `--sidecar`. With that flag, killing the server
-            // during a create leaves a key that can be neither created nor read.
-            .arg("posix")
-            .arg(self.folder.join("objects"))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(Stdio::null())
@@ -109,15 +103,36 @@ impl S3Server {
 
     fn is_ready(&mut self) -> io::Result<bool> {
         for _ in 0..READY_POLLS_MAX {
-            if TcpStream::connect(("127.0.0.1", self.port)).is_ok() {
+            if self.lists_bucket()? {
                 return Ok(true);
             }
             if self.child.as_mut().is_none_or(|child| child.try_wait().is_ok_and(|ended| ended.is_some())) {
                 return Ok(false);
             }
-            std::thread::sleep(Duration::from_millis(10));
+            std::thread::sleep(Duration::from_millis(100));
         }
         Ok(false)
+    }
+
+    /// Whether a listing of the bucket succeeds. An open port is not enough, because MinIO refuses requests until it has loaded its data.
+    fn lists_bucket(&self) -> io::Result<bool> {
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        let status = Command::new("curl")
+            .args(["--silent", "--fail", "--insecure", "--noproxy", "*", "--max-time", "30"])
+            .args(["--aws-sigv4", "aws:amz:us-east-1:s3", "--header", "x-amz-content-sha256: UNSIGNED-PAYLOAD"])
+            .args(["--user", &format!("{TEST_S3_ACCESS_KEY}:{TEST_S3_SECRET_KEY}")])
+            .arg(format!("{scheme}://{}/{TEST_S3_BUCKET_NAME}?list-type=2&max-keys=1", self.endpoint()))
+            .stdout(Stdio::null())
+            .status()?;
+        Ok(status.success())
+    }
+}
+
+fn find_server_or_skip_test(test_name: &str) -> Option<PathBuf> {
+    let wants_versitygw = std::env::var("FLAMELAKE_TEST_S3").is_ok_and(|name| name == "versitygw");
+    match tools::find_program("minio", &["--version"]) {
+        Some(minio) if !wants_versitygw => tools::has_real_clock_or_report_skip(test_name).then_some(minio),
+        _ => tools::find_program_or_skip_test(test_name, "versitygw", &["--version"]),
     }
 }
 

@@ -4,7 +4,7 @@
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
 
-use crate::{cargo_package_dir, tools};
+use crate::{script_library, tools};
 
 /// A kind of object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,10 +47,9 @@ impl TestObjectStore {
         if !tools::has_real_clock_or_report_skip(test_name) {
             return None;
         }
-        let library = cargo_package_dir().ancestors().map(|dir| dir.join("scripts/lib")).find(|dir| dir.is_dir());
         let launcher = Command::new(python)
             .args(["-m", "stores", name, test_name])
-            .env("PYTHONPATH", library.expect("find scripts/lib"))
+            .env("PYTHONPATH", script_library())
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()

@@ -45,9 +45,7 @@ pub fn find_program_or_skip_test(test_name: &str, program_name: &str, check_argu
     {
         return None;
     }
-    let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(program_name));
-    let found =
-        [tool, Some(program_name.into())].into_iter().flatten().find(|program| succeeds(program, check_arguments));
+    let found = find_program(program_name, check_arguments);
     if found.is_none() {
         let reason = format!("{program_name} is not installed");
         match INSTALLED_PROGRAMS.iter().find(|(program, _)| *program == program_name) {
@@ -56,6 +54,12 @@ pub fn find_program_or_skip_test(test_name: &str, program_name: &str, check_argu
         }
     }
     found
+}
+
+/// Like [`find_program_or_skip_test`], but reports nothing.
+pub(crate) fn find_program(program_name: &str, check_arguments: &[&str]) -> Option<PathBuf> {
+    let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(program_name));
+    [tool, Some(program_name.into())].into_iter().flatten().find(|program| succeeds(program, check_arguments))
 }
 
 /// Finds libfaketime, which shifts the clock of a process that preloads it, or reports a skip.
