@@ -1,12 +1,17 @@
 # The one door: what a person or CI does here is a target of this file. `make help` lists them.
 SHELL := /bin/bash
-# Outside the clone, so that a fresh clone reuses what is compiled. One profile for every step.
+# Outside the clone, so that a fresh clone reuses what is compiled.
 export CARGO_TARGET_DIR ?= $(HOME)/.cache/flamelake/target
-CARGO_FLAGS := --release --locked
+# The two builds (docs/install.md). Each is a profile in Cargo.toml, and has a folder of that name.
+LOCAL := --profile local --locked
+OPTIMISED := --release --locked
+LOCAL_BIN := $(CARGO_TARGET_DIR)/local/flamelake
+OPTIMISED_BIN := $(CARGO_TARGET_DIR)/release/flamelake
 # Of criterion, e.g. `--measurement-time 1`, or a name to run a few.
 BENCH_ARGS ?= --noplot
-FLAMELAKE := $(CARGO_TARGET_DIR)/release/flamelake
-export FLAMELAKE_BIN ?= $(FLAMELAKE)
+# The server that tests and scripts start. Targets that use the local build say so.
+PROFILE = release
+export FLAMELAKE_BIN ?= $(CARGO_TARGET_DIR)/$(PROFILE)/flamelake
 DATA ?= ./data
 SERVER_ARGS = --target=all --storage.filesystem.dir=$(DATA) $(ARGS)
 IS_MAC := $(filter Darwin,$(shell uname -s))
@@ -16,55 +21,58 @@ RAISE_OPEN_FILES := $(if $(IS_MAC),ulimit -Sn 10240;)
 PORTABLE_TESTS := $(if $(IS_MAC),-E "not test(/^connections::/)")
 # Linters and the test runner, where scripts/lib/install-tools.sh puts them.
 export PATH := $(HOME)/.cache/flamelake/tools-venv/bin:$(PATH)
-# Tests compile our own crates with little optimisation; `make test-release` tests them as they are released.
-TEST_PROFILE ?= --config .config/tests.toml
 # Of property tests: the same cases each time. Every night has its own.
 SEED ?= 1
 # The time in UTC at which each Rust test begins, e.g. `AT="next monday 02:15"`. Empty: now.
 export FLAMELAKE_TEST_TIME = $(AT)
-RUN_TESTS = PROPTEST_RNG_SEED=$(SEED) cargo nextest run $(CARGO_FLAGS) $(TEST_PROFILE) $(if $(AT),--config .config/at-time.toml) --workspace
+RUN_TESTS = PROPTEST_RNG_SEED=$(SEED) cargo nextest run --cargo-profile $(PROFILE) --locked $(if $(AT),--config .config/at-time.toml) --workspace
 # Runs each of its arguments as a command, also after a failure, and ends with the number of skipped tests and their reasons.
 COLLECT_SKIPS := python3 scripts/lib/skips.py collect
 
-.PHONY: print-bin help run dev cluster-up server build web page test test-duration test-release test-real quick check bench book chart-test docs-test image-test golden fuzz sim tools docs
+.PHONY: print-bin help run dev cluster-up local server build web page test run-tests test-release test-real quick check bench book chart-test docs-test image-test golden fuzz sim tools docs
 .DEFAULT_GOAL := help
 
 help: ## Show the targets.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { print "  make " $$1 "\t" $$2 }' $(MAKEFILE_LIST) | expand -t 16
 
-run: tools server ## Build what is missing and start Flamelake on port 4040 with data in ./data.
-	$(RAISE_OPEN_FILES) exec $(FLAMELAKE) $(SERVER_ARGS)
+run: local ## Build what is missing and start Flamelake on port 4040 with data in ./data.
+	$(RAISE_OPEN_FILES) exec $(LOCAL_BIN) $(SERVER_ARGS)
 
-dev: tools page ## Like `run`, but compile incrementally and without optimisation: for trying out an edit.
+local: tools page ## Build the server and command line as `run` and `test` do: only the code that takes a server's time is optimised.
+	@[ -x $(LOCAL_BIN) ] || echo "Compiling the server. The first build takes about RUNMIN minutes on two free cores; later ones compile only what has changed."
+	cargo build $(LOCAL) -p flamelake
+
+dev: tools page ## Like `run`, but without any optimisation: for trying out an edit.
 	cargo build --locked --profile quick -p flamelake
 	$(RAISE_OPEN_FILES) exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
 
-server: tools page ## Build the server and command line.
-	@[ -x $(FLAMELAKE) ] || echo "Compiling the optimised server. The first build takes 15 to 25 minutes on two free cores; later ones compile only what has changed."
-	cargo build $(CARGO_FLAGS) -p flamelake
+server: tools page ## Build the fully optimised server and command line, for production and benchmarks.
+	@[ -x $(OPTIMISED_BIN) ] || echo "Compiling the optimised server. The first build takes about OPTMIN minutes on two free cores; later ones compile only what has changed."
+	cargo build $(OPTIMISED) -p flamelake
 
 build: server ## Build these and the tools of benchmarks and simulation.
-	cargo build $(CARGO_FLAGS) --workspace --bins
+	cargo build $(OPTIMISED) --workspace --bins
 
-test: test-duration tools page ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
+test: PROFILE = local
+test: run-tests ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
+
+run-tests: tools page
+	@echo "After 'make run', the first 'make test' takes about TESTMIN minutes on two cores. 'make quick' runs fewer tests."
 	@echo "Step 1 of 2: installing the programs that the tests use."
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
 	@echo "Step 2 of 2: testing the web UI, the Rust code, the HTTP API and the scripts. Each Rust test prints its number and the total."
 	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS)' scripts/check/api-test.py 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
 
-test-duration:
-	@echo "After 'make run', 'make test' takes about 35 minutes on two cores, of which 15 are spent compiling. 'make quick' runs fewer tests."
-
-test-release: TEST_PROFILE =
 test-release: export FLAMELAKE_FULL_TESTS = 1
 test-release: SEED = $(shell date +%Y%m%d)
-test-release: test ## Run all tests on the optimised build, with all rounds of the long ones; nightly.
+test-release: run-tests ## Run all tests on the optimised build, with all rounds of the long ones; nightly.
 
 test-real: server ## Test beside real third-party software (scripts/real); nightly, half an hour. ONLY="NAME..." selects tests.
 	@$(COLLECT_SKIPS) 'scripts/real/run.sh $(ONLY)'
 
-quick: tools page ## Run within two minutes of an edit: unit tests, laws, simulated stories, a test of each promise.
+quick: PROFILE = local
+quick: tools page ## Run the tests that take two minutes: unit tests, laws, simulated stories, a test of each promise.
 	@scripts/lib/install-tools.sh runner
 	@$(RAISE_OPEN_FILES) $(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick $(PORTABLE_TESTS)'
 
@@ -72,10 +80,10 @@ check: tools ## What CI checks besides tests: format, lints, dependencies, docum
 	@scripts/lib/install-tools.sh check
 	cargo fmt --all --check
 	@scripts/check/lint.sh
-	cargo clippy $(CARGO_FLAGS) --workspace --all-targets -- -D warnings
+	cargo clippy $(LOCAL) --workspace --all-targets -- -D warnings
 	cargo fetch --locked --quiet
 	cargo deny --offline --log-level error check bans licenses sources
-	RUSTDOCFLAGS="-D warnings" cargo doc $(CARGO_FLAGS) --workspace --no-deps --document-private-items --quiet
+	RUSTDOCFLAGS="-D warnings" cargo doc $(LOCAL) --workspace --no-deps --document-private-items --quiet
 
 web: ## Build the web page (web/dist), which the server holds; needs Node.
 	@scripts/generate/build-web.sh
@@ -89,9 +97,12 @@ bench: tools build ## Measure kernels by criterion, then a server under load. ON
 
 cluster-up: tools build ## Start a whole cluster as processes: etcd, an S3 server, every role more than once (data in ./data-cluster).
 	scripts/lib/install-tools.sh test
+	scripts/lib/install-tools.sh s3
 	scripts/drill/cluster-up.py $(ARGS)
 
 chart-test: build ## Test the chart, the alerts, the dashboards and the links of the documentation.
+	scripts/lib/install-tools.sh etcd_server
+	scripts/lib/install-tools.sh s3
 	CHART_PODS=1 scripts/check/helm-test.sh
 
 docs-test: build ## Run every command of the documentation on a real server, the quick start from a clean clone; check keys and links. DOCS_BUILD=1 builds there too.
@@ -104,6 +115,7 @@ docs-test: build ## Run every command of the documentation on a real server, the
 image-test: build ## Build the image and run it without rights or network; start the systemd units. Needs root; bases come from Debian where there is no registry.
 	scripts/lib/install-tools.sh image
 	scripts/lib/install-tools.sh test
+	scripts/lib/install-tools.sh s3
 	scripts/check/systemd-test.sh
 	scripts/check/image-test.sh
 
@@ -114,15 +126,16 @@ fuzz: tools ## Run each fuzz target for FUZZ_SECONDS (default 60).
 	scripts/check/fuzz.sh
 
 sim: tools ## Play SEEDS (default 10000) simulated stories of faults; SEED=n plays one and prints its trace (docs/simulation.md).
-	cargo build $(CARGO_FLAGS) --workspace --bin flamelake-sim
+	cargo build $(OPTIMISED) --workspace --bin flamelake-sim
 	$(CARGO_TARGET_DIR)/release/flamelake-sim
 
-docs: build ## Rewrite what is generated: the reference pages, the chart's schema and version, dashboards.
+docs: PROFILE = local
+docs: local ## Rewrite what is generated: the reference pages, the chart's schema and version, dashboards.
 	@scripts/lib/install-tools.sh check
-	UPDATE_GOLDEN=1 cargo test $(CARGO_FLAGS) --workspace --test command_line the_page_of_keys
+	UPDATE_GOLDEN=1 cargo test $(LOCAL) --workspace --test command_line the_page_of_keys
 	scripts/generate/metrics-page.py
 	scripts/generate/commands-page.py
-	UPDATE_GOLDEN=1 cargo test $(CARGO_FLAGS) --workspace --lib the_served_document
+	UPDATE_GOLDEN=1 cargo test $(LOCAL) --workspace --lib the_served_document
 	scripts/generate/api-page.py
 	cd web/lint && npm ci --silent --no-progress && node wire-types.mjs
 	scripts/generate/chart-schema.py
@@ -132,8 +145,9 @@ book: ## Build the documentation as a site in ./book.
 	scripts/lib/install-tools.sh docs
 	$(HOME)/.cache/flamelake/helm-venv/bin/mdbook build
 
+# The folder of the optimised build, unless only the local one exists.
 print-bin:
-	@echo $(CARGO_TARGET_DIR)/release
+	@if [ -x $(LOCAL_BIN) ] && [ ! -x $(OPTIMISED_BIN) ]; then dirname $(LOCAL_BIN); else dirname $(OPTIMISED_BIN); fi
 
 tools:
 	@scripts/lib/install-tools.sh build

@@ -1,6 +1,6 @@
 //! The harness for system tests. It starts the real `flamelake` binary, injects faults, and sends requests to its public ports.
 //!
-//! It depends only on the API definitions, not on the server's crates. The binary is `FLAMELAKE_BIN`, or else `release/flamelake` in the
+//! It depends only on the API definitions, not on the server's crates. The binary is `FLAMELAKE_BIN`, or else the one in the
 //! target folder. `make test` builds it first.
 
 #![expect(clippy::disallowed_methods, reason = "it measures and waits for real processes")]

@@ -165,12 +165,12 @@ def quick_start(folder: str) -> tuple[str | int, str]:
         (clone / path).write_bytes((ROOT / path).read_bytes())
     env, bin_folder = environment(folder)
     if os.environ.get("DOCS_BUILD"):
-        subprocess.run(["make", "build"], cwd=clone, check=True)
+        subprocess.run(["make", "local"], cwd=clone, check=True)
     else:
         # Skip the build by placing the existing binary where cargo would have written it.
         target = pathlib.Path(folder, "target")
-        (target / "release").mkdir(parents=True)
-        os.symlink(exercised.binary(), target / "release/flamelake")
+        (target / "local").mkdir(parents=True)
+        os.symlink(exercised.binary(), target / "local/flamelake")
         for name in ("cargo", "npm"):
             (bin_folder / name).write_text("#!/bin/sh\nexit 0\n")
             (bin_folder / name).chmod(0o755)

@@ -107,7 +107,7 @@ fn client(path: &str) -> PathBuf {
 }
 
 /// The folder `<target>/clients`, where `scripts/lib/install-tools.sh test` installs the SDKs. The test binary is in
-/// `<target>/release/deps`.
+/// `<target>/<profile>/deps`.
 fn clients_dir() -> anyhow::Result<PathBuf> {
     Ok(std::env::current_exe()?.ancestors().nth(3).context("a test lies in deps/")?.join("clients"))
 }

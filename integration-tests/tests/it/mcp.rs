@@ -157,7 +157,7 @@ async fn an_assistant_reads_files_without_a_server() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn the_inspector_calls_a_tool() -> anyhow::Result<()> {
-    // The test binary is in `<target>/release/deps`, and `scripts/lib/install-tools.sh` installs clients in `<target>/clients`.
+    // The test binary is in `<target>/<profile>/deps`, and `scripts/lib/install-tools.sh` installs clients in `<target>/clients`.
     let test = std::env::current_exe()?;
     let target = test.ancestors().nth(3).context("a test lies in deps/")?;
     let program = target.join("clients/inspector/node_modules/@modelcontextprotocol/inspector-cli/build/cli.js");
