@@ -114,6 +114,8 @@ test_compiled() {
   sources="$(cd "$(dirname "$0")/../../integration-tests/clients" && pwd)"
   if command -v go >/dev/null; then
     (cd "$sources/go" && go build -o "$clients/goclient" .) || say "could not build the client with the Go SDK: its test will skip, saying so"
+    # Go builds pprof at its first use. Tests that start together would each do that.
+    go tool -n pprof >/dev/null || say "could not build go tool pprof: its tests will fail"
   fi
 }
 # The S3 server of the chart's trial. Neither Debian nor conda-forge has it, so it is built from source.

@@ -67,10 +67,10 @@ fn normal(name: &str) -> String {
     name.split_whitespace().filter(|word| !word.ends_with("inline)")).map(word).collect::<Vec<_>>().join(" ")
 }
 
-fn ask_pprof(file: &Path, flags: &[String]) -> anyhow::Result<Table> {
-    let fixed = ["tool", "pprof", "-top", "-nodecount=0", "-nodefraction=0", "-symbolize=none", "-unit=ns"];
+fn ask_pprof(pprof: &Path, file: &Path, flags: &[String]) -> anyhow::Result<Table> {
+    let fixed = ["-top", "-nodecount=0", "-nodefraction=0", "-symbolize=none", "-unit=ns"];
     let mut table = Table::new();
-    for line in output_of(Command::new("go").args(fixed).args(flags).arg(file))?
+    for line in output_of(Command::new(pprof).args(fixed).args(flags).arg(file))?
         .lines()
         .skip_while(|line| !line.contains("flat%"))
         .skip(1)
@@ -97,6 +97,8 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
     if tools::find_program_or_skip_test(who, "go", &["version"]).is_none() {
         return Ok(());
     }
+    // `go tool` checks for half a second whether pprof must be built again, so it is asked only once, for the program's path.
+    let pprof = PathBuf::from(output_of(Command::new("go").args(["tool", "-n", "pprof"]))?.trim());
     let server = Server::start(ServerOptions::new()).await?;
     let folder = tempfile::tempdir()?;
     let mut rng = seeded_rng(who);
@@ -109,7 +111,7 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
         let id = types.lines().find(|id| id.split(':').nth(2) == Some("nanoseconds")).or_else(|| types.lines().next());
         let query = format!("{}{{service_name=\"s{at}\"}}", id.context("a type")?);
         std::fs::write(&whole, get(&server, "/api/v1/pprof", &[("query", &query)]).await?)?;
-        let lines = ask_pprof(&whole, &["-lines".to_owned()])?;
+        let lines = ask_pprof(&pprof, &whole, &["-lines".to_owned()])?;
         let words: Vec<&str> = lines
             .keys()
             .flat_map(|name| name.split(|char: char| !char.is_ascii_alphabetic()))
@@ -131,7 +133,7 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
             let what = format!("{} with {stacks} by {granularity}", file.display());
             terms.push(granularity.to_owned());
             let flags: Vec<String> = terms.iter().map(|term| format!("-{term}")).collect();
-            let theirs = ask_pprof(&whole, &flags)?;
+            let theirs = ask_pprof(&pprof, &whole, &flags)?;
             let pairs = [("query", &*query), ("stacks", &stacks)];
             let report = readings(
                 &server,
@@ -143,7 +145,11 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
             rows += theirs.len();
             if !theirs.is_empty() {
                 std::fs::write(&filtered, get(&server, "/api/v1/pprof", &pairs).await?)?;
-                ensure_same(&ask_pprof(&filtered, &flags[flags.len() - 1..])?, &theirs, &format!("export of {what}"))?;
+                ensure_same(
+                    &ask_pprof(&pprof, &filtered, &flags[flags.len() - 1..])?,
+                    &theirs,
+                    &format!("export of {what}"),
+                )?;
             }
             let places = report["places"].as_object().into_iter().flatten().filter(|_| granularity == "lines");
             for (function, _) in places.take(3) {

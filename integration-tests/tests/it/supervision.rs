@@ -53,7 +53,8 @@ async fn a_task_that_panics_ends_the_process() -> anyhow::Result<()> {
         &debuginfod,
         &push,
     ];
-    let mut server = Server::prepare(ServerOptions::new().flags(flags))?;
+    // Resolving a backtrace for each panic would take most of this test's time.
+    let mut server = Server::prepare(ServerOptions::new().flags(flags).env("RUST_BACKTRACE", "0"))?;
     for task in TASKS {
         server.set_flags(&[format!("testing.panic={task}")]);
         let status = server.launch_and_wait_for_exit(DEAD_WITHIN).await?;
