@@ -39,7 +39,7 @@ run: local ## Build what is missing and start Flamelake on port 4040 with data i
 	$(RAISE_OPEN_FILES) exec $(LOCAL_BIN) $(SERVER_ARGS)
 
 local: tools page ## Build the server and command line as `run` and `test` do: only the code that takes a server's time is optimised.
-	@[ -x $(LOCAL_BIN) ] || echo "Compiling the server. The first build takes about RUNMIN minutes on two free cores; later ones compile only what has changed."
+	@[ -x $(LOCAL_BIN) ] || echo "Compiling the server. The first build takes about 16 minutes on two free cores; later ones compile only what has changed."
 	cargo build $(LOCAL) -p flamelake
 
 dev: tools page ## Like `run`, but without any optimisation: for trying out an edit.
@@ -47,7 +47,7 @@ dev: tools page ## Like `run`, but without any optimisation: for trying out an e
 	$(RAISE_OPEN_FILES) exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
 
 server: tools page ## Build the fully optimised server and command line, for production and benchmarks.
-	@[ -x $(OPTIMISED_BIN) ] || echo "Compiling the optimised server. The first build takes about OPTMIN minutes on two free cores; later ones compile only what has changed."
+	@[ -x $(OPTIMISED_BIN) ] || echo "Compiling the optimised server. The first build takes about 30 minutes on two free cores; later ones compile only what has changed."
 	cargo build $(OPTIMISED) -p flamelake
 
 build: server ## Build these and the tools of benchmarks and simulation.
@@ -57,7 +57,7 @@ test: PROFILE = local
 test: run-tests ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
 
 run-tests: tools page
-	@echo "After 'make run', the first 'make test' takes about TESTMIN minutes on two cores. 'make quick' runs fewer tests."
+	@echo "After 'make run', the first 'make test' takes about 35 minutes on two cores. 'make quick' runs fewer tests."
 	@echo "Step 1 of 2: installing the programs that the tests use."
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
