@@ -100,7 +100,8 @@ fn ten_tasks_take_a_line_each() {
         "--validation.reject-older-than=0",
         "--compactor.cleanup-interval=100ms",
         "--catalog.delete-delay=100ms",
-        "--catalog.orphan-grace=100ms",
+        // The cleanup takes an upload that lasts longer for an abandoned one, and deletes its files.
+        "--catalog.orphan-grace=30s",
     ];
     let server = Server::start_with(&folder.path().join("data"), &flags);
     let Some(person) = Person::new(who, folder.path(), &server.url) else { return };
@@ -125,7 +126,8 @@ fn ten_tasks_take_a_line_each() {
     // One result covers the profiles of both yesterday and today.
     let of = |marshal: i64| (1..=8).map(|number| marshal + number + 40 + 300 + number + 7).sum::<i64>() * 1_000_000;
     assert_eq!(sum as i64, of(200) + of(400) + 2 * of(100));
-    assert_eq!(person.pipes("flamelake query labels service_name", &[]).1, "billing\nshop\n");
+    let (_, services, errors) = person.pipes("flamelake query labels service_name", &[]);
+    assert_eq!(services, "billing\nshop\n", "{errors}");
     server.stop();
 }
 
