@@ -160,8 +160,10 @@ async fn with_a_retention_by_size_pushes_go_on_and_the_newest_stay() -> anyhow::
     let client = server.client();
     let sum_of = async |range| query_cpu_sum(&client, r#"{service_name="shop"}"#, range).await;
     let kept = (sum_of(TimeRange::around_now()).await? / STACKS as f64) as usize;
+    // The tenants' share of 4 MiB holds about 35 profiles. A running flush, a running merge and the last destroyed block can together take
+    // almost two thirds of it, so only a quarter is certain.
     ensure!(
-        (times_ns.len() / 40..times_ns.len() / 10).contains(&kept),
+        (times_ns.len() / 80..times_ns.len() / 10).contains(&kept),
         "{kept} of {} profiles are kept",
         times_ns.len()
     );
