@@ -57,7 +57,7 @@ test: PROFILE = local
 test: run-tests ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
 
 run-tests: tools page
-	@echo "After 'make run', the first 'make test' takes about 35 minutes on two cores. 'make quick' runs fewer tests."
+	@echo "After 'make run', the first 'make test' takes up to 50 minutes on two cores. 'make quick' runs fewer tests."
 	@echo "Step 1 of 2: installing the programs that the tests use."
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
