@@ -1,6 +1,6 @@
 // The frame of the page: what is looked at (service, type, labels, time), and the view of it.
 
-import { lazy, Suspense, useCallback, useEffect, useMemo, useRef, useState } from 'react';
+import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import { cancelAll, useActivities } from './data/activity';
 import { heatmap, longestRange, rpc, services, stats } from './data/api';
 import { useToken } from './data/auth';
@@ -23,10 +23,11 @@ import { KindPicker } from './ui/kind-picker';
 import { LabelFilter } from './ui/label-filter';
 import { LabelValues } from './ui/label-values';
 import { IgnoredNotice, ObstacleNotice } from './ui/link-notice';
+import { loadedOnUse } from './ui/loaded-on-use';
 import { Notice } from './ui/notice';
 import { Picker } from './ui/picker';
 import { Popover } from './ui/popover';
-import { Loading, Progress } from './ui/progress';
+import { Progress } from './ui/progress';
 import { RefusalsContext, RefusalsDialog, RefusalsMark, RefusedHint, useRefusals } from './ui/refusals';
 import { useTheme } from './ui/theme';
 import { TimePicker } from './ui/time-picker';
@@ -42,14 +43,14 @@ import { Services, ServiceSearch } from './views/services';
 import { Upload } from './views/upload';
 
 // Few visits begin with these views, so the first view does not load them.
-const Compare = lazy(async () => ({ default: (await import('./views/compare')).Compare }));
-const Files = lazy(async () => ({ default: (await import('./views/files')).Files }));
-const Heatmap = lazy(async () => ({ default: (await import('./views/heatmap')).Heatmap }));
-const Spans = lazy(async () => ({ default: (await import('./views/spans')).Spans }));
-const Trace = lazy(async () => ({ default: (await import('./views/trace')).Trace }));
-const Cardinality = lazy(async () => ({ default: (await import('./views/cardinality')).Cardinality }));
-const Welcome = lazy(async () => ({ default: (await import('./views/welcome')).Welcome }));
-const Usage = lazy(() => import('./views/usage'));
+const Compare = loadedOnUse(async () => (await import('./views/compare')).Compare);
+const Files = loadedOnUse(async () => (await import('./views/files')).Files);
+const Heatmap = loadedOnUse(async () => (await import('./views/heatmap')).Heatmap);
+const Spans = loadedOnUse(async () => (await import('./views/spans')).Spans);
+const Trace = loadedOnUse(async () => (await import('./views/trace')).Trace);
+const Cardinality = loadedOnUse(async () => (await import('./views/cardinality')).Cardinality);
+const Welcome = loadedOnUse(async () => (await import('./views/welcome')).Welcome);
+const Usage = loadedOnUse(async () => (await import('./views/usage')).default);
 
 export const VIEWS: { value: View; text: string; key: string }[] = [
   { value: 'services', text: 'Services', key: '0' },
@@ -350,9 +351,7 @@ export function App() {
       )}
       <IgnoredNotice />
       {isFiles ? (
-        <Suspense fallback={<Loading />}>
-          <Files theme={theme} upload={() => setDialog('upload')} barred={barred} />
-        </Suspense>
+        <Files theme={theme} upload={() => setDialog('upload')} barred={barred} />
       ) : state.view === 'finding' ? (
         <main id="content" className="evidence" aria-busy={busy} tabIndex={-1}>
           <FindingView theme={theme} />
@@ -360,22 +359,13 @@ export function App() {
       ) : state.view === 'usage' ? (
         <main id="content" aria-busy={busy} tabIndex={-1}>
           <h1 className="sr-only">Usage and limits</h1>
-          <Suspense>
-            <Usage
-              tenant={state.tenant}
-              month={state.month}
-              chooseMonth={(month) => update({ month })}
-              barred={barred}
-            />
-          </Suspense>
+          <Usage tenant={state.tenant} month={state.month} chooseMonth={(month) => update({ month })} barred={barred} />
         </main>
       ) : isStandalone ? (
         <main id="content" aria-busy={busy} tabIndex={-1}>
-          <Suspense>
-            <Cardinality>
-              <Refresh now={now} refresh={refresh} isLive />
-            </Cardinality>
-          </Suspense>
+          <Cardinality>
+            <Refresh now={now} refresh={refresh} isLive />
+          </Cardinality>
         </main>
       ) : (
         <>
@@ -467,9 +457,7 @@ export function App() {
                 {known.error}
               </Notice>
             ) : request ? (
-              <Suspense fallback={<Loading />}>
-                <Trace id={request} />
-              </Suspense>
+              <Trace id={request} />
             ) : empty && ever.data?.ingested ? (
               <Notice title="No profiles in this range" action={goTo(ever.data.newest)}>
                 There are profiles at other times, the newest from {dateTime(ever.data.newest)}.<RefusedHint />
@@ -514,25 +502,17 @@ export function App() {
                 <RefusedHint service={state.service} />
               </Notice>
             ) : empty ? (
-              <Suspense>
-                <Welcome upload={() => setDialog('upload')} />
-              </Suspense>
+              <Welcome upload={() => setDialog('upload')} />
             ) : isList ? (
               <Services />
             ) : state.view === 'overview' ? (
               <Overview />
             ) : state.view === 'compare' ? (
-              <Suspense fallback={<Loading />}>
-                <Compare theme={theme} services={known.data ?? NO_NAMES} />
-              </Suspense>
+              <Compare theme={theme} services={known.data ?? NO_NAMES} />
             ) : state.view === 'heatmap' ? (
-              <Suspense fallback={<Loading />}>
-                <Heatmap theme={theme} />
-              </Suspense>
+              <Heatmap theme={theme} />
             ) : state.view === 'spans' ? (
-              <Suspense fallback={<Loading />}>
-                <Spans theme={theme} />
-              </Suspense>
+              <Spans theme={theme} />
             ) : state.view === 'functions' ? (
               <Functions range={range} />
             ) : (

@@ -245,6 +245,24 @@ test('the overview and the graphs of all stacks are accessible', async ({ open }
   await expectAccessible(page, 'the call graph');
 });
 
+test('a pane that is loaded on use appears, however often the progress box ticks', async ({ open }) => {
+  const page = await open('service=checkout', { viewport });
+  await drawn(page);
+  // A slow computer is imitated. React reads the clock after each component, and that now takes longer than a tick.
+  await page.evaluate(() => {
+    const repeat = setInterval;
+    window.setInterval = (tick) => repeat(tick, 1);
+    const now = performance.now.bind(performance);
+    performance.now = () => {
+      const end = now() + 3;
+      while (now() < end);
+      return now();
+    };
+  });
+  await page.getByRole('radio', { name: 'Inverted' }).click();
+  await expect(page.getByRole('application', { name: /^Inverted/ })).toBeVisible();
+});
+
 test('the HTML file of the web UI, of a command and of the gate works alone, and keeps names as text', async ({
   open,
   server,

@@ -83,17 +83,7 @@ interface Props {
   mark: (name: string) => void;
 }
 
-/**
- * Lays the graph out only after mounting, in a render that React cannot interrupt. React discards the first render of a
- * lazy component at each tick of the progress box, so a layout that takes longer than a tick would never be shown.
- */
-export function CallGraph(props: Props) {
-  const [isMounted, setMounted] = useState(false);
-  useLayoutEffect(() => setMounted(true), []);
-  return isMounted && <LaidOutGraph {...props} />;
-}
-
-function LaidOutGraph({ tree, unit, search, marked, mark }: Props) {
+export function CallGraph({ tree, unit, search, marked, mark }: Props) {
   const whole = tree.total[0];
   const calls = useMemo(() => callGraph(tree), [tree]);
   const { boxes, arrows, width, height } = useMemo(() => place(calls, whole, unit), [calls, whole, unit]);

@@ -1,16 +1,6 @@
 // A flame graph with its tools: search, panes, table, sandwich, export. Used by every view that has a tree.
 
-import {
-  lazy,
-  Suspense,
-  useCallback,
-  useDeferredValue,
-  useMemo,
-  useRef,
-  useState,
-  type CSSProperties,
-  type ReactNode,
-} from 'react';
+import { useCallback, useDeferredValue, useMemo, useRef, useState, type CSSProperties, type ReactNode } from 'react';
 import type { Query } from '../data/api';
 import type { Graph } from '../data/graph';
 import type { Place } from '../data/readings';
@@ -39,7 +29,7 @@ import { FlameGraph, type FlameHandle } from '../ui/flame-graph';
 import { FunctionTable } from '../ui/function-table';
 import { Icon } from '../ui/icons';
 import { Popover } from '../ui/popover';
-import { Loading } from '../ui/progress';
+import { loadedOnUse } from '../ui/loaded-on-use';
 import { Segmented } from '../ui/segmented';
 import { SourceDialog } from '../ui/source-dialog';
 import { HEADINGS, StackTools } from '../ui/stack-filter';
@@ -47,7 +37,7 @@ import { describeNode } from '../ui/tooltip';
 import { Lines } from './lines';
 import { Sandwich } from './sandwich';
 
-const WholeGraph = lazy(async () => ({ default: (await import('./whole-graphs')).WholeGraph }));
+const WholeGraph = loadedOnUse(async () => (await import('./whole-graphs')).WholeGraph);
 
 /** A graph of stored profiles, or any other tree with the unit of its values. */
 type Shown = { graph: Graph; tree?: never; unit?: never } | { graph?: never; tree: FlameTree; unit: string };
@@ -432,18 +422,16 @@ export function Analysis(props: Props & Shown) {
             ) : pane === 'lines' ? (
               lines?.(state.func || heaviest)
             ) : isOfAll ? (
-              <Suspense fallback={<Loading />}>
-                <WholeGraph
-                  {...common}
-                  tree={listed}
-                  ref={flame}
-                  pane={pane}
-                  query={query}
-                  wasCut={larger ? isCut(larger.tree, larger.maxNodes) : wasCut}
-                  source={graph?.source}
-                  arrange={arrange}
-                />
-              </Suspense>
+              <WholeGraph
+                {...common}
+                tree={listed}
+                ref={flame}
+                pane={pane}
+                query={query}
+                wasCut={larger ? isCut(larger.tree, larger.maxNodes) : wasCut}
+                source={graph?.source}
+                arrange={arrange}
+              />
             ) : pane === 'sandwich' ? (
               <Sandwich
                 {...common}

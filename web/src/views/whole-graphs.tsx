@@ -1,6 +1,6 @@
 // The panes that rearrange all stacks of a selection: the inverted flame graph and the call graph.
 
-import { lazy, Suspense, useMemo, type ComponentProps } from 'react';
+import { useMemo, type ComponentProps } from 'react';
 import { graphOf } from '../data/graph';
 import { usePage } from '../data/state';
 import type { Source } from '../data/tables';
@@ -10,10 +10,10 @@ import { invert } from '../flame/invert';
 import { search } from '../flame/search';
 import { findKey, isCut, nodeKey, type FlameTree } from '../flame/tree';
 import { FlameGraph } from '../ui/flame-graph';
-import { Loading } from '../ui/progress';
+import { loadedOnUse } from '../ui/loaded-on-use';
 
 // Its layout is a library of its own.
-const CallGraph = lazy(async () => ({ default: (await import('../ui/call-graph')).CallGraph }));
+const CallGraph = loadedOnUse(async () => (await import('../ui/call-graph')).CallGraph);
 
 const NODES_MAX = Math.max(...NODES);
 
@@ -59,15 +59,13 @@ export function WholeGraph({ pane, query, wasCut, source, arrange, ...look }: Pr
       {pane === 'inverted' ? (
         <Inverted {...look} tree={tree} query={query} />
       ) : (
-        <Suspense fallback={<Loading />}>
-          <CallGraph
-            tree={tree}
-            unit={look.unit}
-            search={query}
-            marked={state.func}
-            mark={(func) => update({ func }, 'replace')}
-          />
-        </Suspense>
+        <CallGraph
+          tree={tree}
+          unit={look.unit}
+          search={query}
+          marked={state.func}
+          mark={(func) => update({ func }, 'replace')}
+        />
       )}
     </div>
   );
