@@ -3,6 +3,8 @@
 mod snapshots;
 mod counts;
 mod outcomes;
+mod damage;
+mod uploads;
 
 use std::fs;
 use std::path::Path;
@@ -85,7 +87,7 @@ async fn delete_now(client: &Client, selector: &str) -> anyhow::Result<String> {
 }
 
 /// Flips one bit in the first file under `root` whose path satisfies `is_chosen`.
-fn flip_a_bit(root: &Path, is_chosen: impl Fn(&str) -> bool) -> anyhow::Result<()> {
+pub(crate) fn flip_a_bit(root: &Path, is_chosen: impl Fn(&str) -> bool) -> anyhow::Result<()> {
     let file = list_files(root)?.into_iter().find(|file| is_chosen(&file.to_string_lossy())).context("a file")?;
     let mut bytes = fs::read(&file)?;
     let modified = fs::metadata(&file)?.modified()?;

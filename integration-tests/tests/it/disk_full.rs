@@ -129,7 +129,9 @@ async fn a_full_ext4() -> anyhow::Result<()> {
 async fn with_a_retention_by_size_pushes_go_on_and_the_newest_stay() -> anyhow::Result<()> {
     const STACKS: u64 = 1000;
     const PUSHES: u64 = 10 * (8 << 20) / (120 * STACKS);
-    let options = ServerOptions::new().high_rate_limits().flag("compactor.retention-size=6MiB");
+    // The test makes the commits of a week within a minute, so they must also expire sooner.
+    let quick = ["catalog.delete-delay=3s", "compactor.cleanup-interval=2s"];
+    let options = ServerOptions::new().high_rate_limits().flag("compactor.retention-size=6MiB").flags(quick);
     let Some(mut server) = Server::start_on_tmpfs(options, "8m").await? else { return Ok(()) };
     let client = server.client();
     let mut times_ns = Vec::new();
@@ -152,6 +154,15 @@ async fn with_a_retention_by_size_pushes_go_on_and_the_newest_stay() -> anyhow::
         wait_until("room for the push", is_stored).await?;
         delayed_pushes += u64::from(found_disk_full);
         times_ns.push(time_ns);
+        if number % 100 == 50 {
+            // These need room for a while. The large upload never finds it.
+            let stacks = "main;short_job 1";
+            wait_until("room for the job", async || Ok(push_cpu(&client, "job", stacks, time_ns).await.is_ok()))
+                .await?;
+            crate::delete::delete(&client, r#"{service_name="job"}"#).await?;
+            crate::size_limit::upload(&client, 10).await?;
+            ensure!(crate::size_limit::upload(&client, 10_000).await?.0 == 429, "a large upload was accepted");
+        }
     }
     ensure!(delayed_pushes <= PUSHES / 20, "{delayed_pushes} of {PUSHES} pushes found the disk full");
     ensure!(server.metric("flamelake_compactor_blocks_evicted_total").await? > 0.0, "not counted");
@@ -160,8 +171,7 @@ async fn with_a_retention_by_size_pushes_go_on_and_the_newest_stay() -> anyhow::
     let client = server.client();
     let sum_of = async |range| query_cpu_sum(&client, r#"{service_name="shop"}"#, range).await;
     let kept = (sum_of(TimeRange::around_now()).await? / STACKS as f64) as usize;
-    // The tenants' share of 4 MiB holds about 35 profiles. A running flush, a running merge and the last destroyed block can together take
-    // almost two thirds of it, so only a quarter is certain.
+    // The tenant's 3.6 MiB hold about 25 profiles. The catalog's newest commits take a part of that, and one flush can displace a quarter.
     ensure!(
         (times_ns.len() / 80..times_ns.len() / 10).contains(&kept),
         "{kept} of {} profiles are kept",

@@ -72,6 +72,7 @@ mod self_profiling;
 mod service;
 mod shards;
 mod single_server;
+mod size_limit;
 mod small_memory;
 mod sql;
 mod stack_filters;

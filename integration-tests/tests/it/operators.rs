@@ -2,10 +2,11 @@
 //! each action, it compares the server with a model of the expected state.
 //!
 //! `model` computes the expected state, `story` generates the actions, `actions` and `copies` execute them, and `checks` compares. Each
-//! action can be interrupted and repeated. Two rules must hold after each action:
+//! action can be interrupted and repeated. These rules must hold after each action:
 //!
 //! - A command that exits with 0 has done what it printed. Its counts and the server's state must both match the model.
 //! - An action for one tenant does not change any other tenant. `neighbours` checks the state that the model does not track.
+//! - On a server at its size limit, old profiles make room only for new ones. `history` fills the server of every fourth story.
 //!
 //! A failing story prints its actions. `FLAMELAKE_SEED` sets the seed of the first story, and `FLAMELAKE_STORIES` the number of stories.
 
@@ -16,11 +17,13 @@ mod actions;
 mod copies;
 mod neighbours;
 mod checks;
+mod history;
 
 use anyhow::ensure;
 use flamelake_testkit::{seed_for_test, test_iteration_count};
 use futures::{StreamExt as _, stream};
 
+use self::history::History;
 use self::installation::Installation;
 use self::model::Model;
 use self::story::StepGenerator;
@@ -32,17 +35,26 @@ const STORIES_AT_ONCE: usize = 3;
 async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
     let mut story = StepGenerator::new(seed);
     let mut model = Model::default();
-    let mut installation = Installation::start().await?;
+    let mut installation = Installation::start(story.is_near_size_limit).await?;
+    let mut history = match story.is_near_size_limit {
+        true => Some(History::fill(&mut installation).await?),
+        false => None,
+    };
     for _ in 0..STEPS {
         let step = story.next_step(&model);
         played.push(format!("{step:?}"));
         let before = installation.observe_neighbour(&step.action, &model.live).await?;
         installation.play(&step, &mut model).await?;
         installation.compare(&model.live).await?;
+        if let Some(history) = &mut history {
+            history.check_losses(&installation).await?;
+        }
         let after = installation.observe_neighbour(&step.action, &model.live).await?;
         ensure!(before == after, "another tenant has changed from {before:#?} to {after:#?}");
     }
-    let errors = installation.server.logged_errors();
+    ensure!(history.is_none_or(|history| history.has_lost_any()), "the server has never reached its size limit");
+    let mut errors = installation.server.logged_errors();
+    errors.retain(|line| !installation.damaged_blocks.iter().any(|block| line.contains(block)));
     ensure!(errors.is_empty(), "{errors:?}");
     Ok(())
 }

@@ -4,8 +4,8 @@
 
 use anyhow::ensure;
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
-use flamelake_integration_tests::faults::{newest_log_file, simulate_torn_write};
-use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
+use flamelake_integration_tests::faults::{list_files, newest_log_file, simulate_torn_write};
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 
 async fn with_data() -> anyhow::Result<Server> {
     let server = Server::start(ServerOptions::new()).await?;
@@ -65,4 +65,27 @@ async fn a_second_server_on_the_same_folder_refuses_to_start() -> anyhow::Result
     let status = tokio::task::spawn_blocking(move || rival.wait()).await??;
     ensure!(!status.success(), "the second server ended with {status}");
     expect_unchanged(&server).await
+}
+
+/// Finder writes `.DS_Store` into each folder that it opens, and a copy to another disk adds `._NAME` for each file.
+#[tokio::test]
+async fn the_files_that_macos_adds_are_no_data() -> anyhow::Result<()> {
+    let mut server = Server::start(ServerOptions::new()).await?;
+    push_cpu(&server.client(), "shop", "main;work 1", now_ns()).await?;
+    server.flush().await?;
+    push_cpu(&server.client(), "shop", "main;work 2", now_ns()).await?;
+    server.kill()?;
+    let old_log = newest_log_file(&server.data_folder())?.with_file_name("");
+    for file in list_files(&server.data_folder())? {
+        let name = file.file_name().unwrap_or_default().to_string_lossy();
+        for litter in [".DS_Store".to_owned(), format!("._{name}")] {
+            std::fs::write(file.with_file_name(litter), "Bud1")?;
+        }
+    }
+    server.launch().await?;
+    server.flush().await?;
+    wait_until("the removal of the old log", async || Ok(!old_log.exists())).await?;
+    let total = crate::repetitions::total(&server.client()).await?;
+    ensure!(total == 3 && server.logged_errors().is_empty(), "{total}: {}", server.log());
+    Ok(())
 }

@@ -233,3 +233,19 @@ async fn a_name_that_the_minifier_dropped_comes_from_the_source_text() -> anyhow
     ensure!(places["computeTax"] == "prices.js:1" && places["applyDiscount"] == "prices.js:2", "{places:?}");
     Ok(())
 }
+
+#[tokio::test]
+async fn a_large_map_is_converted_or_refused_within_the_memory_limit() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new().flag("memory.limit=128MiB")).await?;
+    let positions = format!("AAAA{}", ",EAAE,GAAGA,CACA,IAAI".repeat(50_000));
+    let ordinary = json!({"version": 3, "sources": ["src/a.ts"], "names": ["total"], "mappings": positions});
+    let outcome = upload_folder(&server, "1", &[("main.js.map", &ordinary.to_string())])?;
+    ensure!(outcome.is_ok(), "{outcome:?}");
+    let many_sources =
+        json!({"version": 3, "sourceRoot": "src/".repeat(125), "sources": vec!["a"; 750_000], "mappings": "AAAA"});
+    let outcome = upload_folder(&server, "2", &[("main.js.map", &many_sources.to_string())])?;
+    ensure!(outcome.as_ref().is_err_and(|error| error.contains("memory")), "{outcome:?}");
+    let peak_mib = server.peak_memory_bytes()? >> 20;
+    ensure!(peak_mib < 128, "the server held {peak_mib} MiB");
+    Ok(())
+}

@@ -11,11 +11,22 @@ pub struct ByteSize(pub u64);
 const BINARY: [(&str, u64); 4] = [("TiB", 1 << 40), ("GiB", 1 << 30), ("MiB", 1 << 20), ("KiB", 1 << 10)];
 
 impl ByteSize {
-    /// Parses `64MiB`, `1.5GiB`, `100MB` or a plain number of bytes.
+    /// Parses `64MiB`, `1.5GiB`, `100MB` or a plain number of bytes. A fraction of a byte, such as `0.8`, is refused, because 0 means
+    /// "no limit" for many keys.
     pub fn parse(text: &str) -> Option<Self> {
         let text = text.trim();
         let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
-        multiply_decimal_floor(number, unit_bytes(unit.trim())?).map(Self)
+        let bytes = multiply_decimal_floor(number, unit_bytes(unit.trim())?)?;
+        let is_zero = number.chars().all(|digit| matches!(digit, '0' | '.'));
+        (bytes > 0 || is_zero).then_some(Self(bytes))
+    }
+
+    /// Formats the size for a message, such as `1.5 MiB`.
+    pub fn to_rounded_text(self) -> String {
+        match BINARY.iter().find(|(_, bytes)| self.0 >= *bytes) {
+            Some((name, bytes)) => format!("{:.1} {name}", self.0 as f64 / *bytes as f64),
+            None => format!("{} bytes", self.0),
+        }
     }
 
     /// The size as a `usize`, saturating on overflow.

@@ -148,7 +148,7 @@ crate::section! {
         "retention-period" => pub retention_period: Duration = DAY * 30,
         /// If true, `retention-period` also applies to uploaded files. A file is deleted once that period has passed since its upload.
         "retention-includes-uploads" => pub retention_includes_uploads: bool = false,
-        /// Maximum size of a tenant's blocks. Above it, pushes fail with `resource_exhausted`, and nothing is deleted. 0 = no limit.
+        /// Maximum size of a tenant's blocks and uploaded files. Above it, pushes and uploads fail with `resource_exhausted`, and nothing is deleted. 0 = no limit.
         "distributor.max-stored-bytes" => pub max_stored_bytes: ByteSize = ByteSize(0),
         /// How long profiles are kept in reduced form, as one summed profile per service and hour. If it is longer than `retention-period`,
         /// older profiles are replaced by such hourly sums instead of being deleted. 0 = no sums are made, and existing ones follow

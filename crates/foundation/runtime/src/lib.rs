@@ -15,6 +15,7 @@ mod failure;
 mod supervisor;
 mod tasks;
 pub mod fair;
+pub mod admission;
 mod readiness;
 mod signals;
 

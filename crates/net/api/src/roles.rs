@@ -9,6 +9,7 @@ mod query_executor;
 mod derived;
 mod own_code;
 mod source_maps;
+mod upload_quota;
 pub mod inquiry;
 pub mod meter;
 
@@ -27,3 +28,4 @@ pub use self::queries::{
 pub use self::query_executor::{QueryExecutor, RequestWork};
 pub use self::source_maps::{SourceMapLookupResult, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
+pub use self::upload_quota::UploadQuota;

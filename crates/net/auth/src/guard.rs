@@ -215,7 +215,7 @@ impl AccessGuard {
             }
         };
         let lives = self.gate.as_ref().map(|gate| TenantRemovalDetector::new(gate, served)).unwrap_or_default();
-        let caller_name = token.map(|token| token.name);
+        let caller_name = token.map(|token| name_caller(&token, required, tenancy));
         Ok(AuthorisedAccess { access: required, tenants, caller_name, visible_tenants, own_tenants, lives })
     }
 
@@ -474,6 +474,18 @@ impl AccessGuard {
             (None, _) if self.check_operator(transport).is_ok() => VisibleTenants::All,
             _ => VisibleTenants::None,
         }
+    }
+}
+
+/// Returns the name under which a caller's changes are recorded. Customers choose the names of their tokens, so such a name could be
+/// the operator's. The customer's tenants therefore come first.
+fn name_caller(identity: &Identity, required: RequiredAccess, tenancy: TenancyMode) -> Arc<str> {
+    match find_own_tenants(identity, tenancy).filter(|_| required == RequiredAccess::TenantAdmin) {
+        Some(own) => {
+            let tenants = Vec::from_iter(own.iter().map(TenantId::as_str)).join(", ");
+            format!("tenant {tenants}: {}", identity.name).into()
+        }
+        None => Arc::clone(&identity.name),
     }
 }
 

@@ -19,6 +19,7 @@ use crate::content_type::{ContentType, Protocol};
 use crate::health::WATCH;
 use crate::layers::Layers;
 use crate::metrics::ServerMetrics;
+use crate::route_limits::RouteLimits;
 use crate::service::serve;
 use crate::{AllowedHosts, RpcRouter, ServerConfig, ServiceHealth, TenancyMode, reflection};
 
@@ -29,6 +30,7 @@ pub struct RouterBuilder {
     plain: Router,
     descriptor_sets: Vec<&'static [u8]>,
     guard: Option<AccessGuard>,
+    limits: Option<RouteLimits>,
     hosts: AllowedHosts,
 }
 
@@ -87,6 +89,12 @@ impl RouterBuilder {
         self
     }
 
+    /// Gives every route a queue and a deadline. The calls between members need none, because they are parts of a push or a query.
+    pub fn with_route_limits(mut self, limits: RouteLimits) -> Self {
+        self.limits = Some(limits);
+        self
+    }
+
     /// Serves only requests whose host name is in `hosts`. An empty list allows every name.
     pub fn with_allowed_hosts(mut self, hosts: AllowedHosts) -> Self {
         self.hosts = hosts;
@@ -101,8 +109,14 @@ impl RouterBuilder {
         if !self.descriptor_sets.is_empty() {
             routes = routes.merge(reflection::routes(&self.descriptor_sets)?);
         }
-        let layers =
-            Arc::new(Layers { metrics: metrics.clone(), hosts: self.hosts, guard: self.guard, tenancy, otlp_paths });
+        let layers = Arc::new(Layers {
+            metrics: metrics.clone(),
+            hosts: self.hosts,
+            guard: self.guard,
+            limits: self.limits,
+            tenancy,
+            otlp_paths,
+        });
         let layers = middleware::from_fn_with_state(layers, Layers::handle);
         // `with_state` makes axum apply the layers to the routes once, instead of for each request.
         Ok(routes.fallback(not_found).layer(layers).with_state(()))

@@ -12,7 +12,6 @@ use std::task::Poll;
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
-use axum::middleware::Next;
 use axum::response::IntoResponse as _;
 use flamelake_auth::{
     AccessGuard, AuthorisedAccess, RequestTransportInfo, RequiredAccess, TENANT_HEADER, TenancyMode,
@@ -71,11 +70,11 @@ pub enum ManageableTenants {
 
 /// Checks the credentials and permissions of a request, and refuses it if they are insufficient. Otherwise passes it to `next`, with the
 /// tenant header that `guard` chose.
-pub(crate) async fn check(
+pub(crate) async fn check<F: Future<Output = Response<Body>>>(
     guard: &AccessGuard,
     tenancy: TenancyMode,
     mut request: Request<Body>,
-    next: Next,
+    next: impl FnOnce(Request<Body>) -> F,
 ) -> Response<Body> {
     if request.uri().path() == "/profiling/v1/input" {
         normalise_datadog_auth_headers(request.headers_mut(), tenancy);
@@ -127,10 +126,14 @@ pub(crate) async fn check(
 }
 
 /// Runs the handler, and aborts it with an error if one of the request's tenants is removed in the meantime.
-async fn run_during(lives: &TenantRemovalDetector, request: Request<Body>, next: Next) -> Response<Body> {
+async fn run_during<F: Future<Output = Response<Body>>>(
+    lives: &TenantRemovalDetector,
+    request: Request<Body>,
+    next: impl FnOnce(Request<Body>) -> F,
+) -> Response<Body> {
     let method = request.method().clone();
     let content_type = request.headers().get(header::CONTENT_TYPE).cloned();
-    let mut handler = pin!(next.run(request));
+    let mut handler = pin!(next(request));
     let handled = poll_fn(|context| match lives.check_tenants_still_exist() {
         Ok(()) => handler.as_mut().poll(context).map(Ok),
         Err(error) => Poll::Ready(Err(error)),

@@ -1,5 +1,5 @@
 //! The middleware in front of every handler of a port. From outermost to innermost: the rewriting of OTLP errors, metrics, header checks,
-//! panic recovery and authentication.
+//! panic recovery, authentication, and the queue with its deadline.
 //!
 //! All of them form a single axum layer, because axum clones and boxes everything below a layer for each request.
 
@@ -19,6 +19,7 @@ use crate::accept::Capabilities;
 use crate::measure::measure;
 use crate::metrics::ServerMetrics;
 use crate::otlp::OtlpContentType;
+use crate::route_limits::RouteLimits;
 use crate::service::refuse;
 use crate::{AllowedHosts, HttpError, TenancyMode, browser, connect, guard};
 
@@ -28,6 +29,7 @@ pub(crate) struct Layers {
     pub(crate) metrics: ServerMetrics,
     pub(crate) hosts: AllowedHosts,
     pub(crate) guard: Option<AccessGuard>,
+    pub(crate) limits: Option<RouteLimits>,
     pub(crate) tenancy: TenancyMode,
     pub(crate) otlp_paths: HashSet<&'static str>,
 }
@@ -51,9 +53,13 @@ impl Layers {
         if let Err(message) = Capabilities::from_headers(request.headers()) {
             return (StatusCode::BAD_REQUEST, message).into_response();
         }
-        let guarded = match &self.guard {
-            Some(guard) => guard::check(guard, self.tenancy, request, next).left_future(),
+        let within_limits = |request| match &self.limits {
+            Some(limits) => limits.run(request, next).left_future(),
             None => next.run(request).right_future(),
+        };
+        let guarded = match &self.guard {
+            Some(guard) => guard::check(guard, self.tenancy, request, within_limits).left_future(),
+            None => within_limits(request).right_future(),
         };
         AssertUnwindSafe(guarded).catch_unwind().await.unwrap_or_else(|panic| {
             self.metrics.panics().inc();

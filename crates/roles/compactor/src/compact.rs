@@ -29,6 +29,8 @@ use crate::plan::{
 
 /// Maximum number of commit conflicts in a row. At this limit, the tenant's merges wait for the next round.
 const LOST_RACES_MAX: usize = 3;
+/// Maximum number of merges in one turn that find no room below `compactor.retention-size`.
+const TOO_LARGE_MAX: usize = 8;
 /// A merge counts as small if the total size of its source blocks is at most `1 / SMALL_SHARE` of `compactor.memory-bytes-max`.
 const SMALL_SHARE: u64 = 1024;
 
@@ -68,19 +70,23 @@ impl Compactor {
         let mut turn = Turn::default();
         let mut lost = 0;
         let mut permits_min = 1;
+        let mut lacks_room = 0;
+        let mut too_large = BTreeSet::new();
         // Merge only while there is disk space, because the merged block needs space beside its source blocks until those are deleted.
         while lost < LOST_RACES_MAX
+            && lacks_room < TOO_LARGE_MAX
             && self.may_merge(tenant)
             && self.deps.bucket.free_disk_space_level() == FreeSpaceLevel::Enough
         {
             // Plan again for every merge, because the previous one and other processes have changed the blocks.
             let state = self.deps.catalog.load_without_periodic_listing(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
+            excluded.extend(&too_large);
             let now_ns = self.deps.clock.unix_nanos();
             let tasks = self.plan(tenant, &state, &excluded, now_ns);
             self.update_sharing_notice(tenant, &state, &tasks).await?;
             if self.deps.ownership.owns(tenant) {
-                self.note_plan(tenant, &state, tasks.is_empty(), now_ns);
+                self.note_plan(tenant, &state, tasks.is_empty() && too_large.is_empty(), now_ns);
             }
             let Some(first) = self.pick_own_task(tenant, tasks) else { break };
             // Stop when the tenant's time is used up. Allow at least one merge first, so that every tenant makes progress.
@@ -115,6 +121,12 @@ impl Compactor {
                 permits_min = SMALL_MERGES;
                 continue;
             }
+            let Some(_room) = self.claim_room_for_merge(&state, &task).await? else {
+                // A smaller merge may fit. This one is tried again in the next round.
+                too_large.extend(task.job.blocks);
+                lacks_room += 1;
+                continue;
+            };
             match self.try_run_merge_task(tenant, &state, &task).await {
                 Ok(MergeOutcome::Committed) => {
                     turn.merges += 1;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_config::ByteSize;
+use flamelake_config::{ByteSize, ConfigValueType};
 
 flamelake_config::section! {
     /// Compactor: merges blocks, deletes data past its retention, and removes unused files.
@@ -13,9 +13,10 @@ flamelake_config::section! {
         /// How long a block stays on the storage after it has passed the retention. Queries do not show it. If you raise the retention within
         /// this time, its profiles return. Only time during which a compactor runs counts. 0 = remove the block at once.
         "compactor.retention-grace" => pub retention_grace: Duration = Duration::from_secs(48 * 3600),
-        /// Maximum size of the profiles, uploads and write-ahead log of a single server. Above it, the oldest blocks of all tenants are
-        /// destroyed at once, whatever their retention. Set it to about 80 % of the disk. 0 = no limit.
-        "compactor.retention-size" => pub retention_size: ByteSize = ByteSize(0),
+        /// Maximum size of the profiles, uploads and write-ahead log of a single server, or a share of its disk such as `80%`. At that
+        /// size, new profiles displace the oldest ones of all tenants, whatever their retention. If you lower it, the excess is destroyed
+        /// after `compactor.retention-grace`. 0 = no limit.
+        "compactor.retention-size" => pub retention_size: RetentionSize = RetentionSize::Bytes(ByteSize(0)),
         /// How often the compactor looks for blocks to merge. A tenant that has not changed is checked less often.
         "compactor.compaction-interval" => pub compaction_interval: Duration = Duration::from_secs(60),
         /// Number of tenants whose blocks are merged at the same time. Raise it if merging falls behind and CPU and memory are free: each
@@ -43,6 +44,33 @@ flamelake_config::section! {
         /// fires. The alert also fires if no backup has ever run. 0 = the limit is 36 hours, and the alert stays silent until a first
         /// backup has run.
         "compactor.backup-age-max" => pub backup_age_max: Duration = Duration::ZERO,
+    }
+}
+
+/// The value of `compactor.retention-size`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RetentionSize {
+    /// A fixed size. 0 = no limit.
+    Bytes(ByteSize),
+    /// A share of the disk that holds `storage.filesystem.dir`, from 1 to 100.
+    PercentOfDisk(u8),
+}
+
+impl ConfigValueType for RetentionSize {
+    const KIND: &'static str = ByteSize::KIND;
+    const EXPECTED: &'static str = "a size such as 40GiB, or a share of the disk from 1% to 100%, such as 80%";
+
+    fn from_text(text: &str) -> Option<Self> {
+        let Some(number) = text.trim().strip_suffix('%') else { return ByteSize::parse(text).map(Self::Bytes) };
+        let percent = number.trim_end().parse().ok()?;
+        (1..=100).contains(&percent).then_some(Self::PercentOfDisk(percent))
+    }
+
+    fn to_text(&self) -> String {
+        match self {
+            Self::Bytes(size) => size.to_text(),
+            Self::PercentOfDisk(percent) => format!("{percent}%"),
+        }
     }
 }
 

@@ -38,7 +38,7 @@ mod error;
 mod metrics;
 
 pub use compact::{CommittedMergeCount, MergeOutcome};
-pub use config::CompactorConfig;
+pub use config::{CompactorConfig, RetentionSize};
 pub use delete::{BlockAfterDelete, BlockRewrite, DeleteRequest, PendingDeleteCount, delete_api_routes};
 pub use error::{MergeError, ProfileDeletionError};
 pub use merge::ProfileIdsBySeries;
@@ -46,3 +46,4 @@ pub use ownership::{CompactorIndexAndCount, SingleCompactorOwnership, TenantOwne
 pub use plan::{MergeInputs, MergePlanLimits, MergeTask, plan_merges, plan_sharded_merges};
 pub use service::{Compactor, CompactorDeps, DeleteRequestFilter};
 pub use status::{CompactorStatusRpcHandler, compactor_status_grpc_service, compactor_status_routes};
+pub use uploaded_files::measure_uploads;

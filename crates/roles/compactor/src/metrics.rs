@@ -12,11 +12,11 @@ flamelake_runtime::metrics! {
         cleanup_failures_total: IntCounter = "flamelake_compactor_cleanup_failures_total", "Tenants whose cleanup failed.";
         blocks_expired_total: IntCounter = "flamelake_compactor_blocks_expired_total", "Blocks removed by retention.";
         blocks_evicted_total: IntCounter = "flamelake_compactor_blocks_evicted_total",
-            "Blocks destroyed before the end of their retention, to stay below `compactor.retention-size`.";
+            "Blocks destroyed or replaced with hourly sums before the end of their retention, to stay below `compactor.retention-size`.";
         expired_bytes: IntGauge = "flamelake_compactor_expired_bytes",
-            "Size of the blocks that have passed the retention and wait for `compactor.retention-grace`.";
+            "Size of the blocks that have passed the retention or exceed `compactor.retention-size`, and wait for `compactor.retention-grace`.";
         sudden_expiries: IntGauge = "flamelake_compactor_sudden_expiry_tenants",
-            "Tenants of which more than a tenth of the stored time, or more than 14 days, has passed the retention at once. The server logs name them.";
+            "Tenants of which more than a tenth of the stored time, or more than 14 days, has passed the retention at once, or whose blocks exceed a lowered `compactor.retention-size`. The server logs name them.";
         blocks_kept: IntGauge = "flamelake_compactor_blocks_kept",
             "Blocks that can neither become live nor be deleted safely. The server logs name them.";
         merges_total: IntCounterVec = "flamelake_compactor_merges_total", "Merges committed, by level of the result.", &["level"];

@@ -26,6 +26,7 @@ use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::metrics::Metrics;
 use crate::ownership::TenantOwnership;
 use crate::shared_tenants::SharedTenants;
+use crate::size_retention::SizeAccount;
 
 /// How often a starting compactor checks whether it can already tell which tenants it is responsible for.
 const READY_POLL: Duration = Duration::from_millis(100);
@@ -64,8 +65,10 @@ pub struct Compactor {
     /// The stores of data that is derived from profiles, such as detected problems and usage counts. A delete request also erases the
     /// matching data in these stores. They are notified when blocks are removed.
     pub(crate) derived: Vec<Arc<dyn ProfileRemovalListener>>,
-    /// Maximum size of the data of all tenants together.
-    pub(crate) stored_bytes_max: Option<u64>,
+    /// The lock lets only one task at a time make room below `compactor.retention-size`.
+    pub(crate) size_account: tokio::sync::Mutex<SizeAccount>,
+    /// The size of the uploaded files of each tenant that has a limit on its stored bytes, at its last cleanup.
+    pub(crate) upload_bytes: Mutex<BTreeMap<TenantId, u64>>,
     /// The blocks that are excluded from merging until a restart, because merging them failed permanently.
     pub(crate) excluded: Mutex<BTreeMap<TenantId, BTreeSet<Ulid>>>,
     /// For each tenant, the blocks whose profiles are due to be replaced by one sum per hour, oldest first.
@@ -100,7 +103,8 @@ impl Compactor {
             deps,
             metrics,
             derived: Vec::new(),
-            stored_bytes_max: None,
+            size_account: tokio::sync::Mutex::default(),
+            upload_bytes: Mutex::default(),
             shared: SharedTenants::default(),
             excluded: Mutex::default(),
             summable: Mutex::default(),
@@ -114,14 +118,6 @@ impl Compactor {
     #[must_use]
     pub fn with_removal_listener(mut self, listener: Arc<dyn ProfileRemovalListener>) -> Self {
         self.derived.push(listener);
-        self
-    }
-
-    /// Sets a limit for the total size of all tenants' data. Above `bytes_max`, the oldest blocks are destroyed. The process must be the
-    /// compactor of all tenants.
-    #[must_use]
-    pub fn with_total_storage_limit(mut self, bytes_max: Option<u64>) -> Self {
-        self.stored_bytes_max = bytes_max;
         self
     }
 
@@ -172,6 +168,8 @@ impl Compactor {
             () = deleting => {}
             () = merging => {}
         }
+        // A stopping server has just flushed its last profiles. The next process would not know that they still need room.
+        self.try_to_make_room().await;
     }
 
     /// Removes expired blocks and unused files, once for each tenant that this compactor is responsible for. A tenant that fails is retried
@@ -200,7 +198,10 @@ impl Compactor {
                 }
             })
             .await;
-        let findings = findings.into_inner();
+        let mut findings = findings.into_inner();
+        let held = self.hold_back_excess().await;
+        findings.expired_bytes += held.bytes;
+        findings.sudden_expiries += held.tenants;
         self.metrics.blocks_kept.set(i64::try_from(findings.blocks_kept).unwrap_or(i64::MAX));
         self.metrics.expired_bytes.set(i64::try_from(findings.expired_bytes).unwrap_or(i64::MAX));
         self.metrics.sudden_expiries.set(findings.sudden_expiries);
@@ -244,6 +245,7 @@ impl Compactor {
         }
         let is_sweeping = self.needs_sweep(tenant, &facts).await?;
         self.expire_uploads(tenant, is_sweeping).await?;
+        self.measure_uploads_if_limited(tenant).await?;
         if is_sweeping {
             let kept = self.sweep(tenant, &facts).await?;
             findings.lock().blocks_kept += kept;

@@ -23,6 +23,7 @@ impl Compactor {
             self.deps.catalog.pause_grace_periods(tenant);
         }
         self.excluded.lock().retain(|tenant, _| is_owned(tenant) || self.shared.contains(tenant));
+        self.upload_bytes.lock().retain(|tenant, _| is_owned(tenant));
         Ok(owned)
     }
 
@@ -82,8 +83,9 @@ impl ClusterBroadcastHandler for Compactor {
             (!only_limited || self.deps.limits.for_tenant(tenant).max_stored_bytes.0 > 0)
                 && self.deps.ownership.owns(tenant)
         });
+        let uploads = self.upload_bytes.lock();
         Ok(encode_cluster_message_as_json(&BTreeMap::from_iter(
-            sizes.iter().map(|(tenant, bytes)| (tenant.as_str(), bytes)),
+            sizes.iter().map(|(tenant, bytes)| (tenant.as_str(), bytes + uploads.get(tenant).unwrap_or(&0))),
         )))
     }
 }

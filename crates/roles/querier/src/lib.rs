@@ -12,7 +12,6 @@
 
 mod config;
 mod service;
-mod admission;
 mod plan;
 mod tenant_label;
 mod metering;

@@ -25,12 +25,12 @@ use flamelake_model::hourly::HourlySumsBlock;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats};
 use flamelake_model::top_k::UnprunedResponseOptions;
 use flamelake_model::{StatusError, TenantId};
+use flamelake_runtime::admission::{Admission, QueueFull};
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 use tracing::Instrument as _;
 
 use self::received_tries::ReceivedTries;
-use crate::admission::Admission;
 use crate::config::QuerierConfig;
 use crate::error::QuerierError;
 use crate::failover::failover_timeout;
@@ -181,10 +181,14 @@ impl QueryExecutor for Querier {
         work: RequestWork<'_>,
     ) -> Result<(), StatusError> {
         let started = self.shared.clock.monotonic();
-        let queue_key = tenants.to_vec();
+        let queue_key = Vec::from_iter(tenants.iter().map(TenantId::as_str)).join("|");
         // The wait in the queue is inside this future, so it counts towards the timeout.
         let in_turn = async {
-            let _turn = self.shared.admission.enter(&queue_key, concurrency_max).await?;
+            let _turn = self.shared.admission.enter(&queue_key, concurrency_max).await.map_err(
+                |QueueFull { waiting, waiting_max }| {
+                    StatusError::from_error_with_code(&QuerierError::TooManyQueries { waiting, waiting_max })
+                },
+            )?;
             run_metered(&self.shared.meter, &self.shared.clock, tenants, method, work).await
         };
         let span = tracing::trace_span!(target: "flamelake::span", "query", method, tenants = tenants.len());

@@ -13,9 +13,9 @@ use crate::place::PlaceKind;
 use crate::{ProgressReporter, StorageOrBackup};
 
 pub(crate) const ADMIN: &str = "admin/";
-/// The subfolders of a tenant that a backup does not copy object by object. They either need special handling, or the compactor recreates
-/// them.
-const NOT_DOCUMENTS: [&str; 5] = ["blocks", "catalog", "deletes", "grace", "live"];
+/// The subfolders of a tenant that a backup does not copy object by object. They need special handling, cannot be read, or are
+/// recreated by the compactor.
+const NOT_DOCUMENTS: [&str; 6] = ["blocks", "catalog", "damaged", "deletes", "grace", "live"];
 /// The folders outside `tenants/` that list which tenants have findings or recording rules. They hold one empty object for each such
 /// tenant.
 const INDEXES: [&str; 2] = ["findings", "recording-rules"];

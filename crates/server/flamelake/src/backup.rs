@@ -63,7 +63,7 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
             }
             Action::Restore { at_ms, new_name, undo } => {
                 let source = open_backup(backup)?;
-                let bucket = open_target(server)?;
+                let bucket = crate::retention_size::limit(open_target(server)?, server);
                 let exclusion = exclude_servers(server, &bucket).await?;
                 let evidence_of_use = exclusion.as_ref().err().cloned();
                 let source = to_place(source.clone(), open_logs(backup, &source).await?, backup);

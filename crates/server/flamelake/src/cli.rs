@@ -115,7 +115,9 @@ fn run_admin(words: &[&str], mut flags: CommandLineFlags) -> anyhow::Result<()> 
     };
     let (place, _) = load(backup::take_place(&mut flags)?)
         .context("invalid --backup.* flag (an error about storage.X here refers to your flag --backup.X)")?;
-    runtime(1)?.block_on(backup::run(command, &load(flags)?.0, &place))
+    let (mut server, values) = load(flags)?;
+    crate::retention_size::derive(&mut server, &values);
+    runtime(1)?.block_on(backup::run(command, &server, &place))
 }
 
 /// Marks an error that is already in the server logs, so that it is not printed a second time.

@@ -12,8 +12,8 @@ use flamelake_cluster::ProcessLifecycle;
 use flamelake_config::ConfiguredValues;
 use flamelake_ring::ClusterRole;
 use flamelake_rpc::{
-    AllowedHosts, MethodDeclaration, PathPrefix, RouterBuilder, RpcRouter, Server, ServerConfig, ServerMetrics,
-    ServiceHealth,
+    AllowedHosts, MethodDeclaration, PathPrefix, RouteLimits, RouterBuilder, RpcRouter, Server, ServerConfig,
+    ServerMetrics, ServiceHealth,
 };
 use flamelake_runtime::clock::SharedClock;
 
@@ -112,12 +112,13 @@ impl Ports {
         let hosts = AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
         let build =
             |app: RouterBuilder| app.build(&self.config, settings.tenancy(), &self.metrics).map_err(anyhow::Error::msg);
+        let limits = RouteLimits::new(crate::route_kinds::kind_of);
         let for_clients = || {
             let app = RouterBuilder::new()
                 .with_rpc_methods(admin::rpc())
                 .with_http_routes(admin::routes(admin.clone()))
                 .with_http_routes(flamelake_web::static_asset_routes());
-            app.with_allowed_hosts(hosts.clone())
+            app.with_allowed_hosts(hosts.clone()).with_route_limits(limits.clone())
         };
         let Contribution { public, queries, refusals, operators, guarded, members, .. } = parts;
         let public = for_clients()

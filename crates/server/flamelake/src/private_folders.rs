@@ -5,6 +5,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::{DirBuilderExt as _, PermissionsExt as _};
 use std::path::Path;
 
+use flamelake_object_storage::is_file_of_finder;
 use tracing::{info, warn};
 
 use crate::config::ServerSettings;
@@ -50,7 +51,7 @@ fn is_world_accessible(folder: &Path) -> bool {
 fn is_data_folder(folder: &Path) -> bool {
     let Ok(entries) = fs::read_dir(folder) else { return false };
     let names: Vec<_> = entries.flatten().map(|entry| entry.file_name()).collect();
-    names.iter().all(|name| name == "lost+found" || name == "log")
+    names.iter().all(|name| name == "lost+found" || name == "log" || is_file_of_finder(&name.to_string_lossy()))
         || names.iter().any(|name| name == "tenants" || name == "lock")
 }
 

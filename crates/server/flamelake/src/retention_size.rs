@@ -3,7 +3,9 @@
 use std::path::Path;
 
 use anyhow::ensure;
-use flamelake_config::{ByteSize, ConfiguredValues};
+use flamelake_compactor::RetentionSize;
+use flamelake_config::{ByteSize, ConfigValueType as _, ConfiguredValues};
+use flamelake_object_storage::{Bucket, SizeLimit};
 
 use crate::config::ServerSettings;
 
@@ -18,13 +20,27 @@ const SMALL_LOG_SHARE: u64 = 6;
 const LOG_COPIES: u64 = 2;
 /// The minimum number of files into which the write-ahead log is divided, because it frees space only in whole files.
 const LOG_FILES: u64 = 8;
-/// A warning is shown if `compactor.retention-size` exceeds this percentage of the disk. The rest of the disk must stay free as a reserve
-/// and for merging blocks.
+/// A warning is shown if `compactor.retention-size` exceeds this percentage of the disk. The rest of the disk must stay free as a reserve.
 const DISK_PERCENT_MAX: u64 = 85;
+
+/// Returns `compactor.retention-size` in bytes, or 0 if there is no limit.
+fn resolve(settings: &ServerSettings) -> u64 {
+    match settings.compactor.retention_size {
+        RetentionSize::Bytes(size) => size.0,
+        RetentionSize::PercentOfDisk(percent) => measure_disk(settings).unwrap_or(0) / 100 * u64::from(percent),
+    }
+}
+
+/// Returns the size of the disk that holds the blocks. `None` if they are in a bucket, or if the disk reports no size.
+fn measure_disk(settings: &ServerSettings) -> Option<u64> {
+    let folder = Path::new(&settings.storage.filesystem.dir);
+    let bytes = folder.ancestors().chain([Path::new(".")]).find_map(|path| fs4::total_space(path).ok());
+    bytes.filter(|bytes| settings.storage.backend == "filesystem" && *bytes > 0)
+}
 
 /// Lowers the size limits of the write-ahead log to fit `compactor.retention-size`, unless the operator has set them.
 pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
-    let size = settings.compactor.retention_size.0;
+    let size = resolve(settings);
     if size == 0 {
         return;
     }
@@ -38,34 +54,42 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
     }
 }
 
-/// Returns the space that remains for tenants' data after subtracting the write-ahead log. `None` if the size is not limited.
-pub(crate) fn bytes_for_tenants(settings: &ServerSettings) -> Option<u64> {
-    let size = settings.compactor.retention_size.0;
-    (size > 0).then(|| size.saturating_sub(settings.journal.bytes_max.0.saturating_mul(LOG_COPIES)))
+/// Limits the tenants' files in `bucket` to the space that the write-ahead log leaves. The settings must have passed [`derive()`].
+pub(crate) fn limit(bucket: Bucket, settings: &ServerSettings) -> Bucket {
+    let size = resolve(settings);
+    if size == 0 {
+        return bucket;
+    }
+    let bytes_max = size.saturating_sub(settings.journal.bytes_max.0.saturating_mul(LOG_COPIES));
+    bucket.with_size_limit("tenants/", SizeLimit { bytes_max })
 }
 
 /// Refuses a size that cannot work, and returns a warning if it does not fit the disk.
 pub(crate) fn check(settings: &ServerSettings, values: &ConfiguredValues) -> anyhow::Result<Option<String>> {
-    let size = settings.compactor.retention_size;
-    if size.0 == 0 {
+    let written = settings.compactor.retention_size;
+    if written == RetentionSize::Bytes(ByteSize(0)) {
         return Ok(None);
     }
+    let size = ByteSize(resolve(settings));
     ensure!(
         !settings.has_peers(),
         "compactor.retention-size works only on a single server, not in a cluster. Remove it, and limit each tenant's data \
          by age with retention-period or by size with distributor.max-stored-bytes"
     );
     ensure!(
+        size.0 > 0,
+        "compactor.retention-size is {}, but the storage is no disk with a known size: write a size such as 40GiB",
+        written.to_text()
+    );
+    ensure!(
         !values.is_explicitly_set("log.bytes-max") || settings.journal.bytes_max.0 <= size.0 / 4,
         "log.bytes-max is more than a quarter of compactor.retention-size, which includes the log: lower it, or leave it out"
     );
-    let folder = Path::new(&settings.storage.filesystem.dir);
-    let disk = folder.ancestors().chain([Path::new(".")]).find_map(|path| fs4::total_space(path).ok());
-    let disk = disk.filter(|bytes| settings.storage.backend == "filesystem" && *bytes > 0);
-    Ok(disk.filter(|bytes| size.0 > bytes / 100 * DISK_PERCENT_MAX).map(|bytes| {
+    Ok(measure_disk(settings).filter(|bytes| size.0 > bytes / 100 * DISK_PERCENT_MAX).map(|bytes| {
         format!(
-            "compactor.retention-size is {size}, but the disk has {} MiB, so it can fill up and refuse pushes: set at most \
+            "compactor.retention-size is {}, but the disk has {} MiB, so it can fill up and refuse pushes: set at most \
              {DISK_PERCENT_MAX} % of the disk",
+            written.to_text(),
             bytes >> 20
         )
     }))

@@ -225,6 +225,9 @@ impl TenantDirectory {
                 self.limits
                     .lives()
                     .set_life_number(&tenant, record.life + u64::from(record.state == TenantState::Removed));
+                // The deletion begins once the objects have been counted.
+                let is_counted = record.removal.as_ref().is_some_and(|removal| removal.objects.is_some());
+                self.limits.lives().set_being_erased(&tenant, record.state == TenantState::Erasing && is_counted);
                 self.limits.set_overrides_from_admin_api(&name, &record.limits);
             }
             state.records.tenants.insert(name, record);

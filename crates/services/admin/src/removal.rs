@@ -59,6 +59,8 @@ impl AdminService {
         self.require_of_members(MemberRequest::CatchUp(self.deps.directory.version())).await?;
         if removal.objects.is_none() {
             self.count_final_usage(tenant).await?;
+            // A member that has not seen this step would take the vanishing catalog for a damaged one.
+            self.require_of_members(MemberRequest::CatchUp(self.deps.directory.version())).await?;
         }
         if self.delete_objects(tenant).await? == 0 {
             despite_damage(tenant, self.count_erased(tenant).await)?;

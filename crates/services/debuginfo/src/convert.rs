@@ -176,7 +176,8 @@ fn debug_sections<'a>(
     })
 }
 
-fn charge_memory(bytes: u64) -> Result<(), SymbolTableConversionError> {
+/// Reserves memory from the budget of the request.
+pub(crate) fn charge_memory(bytes: u64) -> Result<(), SymbolTableConversionError> {
     RequestMemoryAccount::current()
         .reserve_bytes(usize::try_from(bytes).unwrap_or(usize::MAX))
         .map_err(SymbolTableConversionError::Memory)

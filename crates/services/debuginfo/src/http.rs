@@ -1,7 +1,7 @@
 //! The routes that transfer the file itself: `POST` and `HEAD /debuginfo.v1alpha1.DebuginfoService/Upload/{gnu_build_id}`.
 
 use axum::Router;
-use axum::body::Body;
+use axum::body::{Body, HttpBody as _};
 use axum::extract::{Path, State};
 use axum::response::{IntoResponse, Response};
 use axum::routing::post;
@@ -43,8 +43,9 @@ async fn receive(
             .and_then(|text| text.parse().ok())
             .ok_or_else(|| StatusError::invalid_argument("the header Upload-Offset must be a number of bytes"))?,
     };
+    let announced_bytes = body.size_hint().exact().unwrap_or(0);
     let mut body = body.into_data_stream();
-    let received = uploads.receive(tenants.single_tenant_for_write()?, &id, offset, &mut body).await;
+    let received = uploads.receive(tenants.single_tenant_for_write()?, &id, offset, announced_bytes, &mut body).await;
     if received.is_err() {
         // Drain the body. Otherwise a client that is still sending would see a broken connection instead of the error.
         let mut rest = DISCARDED_BYTES_MAX;

@@ -3,6 +3,7 @@
 //! Stored profiles have no columns, so a distributor applies the table when a profile arrives.
 
 mod declarations;
+mod footprint;
 mod parse;
 
 use std::collections::BTreeMap;
@@ -12,14 +13,13 @@ use async_trait::async_trait;
 use flamelake_api::roles::{SourceMapLookupResult, SourceMaps};
 use flamelake_model::source_map::{JavaScriptStackFrame, source_map_id};
 use flamelake_model::{StatusError, TenantId};
-use flamelake_rpc::RequestMemoryAccount;
 use percent_encoding::percent_decode_str;
 
 use self::declarations::Declaration;
-use self::parse::SourceMap;
+use self::parse::{Position, SourceMap};
 use crate::address::BinaryLayout;
 use crate::build_id::BuildId;
-use crate::convert::ConvertedSymbolTable;
+use crate::convert::{ConvertedSymbolTable, charge_memory};
 use crate::error::SymbolTableConversionError;
 use crate::symboliser::Symboliser;
 use crate::table::{FrameView, TableWriter};
@@ -27,9 +27,8 @@ use crate::uses::UseOutcome;
 
 /// Maximum size of a source map file.
 const MAP_BYTES_MAX: usize = 128 << 20;
-/// The estimated bytes of memory that a conversion needs per byte of the source map file. A position takes a few bytes in the file and 24
-/// when decoded. The factor is still small, because most of a file is plain text.
-const MEMORY_PER_BYTE: usize = 4;
+/// The memory of the Parquet writer and of the rows that it has not encoded yet.
+const WRITER_BYTES: usize = 16 << 20;
 /// Maximum length of a name or path. Longer ones are dropped, because a small map could repeat one very often and produce a huge table.
 const TEXT_BYTES_MAX: usize = 512;
 /// How long a push waits for its source maps to load.
@@ -66,39 +65,56 @@ pub(crate) fn convert(file: &[u8]) -> Result<ConvertedSymbolTable, SymbolTableCo
             max: MAP_BYTES_MAX as u64,
         });
     }
-    RequestMemoryAccount::current()
-        .reserve_bytes(MEMORY_PER_BYTE * file.len())
-        .map_err(SymbolTableConversionError::Memory)?;
     let map = SourceMap::parse(without_mark(file))?;
+    // A small map cannot fill the writer's buffers.
+    charge_memory(WRITER_BYTES.min(file.len() * 64) as u64)?;
     let mut writer = TableWriter::new()?;
-    for (at, position) in map.positions.iter().enumerate() {
-        let start = to_address(position.line, position.column);
-        let line_end = to_address(position.line, u32::MAX);
-        let end = map.positions.get(at + 1).map_or(line_end, |next| to_address(next.line, next.column).min(line_end));
-        let Some(filename) = map.source_of(position).filter(|path| path.len() <= TEXT_BYTES_MAX) else { continue };
-        let name = map.name_of(position).filter(|name| (1..=TEXT_BYTES_MAX).contains(&name.len())).unwrap_or(SAME_NAME);
-        let name_end = end.min(start.saturating_add(1));
-        let [declared_first, declared_rest] = match map.declaration_at(position) {
-            Some(Declaration::Arrow(declared)) => [declared, ""],
-            Some(Declaration::Keyword(declared)) if end - start <= KEYWORD_LENGTH_MAX => ["", declared],
-            _ => ["", ""],
-        };
-        for (from, until, function, declared) in
-            [(start, name_end, name, declared_first), (name_end, end, "", declared_rest)]
-        {
-            let system_name = if declared.is_empty() { function } else { declared };
-            let line = position.source_line.saturating_add(1);
-            if from < until {
-                writer.add_interval(
-                    from,
-                    until,
-                    [FrameView { function, system_name, filename: trim_path(filename), line }].into_iter(),
-                )?;
-            }
+    let mut charged_table_bytes = 0;
+    let mut previous: Option<Position> = None;
+    map.visit_positions(&mut |position| {
+        if let Some(previous) = previous.replace(position) {
+            add_position(&mut writer, &map, &previous, to_address(position.line, position.column))?;
         }
+        // The table's buffer grows by doubling.
+        let grown_bytes = 2 * writer.bytes() - charged_table_bytes;
+        charged_table_bytes += grown_bytes;
+        if grown_bytes > 0 { charge_memory(grown_bytes as u64) } else { Ok(()) }
+    })?;
+    if let Some(last) = previous {
+        add_position(&mut writer, &map, &last, u64::MAX)?;
     }
     let layout = BinaryLayout { is_fixed: true, segments: Vec::new() };
     Ok(ConvertedSymbolTable { rows: writer.rows(), table: writer.finish()?, layout, missing_supplement: None })
+}
+
+/// Adds the rows for the part of a line from `position` up to the next position, which has the address `next`.
+fn add_position(
+    writer: &mut TableWriter,
+    map: &SourceMap<'_>,
+    position: &Position,
+    next: u64,
+) -> Result<(), SymbolTableConversionError> {
+    let start = to_address(position.line, position.column);
+    let end = next.min(to_address(position.line, u32::MAX));
+    let Some(filename) = map.source_of(position) else { return Ok(()) };
+    let name = map.name_of(position).filter(|name| (1..=TEXT_BYTES_MAX).contains(&name.len())).unwrap_or(SAME_NAME);
+    let name_end = end.min(start.saturating_add(1));
+    let [declared_first, declared_rest] = match map.declaration_at(position) {
+        Some(Declaration::Arrow(declared)) => [declared, ""],
+        Some(Declaration::Keyword(declared)) if end - start <= KEYWORD_LENGTH_MAX => ["", declared],
+        _ => ["", ""],
+    };
+    for (from, until, function, declared) in
+        [(start, name_end, name, declared_first), (name_end, end, "", declared_rest)]
+    {
+        let system_name = if declared.is_empty() { function } else { declared };
+        let line = position.source_line.saturating_add(1);
+        if from < until {
+            let frame = FrameView { function, system_name, filename: trim_path(&filename), line };
+            writer.add_interval(from, until, [frame].into_iter())?;
+        }
+    }
+    Ok(())
 }
 
 /// Encodes a zero-based line and column as an address of the symbol table.

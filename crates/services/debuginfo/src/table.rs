@@ -10,9 +10,9 @@ use arrow_schema::{ArrowError, DataType, Field, Schema};
 use bytes::Bytes;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
-use parquet::basic::{Compression, ZstdLevel};
+use parquet::basic::{Compression, Encoding, ZstdLevel};
 use parquet::errors::ParquetError;
-use parquet::file::properties::WriterProperties;
+use parquet::file::properties::{WriterProperties, WriterPropertiesBuilder};
 use parquet::file::statistics::Statistics;
 
 use crate::error::SymbolTableConversionError;
@@ -67,7 +67,15 @@ struct GroupBuilder {
 impl TableWriter {
     pub(crate) fn new() -> Result<Self, SymbolTableConversionError> {
         let schema = Arc::new(schema());
-        let properties = WriterProperties::builder()
+        // Addresses rise in small steps, so their differences take a fraction of the space.
+        let with_differences = |builder: WriterPropertiesBuilder, column: &str| {
+            builder
+                .set_column_dictionary_enabled(column.into(), false)
+                .set_column_encoding(column.into(), Encoding::DELTA_BINARY_PACKED)
+        };
+        let properties = ["start", "end"]
+            .into_iter()
+            .fold(WriterProperties::builder(), with_differences)
             .set_compression(Compression::ZSTD(ZstdLevel::try_new(3)?))
             .set_max_row_group_row_count(Some(usize::MAX >> 1))
             .build();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use flamelake_api::debuginfo::v1alpha1 as v1;
+use flamelake_api::roles::UploadQuota;
 use flamelake_model::source_map::source_map_content_hash;
 use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
@@ -30,6 +31,7 @@ const TEXT_BYTES_MAX: usize = 4096;
 pub struct DebugInfoUploads {
     config: SymbolizerConfig,
     pub(crate) store: Store,
+    quota: Arc<dyn UploadQuota>,
     clock: SharedClock,
     /// This process's symboliser, which learns of new tables at once. Other processes find them at their next refresh.
     symboliser: Option<Symboliser>,
@@ -39,9 +41,15 @@ pub struct DebugInfoUploads {
 
 impl DebugInfoUploads {
     /// Creates the service, which stores uploads in `bucket`.
-    pub fn new(config: SymbolizerConfig, bucket: Bucket, clock: SharedClock, symboliser: Option<Symboliser>) -> Self {
+    pub fn new(
+        config: SymbolizerConfig,
+        bucket: Bucket,
+        quota: Arc<dyn UploadQuota>,
+        clock: SharedClock,
+        symboliser: Option<Symboliser>,
+    ) -> Self {
         let conversions = Arc::new(Semaphore::new(1));
-        Self { config, store: Store::new(bucket), clock, symboliser, conversions }
+        Self { config, store: Store::new(bucket), quota, clock, symboliser, conversions }
     }
 
     pub(crate) async fn should_initiate(
@@ -110,12 +118,14 @@ impl DebugInfoUploads {
         Ok(self.pending(tenant, &parse(id)?).await?.bytes())
     }
 
-    /// Stores a body at `offset`, part by part as it arrives. An offset of 0 restarts the upload.
+    /// Stores a body at `offset`, part by part as it arrives. An offset of 0 restarts the upload. `announced_bytes` is the length of the
+    /// body, or 0 if the client has not stated it.
     pub(crate) async fn receive<E: std::fmt::Display>(
         &self,
         tenant: &TenantId,
         id: &str,
         offset: u64,
+        announced_bytes: u64,
         body: impl Stream<Item = Result<Bytes, E>>,
     ) -> Result<(), StatusError> {
         let id = parse(id)?;
@@ -129,30 +139,66 @@ impl DebugInfoUploads {
             );
             return Err(StatusError::new(ErrorCode::OutOfRange, why));
         }
+        let stored = self.store_parts(tenant, &id, offset, announced_bytes, body).await;
+        self.drop_if_refused(tenant, &id, stored).await
+    }
+
+    /// Deletes an upload that was refused for its size. It would take room for ever, and keep others from uploading the same file.
+    async fn drop_if_refused(
+        &self,
+        tenant: &TenantId,
+        id: &BuildId,
+        outcome: Result<(), StatusError>,
+    ) -> Result<(), StatusError> {
+        if outcome.as_ref().is_err_and(|error| error.code == ErrorCode::ResourceExhausted) {
+            self.store.drop_upload(tenant, id, &self.store.list_one(tenant, id).await?).await?;
+        }
+        outcome
+    }
+
+    fn check_file_size(&self, bytes: u64) -> Result<(), StatusError> {
+        let max = self.config.file_bytes_max.0;
+        if bytes <= max {
+            return Ok(());
+        }
+        Err(StatusError::resource_exhausted(format!(
+            "the file is larger than {max} bytes (symbolizer.max-symbol-size-bytes): send the debug file only (objcopy --only-keep-debug)"
+        )))
+    }
+
+    async fn store_parts<E: std::fmt::Display>(
+        &self,
+        tenant: &TenantId,
+        id: &BuildId,
+        offset: u64,
+        announced_bytes: u64,
+        body: impl Stream<Item = Result<Bytes, E>>,
+    ) -> Result<(), StatusError> {
+        // Check the whole length first, so that a refusal comes at once and names all that is needed.
+        self.check_file_size(offset.saturating_add(announced_bytes))?;
+        self.quota.check(tenant, announced_bytes).await?;
+        drop(self.store.claim_room(announced_bytes).await?);
+        let store_part = async |at: u64, part: Bytes| {
+            self.quota.check(tenant, part.len() as u64).await?;
+            self.store.put_part(tenant, id, at, part).await
+        };
         let mut at = offset;
         let mut part = BytesMut::new();
         let mut body = std::pin::pin!(body);
         while let Some(bytes) = body.next().await {
             let mut bytes = bytes.map_err(|error| StatusError::new(ErrorCode::Canceled, error.to_string()))?;
-            let max = self.config.file_bytes_max.0;
-            if at + (part.len() + bytes.len()) as u64 > max {
-                self.store.drop_parts(tenant, &id, &self.store.list_one(tenant, &id).await?).await?;
-                let why = format!(
-                    "the file is larger than {max} bytes (symbolizer.max-symbol-size-bytes): send the debug file only (objcopy --only-keep-debug)"
-                );
-                return Err(StatusError::new(ErrorCode::ResourceExhausted, why));
-            }
+            self.check_file_size(at + (part.len() + bytes.len()) as u64)?;
             while !bytes.is_empty() {
                 part.extend_from_slice(&bytes.split_to(bytes.len().min(PART_BYTES - part.len())));
                 if part.len() == PART_BYTES {
-                    self.store.put_part(tenant, &id, at, part.split().freeze()).await?;
+                    store_part(at, part.split().freeze()).await?;
                     RequestMemoryAccount::current().release_bytes(PART_BYTES);
                     at += PART_BYTES as u64;
                 }
             }
         }
         if !part.is_empty() {
-            self.store.put_part(tenant, &id, at, part.freeze()).await?;
+            store_part(at, part.freeze()).await?;
         }
         Ok(())
     }
@@ -171,10 +217,15 @@ impl DebugInfoUploads {
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
         let (table, bytes) = self.convert_upload(tenant, &id, &listed, upload).await?;
-        if listed.has_table {
-            self.store.drop_marker(tenant, &id).await?;
-        }
-        self.store.finish(tenant, &id, &table, bytes).await?;
+        let replace = async {
+            if listed.has_table {
+                // The old table must stay if the new one has no room.
+                drop(self.store.claim_room(bytes.len() as u64).await?);
+                self.store.drop_marker(tenant, &id).await?;
+            }
+            self.store.finish(tenant, &id, &table, bytes).await
+        };
+        self.drop_if_refused(tenant, &id, replace.await).await?;
         self.store.drop_uses(tenant, &id, &listed).await?;
         if let Err(error) = self.store.drop_upload(tenant, &id, &listed).await {
             tracing::info!(%tenant, %id, error = &error as &dyn std::error::Error, "cannot remove the uploaded binary after its conversion; it stays in the bucket until this debug information is deleted");

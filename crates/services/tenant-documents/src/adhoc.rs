@@ -18,6 +18,7 @@ use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::waste::list_cpu_waste_advice;
 use flamelake_api::adhocprofiles::v1;
 use flamelake_api::flamebearer::FlamebearerDocument;
+use flamelake_api::roles::UploadQuota;
 use flamelake_config::{FlameGraphNodeLimit, LimitsSource};
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
@@ -55,6 +56,7 @@ pub type UploadToPprofConverter = dyn Fn(&Bytes) -> Result<Vec<UploadedPprofProf
 #[derive(Clone)]
 pub struct AdHocProfiles {
     store: Store,
+    quota: Arc<dyn UploadQuota>,
     limits: Arc<dyn LimitsSource>,
     formats: Arc<UploadToPprofConverter>,
     clock: SharedClock,
@@ -70,11 +72,12 @@ impl AdHocProfiles {
     /// Creates the service, which stores files in `bucket`.
     pub fn new(
         bucket: Bucket,
+        quota: Arc<dyn UploadQuota>,
         clock: SharedClock,
         limits: Arc<dyn LimitsSource>,
         file_converter: Arc<UploadToPprofConverter>,
     ) -> Self {
-        Self { store: Store::new(bucket, Arc::clone(&clock)), limits, formats: file_converter, clock }
+        Self { store: Store::new(bucket, Arc::clone(&clock)), quota, limits, formats: file_converter, clock }
     }
 
     /// Returns the RPC methods of the service for ad hoc profiles, to be served on the public port.
@@ -135,6 +138,7 @@ impl AdHocProfiles {
         let text_bytes = request.profile.len();
         drop(request.profile);
         RequestMemoryAccount::current().release_bytes(text_bytes);
+        self.quota.check(tenant, file.len() as u64).await?;
         let types = self.read(file.clone(), "").await?;
         let stored = self.store.add(tenant, &request.name, file).await?;
         run_blocking(move || build_response(stored, &types, None, nodes)).await

@@ -130,12 +130,14 @@ impl CatalogStore {
         tenant: &TenantId,
         listed: &CatalogListing,
     ) -> Result<CatalogState, CatalogError> {
+        let erasures = self.tenant_erasure_count(tenant);
         for (version, entry) in listed.checkpoints.iter().rev() {
             let read = match self.inner.bucket.get(&entry.key).await {
                 Ok(bytes) => match CatalogState::from_checkpoint(&bytes) {
                     Err(_) if is_newer(&bytes) => return Err(newer(&entry.key)),
                     read => read,
                 },
+                Err(StorageError::NotFound { .. }) if self.is_erased_meanwhile(tenant, erasures) => continue,
                 Err(StorageError::NotFound { .. }) => {
                     Err("this checkpoint (a saved copy of the tenant's list of blocks) was deleted from the bucket just before it was read"
                         .to_owned())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BLOCK_META_FILE_NAME, BlockMeta, FileMeta, Ulid};
 use flamelake_model::TenantId;
-use flamelake_object_storage::StorageError;
+use flamelake_object_storage::{DISK_PAGE_BYTES, StorageError};
 use flamelake_runtime::boxed;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
@@ -13,6 +13,14 @@ use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
 /// Maximum number of `block.json` files that are read concurrently.
 const CONCURRENT_READS: usize = 16;
+
+/// The pages of a disk that a block takes beyond its tables: those of `block.json`, and the unused ends of its files.
+const EXTRA_PAGES: u64 = 4;
+
+/// Estimates the space that a block takes on a disk.
+pub fn estimate_disk_bytes(meta: &BlockMeta) -> u64 {
+    meta.bytes + EXTRA_PAGES * DISK_PAGE_BYTES
+}
 
 /// The block files that exist in the bucket, with their sizes, by block id and file name.
 #[derive(Clone, Debug, Default)]

@@ -36,6 +36,11 @@ pub(crate) fn blocks_folder(tenant: &TenantId) -> String {
     format!("tenants/{tenant}/blocks/")
 }
 
+/// Returns the folder that keeps the files of the damaged blocks which a restore has replaced.
+pub fn damaged_blocks_folder(tenant: &TenantId) -> String {
+    format!("{TENANTS}{tenant}/damaged/")
+}
+
 pub(crate) fn grace(tenant: &TenantId, name: &str) -> String {
     format!("tenants/{tenant}/grace/{name}.json")
 }

@@ -65,6 +65,8 @@ pub use error::CatalogError;
 pub use flamelake_block::meta::{BlockMeta, Ulid, WriteAheadLogRange};
 pub use flamelake_block::shard::Shard;
 pub use grace::{BlockRemovalCondition, CleanupOnset, GracePeriodProgress};
+pub use inventory::estimate_disk_bytes;
+pub use keys::damaged_blocks_folder;
 pub use marks::{IngestersToQuery, UnflushedRowsMarker};
 pub use partition_list_cache::{PartitionList, PartitionSummary, ServiceWithProfileTypes};
 pub use predicate::{DeletePredicate, SeriesMatchOutcome};

@@ -80,6 +80,7 @@ impl CatalogStore {
         Box::pin(async move {
             let clock = &self.inner.clock;
             let started = clock.monotonic();
+            let erasures = self.tenant_erasure_count(tenant);
             let cached = self.cache_for(tenant).get(tenant);
             let caught_up = match cached {
                 Some(known) if listing == ListingPolicy::IfNeeded && known.store_error.is_none() => {
@@ -99,7 +100,7 @@ impl CatalogStore {
                 None => self.load_from_checkpoint(tenant, commit_ids, &mut RepairContext::default()).await?,
             };
             self.inner.upgrade.record_stored_format(confirmed.state.format);
-            self.cache_for(tenant).put(tenant, confirmed.clone());
+            self.cache_unless_erased(tenant, confirmed.clone(), erasures);
 
             self.inner.metrics.load_seconds.observe(clock.monotonic().saturating_sub(started).as_secs_f64());
             Ok(confirmed)
@@ -205,6 +206,7 @@ impl CatalogStore {
     ) -> Result<ConfirmedState, CatalogError> {
         // Fetch the last state that this process has seen first, and list the catalog afterwards. In this order, the listing must reach at
         // least that state's version. If it does not, commits were really lost.
+        let erasures = self.tenant_erasure_count(tenant);
         repairing.known = self.cache_for(tenant).last_seen(tenant);
         let mut has_read_twice = false;
         for _ in 0..LOAD_ATTEMPTS_MAX {
@@ -216,6 +218,10 @@ impl CatalogStore {
                 continue;
             }
             if !chain.damage.is_empty() || chain.seal.is_some() || repairing.evidence.is_some() {
+                // The objects of an erased tenant vanish on purpose. A repair would write a new catalog for it.
+                if self.is_erased_meanwhile(tenant, erasures) {
+                    return Ok(ConfirmedState::listed(CatalogState::default(), chain.listed_at));
+                }
                 match self.repair_chain(tenant, chain, repairing).await? {
                     Some(unstored) => return Ok(unstored),
                     None => continue,

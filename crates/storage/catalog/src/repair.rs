@@ -124,8 +124,9 @@ impl CatalogStore {
     ) -> BoxFuture<'a, Result<RepairOutcome, CatalogError>> {
         Box::pin(async move {
             let mut repairing = RepairContext { evidence, ..RepairContext::default() };
+            let erasures = self.tenant_erasure_count(tenant);
             let confirmed = self.load_from_checkpoint(tenant, &mut CommitIds::new(), &mut repairing).await?;
-            self.cache_for(tenant).put(tenant, confirmed.clone());
+            self.cache_unless_erased(tenant, confirmed.clone(), erasures);
             confirmed.store_error.map_or(Ok((repairing.adopted, confirmed.state)), Err)
         })
     }

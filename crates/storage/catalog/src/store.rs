@@ -1,5 +1,6 @@
 //! The entry point to the catalogs of all tenants in a bucket.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use flamelake_runtime::clock::SharedClock;
 use parking_lot::{Mutex, MutexGuard};
 use prometheus::Registry;
 
-use crate::cache::Cache;
+use crate::cache::{Cache, ConfirmedState};
 use crate::grace::GraceTimers;
 use crate::metrics::Metrics;
 use crate::partition_list_cache::PartitionListCache;
@@ -39,6 +40,7 @@ pub(crate) struct Inner {
     pub(crate) countdowns: Mutex<GraceTimers>,
     pub(crate) partition_lists: Mutex<PartitionListCache>,
     pub(crate) upgrade: FormatUpgrade,
+    pub(crate) flushed_bytes: AtomicU64,
 }
 
 impl CatalogStore {
@@ -62,6 +64,7 @@ impl CatalogStore {
                 countdowns,
                 partition_lists,
                 upgrade,
+                flushed_bytes: AtomicU64::default(),
             }),
         }
     }
@@ -96,6 +99,27 @@ impl CatalogStore {
     /// changed count shows that cached data belongs to the erased tenant.
     pub fn tenant_erasure_count(&self, tenant: &TenantId) -> u64 {
         self.inner.limits.get().map_or(0, |limits| limits.lives().tenant_removals_since_startup(tenant))
+    }
+
+    /// Whether what was read of a tenant belongs to an erased tenant, or to one whose objects are being deleted. `erasures_before` is the
+    /// [`tenant_erasure_count`](Self::tenant_erasure_count) from before the reading.
+    pub(crate) fn is_erased_meanwhile(&self, tenant: &TenantId, erasures_before: u64) -> bool {
+        // The count rises before the erasure is marked as ended, so it is read second.
+        self.inner.limits.get().is_some_and(|limits| limits.lives().is_being_erased(tenant))
+            || self.tenant_erasure_count(tenant) != erasures_before
+    }
+
+    /// Caches a state, unless its tenant is being erased. The catalog of the next tenant with that name would seem to have lost commits.
+    pub(crate) fn cache_unless_erased(&self, tenant: &TenantId, confirmed: ConfirmedState, erasures_before: u64) {
+        let mut cache = self.cache_for(tenant);
+        if !self.is_erased_meanwhile(tenant, erasures_before) {
+            cache.put(tenant, confirmed);
+        }
+    }
+
+    /// Returns the space that this process has filled with new profiles: their blocks, and the commits that follow from them.
+    pub fn flushed_bytes(&self) -> u64 {
+        self.inner.flushed_bytes.load(Ordering::Acquire)
     }
 
     /// Locks the cache of catalog states. A tenant's name can be reused after the tenant was erased, so any state that is still cached from

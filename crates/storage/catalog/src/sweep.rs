@@ -65,9 +65,9 @@ impl CatalogStore {
         let commit =
             Commit { remove: expired_blocks.to_vec(), reason: Some(RemovalReason::Expired), ..Commit::default() };
         let mut intact = expired_blocks.iter();
-        let state = loop {
+        let outcome = loop {
             match self.commit(tenant, commit.clone()).await {
-                Ok(outcome) => break Arc::clone(outcome.state()),
+                Ok(outcome) => break outcome,
                 // The disk has no room even for a commit, so delete the files of one block first. If the process stops before the commit,
                 // the catalog lists that block without files until the next cleanup.
                 Err(error) if error.code() == ErrorCode::ResourceExhausted => match intact.next() {
@@ -79,6 +79,7 @@ impl CatalogStore {
                 Err(error) => return Err(error),
             }
         };
+        let state = outcome.state();
         let destroyed = &expired_blocks[..expired_blocks.len() - intact.len()];
         let forget: Vec<Ulid> = state
             .removed
@@ -91,20 +92,18 @@ impl CatalogStore {
         self.destroy(tenant, &inventory, &left).await?;
         self.inner.metrics.swept.with_label_values(&["removed"]).inc_by(forget.len() as u64);
         self.commit(tenant, Commit { forget, ..Commit::default() }).await?;
-        Ok(expired_blocks.iter().filter(|block| !state.blocks.contains_key(block)).count())
+        // The commit is invalid if a merge has replaced one of the blocks. It has then removed none of them.
+        Ok(if matches!(outcome, CatalogCommitOutcome::Invalid { .. }) { 0 } else { expired_blocks.len() })
     }
 
-    /// Deletes the files of merged and expired blocks without waiting for `catalog.delete-delay`, to free space. A query that still needs
+    /// Deletes the files of the blocks that commits have removed, without waiting for `catalog.delete-delay`, to free space. A query that still needs
     /// one of the blocks is planned again.
     ///
     /// This is safe only on a single server. In a cluster, a suspended process could wake up and still use an old catalog state.
     #[boxed]
     pub async fn delete_obsolete_block_files_now(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         let (state, audit) = self.audit_newest(tenant).await?;
-        let may_go = |block: &Ulid| {
-            matches!(state.removal_reason(*block), RemovalReason::Merged | RemovalReason::Expired)
-                && !is_needed(&audit, *block)
-        };
+        let may_go = |block: &Ulid| !is_needed(&audit, *block);
         let forget: Vec<Ulid> = state.removed.keys().copied().filter(may_go).collect();
         let removed: Vec<_> = forget.iter().map(|block| (*block, reason_name(state.removal_reason(*block)))).collect();
         self.destroy(tenant, &audit.inventory, &removed).await?;

@@ -3,11 +3,12 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_model::TenantId;
-use flamelake_object_storage::PutOutcome;
+use flamelake_object_storage::{DISK_PAGE_BYTES, PutOutcome};
 use flamelake_runtime::boxed;
 use futures::future::BoxFuture;
 
@@ -15,9 +16,13 @@ use crate::cache::ConfirmedState;
 use crate::chain::CommitIds;
 use crate::commit::{CATALOG_FORMAT_WITH_SHARDS, Commit, FORMAT, FORMAT_WITH_ADMIN_RETENTION, StoredCommit};
 use crate::entry::to_catalog_entry;
+use crate::inventory::estimate_disk_bytes;
 use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, InvalidCommitError, keys};
 
+/// About so many commits follow from one flush: they add its block, mark its log, merge the block, and remove what it displaces. They stay
+/// for `catalog.delete-delay`, so they belong to the space that new profiles take.
+const COMMITS_PER_FLUSH: u64 = 8;
 /// Maximum number of attempts for one commit. An attempt fails if another writer creates the next version first.
 const ATTEMPTS_MAX: u32 = 64;
 /// Maximum number of consecutive puts with an unknown outcome before a commit fails.
@@ -77,7 +82,14 @@ impl CatalogStore {
     ) -> BoxFuture<'a, Result<CatalogCommitOutcome, CatalogError>> {
         // The future is boxed, so that its code is not compiled again into each caller.
         Box::pin(async move {
+            let is_flush = !commit.covered.is_empty() && !commit.add.is_empty();
+            let added_bytes: u64 = commit.add.iter().map(|meta| estimate_disk_bytes(meta)).sum();
             let outcome = self.commit_until_resolved(tenant, commit).await?;
+            if is_flush && matches!(outcome, CatalogCommitOutcome::Committed(_)) {
+                self.inner
+                    .flushed_bytes
+                    .fetch_add(added_bytes + COMMITS_PER_FLUSH * DISK_PAGE_BYTES, Ordering::Release);
+            }
             self.inner.metrics.commits.with_label_values(&[outcome.name()]).inc();
             Ok(outcome)
         })

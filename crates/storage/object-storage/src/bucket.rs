@@ -4,6 +4,7 @@ pub(crate) mod arbiter;
 mod create;
 mod folders;
 pub(crate) mod local_cache;
+pub(crate) mod size_limit;
 pub(crate) mod upload;
 
 use std::fmt;
@@ -25,10 +26,12 @@ use tracing::{Instrument as _, Span};
 
 use self::arbiter::ConcurrentWriteArbiter;
 use self::local_cache::ObjectDiskCache;
+use self::size_limit::SizeLedger;
 use self::upload::ObjectUpload;
 use crate::disk::{Disk, FreeSpaceLevel};
 use crate::error::StorageError;
 use crate::hedge::{HedgeBudget, hedged};
+use crate::leftovers::is_file_of_finder;
 use crate::metrics::Metrics;
 use crate::ranges;
 use crate::retry::{RetryPolicy, is_transient, with_timeout};
@@ -124,6 +127,7 @@ struct Inner {
     arbiter: Option<Arc<dyn ConcurrentWriteArbiter>>,
     local_cache: Option<ObjectDiskCache>,
     disk: Option<Arc<Disk>>,
+    sizes: Option<Arc<SizeLedger>>,
 }
 
 impl fmt::Debug for Bucket {
@@ -159,6 +163,7 @@ impl Bucket {
                 arbiter: None,
                 local_cache: None,
                 disk: None,
+                sizes: None,
             }),
         }
     }
@@ -198,7 +203,7 @@ impl Bucket {
 
     fn clone_inner(&self) -> Inner {
         let Inner { store, uploads, pages, prefix, has_soft_delete, has_folders, local, retry, .. } = &*self.inner;
-        let Inner { clock, metrics, hedges, spare_requests, arbiter, local_cache, disk, .. } = &*self.inner;
+        let Inner { clock, metrics, hedges, spare_requests, arbiter, local_cache, disk, sizes, .. } = &*self.inner;
         Inner {
             store: Arc::clone(store),
             uploads: uploads.clone(),
@@ -215,6 +220,7 @@ impl Bucket {
             arbiter: arbiter.clone(),
             local_cache: local_cache.clone(),
             disk: disk.clone(),
+            sizes: sizes.clone(),
         }
     }
 
@@ -380,6 +386,7 @@ impl Bucket {
             self.request("put", key, size as u64, put).await?;
         }
         self.count_bytes("written", size);
+        self.note_change(key);
         Ok(())
     }
 
@@ -412,10 +419,13 @@ impl Bucket {
     }
 
     /// Copies an object within the store, replacing any existing target.
-    pub(crate) async fn copy(&self, from: &str, to: &str) -> Result<(), StorageError> {
+    #[boxed]
+    pub async fn copy(&self, from: &str, to: &str) -> Result<(), StorageError> {
         let source = self.path("copy", from)?;
         let target = self.path("copy", to)?;
-        self.request("copy", from, 0, || self.inner.store.copy(&source, &target)).await
+        self.request("copy", from, 0, || self.inner.store.copy(&source, &target)).await?;
+        self.note_change(to);
+        Ok(())
     }
 
     /// Deletes an object. Succeeds if it does not exist.
@@ -426,6 +436,7 @@ impl Bucket {
             Ok(()) | Err(StorageError::NotFound { .. }) => {}
             Err(error) => return Err(error),
         }
+        self.note_change(key);
         self.remove_empty_folders(vec![key]).await;
         Ok(())
     }
@@ -440,6 +451,7 @@ impl Bucket {
             // of 64 KiB does.
             let allowance = (some.len() as u64) << 16;
             self.request("delete_all", &some[0], allowance, || self.delete_paths(paths.clone())).await?;
+            some.iter().for_each(|key| self.note_change(key));
         }
         self.remove_empty_folders(keys.iter().map(String::as_str).collect()).await;
         Ok(())
@@ -485,6 +497,7 @@ impl Bucket {
             return Err(StorageError::Unusable { reason });
         }
         let mut entries: Vec<StoredObjectMetadata> = found.into_iter().map(|meta| self.entry(meta)).collect();
+        entries.retain(|entry| !is_file_of_finder(&entry.key));
         // Filter the keys again, because some stores ignore the offset.
         entries.retain(|entry| after.is_none_or(|after| entry.key.as_str() > after));
         entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
@@ -615,7 +628,9 @@ fn outcome<T>(result: &Result<T, StorageError>) -> &'static str {
     match result {
         Ok(_) => "ok",
         Err(StorageError::NotFound { .. }) => "not_found",
-        Err(StorageError::OutOfSpace { .. } | StorageError::OnlyReserveLeft) => "out_of_space",
+        Err(StorageError::OutOfSpace { .. } | StorageError::OnlyReserveLeft | StorageError::NoRoom { .. }) => {
+            "out_of_space"
+        }
         Err(StorageError::TimedOut { .. }) => "timed_out",
         Err(
             StorageError::Unusable { .. }

@@ -1,5 +1,6 @@
 //! Errors of the object store.
 
+use flamelake_config::ByteSize;
 use flamelake_model::{ErrorCode, HasErrorCode};
 
 use crate::failure::{Failure, RootCause};
@@ -29,6 +30,18 @@ pub enum StorageError {
         "cannot write: the disk is full except for the space that `storage.filesystem.reserve-bytes` keeps free; free some space, and writing resumes automatically. {RETENTION_ADVICE}"
     )]
     OnlyReserveLeft,
+    /// Something other than new profiles does not fit below `compactor.retention-size`.
+    #[error(
+        "not enough room: this needs {}, but only {} of `compactor.retention-size` are free, and old profiles make room only for new profiles. Raise that size, or delete profiles or uploaded files",
+        ByteSize(*needed_bytes).to_rounded_text(),
+        ByteSize(*free_bytes).to_rounded_text()
+    )]
+    NoRoom {
+        /// The size of what was to be written.
+        needed_bytes: u64,
+        /// The room that is left for it.
+        free_bytes: u64,
+    },
     /// The store cannot be used, because its configuration is wrong or it failed the startup probe.
     #[error("the configured storage cannot be used: {reason}")]
     Unusable {
@@ -144,7 +157,7 @@ impl HasErrorCode for StorageError {
     fn code(&self) -> ErrorCode {
         match self {
             Self::NotFound { .. } => ErrorCode::NotFound,
-            Self::OutOfSpace { .. } | Self::OnlyReserveLeft => ErrorCode::ResourceExhausted,
+            Self::OutOfSpace { .. } | Self::OnlyReserveLeft | Self::NoRoom { .. } => ErrorCode::ResourceExhausted,
             Self::Unusable { .. } => ErrorCode::FailedPrecondition,
             Self::TimedOut { .. } | Self::Undecided { .. } | Self::ArbiterListing { .. } | Self::Other { .. } => {
                 ErrorCode::Unavailable

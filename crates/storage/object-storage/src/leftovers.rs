@@ -49,16 +49,32 @@ fn clean(folder: &Path, before: SystemTime, depth: usize) -> io::Result<FolderCl
             cleaned.removed += below.removed;
             // Remove the folder if it is empty now. Spare a recent one that was empty already, because another process may be about to
             // write to it.
-            let goes = !below.is_used && (below.removed > 0 || made < before) && remove_dir(&path).is_ok();
+            let goes = !below.is_used && (below.removed > 0 || made < before) && remove_emptied_folder(&path).is_ok();
             cleaned.is_used |= !goes;
         } else if entry.file_name().to_str().is_some_and(is_unfinished) && entry.metadata()?.modified()? < before {
             remove_file(&path)?;
             cleaned.removed += 1;
         } else {
-            cleaned.is_used = true;
+            cleaned.is_used |= !is_file_of_finder(&entry.file_name().to_string_lossy());
         }
     }
     Ok(cleaned)
+}
+
+/// Whether the last part of `path` names a file that macOS has added: Finder's `.DS_Store`, or the `._NAME` of a copy to another disk.
+/// Such files are not data. Listings leave them out, and they do not keep a folder from being removed.
+pub fn is_file_of_finder(path: &str) -> bool {
+    let name = path.rsplit('/').next().unwrap_or(path);
+    name == ".DS_Store" || name.starts_with("._")
+}
+
+/// Removes a folder that is empty apart from [the files that macOS adds](is_file_of_finder).
+pub fn remove_emptied_folder(folder: &Path) -> io::Result<()> {
+    let names = read_dir(folder)?.map(|entry| Ok(entry?.file_name())).collect::<io::Result<Vec<_>>>()?;
+    if names.iter().all(|name| is_file_of_finder(&name.to_string_lossy())) {
+        names.iter().try_for_each(|name| remove_file(folder.join(name)))?;
+    }
+    remove_dir(folder)
 }
 
 /// Recognises temporary files by the same rule as the `object_store` client.
@@ -82,6 +98,7 @@ mod tests {
             "t/blocks/1/b#23",
             "t/blocks/2/a",
             "t/blocks/2/b#1",
+            "t/blocks/1/.DS_Store",
             "t/c#x",
             "log/lock",
             "log/x#1",

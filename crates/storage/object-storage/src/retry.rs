@@ -103,6 +103,7 @@ pub(crate) fn is_transient(error: &StorageError) -> bool {
         | StorageError::Undecided { .. }
         | StorageError::ArbiterListing { .. }
         | StorageError::OnlyReserveLeft
+        | StorageError::NoRoom { .. }
         | StorageError::Unusable { .. } => false,
     }
 }

@@ -4,7 +4,7 @@
 //! such as a cache entry, must not be attributed to the new tenant. It must therefore be keyed by [`TenantLife`], or be checked against
 //! [`TenantLives`].
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -47,6 +47,8 @@ pub struct TenantLives(Arc<RwLock<RemovalHistory>>);
 struct RemovalHistory {
     /// For each tenant name that has been removed at least once, how often that has happened.
     later: HashMap<TenantId, LaterLife>,
+    /// The tenants whose objects are being deleted from the bucket.
+    erasing: HashSet<TenantId>,
     is_complete: bool,
 }
 
@@ -88,10 +90,26 @@ impl TenantLives {
     /// Records how many earlier tenants had this name and were removed.
     pub fn set_life_number(&self, tenant: &TenantId, number: u64) {
         if self.current_life_number(tenant) != number {
-            let RemovalHistory { later, is_complete } = &mut *self.0.write().unwrap_or_else(PoisonError::into_inner);
+            let RemovalHistory { later, is_complete, .. } =
+                &mut *self.0.write().unwrap_or_else(PoisonError::into_inner);
             let life = later.entry(tenant.clone()).or_default();
             *life = LaterLife { number, endings: life.endings + u64::from(*is_complete) };
         }
+    }
+
+    /// Records whether the tenant's objects are being deleted from the bucket.
+    pub fn set_being_erased(&self, tenant: &TenantId, is_being_erased: bool) {
+        let erasing = &mut self.0.write().unwrap_or_else(PoisonError::into_inner).erasing;
+        if is_being_erased {
+            erasing.insert(tenant.clone());
+        } else {
+            erasing.remove(tenant);
+        }
+    }
+
+    /// Whether the tenant's objects are being deleted from the bucket, so that missing objects are no sign of damage.
+    pub fn is_being_erased(&self, tenant: &TenantId) -> bool {
+        self.0.read().unwrap_or_else(PoisonError::into_inner).erasing.contains(tenant)
     }
 
     /// Records that the history of tenant removals has been loaded at startup. From now on, a change in a tenant name's number of removals

@@ -134,7 +134,7 @@ impl Installation {
         self.admin_with(&self.tokens[author].secret, &words).await?.expect_success().map(drop)
     }
 
-    async fn push(&self, name: Name, profiles: &[Profile], tenant: &mut Tenant) -> anyhow::Result<()> {
+    async fn push(&mut self, name: Name, profiles: &[Profile], tenant: &mut Tenant) -> anyhow::Result<()> {
         for profile in profiles {
             let Profile { number, service, pod, age_days, is_in_first_half } = *profile;
             let time_ms = self.hour_ms(age_days) + i64::from(!is_in_first_half) * HALF_HOUR_MS + number * 1000;
@@ -149,6 +149,7 @@ impl Installation {
             }
         }
         ensure!(self.operator().post_status("/ingester/flush").await? < 300);
+        self.flushes += 1;
         Ok(())
     }
 

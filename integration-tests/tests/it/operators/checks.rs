@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::query_cpu_tree;
+use flamelake_integration_tests::answers::{query_cpu_sum, query_cpu_tree};
 use flamelake_integration_tests::wait_until;
 use serde_json::{Value, json};
 
@@ -74,6 +74,11 @@ impl Installation {
         let actual = BTreeMap::from_iter(tree.into_iter().map(|(function, (total, _))| (function, total / 10_000_000)));
         let expected = BTreeMap::from_iter(tenant.rows.keys().map(|it| (format!("f{}", it.number), it.number)));
         ensure!(actual == expected, "{name} has the profiles {:?}, not {:?}", actual.values(), expected.values());
+        let chart = query_cpu_sum(&client, "{}", range).await? as i64 / 10_000_000;
+        ensure!(
+            chart == expected.values().sum::<i64>(),
+            "the chart of {name} has {chart}, but its profiles are {expected:?}"
+        );
 
         let request = json!({"name": "service_name", "start": range.start_ms, "end": range.end_ms});
         let (_, answer) = client.json("querier.v1.QuerierService/LabelValues", &request).await?;

@@ -17,6 +17,7 @@ impl Action {
                 | Self::BackUpListed { .. }
                 | Self::RestoreAll { .. }
                 | Self::RestoreTenant { .. }
+                | Self::RestoreOverDamage(..)
                 | Self::UndoDeletes { .. }
         )
     }
@@ -56,6 +57,7 @@ impl Installation {
             Action::RestoreTenant { source, name, target } => {
                 self.restore_tenant(step, source, name, target, model).await
             }
+            Action::RestoreOverDamage(name, index) => self.restore_over_damage(step, name, index, model).await,
             Action::UndoDeletes { snapshot, name, ref ids } => {
                 let words = format!("restore {name} --at {} {}", self.backups_ms[snapshot], to_undo_flags(ids));
                 let printed = self.run_step(step, BackupFolder::AllTenants, &words).await?;
@@ -182,6 +184,30 @@ impl Installation {
             model.tenant(target).is_suspended = true;
         }
         Ok(())
+    }
+
+    async fn restore_over_damage(
+        &mut self,
+        step: &Step,
+        name: Name,
+        index: usize,
+        model: &mut Model,
+    ) -> anyhow::Result<()> {
+        // The server stops, so that no merge replaces the block while it is chosen.
+        self.server.stop().await?;
+        let listed = self.admin_on_storage(&format!("blocks list {name}")).await?.expect_success()?;
+        let ids =
+            Vec::from_iter(listed.lines().filter_map(|line| line.split(' ').next().filter(|word| word.len() == 26)));
+        let block = ids[index % ids.len()];
+        let folder = self.server.data_folder().join("tenants").join(name);
+        crate::backup::flip_a_bit(&folder.join("blocks").join(block), |path| path.ends_with("samples.parquet"))?;
+        self.damaged_blocks.push(block.to_owned());
+        self.server.launch().await?;
+
+        self.restore_tenant(step, RestoreSource::Snapshot(model.snapshots.len() - 1), name, name, model).await?;
+        // As the runbook says, the operator deletes the damaged files, and restarts the compactor so that it merges a repaired block.
+        none_if_not_found(std::fs::remove_dir_all(folder.join("damaged")))?;
+        self.server.restart().await
     }
 
     /// Returns the `--at` flag that selects a snapshot, or an empty string for the newest snapshot, which is the default.

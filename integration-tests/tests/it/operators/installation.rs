@@ -14,7 +14,7 @@ use super::model::{Name, Selection};
 pub(super) const DAY_MS: i64 = 86_400_000;
 pub(super) const HALF_HOUR_MS: i64 = 1_800_000;
 
-/// Flags that shorten the grace periods and delays from days or hours to at most two seconds.
+/// Flags that shorten the grace periods and delays from days or hours to a few seconds.
 const FLAGS: [&str; 10] = [
     "auth.require-created-tenants=true",
     "validation.reject-older-than=0",
@@ -24,7 +24,7 @@ const FLAGS: [&str; 10] = [
     "compactor.cleanup-interval=300ms",
     "compactor.compaction-interval=300ms",
     "catalog.delete-delay=1s",
-    "catalog.orphan-grace=2s",
+    "catalog.orphan-grace=4s",
     "catalog.upgrade-delay=0s",
 ];
 
@@ -35,6 +35,10 @@ pub(super) struct Installation {
     pub(super) tokens: Vec<Token>,
     /// The end time of each backup of all tenants, in Unix milliseconds.
     pub(super) backups_ms: Vec<i64>,
+    /// How often the profiles of a push were flushed.
+    pub(super) flushes: u64,
+    /// The ids of the blocks that the story has damaged. The server may log errors about them.
+    pub(super) damaged_blocks: Vec<String>,
     /// The start of the day from which profile ages are counted. It stays the same if midnight passes during the test.
     today_ms: i64,
     operator: String,
@@ -87,17 +91,30 @@ pub(super) async fn get_json(client: &Client, path: &str) -> anyhow::Result<Valu
 }
 
 impl Installation {
-    pub(super) async fn start() -> anyhow::Result<Self> {
+    pub(super) async fn start(has_size_limit: bool) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
         let printed =
             run("token --for * --right admin,push,query,delete --name operator", &[], "").await?.expect_success()?;
         let (operator, line) = printed.lines().next().zip(printed.lines().last()).context("a token and its line")?;
         let file = folder.path().join("tokens");
         std::fs::write(&file, line)?;
-        let options = ServerOptions::new().multitenant().high_rate_limits().flags(FLAGS);
+        let options = ServerOptions::new()
+            .multitenant()
+            .high_rate_limits()
+            .flags(FLAGS)
+            .flags(has_size_limit.then_some(super::history::SIZE_FLAG));
         let server = Server::start(options.flag(&format!("auth.tokens-file={}", file.display()))).await?;
         let today_ms = now_ns() / 1_000_000 / DAY_MS * DAY_MS;
-        Ok(Self { server, tokens: Vec::new(), backups_ms: Vec::new(), today_ms, operator: operator.to_owned(), folder })
+        Ok(Self {
+            server,
+            tokens: Vec::new(),
+            backups_ms: Vec::new(),
+            flushes: 0,
+            damaged_blocks: Vec::new(),
+            today_ms,
+            operator: operator.to_owned(),
+            folder,
+        })
     }
 
     /// Runs `flamelake admin WORDS` against the server.

@@ -48,6 +48,8 @@ pub(super) enum Action {
         name: Name,
         target: Name,
     },
+    /// Changes a byte in the block with this index, and restores its tenant from the newest snapshot, which has all its profiles.
+    RestoreOverDamage(Name, usize),
     /// Restores the profiles that the deletes with these `ids` have removed, while the server is running.
     UndoDeletes {
         snapshot: usize,
@@ -71,12 +73,19 @@ pub(super) struct StepGenerator {
     random: StdRng,
     /// Whether backups of all tenants keep older snapshots, which is true for odd seeds. If false, restores use neither `--at` nor `--as`.
     keeps_history: bool,
+    /// Whether the server has a size limit, and is full. Its storage is then never lost, because a restore would not fill it again.
+    pub(super) is_near_size_limit: bool,
     pushed: Vec<Profile>,
 }
 
 impl StepGenerator {
     pub(super) fn new(seed: u64) -> Self {
-        Self { random: StdRng::seed_from_u64(seed), keeps_history: seed % 2 == 1, pushed: Vec::new() }
+        Self {
+            random: StdRng::seed_from_u64(seed),
+            keeps_history: seed % 2 == 1,
+            is_near_size_limit: seed % 4 == 3,
+            pushed: Vec::new(),
+        }
     }
 
     pub(super) fn next_step(&mut self, model: &Model) -> Step {
@@ -102,7 +111,8 @@ impl StepGenerator {
         choices.extend(self.list_for_customer(name, model));
         choices.extend(self.draw_listed_backup(name, model).map(|backup| (3, backup)));
         choices.extend(self.draw_refill(name, model).map(|refill| (2, refill)));
-        if let Some(snapshot) = self.pick_snapshot(model) {
+        choices.extend(self.draw_damage(name, model).map(|damage| (8, damage)));
+        if let Some(snapshot) = self.pick_snapshot(model).filter(|_| !self.is_near_size_limit) {
             let of = |at: usize| model.snapshots[at].tenants.values();
             let lives = of(snapshot).filter_map(|old| Some((old, model.snapshots.last()?.find_life(old.life)?)));
             let since = lives.flat_map(|(old, new)| {
@@ -140,6 +150,14 @@ impl StepGenerator {
         let old = model.find_backed_up(source, name).filter(|old| old.life == new.life && !old.rows.is_empty())?;
         let has_no_hourly_sums = old.has_no_hourly_sums(new.retention) && new.has_no_hourly_sums(new.retention);
         has_no_hourly_sums.then_some(Action::RestoreTenant { source, name, target: name })
+    }
+
+    fn draw_damage(&mut self, name: Name, model: &Model) -> Option<Action> {
+        let new = model.live.tenants.get(name).filter(|tenant| tenant.is_active() && !tenant.rows.is_empty())?;
+        let old = model.snapshots.last()?.tenants.get(name).filter(|old| old.life == new.life)?;
+        let has_no_hourly_sums = old.has_no_hourly_sums(new.retention) && new.has_no_hourly_sums(new.retention);
+        let is_backed_up = new.rows.keys().all(|profile| old.rows.contains_key(profile));
+        (has_no_hourly_sums && is_backed_up).then(|| Action::RestoreOverDamage(name, self.random.random_range(0..100)))
     }
 
     /// Generates an action that undoes a delete, together with all other deletes of the same selection.

@@ -54,6 +54,20 @@ async fn customers_have_their_own_names_for_tokens() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn a_customer_cannot_sign_as_the_operator() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (root, _server) = start(folder.path(), &[]).await?;
+    let namesake = root.with_new_token("acme-boss", "acme", "admin")?.with_new_token("root", "acme", "admin")?;
+    namesake.admin("tokens revoke acme-boss")?;
+    let changes = root.admin("changes")?.to_string();
+    ensure!(
+        changes.contains(r#""root at 127.0.0.1""#) && changes.contains(r#""tenant acme: root at 127.0.0.1""#),
+        "{changes}"
+    );
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_customer_cannot_fill_the_directory() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let (root, server) = start(folder.path(), &[]).await?;

@@ -1,8 +1,8 @@
 //! The last step of a delete: waits until the files and logs that held the deleted rows are gone, then writes the receipt (the final report
 //! of the delete).
 
-use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::StoredDeleteRequest;
+use flamelake_catalog::{CatalogError, CatalogState, damaged_blocks_folder};
 use flamelake_model::TenantId;
 use flamelake_wire::deletes::DeletionReceipt;
 use futures::future::join_all;
@@ -44,12 +44,23 @@ impl Compactor {
         }
         let removed = folder.removed().await?;
         let reason = rewritten.remaining.as_ref().map(|remaining| remaining.reason.as_str());
-        let kept: Vec<&str> = reason.into_iter().chain(self.deps.bucket.warning_if_deletes_are_recoverable()).collect();
+        let damaged = self.describe_damaged_blocks(tenant).await?;
+        let recoverable = self.deps.bucket.warning_if_deletes_are_recoverable();
+        let kept: Vec<&str> = reason.into_iter().chain(damaged.as_deref()).chain(recoverable).collect();
         let kept = (!kept.is_empty()).then(|| kept.join(" "));
         let receipt = DeletionReceipt { kept, ..rewritten.to_receipt(request, self.now_ms(), &removed) };
         let receipt = folder.put_or_get(&receipt).await?;
         self.metrics.deletes_total.with_label_values(&["done"]).inc();
         info!(%tenant, delete = %folder.id, profiles = receipt.profiles, samples = receipt.samples, bytes = receipt.bytes, kept = receipt.kept, "delete done");
         Ok(true)
+    }
+
+    /// Returns a sentence for the receipt if the files of damaged blocks are kept. They cannot be read, so they cannot be rewritten.
+    async fn describe_damaged_blocks(&self, tenant: &TenantId) -> Result<Option<String>, CatalogError> {
+        let folder = damaged_blocks_folder(tenant);
+        let has_files = !self.deps.bucket.list(&folder).await?.is_empty();
+        Ok(has_files.then(|| {
+            format!("The damaged blocks that a restore has moved to {folder} may still hold matching profiles: the operator can delete them.")
+        }))
     }
 }

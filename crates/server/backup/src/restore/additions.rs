@@ -17,10 +17,11 @@ use flamelake_block::writer::block_folder;
 use flamelake_catalog::delete_objects::{
     DELETE_REQUEST_FILE_NAME, DELETION_APPLIED_FILE_NAME, LogPositionsAtDeleteStart,
 };
-use flamelake_catalog::{BACKUP_RESTORE_LOG_NAME_PREFIX, CatalogCommitOutcome, Commit};
+use flamelake_catalog::{BACKUP_RESTORE_LOG_NAME_PREFIX, CatalogCommitOutcome, Commit, RemovalReason};
 use futures::stream::{self, StreamExt as _};
 
-use super::census::Census;
+use super::census::{Census, is_near};
+use super::damaged::DamagedBlock;
 use super::deletes::{delete_key, parse_delete_key};
 use super::plan::Scope;
 use super::snapshot::LocatedBlock;
@@ -40,17 +41,32 @@ struct Upload {
     id: Ulid,
 }
 
+/// The commits of one restore, which count as flushes of the fictitious log.
+#[derive(Debug)]
+struct Flushes<'a> {
+    log: String,
+    /// The last segment that has been committed.
+    watermark: u64,
+    credit: RestoreBillingExempter,
+    /// The blocks that the last commit replaces.
+    damaged: &'a [DamagedBlock],
+}
+
 impl Transfer<'_> {
     pub(super) async fn add_missing(&self) -> anyhow::Result<()> {
         self.check_undone_deletes_have_ended().await?;
         self.adopt_interrupted_commit().await?;
+        let census = Census::new(self, BTreeSet::new()).await?;
+        self.repair_in_place(&census).await?;
+        let damaged = self.list_blocks_to_replace(&census).await?;
+        self.check_room_for_missing(&census).await?;
         // Restore settings, rules and findings (analysis results, such as regressions) before the blocks. As soon as the tenant has
         // profiles, running servers start to write new findings. The restore does not write to a folder that has new objects, so it could
         // then no longer restore the old findings.
         if self.plan.scope == Scope::All {
             self.add_documents().await?;
         }
-        self.commit_missing_rows().await?;
+        self.commit_missing_rows(&census, &damaged).await?;
         self.check_no_new_delete().await?;
 
         // Store the delete requests that the restore has already applied by leaving out their rows. The compactor then also deletes the
@@ -119,31 +135,50 @@ impl Transfer<'_> {
         format!("{BACKUP_RESTORE_LOG_NAME_PREFIX}d/{}", Ulid(deletes.iter().fold(0, |digest, id| digest ^ id.0)))
     }
 
-    async fn commit_missing_rows(&self) -> anyhow::Result<()> {
+    async fn commit_missing_rows(&self, census: &Census<'_>, damaged: &[DamagedBlock]) -> anyhow::Result<()> {
         let log = self.name_log();
         let first = self.run.request.storage.catalog.load(&self.target.tenant).await?.last_flushed_segment(&log);
-        let census = Census::new(self, BTreeSet::new()).await?;
         let own_flushes = WriteAheadLogRange::new(&log, first, u64::MAX);
         let upload = async |block: &LocatedBlock| {
-            (block.meta.ulid, Box::pin(self.upload_missing_rows(block, &census, &own_flushes)).await)
+            let is_replacement = damaged.iter().any(|damaged| is_near(&block.meta, &damaged.block.meta));
+            (block.meta.ulid, is_replacement, Box::pin(self.upload_missing_rows(block, census, &own_flushes)).await)
         };
         let mut uploads = stream::iter(census.list_blocks()).map(upload).buffered(OBJECTS_AT_ONCE);
 
-        let mut credit = self.new_restore_credit();
-        let mut watermark = first;
-        while let Some((source, outcome)) = uploads.next().await {
+        let mut flushes = Flushes { log, watermark: first, credit: self.new_restore_credit(), damaged };
+        let mut replacements = Vec::new();
+        let mut has_all_replacements = true;
+        while let Some((source, is_replacement, outcome)) = uploads.next().await {
             match outcome {
-                Ok(Some(upload)) => {
-                    Box::pin(self.commit(upload, WriteAheadLogRange::new(&log, watermark, watermark + 1), &mut credit))
-                        .await?;
-                    watermark += 1;
-                }
+                Ok(Some(upload)) if is_replacement => replacements.push(upload),
+                Ok(Some(upload)) => Box::pin(self.commit(vec![upload], Vec::new(), &mut flushes)).await?,
                 Ok(None) => {}
-                Err(error) if is_missing_or_damaged(&error) => self.faults.add_block(source, &error),
+                Err(error) if is_missing_or_damaged(&error) => {
+                    self.faults.add_block(source, &error);
+                    has_all_replacements &= !is_replacement;
+                }
                 Err(error) => return Err(error),
             }
         }
+        // If the backup is damaged too, the readable part of a damaged block may be the only copy of some profiles.
+        if !damaged.is_empty() && has_all_replacements {
+            Box::pin(self.replace_damaged(replacements, &mut flushes)).await?;
+        }
         Ok(())
+    }
+
+    /// Removes the damaged blocks in the same commit that adds their profiles, so that no query sees both or neither.
+    async fn replace_damaged(&self, replacements: Vec<Upload>, flushes: &mut Flushes<'_>) -> anyhow::Result<()> {
+        let damaged = flushes.damaged;
+        let mut original_keys = Vec::new();
+        for block in damaged {
+            original_keys.extend(self.keep_files(block).await?);
+        }
+        let remove = damaged.iter().map(|damaged| damaged.block.meta.ulid).collect();
+        self.commit(replacements, remove, flushes).await?;
+        damaged.iter().for_each(|block| self.report_replacement(block));
+        // A repair of the catalog must not find the blocks and bring them back.
+        Ok(self.run.request.storage.bucket.delete_all(&original_keys).await?)
     }
 
     /// Uploads a block with the rows of `block` that the target lacks. Returns `None` if the target already has all of them.
@@ -155,14 +190,6 @@ impl Transfer<'_> {
     ) -> anyhow::Result<Option<Upload>> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
-        // If the target's catalog still lists this block, repair the block's files in place. Restoring its rows as a new block would leave
-        // the damaged one in the catalog, where queries would keep reading it.
-        let state = storage.catalog.load(target).await?;
-        if *target == block.tenant && state.blocks.contains_key(&block.meta.ulid) {
-            self.copy_under_own_id(block).await?;
-            census.trust(block.meta.ulid);
-        }
-
         let comparison = census.compare(block, Some(own_flushes)).await?;
         let source = match comparison.missing {
             missing if missing.is_empty() => None,
@@ -173,7 +200,7 @@ impl Transfer<'_> {
 
         count(&report.progress.bytes_planned, source.meta.bytes);
         let stored = source.open().await?;
-        let id = storage.catalog.generate_block_id(&state);
+        let id = storage.catalog.generate_block_id(&*storage.catalog.load(target).await?);
         stored.copy_tables(&storage.bucket, &block_folder(target, id), *report).await?;
         // Build the metadata of the copied block in order to verify its Parquet files. `to_flush` requires a range of log segments, which
         // does not matter here, so pass an empty one.
@@ -181,44 +208,64 @@ impl Transfer<'_> {
         let written = stored.to_flush(address, WriteAheadLogRange::new("", 0, 0))?;
         // Convert the error to plain text, so that it is not treated as damage in the backup: a failed write can succeed in the next run.
         written.verify().await.map_err(|error| anyhow!("cannot verify the block after restoring it: {error:#}"))?;
+        self.verified_blocks.borrow_mut().insert(id);
         Ok(Some(Upload { source, stored, id }))
     }
 
-    async fn commit(
-        &self,
-        upload: Upload,
-        mut range: WriteAheadLogRange,
-        credit: &mut RestoreBillingExempter,
-    ) -> anyhow::Result<()> {
+    /// Adds the uploaded blocks to the catalog and removes the blocks `remove`, in one commit.
+    async fn commit(&self, uploads: Vec<Upload>, remove: Vec<Ulid>, flushes: &mut Flushes<'_>) -> anyhow::Result<()> {
         let RestoreRequest { storage, report, .. } = self.run.request;
-        let Upload { source, stored, id } = upload;
         let target = &self.target.tenant;
         self.check_life().await?;
         self.check_no_new_delete().await?;
-        let state = storage.catalog.load(target).await?;
+        let mut state = storage.catalog.load(target).await?;
         // Fail if another restore has added a block in the meantime. Restores commit their blocks as segments of a fictitious write-ahead
         // log, so the last segment number of that log would have changed. Accept 0 too: a compactor of release 0.3.0 forgets a log once all
         // its blocks have expired.
-        let watermark = state.last_flushed_segment(&range.log);
-        ensure!(watermark == range.from || watermark == 0, RIVAL);
-        range.from = watermark;
+        let first = state.last_flushed_segment(&flushes.log);
+        ensure!(first == flushes.watermark || first == 0, RIVAL);
+        // The profiles of damaged blocks cannot be counted for the bill.
+        for damaged in flushes.damaged {
+            Arc::make_mut(&mut state).blocks.remove(&damaged.block.meta.ulid);
+        }
 
-        credit.exempt_block_from_billing(&source.place.bucket, &source.tenant, &source.meta, &state).await?;
-        let covered = [(range.log.clone(), (range.from, range.to))].into();
-        let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;
-        // Writing `block.json` completes the block. If this restore is interrupted afterwards, the servers' regular cleanup adds the block
+        let mut add = Vec::new();
+        let mut descriptions = Vec::new();
+        for (segment, Upload { source, stored, id }) in (first..).zip(uploads) {
+            flushes
+                .credit
+                .exempt_block_from_billing(&source.place.bucket, &source.tenant, &source.meta, &state)
+                .await?;
+            let range = WriteAheadLogRange::new(&flushes.log, segment, segment + 1);
+            let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;
+            descriptions.push((block_json_key(target, id), flush.description));
+            add.push(Arc::new(flush.meta));
+        }
+        // Writing `block.json` completes a block. If this restore is interrupted afterwards, the servers' regular cleanup adds the block
         // to the catalog.
-        put(&storage.bucket, &block_json_key(target, id), flush.description, *report).await?;
-        let commit = Commit { add: vec![Arc::new(flush.meta)], covered, ..Commit::default() };
-        let outcome = storage.catalog.commit(target, commit).await?;
-        let is_listed = outcome.state().blocks.contains_key(&id) || outcome.state().removed.contains_key(&id);
-        if is_listed || matches!(outcome, CatalogCommitOutcome::Committed(_)) {
+        for (key, description) in &descriptions {
+            put(&storage.bucket, key, description.clone(), *report).await?;
+        }
+        let ids = Vec::from_iter(add.iter().map(|meta| meta.ulid));
+        flushes.watermark = first + add.len() as u64;
+        let covered =
+            (!add.is_empty()).then(|| (flushes.log.clone(), (first, flushes.watermark))).into_iter().collect();
+        let reason = (!remove.is_empty()).then_some(RemovalReason::Merged);
+        let outcome = storage
+            .catalog
+            .commit(target, Commit { add, covered, remove: remove.clone(), reason, ..Commit::default() })
+            .await?;
+        let after = outcome.state();
+        let is_listed = |id: &Ulid| after.blocks.contains_key(id) || after.removed.contains_key(id);
+        let is_done = ids.iter().all(is_listed) && remove.iter().all(|id| !after.blocks.contains_key(id));
+        if is_done || matches!(outcome, CatalogCommitOutcome::Committed(_)) {
             return Ok(());
         }
 
-        // The commit has failed, so delete `block.json`. The block then counts as an unfinished upload, which the servers' regular cleanup
+        // The commit has failed, so delete `block.json`. A block then counts as an unfinished upload, which the servers' regular cleanup
         // deletes.
-        storage.bucket.delete(&block_json_key(target, id)).await?;
+        let unlisted = ids.iter().filter(|id| !is_listed(id));
+        storage.bucket.delete_all(&Vec::from_iter(unlisted.map(|id| block_json_key(target, *id)))).await?;
         match outcome {
             CatalogCommitOutcome::Invalid { why, .. } => {
                 bail!("cannot add a restored block to the tenant's catalog: {why}. Run the command again")

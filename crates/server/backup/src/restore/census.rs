@@ -1,4 +1,5 @@
-//! Reads the profile rows of a snapshot's blocks and of the target tenant, so that they can be compared. Samples are not read.
+//! Reads the profile rows of a snapshot's blocks and of the target tenant, so that they can be compared. A profile counts as stored
+//! only in a block whose files all have their checksums, because a query needs all of them.
 //!
 //! The comparison runs twice: first to find the profiles to add, and afterwards to verify the result.
 
@@ -10,7 +11,7 @@ use flamelake_block::meta::{BlockMeta, RowTimeBounds, Ulid, WriteAheadLogRange};
 use flamelake_block::reader::{BlockReader, PartitionDataToRead};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, TimeRange, TimestampNs, hourly};
-use futures::stream::{self, StreamExt as _};
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::OBJECTS_AT_ONCE;
 use super::comparison::{ComparedRows, Comparison, Purpose, Row, Rows, Tally};
@@ -39,9 +40,9 @@ pub(super) struct Census<'a> {
 
 /// The services and the time period to read from each block for one comparison.
 #[derive(Clone, Copy, Debug)]
-struct Window<'a> {
-    services: &'a BTreeSet<String>,
-    period: RowTimeBounds,
+pub(super) struct Window<'a> {
+    pub(super) services: &'a BTreeSet<String>,
+    pub(super) period: RowTimeBounds,
 }
 
 /// The error for a block of the target that was merged and deleted while it was being read. The comparison is then retried.
@@ -52,20 +53,57 @@ struct BlockMoved;
 impl<'a> Census<'a> {
     /// Prepares the comparison of a snapshot with the destination tenant. `damaged` lists blocks of that tenant that are known to be
     /// unreadable.
-    pub(super) async fn new(transfer: &'a Transfer<'a>, mut damaged: BTreeSet<Ulid>) -> anyhow::Result<Self> {
+    pub(super) async fn new(transfer: &'a Transfer<'a>, damaged: BTreeSet<Ulid>) -> anyhow::Result<Self> {
         let storage = transfer.run.request.storage;
         let target = &transfer.target.tenant;
         let mut state = storage.catalog.load_and_detect_lost_commits(target).await?.as_ref().clone();
-        damaged.extend(storage.catalog.incomplete_blocks(target, &state).await?);
         let logged = transfer.run.build_logged_blocks(&transfer.run.storage_logs, target, &mut state).await?;
         let retention_ns = transfer.settings.retention().and_then(|retention| i64::try_from(retention.as_nanos()).ok());
         let retained_from_ns = retention_ns.map_or(i64::MIN, |retention_ns| storage.clock.unix_nanos() - retention_ns);
         Ok(Self { transfer, logged, unreadable: RefCell::new(damaged), retained_from_ns })
     }
 
-    /// Marks a block of the target as readable, after it has been verified or repaired.
-    pub(super) fn trust(&self, block: Ulid) {
-        self.unreadable.borrow_mut().remove(&block);
+    /// Verifies the target's blocks that may hold profiles of the snapshot, and returns the damaged ones.
+    pub(super) async fn find_damaged_blocks(&self) -> anyhow::Result<Vec<LocatedBlock>> {
+        let wanted = self.list_blocks();
+        let mut stored = self.list_stored_blocks(None).await?;
+        stored.retain(|stored| wanted.iter().any(|block| is_near(&block.meta, &stored.meta)));
+        let verify = async |block: LocatedBlock| match self.verify_stored_block(&block).await {
+            Err(error) if error.is::<BlockMoved>() => Ok(None),
+            verified => verified.map(|is_intact| (!is_intact).then_some(block)),
+        };
+        let damaged: Vec<_> = stream::iter(stored).map(verify).buffered(OBJECTS_AT_ONCE).try_collect().await?;
+        Ok(damaged.into_iter().flatten().collect())
+    }
+
+    /// Checks every byte of one of the target's blocks, unless this restore has already done so. Returns whether the block is intact.
+    async fn verify_stored_block(&self, block: &LocatedBlock) -> anyhow::Result<bool> {
+        let id = block.meta.ulid;
+        if self.transfer.verified_blocks.borrow().contains(&id) {
+            return Ok(true);
+        }
+        let verify = async {
+            BlockReader::open(block.place.bucket.clone(), &block.tenant, id).await?;
+            block.open().await?.verify().await
+        };
+        match verify.await {
+            Ok(_) => {
+                self.transfer.verified_blocks.borrow_mut().insert(id);
+                Ok(true)
+            }
+            Err(error) if is_missing_or_damaged(&error) => self.note_unreadable(block).await.map(|()| false),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Records that one of the target's blocks cannot be read. Fails with [`BlockMoved`] if it is just not live any more.
+    async fn note_unreadable(&self, block: &LocatedBlock) -> anyhow::Result<()> {
+        let state = block.place.catalog.load(&block.tenant).await?;
+        if !state.blocks.contains_key(&block.meta.ulid) {
+            bail!(BlockMoved);
+        }
+        self.unreadable.borrow_mut().insert(block.meta.ulid);
+        Ok(())
     }
 
     /// Lists the blocks of the snapshot that may contain rows to restore.
@@ -102,9 +140,12 @@ impl<'a> Census<'a> {
         let target = &self.transfer.target.tenant;
         let state = request.storage.catalog.load(target).await?;
         for block in self.unreadable.borrow().iter().filter(|block| state.blocks.contains_key(block)) {
-            request.report.note(format!(
-                "{target}: block {block} is damaged in the storage, and was not counted: see docs/runbooks/storage.md#flamelakeblockdamaged"
-            ));
+            if self.transfer.unrelated_damage.borrow().contains(block) {
+                continue;
+            }
+            // Queries may count some of its profiles beside the restored ones.
+            let why = format!("block {block} is damaged in the storage, and was not replaced: run the command again");
+            self.transfer.faults.add(&block.to_string(), &why);
         }
         Ok(())
     }
@@ -142,10 +183,9 @@ impl<'a> Census<'a> {
         services: &BTreeSet<String>,
         own_flushes: Option<&WriteAheadLogRange>,
     ) -> anyhow::Result<ComparedRows> {
-        let exact = RowTimeBounds { first_ns: block.meta.min_time_ns, last_ns: block.meta.max_time_ns };
+        let exact = period_of(&block.meta);
         let hours = to_whole_hours(exact);
-        let is_near =
-            |other: &&LocatedBlock| overlaps(&other.meta, hours) && other.meta.shard.overlaps(block.meta.shard);
+        let is_near = |other: &&LocatedBlock| is_near(&block.meta, &other.meta);
         let stored_blocks = self.list_stored_blocks(own_flushes).await?;
         let stored_blocks = Vec::from_iter(stored_blocks.iter().filter(is_near));
         // Single profiles are matched by their series and id. If the snapshot or the target tenant has hourly sums, all rows of the same
@@ -197,15 +237,11 @@ impl<'a> Census<'a> {
         window: Window<'_>,
         is_needed: &dyn Fn(&Labels) -> bool,
     ) -> anyhow::Result<Vec<(Labels, Vec<ProfileRow>)>> {
+        if !self.verify_stored_block(block).await? {
+            return Ok(Vec::new());
+        }
         match read_rows(block, window, is_needed).await {
-            Err(error) if is_missing_or_damaged(&error) => {
-                let state = block.place.catalog.load(&block.tenant).await?;
-                if !state.blocks.contains_key(&block.meta.ulid) {
-                    bail!(BlockMoved);
-                }
-                self.unreadable.borrow_mut().insert(block.meta.ulid);
-                Ok(Vec::new())
-            }
+            Err(error) if is_missing_or_damaged(&error) => self.note_unreadable(block).await.map(|()| Vec::new()),
             read => read,
         }
     }
@@ -241,7 +277,7 @@ impl<'a> Census<'a> {
     }
 }
 
-async fn read_rows(
+pub(super) async fn read_rows(
     block: &LocatedBlock,
     window: Window<'_>,
     is_needed: &dyn Fn(&Labels) -> bool,
@@ -279,7 +315,7 @@ fn to_row(series: &Labels, row: &ProfileRow, purpose: Purpose) -> Row {
     Row { id: row.id, time_ns: row.time_ns, total: row.total, profiles, purpose }
 }
 
-fn group_services(block: &BlockMeta) -> Vec<BTreeSet<String>> {
+pub(super) fn group_services(block: &BlockMeta) -> Vec<BTreeSet<String>> {
     // Add up the profiles by service name, because a block can store a large service in several partitions.
     let mut sizes = BTreeMap::<&str, u64>::new();
     for partition in &block.partitions {
@@ -298,6 +334,15 @@ fn group_services(block: &BlockMeta) -> Vec<BTreeSet<String>> {
     }
     groups.extend((!group.is_empty()).then_some(group));
     groups
+}
+
+/// Whether two blocks can hold the same profile, singly or in an hourly sum.
+pub(super) fn is_near(block: &BlockMeta, other: &BlockMeta) -> bool {
+    overlaps(other, to_whole_hours(period_of(block))) && other.shard.overlaps(block.shard)
+}
+
+pub(super) fn period_of(block: &BlockMeta) -> RowTimeBounds {
+    RowTimeBounds { first_ns: block.min_time_ns, last_ns: block.max_time_ns }
 }
 
 fn overlaps(block: &BlockMeta, period: RowTimeBounds) -> bool {

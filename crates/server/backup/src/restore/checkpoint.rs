@@ -119,10 +119,12 @@ impl Transfer<'_> {
         match verify().await {
             Err(error) if is_missing_or_damaged(&error) => {
                 block.open().await?.copy_to(&storage.bucket, *report).await?;
-                verify().await.map(drop).context("cannot verify the block after restoring it")
+                verify().await.context("cannot verify the block after restoring it")?;
             }
-            verified => verified.map(drop),
+            verified => drop(verified?),
         }
+        self.verified_blocks.borrow_mut().insert(block.meta.ulid);
+        Ok(())
     }
 
     /// Writes the snapshot's objects other than blocks, such as settings, and the delete requests that were made after the snapshot.

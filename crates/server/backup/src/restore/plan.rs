@@ -80,6 +80,10 @@ pub(super) struct StoredTenant {
 }
 
 impl StoredTenant {
+    pub(super) fn has_blocks(&self) -> bool {
+        !self.catalog.blocks.is_empty()
+    }
+
     fn life(&self) -> Life<'_> {
         Life { tenant: &self.name, settings: &self.settings, catalog: &self.catalog }
     }

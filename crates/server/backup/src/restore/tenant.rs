@@ -1,6 +1,7 @@
 //! Restores one tenant in four steps: plan, create or update the tenant's record, write the data, and verify the count. A failure does not
 //! affect other tenants.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use flamelake_admin::{TenantRestoreRequest, TenantSettings, TenantsAndTokensSnapshot, TenantsInRestoreTarget};
@@ -84,9 +85,19 @@ impl Run<'_> {
         };
         self.report_deletes(&plan);
 
+        self.check_room_for_new_tenant(&plan).await?;
         let settings = self.admit(&plan, directory, installation).await?;
         let target = TenantLife { tenant: plan.target.name.clone(), number: settings.earlier_tenants_with_same_name() };
-        let transfer = Transfer { run: self, directory, plan: &plan, target, settings, faults };
+        let transfer = Transfer {
+            run: self,
+            directory,
+            plan: &plan,
+            target,
+            settings,
+            faults,
+            verified_blocks: RefCell::default(),
+            unrelated_damage: RefCell::default(),
+        };
         let tally = match plan.method {
             Method::Checkpoint => {
                 let is_billed_already = installation.is_some_and(|installation| installation.has_usage);
@@ -101,6 +112,7 @@ impl Run<'_> {
             }
         };
         transfer.report_count(&tally);
+        transfer.count_uploads().await?;
         if faults.is_empty() {
             transfer.finish().await?;
         }

@@ -51,6 +51,10 @@ pub(super) struct Transfer<'a> {
     pub(super) target: TenantLife,
     pub(super) settings: TenantSettings,
     pub(super) faults: &'a Faults<'a>,
+    /// The target's blocks in which every byte has been checked.
+    pub(super) verified_blocks: RefCell<BTreeSet<Ulid>>,
+    /// The target's damaged blocks that hold no profile of the snapshot. The restore leaves them alone.
+    pub(super) unrelated_damage: RefCell<BTreeSet<Ulid>>,
 }
 
 impl Transfer<'_> {

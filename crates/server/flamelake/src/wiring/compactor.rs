@@ -16,8 +16,8 @@ use flamelake_rpc::RouterBuilder;
 
 use super::store::Store;
 use super::{Deps, LocalRoles};
+use crate::backup_gauges;
 use crate::contribution::Contribution;
-use crate::{backup_gauges, retention_size};
 
 pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: Arc<AdminService>) -> Contribution {
     if !deps.roles.has(ClusterRole::Compactor) {
@@ -37,7 +37,6 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
             registry: deps.registry.clone(),
         },
     );
-    let compactor = compactor.with_total_storage_limit(retention_size::bytes_for_tenants(deps.settings));
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
     let compactor = Arc::new(compactor.with_removal_listener(Arc::new(findings)).with_removal_listener(admin));
     deps.inquiries.register_topic_handler(ClusterBroadcastTopic::StoredBytes, &compactor);

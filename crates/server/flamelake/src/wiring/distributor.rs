@@ -53,7 +53,8 @@ pub(super) fn uploads(deps: &Deps<'_>, store: &Store) -> Contribution {
     }
     let clock = Arc::clone(deps.clock);
     let symboliser = store.symboliser.clone();
-    let uploads = DebugInfoUploads::new(config.clone(), store.bucket.clone(), clock, symboliser);
+    let uploads =
+        DebugInfoUploads::new(config.clone(), store.bucket.clone(), store.upload_quota(deps), clock, symboliser);
     let public = RouterBuilder::new()
         .with_rpc_methods(uploads.rpc_routes())
         .with_http_routes(uploads.http_routes(deps.settings.tenancy()));

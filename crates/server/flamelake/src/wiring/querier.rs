@@ -179,7 +179,13 @@ impl RecordingRuleOwnership for OwnedTenants {
 
 fn adhoc_profiles(deps: &Deps<'_>, store: &Store) -> AdHocProfiles {
     let formats = Arc::new(adhoc_formats::decode_pprofs);
-    AdHocProfiles::new(store.bucket.clone(), Arc::clone(deps.clock), Arc::clone(&deps.limits), formats)
+    AdHocProfiles::new(
+        store.bucket.clone(),
+        store.upload_quota(deps),
+        Arc::clone(deps.clock),
+        Arc::clone(&deps.limits),
+        formats,
+    )
 }
 
 fn vcs(deps: &Deps<'_>) -> anyhow::Result<SourceCodeService> {

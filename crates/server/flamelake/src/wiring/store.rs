@@ -10,8 +10,9 @@ use flamelake_object_storage::Bucket;
 use flamelake_ring::ClusterRole;
 
 use super::{Deps, removed_tenants};
-use crate::arbiter;
 use crate::contribution::Contribution;
+use crate::upload_quota::StoredBytesQuota;
+use crate::{arbiter, retention_size};
 
 /// The storage that the roles of this process share. Clones share all state.
 pub(super) struct Store {
@@ -22,10 +23,23 @@ pub(super) struct Store {
     pub(super) symboliser: Option<Symboliser>,
 }
 
+impl Store {
+    /// Returns the check of `max_stored_bytes` for the services that accept uploads.
+    pub(super) fn upload_quota(&self, deps: &Deps<'_>) -> Arc<StoredBytesQuota> {
+        let Self { bucket, catalog, .. } = self;
+        Arc::new(StoredBytesQuota {
+            bucket: bucket.clone(),
+            catalog: Arc::clone(catalog),
+            limits: Arc::clone(&deps.limits),
+        })
+    }
+}
+
 /// Opens the bucket, the catalogs, the directory of tenants and tokens, and the symboliser. Also returns the background tasks of the
 /// symboliser.
 pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow::Result<(Store, Contribution)> {
     let bucket = arbiter::open_bucket(deps.settings, deps.clock, deps.registry)?;
+    let bucket = retention_size::limit(bucket, deps.settings);
     // Only ingesters and compactors test the object store at startup, so a read-only process needs no write permission.
     if deps.roles.has(ClusterRole::Ingester) || deps.roles.has(ClusterRole::Compactor) {
         arbiter::check_store(&bucket, deps.settings, deps.clock).await?;

@@ -3,12 +3,17 @@
 //! Only the fields that describe positions are validated. Bundlers add other content, such as source files with invalid characters, which
 //! must not cause a map to be refused.
 
+use std::borrow::Cow;
+use std::ops::Range;
+
 use hashbrown::HashMap;
 use serde::Deserialize;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::declarations::{Declaration, SourceText};
+use super::footprint::estimate_parsed_bytes;
+use crate::convert::charge_memory;
 use crate::error::SymbolTableConversionError;
 
 /// Marks a position without a source, or without a name.
@@ -24,10 +29,15 @@ struct RawMap<'a> {
     sources_content: Option<&'a RawValue>,
     /// The names are untyped values, because some tools write numbers instead of strings.
     names: Option<Vec<Value>>,
-    mappings: Option<String>,
+    #[serde(borrow)]
+    mappings: Option<Mappings<'a>>,
     #[serde(borrow)]
     sections: Option<Vec<Section<'a>>>,
 }
+
+/// The encoded positions. They are most of a file, and are read from it without a copy.
+#[derive(Debug, Deserialize)]
+struct Mappings<'a>(#[serde(borrow)] Cow<'a, str>);
 
 #[derive(Deserialize)]
 struct Section<'a> {
@@ -36,7 +46,7 @@ struct Section<'a> {
     map: RawMap<'a>,
 }
 
-#[derive(Clone, Copy, Default, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
 struct Offset {
     line: u32,
     column: u32,
@@ -61,31 +71,74 @@ pub(super) struct Position {
     name: u32,
 }
 
-/// A parsed source map, with all its sections merged.
+/// Receives the positions of a map, one by one.
+pub(super) type PositionVisitor<'a> = dyn FnMut(Position) -> Result<(), SymbolTableConversionError> + 'a;
+
+/// A map, or one section of an index map.
+#[derive(Debug)]
+struct Part<'a> {
+    mappings: Mappings<'a>,
+    offset: Offset,
+    /// The part's `sourceRoot`. It is not joined with the sources in advance, because it can be much longer than they are.
+    root: String,
+    sources: Range<usize>,
+    names: Range<usize>,
+}
+
+/// A parsed source map, with all its sections. Its positions are decoded when they are visited, because there can be millions.
 #[derive(Debug, Default)]
-pub(super) struct SourceMap {
-    /// The positions, sorted by line and column.
-    pub(super) positions: Vec<Position>,
+pub(super) struct SourceMap<'a> {
+    parts: Vec<Part<'a>>,
     sources: Vec<String>,
     /// The text of each source that has one, by its index.
     texts: HashMap<usize, SourceText>,
     names: Vec<String>,
 }
 
-impl SourceMap {
-    pub(super) fn parse(file: &[u8]) -> Result<Self, SymbolTableConversionError> {
+impl<'a> SourceMap<'a> {
+    pub(super) fn parse(file: &'a [u8]) -> Result<Self, SymbolTableConversionError> {
         // Skip the optional `)]}` line before the JSON, which contains no opening brace.
-        let start = file.iter().position(|byte| *byte == b'{').unwrap_or(0);
-        let raw = serde_json::from_slice(&file[start..])
-            .map_err(|error| SymbolTableConversionError::SourceMap(error.to_string()))?;
+        let json = &file[file.iter().position(|byte| *byte == b'{').unwrap_or(0)..];
+        charge_memory(estimate_parsed_bytes(json) as u64)?;
+        let raw = serde_json::from_slice(json).map_err(|error| unreadable(&error.to_string()))?;
         let mut map = Self::default();
-        map.add(raw, Offset::default()).map_err(|why| SymbolTableConversionError::SourceMap(why.to_owned()))?;
-        map.positions.sort_by_key(|position| (position.line, position.column));
+        map.add(raw, Offset::default()).map_err(unreadable)?;
         Ok(map)
     }
 
-    pub(super) fn source_of(&self, position: &Position) -> Option<&str> {
-        self.sources.get(position.source as usize).map(String::as_str).filter(|path| !path.is_empty())
+    /// Visits the positions, sorted by line and column. Bundlers write them in that order. Only other maps need memory to sort them.
+    pub(super) fn visit_positions(&self, visit: &mut PositionVisitor<'_>) -> Result<(), SymbolTableConversionError> {
+        let place = |position: &Position| (position.line, position.column);
+        let mut count = 0;
+        let mut last_place = (0, 0);
+        let mut is_sorted = true;
+        self.decode_positions(&mut |position| {
+            count += 1;
+            is_sorted &= last_place <= place(&position);
+            last_place = place(&position);
+            Ok(())
+        })?;
+        if is_sorted {
+            return self.decode_positions(visit);
+        }
+        // The sort needs a buffer of up to the same size.
+        charge_memory((2 * count * size_of::<Position>()) as u64)?;
+        let mut positions = Vec::with_capacity(count);
+        self.decode_positions(&mut |position| {
+            positions.push(position);
+            Ok(())
+        })?;
+        positions.sort_by_key(place);
+        positions.into_iter().try_for_each(visit)
+    }
+
+    /// Returns the path of a position's source, unless it has none or a very long one.
+    pub(super) fn source_of(&self, position: &Position) -> Option<Cow<'_, str>> {
+        let source = position.source as usize;
+        let is_usable = |path: &str| (1..=super::TEXT_BYTES_MAX).contains(&path.len());
+        let path = self.sources.get(source).filter(|path| is_usable(path))?;
+        let part = &self.parts[self.parts.partition_point(|part| part.sources.end <= source)];
+        Some(below_root(&part.root, path)).filter(|path| is_usable(path))
     }
 
     pub(super) fn name_of(&self, position: &Position) -> Option<&str> {
@@ -103,7 +156,7 @@ impl SourceMap {
     }
 
     /// Adds a map at `offset`, and recurses into its sections. The JSON parser limits the depth of the recursion.
-    fn add(&mut self, raw: RawMap<'_>, offset: Offset) -> Result<(), &'static str> {
+    fn add(&mut self, raw: RawMap<'a>, offset: Offset) -> Result<(), &'static str> {
         if let Some(sections) = raw.sections {
             return sections
                 .into_iter()
@@ -115,48 +168,68 @@ impl SourceMap {
         let first_source = self.sources.len();
         let first_name = self.names.len();
         let root = raw.source_root.filter(|root| root.len() <= super::TEXT_BYTES_MAX).unwrap_or_default();
-        self.sources.extend(raw.sources.into_iter().flatten().map(|path| below_root(&root, path.unwrap_or_default())));
-        self.names.extend(raw.names.into_iter().flatten().map(|name| name.as_str().unwrap_or_default().to_owned()));
+        let to_text = |name: Value| if let Value::String(text) = name { text } else { String::new() };
+        self.sources.extend(raw.sources.into_iter().flatten().map(Option::unwrap_or_default));
+        self.names.extend(raw.names.into_iter().flatten().map(to_text));
         if let Some(list) = raw.sources_content {
             self.add_texts(first_source, list);
         }
-        // A segment of `mappings` has up to five numbers: generated column, source file, source line, source column and name. Each is a
-        // delta to the previous value of the same field, so keep running sums.
-        let mut sums = [0_i64; 5];
-        for (line, segments) in (0..).zip(mappings.split(';')) {
-            sums[0] = 0;
-            for segment in segments.split(',').filter(|segment| !segment.is_empty()) {
-                let count = add_numbers(segment, &mut sums)?;
-                let number = |at: usize| u32::try_from(sums[at]).map_err(|_| "a position is negative or too large");
-                let Offset { line, column } = offset.shift(line, number(0)?);
-                let mut position =
-                    Position { line, column, source_line: 0, source_column: 0, source: NONE, name: NONE };
-                if count >= 4 {
-                    position.source = to_index(number(1)?, first_source, &self.sources)?;
-                    position.source_line = number(2)?;
-                    position.source_column = number(3).unwrap_or(u32::MAX);
+        let sources = first_source..self.sources.len();
+        let names = first_name..self.names.len();
+        self.parts.push(Part { mappings, offset, root, sources, names });
+        Ok(())
+    }
+
+    /// Visits the positions in the order of the file.
+    fn decode_positions(&self, visit: &mut PositionVisitor<'_>) -> Result<(), SymbolTableConversionError> {
+        for part in &self.parts {
+            // A segment of `mappings` has up to five numbers: generated column, source file, source line, source column and name. Each is
+            // a delta to the previous value of the same field, so keep running sums.
+            let mut sums = [0_i64; 5];
+            for (line, segments) in (0..).zip(part.mappings.0.split(';')) {
+                sums[0] = 0;
+                for segment in segments.split(',').filter(|segment| !segment.is_empty()) {
+                    visit(part.decode_segment(line, segment, &mut sums).map_err(unreadable)?)?;
                 }
-                if count == 5 {
-                    position.name = to_index(number(4)?, first_name, &self.names)?;
-                }
-                self.positions.push(position);
             }
         }
         Ok(())
     }
 }
 
-fn below_root(root: &str, path: String) -> String {
-    let is_absolute = path.starts_with('/') || path.contains("://");
-    if root.is_empty() || path.is_empty() || is_absolute {
-        return path;
+impl Part<'_> {
+    fn decode_segment(&self, line: u32, segment: &str, sums: &mut [i64; 5]) -> Result<Position, &'static str> {
+        let count = add_numbers(segment, sums)?;
+        let number = |at: usize| u32::try_from(sums[at]).map_err(|_| "a position is negative or too large");
+        let Offset { line, column } = self.offset.shift(line, number(0)?);
+        let mut position = Position { line, column, source_line: 0, source_column: 0, source: NONE, name: NONE };
+        if count >= 4 {
+            position.source = to_index(number(1)?, &self.sources)?;
+            position.source_line = number(2)?;
+            position.source_column = number(3).unwrap_or(u32::MAX);
+        }
+        if count == 5 {
+            position.name = to_index(number(4)?, &self.names)?;
+        }
+        Ok(position)
     }
-    format!("{}/{path}", root.strip_suffix('/').unwrap_or(root))
 }
 
-fn to_index(number: u32, first: usize, list: &[String]) -> Result<u32, &'static str> {
-    let index = first + number as usize;
-    if index < list.len() {
+fn unreadable(why: &str) -> SymbolTableConversionError {
+    SymbolTableConversionError::SourceMap(why.to_owned())
+}
+
+fn below_root<'a>(root: &str, path: &'a str) -> Cow<'a, str> {
+    if root.is_empty() || path.starts_with('/') || path.contains("://") {
+        return path.into();
+    }
+    [root.strip_suffix('/').unwrap_or(root), path].join("/").into()
+}
+
+/// Converts the number of a source or name within its part to its index in the whole map.
+fn to_index(number: u32, own: &Range<usize>) -> Result<u32, &'static str> {
+    let index = own.start + number as usize;
+    if own.contains(&index) {
         Ok(index as u32)
     } else {
         Err("an entry of `mappings` refers to a source or name that is not listed in `sources` or `names`")
@@ -208,11 +281,19 @@ mod tests {
     /// Writes each position as `line:column source:line name`.
     fn read(json: &str) -> Result<Vec<String>, String> {
         let map = SourceMap::parse(json.as_bytes()).map_err(|error| error.to_string())?;
-        let show = |at: &Position| {
-            let [source, name] = [map.source_of(at), map.name_of(at)].map(|text| text.unwrap_or("-"));
-            format!("{}:{} {source}:{} {name}", at.line, at.column, at.source_line)
-        };
-        Ok(map.positions.iter().map(show).collect())
+        let mut shown = Vec::new();
+        let visited = map.visit_positions(&mut |at| {
+            let source = map.source_of(&at).unwrap_or("-".into());
+            shown.push(format!(
+                "{}:{} {source}:{} {}",
+                at.line,
+                at.column,
+                at.source_line,
+                map.name_of(&at).unwrap_or("-")
+            ));
+            Ok(())
+        });
+        visited.map(|()| shown).map_err(|error| error.to_string())
     }
 
     fn with_mappings(mappings: &str) -> String {

@@ -16,6 +16,7 @@ use flamelake_model::{StatusError, label_name};
 
 use super::source::{KindProfiles, keep_matchers, service_of, widen_to_service, write_labels};
 use crate::QueryApi;
+use crate::blocking::run_blocking;
 use crate::service::Caller;
 
 /// The maximum number of alternative queries to suggest for an empty result, such as queries for other kinds of measurement.
@@ -148,10 +149,14 @@ impl QueryApi {
         } else if matching.is_empty() {
             for matcher in selection.selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
                 let values = self.list_values(caller, &whole, matcher.name()).await?;
-                let near = find_most_similar(matcher.value(), values.iter().map(String::as_str));
-                let Some(near) = near.filter(|_| !values.contains(matcher.value())) else { continue };
+                if values.contains(matcher.value()) {
+                    continue;
+                }
+                let typed = matcher.value().to_owned();
+                let find = move || find_most_similar(&typed, values.iter().map(String::as_str)).map(str::to_owned);
+                let Some(near) = run_blocking(find).await? else { continue };
                 let mut meant = keep_matchers(selection, |other| other != matcher);
-                meant.selector = meant.selector.with_equal(matcher.name(), near);
+                meant.selector = meant.selector.with_equal(matcher.name(), &near);
                 found.steps.insert(0, offer(format!("Show {near} instead"), kind, &meant));
                 break;
             }

@@ -58,7 +58,13 @@ impl World {
                 pprof: file.clone(),
             }]),
         };
-        let profiles = AdHocProfiles::new(Bucket::in_memory(), clock.to_shared_clock(), limits, Arc::new(formats));
+        let profiles = AdHocProfiles::new(
+            Bucket::in_memory(),
+            Arc::new(NoQuota),
+            clock.to_shared_clock(),
+            limits,
+            Arc::new(formats),
+        );
         Self { profiles, clock, tenant: TenantId::parse("a").unwrap() }
     }
 
@@ -191,5 +197,15 @@ async fn files_can_be_had_as_they_were_sent_by_their_own_tenant() {
     }
     for (tenant, id) in [("b", id.as_str()), ("a", "01ARZ3NDEKTSV4RRFFQ69G5FAV-61"), ("a", "..%2F..%2Fcatalog")] {
         assert_eq!(get(tenant, id).await.0.status.as_u16(), 404, "{tenant} {id}");
+    }
+}
+
+#[derive(Debug)]
+struct NoQuota;
+
+#[async_trait::async_trait]
+impl UploadQuota for NoQuota {
+    async fn check(&self, _: &TenantId, _: u64) -> Result<(), StatusError> {
+        Ok(())
     }
 }

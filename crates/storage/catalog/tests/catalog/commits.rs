@@ -50,7 +50,7 @@ fn flush(catalog: &CatalogStore, state: &CatalogState, from: u64, to: u64) -> Co
     Commit { add: vec![block(catalog.generate_block_id(state), from, to)], covered, ..Commit::default() }
 }
 
-async fn flushed(catalog: &CatalogStore, from: u64, to: u64) -> Arc<CatalogState> {
+pub(crate) async fn flushed(catalog: &CatalogStore, from: u64, to: u64) -> Arc<CatalogState> {
     let state = catalog.load(&tenant()).await.unwrap();
     let outcome = catalog.commit(&tenant(), flush(catalog, &state, from, to)).await.unwrap();
     assert!(matches!(outcome, CatalogCommitOutcome::Committed(_)), "{outcome:?}");

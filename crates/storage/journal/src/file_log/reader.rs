@@ -122,7 +122,7 @@ impl ReplayableLog for OldFileLog {
             for (_, path) in folder::files(&folder)? {
                 fs::remove_file(&path).map_err(|error| JournalError::io("cannot delete", &path, error))?;
             }
-            match fs::remove_dir(&folder) {
+            match flamelake_object_storage::remove_emptied_folder(&folder) {
                 Ok(()) => {}
                 Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(true),
                 Err(error) => return Err(JournalError::io("cannot delete", &folder, error)),

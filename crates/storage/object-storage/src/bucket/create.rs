@@ -26,6 +26,7 @@ impl Bucket {
             let attempt = || self.try_create(&path, bytes.clone());
             let outcome = self.request("put_if_absent", key, bytes.len() as u64, attempt).await?;
             self.count_bytes("written", bytes.len());
+            self.note_change(key);
             if let Some(outcome) = outcome {
                 return Ok(outcome);
             }

@@ -51,7 +51,9 @@ impl ObjectUpload {
     pub async fn finish(self) -> Result<(), StorageError> {
         let Self { bucket, key, parts } = self;
         let in_flight = (PARTS_IN_FLIGHT_MAX * PART_BYTES) as u64;
-        bucket.request_once("upload_finish", &key, in_flight, parts.finish()).await.map(|_| ())
+        bucket.request_once("upload_finish", &key, in_flight, parts.finish()).await?;
+        bucket.note_change(&key);
+        Ok(())
     }
 
     /// Cancels the upload and discards the parts that were stored.

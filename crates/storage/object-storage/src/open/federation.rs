@@ -30,6 +30,8 @@ const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
 /// The token lifetime that is requested for a service account. It is also assumed if a response does not state a
 /// lifetime.
 const LIFETIME_SECONDS: u64 = 3600;
+/// How long a token that is still valid stays in use after its renewal has failed, before the next attempt.
+const RENEWAL_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum length of a response body in a message.
 const BODY_CHARS_MAX: usize = 500;
 
@@ -64,13 +66,19 @@ struct TokenFormat {
     subject_token_field_name: Option<String>,
 }
 
-/// Provides Google access tokens through workload identity federation, and caches each token for half of its lifetime.
+/// Provides Google access tokens through workload identity federation, and renews each token after half of its lifetime.
 pub(super) struct Federation {
     account: ExternalAccount,
     http: HttpClient,
     clock: SharedClock,
-    /// The token, and the monotonic time at which it is renewed.
-    current: Mutex<Option<(Arc<GcpCredential>, Duration)>>,
+    current: Mutex<Option<CachedToken>>,
+}
+
+/// An access token. Its times are those of the monotonic clock.
+struct CachedToken {
+    credential: Arc<GcpCredential>,
+    renew_at: Duration,
+    expires_at: Duration,
 }
 
 impl Federation {
@@ -169,19 +177,63 @@ impl CredentialProvider for Federation {
     async fn get_credential(&self) -> object_store::Result<Arc<GcpCredential>> {
         let mut current = self.current.lock().await;
         let now = self.clock.monotonic();
-        if let Some((token, _)) = current.as_ref().filter(|(_, renew_at)| now < *renew_at) {
-            return Ok(Arc::clone(token));
+        if let Some(token) = current.as_ref().filter(|token| now < token.renew_at) {
+            return Ok(Arc::clone(&token.credential));
         }
-        let fetched = self.fetch_token().await;
-        let (bearer, seconds) = fetched.map_err(|source| object_store::Error::Generic { store: "GCS", source })?;
-        let token = Arc::new(GcpCredential { bearer });
-        *current = Some((Arc::clone(&token), now.saturating_add(Duration::from_secs(seconds / 2))));
-        Ok(token)
+        let source = match self.fetch_token().await {
+            Ok((bearer, seconds)) => {
+                let credential = Arc::new(GcpCredential { bearer });
+                let lifetime = Duration::from_secs(seconds);
+                let renew_at = now.saturating_add(lifetime / 2);
+                let expires_at = now.saturating_add(lifetime);
+                *current = Some(CachedToken { credential: Arc::clone(&credential), renew_at, expires_at });
+                return Ok(credential);
+            }
+            Err(source) => source,
+        };
+        let now = self.clock.monotonic();
+        let Some(token) = current.as_mut().filter(|token| now < token.expires_at) else {
+            return Err(object_store::Error::Generic { store: "GCS", source });
+        };
+        tracing::warn!(error = %source, "cannot renew the token for Google Cloud Storage; the old one is used while it is valid");
+        token.renew_at = token.expires_at.min(now + RENEWAL_PAUSE);
+        Ok(Arc::clone(&token.credential))
     }
 }
 
 impl fmt::Debug for Federation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Federation").field("audience", &self.account.audience).finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_runtime::clock::SystemClock;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_token_stays_in_use_while_it_is_valid_and_cannot_be_renewed() {
+        // The renewal fails before it sends a request, because the file with the other provider's token is missing.
+        let folder = tempfile::tempdir().unwrap();
+        let account = json!({
+            "type": "external_account", "audience": "a", "subject_token_type": "jwt", "token_url": "http://127.0.0.1:1/",
+            "credential_source": {"file": folder.path().join("missing")},
+        });
+        let clock = SystemClock::shared();
+        let federation = Federation::from_credentials(account.to_string().as_bytes(), ClientOptions::new(), &clock);
+        let federation = federation.unwrap().unwrap();
+        let due_token = |expires_at| CachedToken {
+            credential: Arc::new(GcpCredential { bearer: "old".to_owned() }),
+            renew_at: Duration::ZERO,
+            expires_at,
+        };
+
+        *federation.current.lock().await = Some(due_token(Duration::MAX));
+        assert_eq!(federation.get_credential().await.unwrap().bearer, "old");
+        assert!(federation.current.lock().await.as_ref().unwrap().renew_at >= RENEWAL_PAUSE);
+        *federation.current.lock().await = Some(due_token(Duration::ZERO));
+        assert!(federation.get_credential().await.unwrap_err().to_string().contains("missing"));
     }
 }

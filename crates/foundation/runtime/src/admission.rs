@@ -1,29 +1,36 @@
-//! Limits how many queries run and how many wait. Further queries are rejected and can be retried later (promise P5 in ARCHITECTURE.md).
+//! Limits how many requests run and how many wait. Further requests are rejected and can be retried later (promise P5 in ARCHITECTURE.md).
 //!
 //! Tenants take turns, and one tenant can fill at most half of the queue.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use flamelake_model::{StatusError, TenantId};
-use flamelake_runtime::fair::{FairPermit, FairSemaphore};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::error::QuerierError;
+use crate::fair::{FairPermit, FairSemaphore};
 
-/// The tenants of a query. Queries with the same list of tenants count as one tenant for fair queuing and for the concurrency limit.
-type Key = Vec<TenantId>;
+/// Names the party that waits, usually the tenants of a request. Requests with the same key share their turns and their limit.
+type Key = String;
 
-/// The queue that every query passes before it runs.
+/// The error for a request that finds the queue full, or its party's half of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct QueueFull {
+    /// The number of waiting requests of the same party.
+    pub waiting: usize,
+    /// The size of the queue.
+    pub waiting_max: usize,
+}
+
+/// A queue that requests pass before they run.
 #[derive(Debug)]
-pub(crate) struct Admission {
+pub struct Admission {
     running: FairSemaphore<Key>,
-    /// Each [`QueryPermit`] holds a clone of this `Arc`, so its reference count shows whether any query is running.
+    /// Each [`Turn`] holds a clone of this `Arc`, so its reference count shows whether any request is running.
     permits: Arc<()>,
     waiting: Mutex<WaitCounts>,
     waiting_max: usize,
-    /// The semaphores of the tenants that have their own limit on concurrent queries. Unused semaphores are removed when the map grows.
+    /// The semaphores of the tenants that have their own limit on concurrent requests. Unused semaphores are removed when the map grows.
     own: Mutex<HashMap<Key, TenantSlots>>,
 }
 
@@ -33,9 +40,9 @@ struct TenantSlots {
     free: Arc<Semaphore>,
 }
 
-/// Allows one query to run. Dropping it frees the slot.
+/// Allows one request to run. Dropping it frees the slot.
 #[derive(Debug)]
-pub(crate) struct QueryPermit {
+pub struct Turn {
     _turn: FairPermit<Key>,
     _own: Option<OwnedSemaphorePermit>,
     _counted: Arc<()>,
@@ -47,7 +54,7 @@ struct WaitCounts {
     by_tenant: HashMap<Key, usize>,
 }
 
-/// Counts a query as waiting until the guard is dropped, so cancelled queries leave the queue too.
+/// Counts a request as waiting until the guard is dropped, so cancelled requests leave the queue too.
 struct WaitGuard<'a>(&'a Admission, &'a Key);
 
 impl Drop for WaitGuard<'_> {
@@ -64,7 +71,8 @@ impl Drop for WaitGuard<'_> {
 }
 
 impl Admission {
-    pub(crate) fn new(running_max: usize, waiting_max: usize) -> Self {
+    /// Creates a queue in which `running_max` requests run and `waiting_max` wait.
+    pub fn new(running_max: usize, waiting_max: usize) -> Self {
         Self {
             running: FairSemaphore::new(running_max),
             permits: Arc::default(),
@@ -74,13 +82,13 @@ impl Admission {
         }
     }
 
-    /// Whether no query is running.
-    pub(crate) fn is_idle(&self) -> bool {
+    /// Whether no request is running.
+    pub fn is_idle(&self) -> bool {
         Arc::strong_count(&self.permits) == 1
     }
 
-    /// Waits until the query may run. `own_max` is the concurrency limit of these tenants, where 0 means no limit.
-    pub(crate) async fn enter(&self, tenants: &Key, own_max: usize) -> Result<QueryPermit, StatusError> {
+    /// Waits until the request may run. `own_max` is the concurrency limit of these tenants, where 0 means no limit.
+    pub async fn enter(&self, tenants: &Key, own_max: usize) -> Result<Turn, QueueFull> {
         let own = self.tenant_semaphore(tenants, own_max);
         let mut wait_guard = None;
         let own = match own {
@@ -95,18 +103,18 @@ impl Admission {
             },
         };
         if let Some(turn) = self.running.try_acquire() {
-            return Ok(QueryPermit { _turn: turn, _own: own, _counted: Arc::clone(&self.permits) });
+            return Ok(Turn { _turn: turn, _own: own, _counted: Arc::clone(&self.permits) });
         }
         if wait_guard.is_none() {
             wait_guard = Some(self.join_queue(tenants)?);
         }
         let permit =
-            QueryPermit { _turn: self.running.acquire(tenants).await, _own: own, _counted: Arc::clone(&self.permits) };
+            Turn { _turn: self.running.acquire(tenants).await, _own: own, _counted: Arc::clone(&self.permits) };
         drop(wait_guard);
         Ok(permit)
     }
 
-    /// Returns the semaphore for the tenants' concurrency limit, if they have one. A changed limit applies only to later queries.
+    /// Returns the semaphore for the tenants' concurrency limit, if they have one. A changed limit applies only to later requests.
     fn tenant_semaphore(&self, tenants: &Key, max: usize) -> Option<Arc<Semaphore>> {
         if max == 0 {
             return None;
@@ -123,12 +131,11 @@ impl Admission {
         Some(Arc::clone(&turns.free))
     }
 
-    fn join_queue<'a>(&'a self, tenants: &'a Key) -> Result<WaitGuard<'a>, StatusError> {
+    fn join_queue<'a>(&'a self, tenants: &'a Key) -> Result<WaitGuard<'a>, QueueFull> {
         let mut waiting = self.waiting.lock();
         let own = waiting.by_tenant.get(tenants).copied().unwrap_or_default();
         if waiting.all >= self.waiting_max || own >= self.waiting_max.div_ceil(2) {
-            let error = QuerierError::TooManyQueries { waiting: own, waiting_max: self.waiting_max };
-            return Err(StatusError::from_error_with_code(&error));
+            return Err(QueueFull { waiting: own, waiting_max: self.waiting_max });
         }
         waiting.all += 1;
         *waiting.by_tenant.entry(tenants.clone()).or_default() += 1;
@@ -138,13 +145,12 @@ impl Admission {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::ErrorCode;
     use futures::FutureExt as _;
 
     use super::*;
 
     fn tenant(name: &str) -> Key {
-        vec![TenantId::parse(name).unwrap()]
+        name.to_owned()
     }
 
     #[tokio::test]
@@ -154,7 +160,7 @@ mod tests {
         let running = queue.enter(&a, 0).await.unwrap();
         let mut waiting = Box::pin(queue.enter(&a, 0));
         assert!(waiting.as_mut().now_or_never().is_none());
-        assert_eq!(queue.enter(&a, 0).await.unwrap_err().code, ErrorCode::ResourceExhausted);
+        assert!(queue.enter(&a, 0).await.is_err());
         drop(running);
         let second = waiting.await.unwrap();
         assert_eq!(queue.waiting.lock().all, 0);
@@ -195,7 +201,7 @@ mod tests {
         for waiting in &mut of_flood {
             assert!(waiting.as_mut().now_or_never().is_none());
         }
-        assert_eq!(queue.enter(&flood, 0).await.unwrap_err().code, ErrorCode::ResourceExhausted);
+        assert!(queue.enter(&flood, 0).await.is_err());
         let mut of_other = Box::pin(queue.enter(&other, 0));
         assert!(of_other.as_mut().now_or_never().is_none());
         drop(running);

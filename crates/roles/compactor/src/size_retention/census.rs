@@ -1,0 +1,123 @@
+//! Finds out what a server with `compactor.retention-size` stores.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use flamelake_block::writer::block_folder;
+use flamelake_catalog::{BlockMeta, CatalogError, CatalogState};
+use flamelake_model::TenantId;
+use tracing::warn;
+
+use crate::Compactor;
+
+/// How many times in a row the catalog of a tenant may fail to load before space is freed without that tenant.
+const TRIES_BEFORE_SKIPPING: u32 = 3;
+
+/// The catalogs of all tenants, and the size of what the server stores for good.
+#[derive(Debug)]
+pub(super) struct Census {
+    /// The catalogs that can be read.
+    pub(super) states: BTreeMap<TenantId, Arc<CatalogState>>,
+    /// The size of all files, except the blocks that are being written or have been replaced.
+    pub(super) lasting_bytes: u64,
+}
+
+/// For each tenant, how many times in a row its catalog failed to load.
+///
+/// A count is reset only when that tenant's catalog loads. So a permanently damaged catalog delays freeing space only the first time.
+#[derive(Debug, Default)]
+pub(super) struct CatalogFailures(BTreeMap<TenantId, u32>);
+
+impl CatalogFailures {
+    fn record(&mut self, tenant: &TenantId) {
+        *self.0.entry(tenant.clone()).or_default() += 1;
+    }
+
+    fn reset(&mut self, tenant: &TenantId) {
+        self.0.remove(tenant);
+    }
+
+    /// Whether the tenant's catalog has failed so often that space may be freed without it.
+    fn may_skip(&self, tenant: &TenantId) -> bool {
+        self.0.get(tenant).is_some_and(|count| *count >= TRIES_BEFORE_SKIPPING)
+    }
+}
+
+impl Compactor {
+    pub(super) async fn take_census(&self, failures: &mut CatalogFailures) -> Result<Census, CatalogError> {
+        let states = self.load_catalogs(failures).await?;
+        // The folders are measured second, so that each live block is complete.
+        let sizes = self.deps.bucket.measure_folders().await?;
+        let mut lasting_bytes = 0;
+        for (tenant, state) in &states {
+            // The files of a block are missing here if a merge has just replaced it.
+            let size_of =
+                |meta: &Arc<BlockMeta>| sizes.get(&block_folder(tenant, meta.ulid)).copied().unwrap_or(meta.bytes);
+            lasting_bytes += state.blocks.values().map(size_of).sum::<u64>();
+        }
+        let counted_tenants = BTreeSet::from_iter(states.keys().map(TenantId::as_str));
+        for (folder, bytes) in &sizes {
+            let mut names = folder.split('/').skip(1);
+            let is_counted_tenant = names.next().is_some_and(|tenant| counted_tenants.contains(tenant));
+            if !(is_counted_tenant && names.next() == Some("blocks")) {
+                lasting_bytes += bytes;
+            }
+        }
+        Ok(Census { states, lasting_bytes })
+    }
+
+    /// Loads the catalog of each tenant. A tenant whose catalog fails again and again is left out, so it keeps its blocks.
+    async fn load_catalogs(
+        &self,
+        failures: &mut CatalogFailures,
+    ) -> Result<BTreeMap<TenantId, Arc<CatalogState>>, CatalogError> {
+        let mut states = BTreeMap::new();
+        for tenant in self.owned_tenants().await? {
+            match self.deps.catalog.load_without_periodic_listing(&tenant).await {
+                Ok(state) => {
+                    failures.reset(&tenant);
+                    states.insert(tenant, state);
+                }
+                // The failure may be transient. Retry later, so that other tenants do not lose history in place of this tenant.
+                Err(error) if !failures.may_skip(&tenant) => {
+                    failures.record(&tenant);
+                    return Err(error);
+                }
+                // One damaged catalog must not cause the disk to fill up for all tenants.
+                Err(error) => {
+                    self.metrics.cleanup_failures_total.inc();
+                    warn!(%tenant, error = &error as &dyn std::error::Error, "cannot delete this tenant's oldest profiles, because its list of blocks cannot be read or updated. Until you fix this error, other tenants may lose more of their old profiles to keep storage below compactor.retention-size");
+                }
+            }
+        }
+        Ok(states)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failing_tenant_is_skipped_until_its_own_catalog_loads() {
+        let damaged = TenantId::parse("damaged").unwrap();
+        let healthy = TenantId::parse("healthy").unwrap();
+        let mut failures = CatalogFailures::default();
+        for _ in 0..TRIES_BEFORE_SKIPPING {
+            assert!(!failures.may_skip(&damaged));
+            failures.record(&damaged);
+            failures.reset(&healthy);
+        }
+        assert!(failures.may_skip(&damaged));
+
+        // The first failure of another tenant is still retried.
+        failures.record(&healthy);
+        assert!(!failures.may_skip(&healthy));
+
+        failures.reset(&healthy);
+        assert!(failures.may_skip(&damaged));
+
+        failures.reset(&damaged);
+        assert!(!failures.may_skip(&damaged));
+    }
+}

@@ -1,0 +1,216 @@
+//! Measures the objects below one folder of the bucket, and gives out the room that is left below a size limit
+//! (docs/design/catalog.md#retention-by-size).
+//!
+//! Only the first measurement lists all objects. Later ones list just the folders in which this process has written or deleted something.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use flamelake_runtime::boxed;
+use parking_lot::Mutex;
+
+use super::{Bucket, Inner, StoredObjectMetadata};
+use crate::error::StorageError;
+
+/// File systems allocate space in units of this size.
+pub const DISK_PAGE_BYTES: u64 = 4096;
+/// Profiles leave `1 / FREE_SHARE` of the limit free, for all other work.
+const FREE_SHARE: u64 = 10;
+
+/// The space that the objects of each folder take, without those of its subfolders. A folder's name ends in `/`.
+pub type BytesByFolder = BTreeMap<String, u64>;
+
+/// The maximum size of the limited objects, and how it is divided.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SizeLimit {
+    /// The size of all objects together.
+    pub bytes_max: u64,
+}
+
+impl SizeLimit {
+    /// The room that new profiles never take.
+    pub fn free_bytes(self) -> u64 {
+        self.bytes_max / FREE_SHARE
+    }
+
+    /// The size above which new profiles displace old ones.
+    pub fn history_bytes(self) -> u64 {
+        self.bytes_max - self.free_bytes()
+    }
+
+    /// The room that uploads and restores never take, so that the largest merge always fits.
+    pub fn merge_bytes(self) -> u64 {
+        self.free_bytes() / 2
+    }
+}
+
+/// What room is claimed for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoomPurpose {
+    /// A copy whose source is deleted afterwards. It may take all free room.
+    Replacement,
+    /// Data that stays, such as an upload. It must leave room for merges.
+    Addition,
+}
+
+/// Room that is set aside for objects which are being written. Dropping it gives the room back.
+#[derive(Debug)]
+#[must_use]
+pub struct RoomClaim {
+    ledger: Option<Arc<SizeLedger>>,
+    bytes: u64,
+}
+
+impl Drop for RoomClaim {
+    fn drop(&mut self) {
+        if let Some(ledger) = &self.ledger {
+            ledger.claimed_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+        }
+    }
+}
+
+/// What this process knows about the size of the limited objects.
+#[derive(Debug)]
+pub(super) struct SizeLedger {
+    root: &'static str,
+    limit: SizeLimit,
+    /// The last measurement, or `None` if the next one must list everything. The lock lets only one measurement or claim run at a time.
+    measured: tokio::sync::Mutex<Option<BytesByFolder>>,
+    changed_folders: Mutex<BTreeSet<String>>,
+    claimed_bytes: AtomicU64,
+}
+
+impl Bucket {
+    /// Limits the size of the objects below the folder `root`. Writes are not refused: a writer asks with [`Self::claim_room`] first.
+    pub fn with_size_limit(self, root: &'static str, limit: SizeLimit) -> Self {
+        let ledger = SizeLedger {
+            root,
+            limit,
+            measured: tokio::sync::Mutex::default(),
+            changed_folders: Mutex::default(),
+            claimed_bytes: AtomicU64::default(),
+        };
+        Self { inner: Arc::new(Inner { sizes: Some(Arc::new(ledger)), ..self.clone_inner() }) }
+    }
+
+    /// Returns the size limit, if there is one.
+    pub fn size_limit(&self) -> Option<SizeLimit> {
+        self.inner.sizes.as_ref().map(|ledger| ledger.limit)
+    }
+
+    /// Makes the next measurement list all objects, so that it sees what other processes have written.
+    pub async fn forget_measured_sizes(&self) {
+        if let Some(ledger) = &self.inner.sizes {
+            *ledger.measured.lock().await = None;
+        }
+    }
+
+    /// Returns the size of each folder that counts towards the limit. Without a limit, there are none.
+    #[boxed]
+    pub async fn measure_folders(&self) -> Result<BytesByFolder, StorageError> {
+        let Some(ledger) = &self.inner.sizes else { return Ok(BytesByFolder::new()) };
+        let mut measured = ledger.measured.lock().await;
+        Ok(self.update_measurement(ledger, &mut measured).await?.clone())
+    }
+
+    /// Sets `bytes` aside until the result is dropped. Fails with [`StorageError::NoRoom`] if they do not fit below the size limit.
+    #[boxed]
+    pub async fn claim_room(&self, bytes: u64, purpose: RoomPurpose) -> Result<RoomClaim, StorageError> {
+        let Some(ledger) = &self.inner.sizes else { return Ok(RoomClaim { ledger: None, bytes }) };
+        let mut measured = ledger.measured.lock().await;
+        let stored_bytes: u64 = self.update_measurement(ledger, &mut measured).await?.values().sum();
+        let spared_bytes = if purpose == RoomPurpose::Addition { ledger.limit.merge_bytes() } else { 0 };
+        let taken_bytes = stored_bytes + spared_bytes + ledger.claimed_bytes.load(Ordering::Relaxed);
+        let free_bytes = ledger.limit.bytes_max.saturating_sub(taken_bytes);
+        if bytes > free_bytes {
+            return Err(StorageError::NoRoom { needed_bytes: bytes, free_bytes });
+        }
+        ledger.claimed_bytes.fetch_add(bytes, Ordering::Relaxed);
+        Ok(RoomClaim { ledger: Some(Arc::clone(ledger)), bytes })
+    }
+
+    /// Records that an object was written or deleted.
+    pub(super) fn note_change(&self, key: &str) {
+        if let Some(ledger) = self.inner.sizes.as_ref().filter(|ledger| key.starts_with(ledger.root)) {
+            ledger.changed_folders.lock().insert(folder_of(key).to_owned());
+        }
+    }
+
+    async fn update_measurement<'a>(
+        &self,
+        ledger: &SizeLedger,
+        measured: &'a mut Option<BytesByFolder>,
+    ) -> Result<&'a BytesByFolder, StorageError> {
+        let changed_folders = std::mem::take(&mut *ledger.changed_folders.lock());
+        // The old measurement is taken out, so that everything is listed again if this call fails or is cancelled.
+        let Some(mut sizes) = measured.take() else {
+            return Ok(measured.insert(add_up(&self.list(ledger.root).await?)));
+        };
+        for folder in changed_folders {
+            sizes.remove(&folder);
+            sizes.extend(add_up(&self.list(&folder).await?));
+        }
+        Ok(measured.insert(sizes))
+    }
+}
+
+fn folder_of(key: &str) -> &str {
+    &key[..key.rfind('/').map_or(0, |slash| slash + 1)]
+}
+
+fn add_up(objects: &[StoredObjectMetadata]) -> BytesByFolder {
+    let mut sizes = BytesByFolder::new();
+    for object in objects {
+        *sizes.entry(folder_of(&object.key).to_owned()).or_default() += object.bytes.next_multiple_of(DISK_PAGE_BYTES);
+    }
+    sizes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PAGE: u64 = DISK_PAGE_BYTES;
+
+    async fn measure(bucket: &Bucket) -> u64 {
+        bucket.measure_folders().await.unwrap().values().sum()
+    }
+
+    #[tokio::test]
+    async fn only_changed_folders_are_listed_again() {
+        let other_process = Bucket::in_memory();
+        other_process.put("t/a/1", "x".into()).await.unwrap();
+        let bucket = other_process.clone().with_size_limit("t/", SizeLimit { bytes_max: 100 * PAGE });
+        assert_eq!(measure(&bucket).await, PAGE);
+
+        other_process.put("t/a/2", "x".into()).await.unwrap();
+        bucket.put("t/b/1", "x".into()).await.unwrap();
+        bucket.put_if_absent("t/c/1", "x".into()).await.unwrap();
+        bucket.copy("t/c/1", "t/d/1").await.unwrap();
+        let mut upload = bucket.start_upload("t/e/1").await.unwrap();
+        upload.write("x".into()).await.unwrap();
+        upload.finish().await.unwrap();
+        bucket.put("elsewhere/1", "x".into()).await.unwrap();
+        assert_eq!(measure(&bucket).await, 5 * PAGE, "the folder a is not listed again");
+
+        bucket.delete("t/b/1").await.unwrap();
+        bucket.delete_all(&["t/c/1".to_owned(), "t/d/1".to_owned()]).await.unwrap();
+        assert_eq!(measure(&bucket).await, 2 * PAGE);
+        bucket.forget_measured_sizes().await;
+        assert_eq!(measure(&bucket).await, 3 * PAGE);
+    }
+
+    #[tokio::test]
+    async fn claims_share_the_free_room_and_additions_leave_some_for_merges() {
+        let bucket = Bucket::in_memory().with_size_limit("t/", SizeLimit { bytes_max: 100 * PAGE });
+        bucket.put("t/a/1", vec![0; 90 * PAGE as usize].into()).await.unwrap();
+        let upload = bucket.claim_room(4 * PAGE, RoomPurpose::Addition).await.unwrap();
+        let refusal = bucket.claim_room(2 * PAGE, RoomPurpose::Addition).await.unwrap_err();
+        assert!(matches!(refusal, StorageError::NoRoom { needed_bytes: 8192, free_bytes: PAGE }), "{refusal}");
+        let merge = bucket.claim_room(6 * PAGE, RoomPurpose::Replacement).await.unwrap();
+        bucket.claim_room(1, RoomPurpose::Replacement).await.unwrap_err();
+        drop((upload, merge));
+        drop(bucket.claim_room(10 * PAGE, RoomPurpose::Replacement).await.unwrap());
+    }
+}
