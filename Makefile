@@ -25,7 +25,8 @@ export PATH := $(HOME)/.cache/flamelake/tools-venv/bin:$(PATH)
 SEED ?= 1
 # The time in UTC at which each Rust test begins, e.g. `AT="next monday 02:15"`. Empty: now.
 export FLAMELAKE_TEST_TIME = $(AT)
-RUN_TESTS = PROPTEST_RNG_SEED=$(SEED) cargo nextest run --cargo-profile $(PROFILE) --locked $(if $(AT),--config .config/at-time.toml) --workspace
+UNOPTIMISED_TESTS = $(if $(filter local,$(PROFILE)),OUTER_RUSTC_WRAPPER="$(RUSTC_WRAPPER)" RUSTC_WRAPPER="$(CURDIR)/scripts/lib/rustc-for-tests.sh")
+RUN_TESTS = $(UNOPTIMISED_TESTS) PROPTEST_RNG_SEED=$(SEED) cargo nextest run --cargo-profile $(PROFILE) --locked $(if $(AT),--config .config/at-time.toml) --workspace
 # Runs each of its arguments as a command, also after a failure, and ends with the number of skipped tests and their reasons.
 COLLECT_SKIPS := python3 scripts/lib/skips.py collect
 

@@ -1,0 +1,11 @@
+#!/bin/sh
+# Cargo's RUSTC_WRAPPER for the tests of the local build. It compiles test programs without optimisation.
+#
+# A profile of Cargo sets one level for a library and its tests. But most tests of an optimised library run for less time than optimising them
+# would take. The exceptions are the unit tests of the crates below, which simulate or fuzz.
+case " $* " in
+  *" --crate-name flamelake_analysis "* | *" --crate-name flamelake_block "* | *" --crate-name flamelake_model "*) ;;
+  *" --test "*) set -- "$@" -C opt-level=0 ;;
+esac
+# The caller's own wrapper, such as sccache, still applies.
+exec ${OUTER_RUSTC_WRAPPER:+"$OUTER_RUSTC_WRAPPER"} "$@"
