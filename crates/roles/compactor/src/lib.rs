@@ -27,6 +27,7 @@ mod merge;
 mod delete;
 mod removals;
 mod retention;
+mod size_account;
 mod size_retention;
 mod hourly;
 mod uploaded_files;

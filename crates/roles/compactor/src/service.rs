@@ -26,7 +26,7 @@ use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::metrics::Metrics;
 use crate::ownership::TenantOwnership;
 use crate::shared_tenants::SharedTenants;
-use crate::size_retention::SizeAccount;
+use crate::size_account::SizeAccount;
 
 /// How often a starting compactor checks whether it can already tell which tenants it is responsible for.
 const READY_POLL: Duration = Duration::from_millis(100);

@@ -16,9 +16,10 @@ use flamelake_config::{ByteSize, format_duration};
 use flamelake_object_storage::{FreeSpaceLevel, SizeLimit};
 use tracing::warn;
 
-use self::census::{CatalogFailures, Census};
+use self::census::Census;
 use self::choice::{Candidate, count_displaced, count_needed};
 use crate::Compactor;
+use crate::size_account::SizeAccount;
 
 /// How often the counters of written bytes are checked. They are in memory, so this sends no request.
 const POLL: Duration = Duration::from_millis(100);
@@ -26,16 +27,6 @@ const POLL: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 /// The stored size is checked each time that `1 / STEPS` of the limit has been written.
 const STEPS: u64 = 64;
-
-/// The account of the room that new profiles have taken and old ones have made.
-#[derive(Debug, Default)]
-pub(crate) struct SizeAccount {
-    /// How much room old profiles still have to make. It is negative if the last displaced block was larger than needed.
-    owed_bytes: i64,
-    /// The value of `CatalogStore::flushed_bytes` up to which `owed_bytes` includes the new profiles.
-    flushed_bytes: u64,
-    failures: CatalogFailures,
-}
 
 /// The blocks that exceed the size, and wait for their grace period.
 #[derive(Clone, Copy, Debug, Default)]

@@ -49,8 +49,9 @@ async fn without_tokens(
     };
     let routes = ["/open", "/push", "/query", "/settings", "/delete", "/admin"].into_iter();
     let routes = routes.fold(axum::Router::new(), |routes, path| routes.route(path, any(show)));
-    let layer =
-        async |State(guard): State<AccessGuard>, request, next| check(&guard, TenancyMode::Single, request, next).await;
+    let layer = async |State(guard): State<AccessGuard>, request, next: axum::middleware::Next| {
+        check(&guard, TenancyMode::Single, request, |request| next.run(request)).await
+    };
     let routes = routes.layer(axum::middleware::from_fn_with_state(guard.clone(), layer));
     let mut request =
         Request::builder().method(method).uri(path).extension(CallerAddress { address: address.parse().unwrap() });
