@@ -9,7 +9,7 @@
 //! 2. `work` estimates how each kind of request changed in number. `work_change` adds a confidence interval for the whole workload.
 //! 3. `function_tests` tests each function twice: its self cost, and its cost including callees.
 //! 4. `review` decides which growth is a regression, and `outcome` compares that growth with the threshold of a CI check.
-//! 5. `summary`, `markdown` and `picture` present the result.
+//! 5. `summary`, `markdown` and `picture` present the result. `named_growth` gives it to the overview of a service.
 
 mod observations;
 mod result;
@@ -21,6 +21,7 @@ mod function_tests;
 mod review;
 mod outcome;
 mod summary;
+mod named_growth;
 mod markdown;
 mod picture;
 
@@ -28,6 +29,7 @@ use flamelake_model::function_series::SelfOrTotal;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
+pub use self::named_growth::NamedGrowth;
 pub use self::observations::{ComparisonParameters, ComparisonSideCosts, ProcessCost, ProcessFingerprint};
 pub use self::outcome::{ExcessiveCostGrowth, RegressionCheckOutcome};
 pub use self::result::{
@@ -36,6 +38,7 @@ pub use self::result::{
     SlowdownOrMoreTraffic, SuspectedRegression, TrafficAdjustedCostChange,
 };
 use self::review::{Review, is_release, prepare_contrast};
+pub(crate) use self::summary::NEW_BUILD;
 pub use self::summary::RegressionCulprit;
 use self::summary::WORK_NOTED;
 pub use self::table::{ComparisonRowScope, ComparisonTable, TIME_SLICES_MAX};
@@ -68,6 +71,8 @@ const MIX_NOTED: f64 = 0.02;
 /// How much of the cost change between two sets of benchmark runs may be blamed on a faster or slower machine. The unit is the standard
 /// error of the change in total cost: with an error of 2 %, the limit is about 6 %.
 const MACHINE_ERRORS: f64 = 3.0;
+/// The result gets a note if a run of a benchmark has fewer samples than this.
+const SAMPLES_PER_RUN_NOTED: f64 = 10.0;
 
 /// The parameters of a comparison.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -115,10 +120,11 @@ pub fn compare_profile_sets(
     let subject = parameters.cost.unwrap_or(MeasuredResource::Cpu);
     let contrast = (!data.is_state).then(|| prepare_contrast(sample_counts, &found, subject, data.has_history));
     // If the load is known to be the same, a change of the total cost is meaningful too. Measure its noise, so that it can be tested.
-    let total_noise = same_load.then(|| measure_total(baseline_and_candidate, sample_counts));
+    let total_noise =
+        same_load.then(|| measure_total(baseline_and_candidate, sample_counts, parameters.has_paired_runs));
 
     let work = estimate_work(sample_counts, parameters, &found, data, contrast.as_ref(), total_noise);
-    let noise = Noise::measure(baseline_and_candidate, &work, total_noise, data.is_state);
+    let noise = Noise::measure(baseline_and_candidate, &work, total_noise, data.is_state, parameters.cost.is_some());
     let comparisons = 1.0 + parameters.other_comparisons as f64;
     let tests = [OWN, TOTAL].map(|by| noise.test_all(by, comparisons));
 
@@ -131,7 +137,8 @@ pub fn compare_profile_sets(
     if let Some(total_change) = found.total_change {
         found.work = state_work(&work, parameters.cost, noise.process_weight, confidence).filter(|_| !same_load);
         let precise_work = found.work.filter(|work| work.is_precise());
-        found.work_change = if same_load { Some(0.0) } else { precise_work.map(|work| round(work.change)) };
+        found.work_change =
+            if same_load || data.is_state { Some(0.0) } else { precise_work.map(|work| round(work.change)) };
         found.same_work_change = found.work_change.map(|work| (total_change - work) / (1.0 + work));
         if let Some(total_noise) = total_noise.filter(|_| found.tested > 0) {
             test_total(total_noise, comparisons, &mut found);
@@ -216,6 +223,7 @@ fn estimate_work<'a>(
         kinds,
         regression: searched.map(|_| lead_paths),
         unchanged: ratio_of_samples / total_ratio(found),
+        is_state: data.is_state,
         // The variation between benchmark runs shows how much faster or slower the machine can be by chance. If the profiles are not
         // benchmark runs, assume that the machine's speed did not change.
         machine_reach: total_noise.map(|it| if data.are_runs { MACHINE_ERRORS * it.value.sqrt() } else { 0.0 }),
@@ -291,8 +299,16 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
             "Costs are compared as they were measured. If both sides did the same work, compare for the same load.";
         found.notes.push(QueryResultCaveat::new("work_uncertain", text));
     }
+    let samples_per_run = work.table.totals[1] / found.candidate.profiles.max(1) as f64;
+    if noise.has_sampled_runs && samples_per_run < SAMPLES_PER_RUN_NOTED {
+        let text = format!(
+            "A run has only about {samples_per_run:.0} samples, which is too few to judge most functions. Make the runs longer."
+        );
+        found.notes.push(QueryResultCaveat::new("few_samples", text));
+    }
     let has_peers = work.table.rows.iter().any(|row| matches!(row.0, ComparisonRowScope::Process(_)));
-    if noise.process_weight > 0.0 && !has_peers && found.changed_count > 0 {
+    let are_single = [&found.baseline, &found.candidate].iter().all(|side| side.reading.processes < 1.5);
+    if noise.process_weight > 0.0 && !has_peers && are_single && !found.per_profile && found.changed_count > 0 {
         let text = "Each side has one process of its own, so a difference between their machines can look like a change of the code.";
         found.notes.push(QueryResultCaveat::new("single_processes", text));
     }

@@ -120,6 +120,7 @@ impl Deploy {
     /// Reads both sides as the querier does.
     fn compare(&self, parts: &[ProfileSelection; 2]) -> Comparison {
         let setup = ComparisonParameters {
+            has_paired_runs: false,
             unit: "nanoseconds".to_owned(),
             has_two_selections: true,
             cost: Some(MeasuredResource::Cpu),
@@ -266,7 +267,8 @@ fn own_code_is_named_and_the_library_explains_it() {
         let text = finding.estimate_impact(MeasuredResource::Cpu, 0.0).summary;
         assert!(text.starts_with(function) && text.contains("for all pods") && text.contains(library), "{text}");
         assert!(
-            finding.basis.starts_with("Measured per pod: ") && finding.basis.ends_with("with 2 pods."),
+            finding.basis.starts_with("Measured per pod: ")
+                && finding.basis.contains("with 2 pods. That is at the traffic"),
             "{finding:?}"
         );
         let summary = deploy.compare_versions().summary;

@@ -1,7 +1,7 @@
 //! A CI check (the *gate*) that decides from the benchmark runs of two builds whether the new build is slower
 //! (docs/comparisons.md#gate-a-build).
 //!
-//! 1. `benchmarks` sorts the runs into benchmarks, by the paths of their files and by Go's `Benchmark…` functions.
+//! 1. `moved_packages` matches the names of Go packages that have moved. `benchmarks` sorts the runs into benchmarks, by the paths of their files and by Go's `Benchmark…` functions.
 //! 2. Each benchmark that both builds have is compared, assuming equal load. The accepted chance of a false alarm is divided among them.
 //! 3. The worst outcome of any benchmark is the outcome of the check. `text` formats it.
 //!
@@ -9,6 +9,7 @@
 
 mod benchmarks;
 mod go_frames;
+mod moved_packages;
 mod text;
 
 use std::cmp::Ordering;
@@ -18,13 +19,17 @@ use serde::Serialize;
 
 use self::benchmarks::{Benchmark, drop_stray_files, sort_into_benchmarks};
 pub use self::go_frames::function_regexes_for_benchmarked_modules;
+use self::moved_packages::rename_moved_packages;
 use crate::amount::format_aggregated_value;
 use crate::compare::{
     ApplicationFunctions, Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSideCosts, ComparisonTable,
-    ProcessCost, ProfileComparisonOptions, RegressionCheckOutcome, compare_profile_sets,
+    NEW_BUILD, ProcessCost, ProfileComparisonOptions, RegressionCheckOutcome, compare_profile_sets,
 };
 use crate::judge::subject::MeasuredResource;
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
+
+/// How often `flamelake gate --record` judges its runs at most. It doubles their number from one look to the next.
+pub const LOOKS_MAX: usize = 6;
 
 /// One run of a benchmark: the profile that was read from one file.
 #[derive(Clone, Debug)]
@@ -50,6 +55,8 @@ pub struct BenchmarkRegressionSettings {
     pub bound: f64,
     /// The functions of the new build that the program's authors wrote, as opposed to libraries and the runtime.
     pub own_code: ApplicationFunctions,
+    /// How many more times the growing set of runs may be judged in all. Each look gets a part of the accepted chance of a wrong outcome.
+    pub other_looks: usize,
 }
 
 /// The result of a CI check that compares the benchmarks of two builds. In JSON, it also has the fields of the first benchmark's
@@ -68,6 +75,8 @@ pub struct BenchmarkCheckReport {
     pub skipped: Vec<SkippedBenchmark>,
     /// The number of profile files that were read as benchmark runs, for the old and the new build.
     pub files: [usize; 2],
+    /// The number of benchmarks that are listed in `added`, `removed` or `skipped`.
+    pub unjudged_benchmarks: usize,
 }
 
 /// The result for one benchmark.
@@ -81,6 +90,9 @@ pub struct BenchmarkReport {
     pub function: String,
     /// The comparison of the benchmark's old and new runs.
     pub comparison: Comparison,
+    /// The path of one of the benchmark's files, below the folder of its build.
+    #[serde(skip)]
+    pub path: String,
 }
 
 /// A file or a benchmark that was not judged.
@@ -100,6 +112,7 @@ pub fn compare_benchmark_runs(
 ) -> BenchmarkCheckReport {
     let mut old_and_new_runs = [old_runs, new_runs];
     let skipped = drop_stray_files(&mut old_and_new_runs);
+    rename_moved_packages(&mut old_and_new_runs);
     let files = old_and_new_runs.each_ref().map(Vec::len);
     let mut report = BenchmarkCheckReport { bound: settings.bound, skipped, files, ..BenchmarkCheckReport::default() };
     let subject = MeasuredResource::from_profile_type(&settings.profile_type)
@@ -112,9 +125,12 @@ pub fn compare_benchmark_runs(
     };
 
     let all = sort_into_benchmarks(old_and_new_runs, comparison_setup.typical_value_per_sample());
+    let count = all.len();
     let common = report.keep_comparable(all);
+    report.unjudged_benchmarks = count - common.len();
     comparison_setup.other_comparisons = common.len().saturating_sub(1);
-    for benchmark in common {
+    for mut benchmark in common {
+        comparison_setup.has_paired_runs = benchmark.sort_into_pairs();
         let comparison = compare_runs(&benchmark, settings, &comparison_setup);
         let outcome = comparison.check_for_regression(settings.bound);
         let function = match outcome {
@@ -125,7 +141,8 @@ pub fn compare_benchmark_runs(
         };
         let function = function.unwrap_or_default().to_owned();
         let outcome = outcome.name();
-        report.benchmarks.push(BenchmarkReport { name: benchmark.name, outcome, function, comparison });
+        let path = benchmark.runs[1][0].path.clone();
+        report.benchmarks.push(BenchmarkReport { name: benchmark.name, outcome, function, comparison, path });
     }
     report.benchmarks.sort_by(|left, right| order_worst_first(left, right, settings.bound));
     report
@@ -202,8 +219,14 @@ fn compare_runs(
         runs.iter().for_each(|run| table.add_row(ComparisonRowScope::Slice(side), &[run.filtered.clone().into()], 1));
     }
     let sides = [0, 1].map(|side| observe_runs(side, &benchmark.runs[side], settings));
-    let options = ProfileComparisonOptions { same_load: true, ..ProfileComparisonOptions::default() };
-    compare_profile_sets(sides.each_ref(), &table, comparison_setup, &options)
+    let usual = ProfileComparisonOptions::default();
+    let confidence = 1.0 - (1.0 - usual.confidence) / (1 + settings.other_looks) as f64;
+    let options = ProfileComparisonOptions { same_load: true, confidence, ..usual };
+    // The result states the confidence of the whole procedure, not that of one look.
+    Comparison {
+        confidence: usual.confidence,
+        ..compare_profile_sets(sides.each_ref(), &table, comparison_setup, &options)
+    }
 }
 
 /// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.
@@ -229,7 +252,7 @@ fn observe_runs(side: usize, runs: &[BenchmarkRun], settings: &BenchmarkRegressi
         together: value,
         ..AggregatedProfileValue::default()
     };
-    let name = ["baseline", "candidate"][side].to_owned();
+    let name = ["baseline", NEW_BUILD][side].to_owned();
     ComparisonSideCosts { name, reading: Some(reading), processes, filtered_out: (1.0 - sum / unfiltered_sum).max(0.0) }
 }
 

@@ -1,5 +1,6 @@
 //! `flamelake gate OLD NEW`: decides from two folders of profiles whether a build is slower. The rules are in `analysis::gate`.
 
+mod recording;
 mod stored_runs;
 
 use std::path::PathBuf;
@@ -7,9 +8,10 @@ use std::path::PathBuf;
 use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::compare::{Comparison, RegressionCulprit};
-use flamelake_analysis::gate::BenchmarkCheckReport;
+use flamelake_analysis::gate::{BenchmarkCheckReport, LOOKS_MAX};
 use serde::Serialize;
 
+use self::recording::RecordingArgs;
 use self::stored_runs::{Builds, StoredRuns};
 use super::ui::{FileServer, ServerCommandBuilder};
 use crate::arguments::gate::GateArgs;
@@ -33,7 +35,8 @@ Exit codes: 0 not slower or cannot tell, 4 slower, 3 cannot tell with --fail-und
 
 Examples:
   flamelake gate profiles/main profiles/branch > comment.md
-  flamelake gate old new --type alloc --fail-over 2% --output table"
+  flamelake gate old new --type alloc --fail-over 2% --output table
+  flamelake gate old new --record 'py-spy record -f raw -o \"$PROFILE\" -- python \"../$BUILD/bench.py\"'"
 )]
 pub(crate) struct Gate {
     /// Folder with the profiles of the old build, in any format that flamelake push supports, or one such file.
@@ -61,6 +64,8 @@ pub(crate) struct Gate {
     /// Also write one HTML file with the graph and the table of the differences. It opens without a server.
     #[arg(long, value_name = "FILE")]
     html: Option<PathBuf>,
+    #[command(flatten)]
+    recording: RecordingArgs,
     #[command(flatten)]
     stacks: StackArgs,
 }
@@ -90,7 +95,7 @@ impl Gate {
         // If the CI job is interrupted by a signal, stop the temporary server, delete its folder, and fail.
         let report = tokio::select! {
             () = wait_for_stop_signal() => anyhow::bail!("flamelake gate was ended by a signal before the builds were compared"),
-            report = Box::pin(self.judge(server)) => report?,
+            report = Box::pin(self.record_and_judge(server)) => report?,
         };
         self.print(report.clone())?;
         let Some(deciding) = report.worst_benchmark_comparison() else {
@@ -133,6 +138,14 @@ impl Gate {
         }
     }
 
+    async fn record_and_judge(&self, server: ServerCommandBuilder) -> anyhow::Result<BenchmarkCheckReport> {
+        let judge = async || Box::pin(self.judge(server)).await;
+        if !self.recording.is_requested() {
+            return judge().await;
+        }
+        self.recording.record_until_decided([&self.baseline, &self.candidate], judge).await
+    }
+
     async fn judge(&self, server: ServerCommandBuilder) -> anyhow::Result<BenchmarkCheckReport> {
         let filter = self.stacks.filter()?;
         let bound = self.fail_over / 100.0;
@@ -141,7 +154,8 @@ impl Gate {
         let folders = [self.baseline.as_path(), self.candidate.as_path()];
         let runs = StoredRuns::store(folders, self.kind.as_deref(), self.profile_type.clone(), &target).await?;
         let profile_type = runs.choose_profile_type().await?;
-        let builds = runs.read(&profile_type, &filter, bound).await?;
+        let mut builds = runs.read(&profile_type, &filter, bound).await?;
+        builds.setup.other_looks = if self.recording.is_requested() { LOOKS_MAX - 1 } else { 0 };
         let html = self.html.as_ref().map(|file| (file, HtmlPage::from_builds(&builds.runs, &builds.setup.unit)));
         let mut report = builds.judge();
         if let Some((file, mut page)) = html {

@@ -92,6 +92,41 @@ fn a_gate_says_what_it_read_and_repeats_its_numbers() {
     assert!(code == Some(0) && out.lines().next().unwrap().contains("the filter left out 94 %"), "{out}");
 }
 
+/// Writes the profile of one run. The runs of `steady` agree. Those of `noisy` differ by up to 8 %, and not alike in both builds.
+const RECORD: &str = r#"
+run=$(basename "$PROFILE" .profile)
+echo "$BUILD $BENCHMARK" >>calls
+speed=100
+if [ "$BENCHMARK $BUILD" = "noisy old" ]; then speed=$((96 + 8 * (run % 2))); fi
+if [ "$BENCHMARK $BUILD" = "noisy new" ]; then speed=$((104 - 8 * (run % 2))); fi
+echo "main.main;main.parse $((speed * 3))" >"$PROFILE"
+echo "main.main;main.print $((speed * 2))" >>"$PROFILE"
+echo this is not the verdict
+"#;
+
+#[test]
+fn a_gate_records_more_runs_of_the_undecided_benchmarks_only() {
+    let gate = |folder: &Path, command: &str, flags: &[&str]| {
+        let benchmarks = ["--benchmark", "steady", "--benchmark", "noisy"];
+        let mut gate = Command::new(BINARY);
+        gate.args(["gate", "old", "new", "--record", command]).args(benchmarks).args(flags);
+        read(gate.current_dir(folder).output().unwrap())
+    };
+    let folder = tempfile::tempdir().unwrap();
+    let (code, out, errors) = gate(folder.path(), RECORD, &[]);
+    assert!(code == Some(0) && out.starts_with("### Flamelake: not slower\n"), "{out}\n{errors}");
+    let calls = std::fs::read_to_string(folder.path().join("calls")).unwrap();
+    assert!(calls.starts_with("old steady\nnew steady\nold noisy\nnew noisy\nnew steady\nold steady\n"), "{calls}");
+    assert_eq!([calls.matches("new steady").count(), calls.matches("new noisy").count()], [10, 20]);
+
+    let (code, _, errors) = gate(folder.path(), RECORD, &[]);
+    assert!(code == Some(2) && errors.contains("old is not empty"), "{errors}");
+    let (code, out, _) = gate(tempfile::tempdir().unwrap().path(), RECORD, &["--budget", "1ms", "--fail-undecided"]);
+    assert!(code == Some(3) && out.contains("Read 20 runs of the old build"), "{out}");
+    let (code, _, errors) = gate(tempfile::tempdir().unwrap().path(), "exit 7", &[]);
+    assert!(code == Some(1) && errors.contains("failed with BUILD=old BENCHMARK=steady"), "{errors}");
+}
+
 const BENCHMARK: &str = r#"package shop
 
 import (
@@ -163,7 +198,7 @@ fn the_script_for_pull_requests_finds_a_slower_go_benchmark() {
     std::fs::write(&file, slower + added).unwrap();
     let (code, out, errors) = run(r#""$0" HEAD ./cart --fail-over 10%"#);
     assert!(code == Some(4) && out.starts_with("### Flamelake: slower"), "{code:?}\n{out}\n{errors}");
-    assert!(out.contains("in 5 profiles before") && out.contains("not judged: `BenchmarkHash/n=(1)`"), "{out}");
+    assert!(out.contains(" profiles before") && out.contains("not judged: `BenchmarkHash/n=(1)`"), "{out}");
     assert_eq!(run("git worktree list").1.lines().count(), 1, "the base commit's tree is removed");
     std::fs::write(&file, "package shop\nbroken").unwrap();
     assert_eq!(run(r#""$0" HEAD ./cart"#).0, Some(1));

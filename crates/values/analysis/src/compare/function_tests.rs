@@ -13,6 +13,10 @@ pub const PROFILES_MIN: usize = 5;
 /// Minimum number of runs per side for a test under the same load. Whole runs are independent and do the same work, so
 /// a few are enough to measure their noise.
 const RUNS_MIN: usize = 2;
+/// With fewer pairs of runs, a paired test loses more by its few degrees of freedom than it gains.
+const PAIRS_MIN: usize = 5;
+/// A function of a benchmark is never blamed if both builds together have fewer samples of it. So few appear and vanish by chance.
+const FUNCTION_SAMPLES_MIN: f64 = 12.0;
 
 /// The fraction of the significance level that is held back, because the tests are only approximate.
 const RESERVE: f64 = 0.15;
@@ -38,6 +42,8 @@ pub(super) struct FunctionTest {
     pub(super) p_adjusted: f64,
     /// The part of the standard error that more profiles would not reduce, such as the spread between pods.
     pub(super) lasting_error: f64,
+    /// Whether the function has so few samples that any change of it counts as noise.
+    pub(super) has_few_samples: bool,
 }
 
 impl FunctionTest {
@@ -85,6 +91,8 @@ pub(super) struct Noise<'a> {
     of_total: Option<Variance>,
     /// Whether each slice is a whole run of a process, as in a benchmark.
     are_runs: bool,
+    /// Whether the values are the samples of repeated benchmark runs, as opposed to exact counts or a single pair of profiles.
+    pub(super) has_sampled_runs: bool,
 }
 
 impl<'a> Noise<'a> {
@@ -93,11 +101,16 @@ impl<'a> Noise<'a> {
         work: &'a Work<'a>,
         of_total: Option<Variance>,
         is_state: bool,
+        is_sampled: bool,
     ) -> Self {
         let process_weight = weigh_processes(sides);
         let scatter = Variance::default();
         let are_runs = sides.iter().all(|side| side.has_runs());
-        let mut noise = Self { sides, work, is_state, process_weight, scatter, sampling: 0.0, of_total, are_runs };
+        let are_repeated = sides.iter().all(|side| side.processes.len() >= RUNS_MIN);
+        let has_sampled_runs = is_sampled && are_runs && are_repeated && of_total.is_some();
+        let sampling = 0.0;
+        let mut noise =
+            Self { sides, work, is_state, process_weight, scatter, sampling, of_total, are_runs, has_sampled_runs };
         let mut residuals = Vec::new();
         let mut samplings = Vec::new();
         // Control functions are presumed unchanged, so their differences between the sides measure the noise. Only
@@ -141,11 +154,14 @@ impl<'a> Noise<'a> {
             let size = estimate.size().max(f64::EPSILON);
             let sources = self.of_function(function, by);
             let Variance { value, freedom } = self.combine(sources, size);
-            let result = TestResult::from_t_test([estimate.before, estimate.after], value.sqrt() * size, freedom);
+            let has_few_samples = self.has_sampled_runs && cost.samples[0] + cost.samples[1] < FUNCTION_SAMPLES_MIN;
+            let error = if has_few_samples { value.sqrt().max(2.0) } else { value.sqrt() };
+            let result = TestResult::from_t_test([estimate.before, estimate.after], error * size, freedom);
             // Each additional run is a new process, so more runs reduce all of the noise and no lasting error remains.
             let [time, ..] = sources;
             let lasting = if self.are_runs { 0.0 } else { (value - time.value.max(self.sampling / size)).max(0.0) };
-            tests.tested.push(FunctionTest { estimate, result, p_adjusted: 1.0, lasting_error: lasting.sqrt() * size });
+            let lasting_error = lasting.sqrt() * size;
+            tests.tested.push(FunctionTest { estimate, result, p_adjusted: 1.0, lasting_error, has_few_samples });
         }
         correct_p_values(&mut tests.tested, (by != OWN).then(|| table.count_branchings()));
         tests.tested.iter_mut().for_each(|test| test.p_adjusted = (test.p_adjusted * comparisons).min(1.0));
@@ -215,7 +231,7 @@ impl<'a> Noise<'a> {
 
 /// Estimates the variance of the totals under the same load, from the jitter of each process and the spread between
 /// processes.
-pub(super) fn measure_total(sides: [&ComparisonSideCosts; 2], table: &ComparisonTable) -> Variance {
+pub(super) fn measure_total(sides: [&ComparisonSideCosts; 2], table: &ComparisonTable, are_paired: bool) -> Variance {
     let mut total = Variance::default();
     let levels = |process: &ProcessCost| WeightedLevels::from_levels(process.levels.iter().copied());
     for side in sides {
@@ -237,9 +253,20 @@ pub(super) fn measure_total(sides: [&ComparisonSideCosts; 2], table: &Comparison
     if !are_runs || table.totals.contains(&0.0) {
         return total;
     }
+    let total = if are_paired && sides[0].processes.len() >= PAIRS_MIN { measure_pairs(sides) } else { total };
     // Short runs can all have the same number of samples by luck. Rounding to whole samples at both ends has a variance of 1/6.
     let of_rounding = |side: usize| sides[side].processes.len() as f64 / 6.0 / table.totals[side].powi(2);
     Variance { value: total.value.max(of_rounding(0) + of_rounding(1)), ..total }
+}
+
+/// Estimates the variance of the ratio of the totals from pairs of runs. What slows down both runs of a pair cancels out.
+fn measure_pairs(sides: [&ComparisonSideCosts; 2]) -> Variance {
+    let [old_runs, new_runs] = sides.map(|side| &side.processes);
+    let [old_total, new_total] = [old_runs, new_runs].map(|runs| runs.iter().map(|run| run.sum).sum::<f64>());
+    let differences = old_runs.iter().zip(new_runs).map(|(old, new)| new.sum / new_total - old.sum / old_total);
+    let count = old_runs.len() as f64;
+    let squares: f64 = differences.map(|difference| difference * difference).sum();
+    Variance { value: squares * count / (count - 1.0), freedom: count - 1.0 }
 }
 
 fn weigh_processes(sides: [&ComparisonSideCosts; 2]) -> f64 {

@@ -71,11 +71,7 @@ impl Comparison {
             SelfOrTotal::Total => "cost with callees",
         };
         let changed = if self.changed_count == 0 { "None".to_owned() } else { self.changed_count.to_string() };
-        let condition = match self.same_load {
-            true => "for the same load",
-            false if self.is_traffic_change_unknown() => "as measured",
-            false => "for the same work",
-        };
+        let condition = if self.same_load { "for the same load" } else { self.name_condition() };
         format!("{changed} of {} functions changed their {cost} {condition}", self.tested)
     }
 

@@ -29,6 +29,9 @@ pub struct ComparisonParameters {
     /// The number of other comparisons that are judged together with this one, such as the other benchmarks of a CI run. Each comparison
     /// gets a stricter test, so that the chance of any false alarm among them stays within the accepted limit.
     pub other_comparisons: usize,
+    /// Whether each run of the baseline was recorded right beside the candidate's run at the same position, so that both met the same
+    /// machine.
+    pub has_paired_runs: bool,
 }
 
 impl ComparisonParameters {

@@ -72,10 +72,11 @@ impl CostGrowthUpperBound {
         Self { change: result.difference, high, lasting }
     }
 
-    /// Returns how many times as many profiles the CI check would need to reach a decision. It can decide once the margin of error is no
-    /// larger than the allowed growth `max_growth`, or than the measured growth.
+    /// Returns how many times as many profiles the CI check would need to reach a decision. It can decide once the margin of error fits
+    /// between the measured change and the allowed growth `max_growth`, or once a measured growth stands out from the noise.
     fn count_profiles_factor(self, max_growth: f64) -> Option<f64> {
-        count_profiles_factor(self.high - self.change, self.lasting, max_growth.max(self.change))
+        let wanted = (max_growth - self.change).max(self.change);
+        count_profiles_factor(self.high - self.change, self.lasting, wanted)
     }
 }
 

@@ -23,7 +23,7 @@ use crate::finding::ReleaseVerdict;
 use crate::judge::call_paths::{Function, intersect, join_ranges};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, DOMINANT_SHARE, SHOWN_FRACTION_MIN};
 use crate::judge::explanation::CostGrowthExplanation;
-use crate::judge::growth::{AverageProcessUsage, CostGrowth, describe_indirect_growth};
+use crate::judge::growth::{AverageProcessUsage, CostGrowth, SAME_WORK, describe_indirect_growth};
 use crate::judge::handlers::grew_evenly;
 use crate::judge::kinds::CostHistory;
 use crate::judge::lead::{LeadFunction, SuspectFunction};
@@ -167,7 +167,7 @@ impl<'a> Review<'a, '_> {
     fn object_to_all(&self, found: &Comparison) -> Option<RegressionDismissalReason> {
         let total_change = found.total_change?;
         match self.work.source {
-            WorkSource::Controls => None,
+            WorkSource::Controls | WorkSource::State => None,
             WorkSource::Unknown => Some(RegressionDismissalReason::UnclearWork),
             // If all functions grew evenly under the same load, the machine may just have been slower, so normally none counts as a
             // regression. The next two match arms are exceptions:
@@ -286,6 +286,7 @@ impl<'a> Review<'a, '_> {
             true => lead.measured.growth.describe(subject, &amount),
             false => describe_indirect_growth(&amount),
         };
+        let detail = detail.replace(SAME_WORK, found.name_condition());
         Some(RegressionVerdict {
             verdict: ReleaseVerdict::Fail,
             function: self.name_in_profiles(lead.function),
@@ -319,7 +320,9 @@ impl<'a> Review<'a, '_> {
         };
         let untested = tests.untested.iter().map(|untested| untested.0);
         let has_objection_to_all = self.object_to_all(found).is_some();
-        let is_unproven = |test: &&FunctionTest| has_objection_to_all || test.p_adjusted >= 1.0 - found.confidence;
+        let is_unproven = |test: &&FunctionTest| {
+            !test.has_few_samples && (has_objection_to_all || test.p_adjusted >= 1.0 - found.confidence)
+        };
         let mut unproven =
             Vec::from_iter(tests.tested.iter().filter(is_unproven).map(|test| test.estimate).chain(untested));
         unproven.retain(|estimate| {

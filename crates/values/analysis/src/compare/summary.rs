@@ -12,11 +12,11 @@ use super::result::{
 };
 use crate::finding::ReleaseVerdict;
 use crate::judge::explanation::CostGrowthExplanation;
-use crate::judge::growth::describe_doubt;
+use crate::judge::growth::{SAME_WORK, describe_doubt};
 use crate::judge::objection::RegressionDismissalReason;
 use crate::judge::runtime_work::LanguageRuntimeActivity;
 use crate::percent::{NEGLIGIBLE_FRACTION, format_percent, format_percent_change};
-use crate::reading::QueryResultCaveat;
+use crate::reading::{AggregationMethod, QueryResultCaveat};
 
 /// The summary names at most this many functions.
 const NAMED_MAX: usize = 2;
@@ -31,6 +31,10 @@ const FILTER_NOTED: f64 = 0.5;
 const PROFILES_FACTOR_MAX: f64 = 100.0;
 /// The summary does not mention relative changes of traffic or cost that are below this fraction.
 pub(super) const WORK_NOTED: f64 = 0.05;
+/// From this change of traffic on, the summary says at which traffic the amount of a regression holds.
+const TRAFFIC_NOTED: f64 = 0.1;
+/// The name that the gate gives to its candidate. Sentences use a phrase in its place.
+pub(crate) const NEW_BUILD: &str = "candidate";
 
 /// The function that the summary of a comparison blames for a proven or suspected regression.
 #[derive(Debug)]
@@ -76,13 +80,17 @@ impl Comparison {
             // Mention the suspected regression before the proven one. A comparison has both only if the suspected one is larger.
             sentences.extend(suspicion);
             sentences.push(format!("This is a regression: {} {detail}{explanation}.", escape_for_output(function)));
+            if self.work_change.is_some_and(|work| work.abs() >= TRAFFIC_NOTED) {
+                sentences.push("That amount is for the baseline's traffic.".to_owned());
+            }
             sentences.extend(doubt);
             return sentences.join(" ");
         }
 
         let opening = match (&doubt, self.same_load) {
             (Some(_), _) => "Apart from that",
-            _ if self.is_traffic_change_unknown() => "As measured",
+            _ if self.is_traffic_change_unknown() || self.is_state() && !self.same_load => "As measured",
+            _ if self.work_change.is_none() => "Relative to the other functions",
             (None, true) => "For the same load",
             (None, false) => "For the same work",
         };
@@ -117,6 +125,19 @@ impl Comparison {
         self.total_change.is_some() && self.work_change.is_none() && self.work.is_none()
     }
 
+    fn is_state(&self) -> bool {
+        self.baseline.reading.measure == AggregationMethod::Average
+    }
+
+    /// Returns the words that say under which condition the costs of functions are compared.
+    pub(super) fn name_condition(&self) -> &'static str {
+        match self.work_change {
+            _ if self.is_traffic_change_unknown() || self.is_state() => "as measured",
+            None if self.work.is_some() => "relative to the other functions",
+            _ => SAME_WORK,
+        }
+    }
+
     /// Returns a phrase such as `filter left out 92 % of the cost` if the stack filter has removed most of the cost.
     pub(crate) fn describe_filter(&self) -> Option<String> {
         let percent = format_percent(self.filtered_out);
@@ -128,7 +149,7 @@ impl Comparison {
             format!("{} to {}", format_percent_change(work.low), format_percent_change(work.high))
         };
         Some(match (self.work_change, self.work) {
-            _ if self.same_load => return None,
+            _ if self.same_load || self.is_state() => return None,
             (Some(change), Some(work)) if work.high - work.low >= 2.0 * NEGLIGIBLE_FRACTION => {
                 format!("Work {} ({}).", format_percent_change(change), interval(work))
             }
@@ -138,7 +159,7 @@ impl Comparison {
         })
     }
 
-    fn state_suspicion(&self, suspicion: &SuspectedRegression, quote: &impl Fn(&str) -> String) -> String {
+    pub(super) fn state_suspicion(&self, suspicion: &SuspectedRegression, quote: &impl Fn(&str) -> String) -> String {
         let SuspectedRegression { function, text, explanation, is_tested, profiles_factor, .. } = suspicion;
         let measured = if self.work_change.is_none() { " as measured" } else { "" };
         let explanation = explanation.describe(function, quote);
@@ -152,6 +173,8 @@ impl Comparison {
             // here.
             (false, _) if self.tested == 0 => String::new(),
             (false, _) => format!(" It is in too few {noun} to rule out chance."),
+            // The outcome of a check of benchmarks has the number of runs that would decide, and a second number would contradict it.
+            (true, _) if self.same_load && self.per_profile => " That may be chance.".to_owned(),
             (true, Some(factor @ ..=PROFILES_FACTOR_MAX)) => {
                 format!(" That may be chance: about {factor} times as many {noun} would decide.")
             }
@@ -291,8 +314,11 @@ impl Comparison {
             };
             return Some(why.to_owned());
         }
-        let side =
-            if self.candidate.name.is_empty() { "the candidate".to_owned() } else { quote(&self.candidate.name) };
+        let side = match self.candidate.name.as_str() {
+            "" => "the candidate".to_owned(),
+            NEW_BUILD if self.same_load => "the new build".to_owned(),
+            name => quote(name),
+        };
         let cost = match change {
             _ if change.abs() < NEGLIGIBLE_FRACTION => format!("{side} costs the same in all"),
             ..0.0 => format!("{side} costs {} less", format_percent(change)),
@@ -307,9 +333,26 @@ impl Comparison {
                 format!("{cost}, alike in all functions: slower code, or a slower machine")
             }
             (0, _) => cost,
+            _ if !self.is_explained_by_functions(change) => {
+                let is_noise = self.same_load && self.tested > 0 && !self.total_changed;
+                let rest = if is_noise { "which is within the noise" } else { "which single functions do not explain" };
+                format!("{cost}, {rest}. Beside that: {list}")
+            }
             (_, 0) => format!("{cost}: {list}"),
             (_, more) => format!("{cost}: {list} and {more} more"),
         })
+    }
+
+    /// Whether the changed functions add up to most of `change`, the overall change of cost. The rest can be the speed of the machine.
+    fn is_explained_by_functions(&self, change: f64) -> bool {
+        let tested = self.changed.iter().map(|row| row.same_work.change);
+        let changes = tested.chain(self.unjudged.iter().filter(|_| self.tested == 0).map(|row| row.same_work.change));
+        // The costs of callers include those of their callees, so only self costs can be added up.
+        let explained = match self.by {
+            SelfOrTotal::Own => changes.sum(),
+            SelfOrTotal::Total => changes.map(|one| one * change.signum()).fold(0.0, f64::max) * change.signum(),
+        };
+        change.abs() < NEGLIGIBLE_FRACTION || explained / change >= EXPLAINS
     }
 
     /// Returns the functions that best explain `change`, the overall change of cost. The second result is the number of all functions that

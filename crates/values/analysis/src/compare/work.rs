@@ -68,6 +68,8 @@ pub(super) enum WorkSource {
     Controls,
     /// The user has said that the load is the same.
     SameLoad,
+    /// The values are a state, such as memory in use. A state does not follow the number of requests, so it is compared as it was measured.
+    State,
     /// The profiles do not support an estimate, so costs are compared as they were measured.
     Unknown,
 }
@@ -81,6 +83,8 @@ pub(super) struct WorkEvidence<'a> {
     pub(super) regression: Option<&'a [Range<usize>]>,
     /// The ratio of the candidate's samples to the baseline's if neither the load nor the code had changed.
     pub(super) unchanged: f64,
+    /// Whether the values are snapshots, such as memory in use.
+    pub(super) is_state: bool,
     /// The largest change in machine speed that is plausible, as the natural logarithm of a factor. For example, 0.1 allows about 10 %
     /// faster or slower. It is set only if the user has said that the baseline and the candidate had the same load.
     pub(super) machine_reach: Option<f64>,
@@ -189,7 +193,7 @@ impl ControlReader<'_> {
             WeightedLevels::from_levels(levels.iter().map(|level| level / mean))
         };
         let variance = match source {
-            WorkSource::Unknown => Variance::from_slices(&[0, 1].map(relative_totals)).value,
+            WorkSource::Unknown | WorkSource::State => Variance::from_slices(&[0, 1].map(relative_totals)).value,
             _ => 0.0,
         };
         KindGrowth { growth: self.evidence.unchanged, sampling: 0.0, variance, rows, controls: 0 }
@@ -226,10 +230,11 @@ impl<'a> Work<'a> {
         let regression = evidence.regression.unwrap_or_default();
         let reader = ControlReader { table, evidence, outside_regression: complement(regression, nodes) };
 
-        let measured = reader.measure_all();
+        let measured = reader.measure_all().filter(|_| !evidence.is_state || evidence.machine_reach.is_some());
         let source = match (&measured, evidence.machine_reach) {
             (Some(_), _) => WorkSource::Controls,
             (None, Some(_)) => WorkSource::SameLoad,
+            (None, None) if evidence.is_state => WorkSource::State,
             (None, None) => WorkSource::Unknown,
         };
         let mut kinds = vec![measured.unwrap_or_else(|| reader.assume_unchanged(source))];

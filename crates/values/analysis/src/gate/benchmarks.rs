@@ -24,6 +24,16 @@ pub(super) struct Benchmark {
     pub(super) is_mixed: bool,
 }
 
+impl Benchmark {
+    /// Sorts the runs by the numbers in their paths. Returns whether both builds have the same numbers, so that their runs form pairs.
+    pub(super) fn sort_into_pairs(&mut self) -> bool {
+        let number_of = |run: &BenchmarkRun| String::from_iter(run.path.chars().filter(char::is_ascii_digit));
+        self.runs.iter_mut().for_each(|runs| runs.sort_by_cached_key(number_of));
+        let [old, new] = self.runs.each_ref().map(|runs| Vec::from_iter(runs.iter().map(number_of)));
+        old == new && old.windows(2).all(|pair| pair[0] != pair[1])
+    }
+}
+
 /// Removes files that were parsed as folded stacks but are not profiles, such as the output of `time`, and returns them as skipped. They
 /// are recognised by having only stacks of one frame. Nothing is removed if most files are like that.
 pub(super) fn drop_stray_files(builds: &mut [Vec<BenchmarkRun>; 2]) -> Vec<SkippedBenchmark> {

@@ -3,9 +3,9 @@
 
 use flamelake_model::package::{CodeOrigin, FunctionSymbol};
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
-use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
+use rand::{Rng as _, SeedableRng as _};
 
 use super::*;
 use crate::recorded_runs::{self, read_recording, to_trees};
@@ -200,4 +200,112 @@ fn a_filter_that_drops_most_of_the_cost_is_in_the_headline() {
     let text = compare_benchmark_runs(build(100), build(175), &BenchmarkRegressionSettings { bound: 0.1, ..setup() })
         .to_markdown();
     assert!(text.starts_with("### Flamelake: not slower (the filter left out 92 % of the cost)\n"), "{text}");
+}
+
+#[test]
+fn a_benchmark_that_moved_to_another_package_is_the_same() {
+    let build = |module: &str, package: &str, parse| {
+        let [parsing, checking] = ["parse", "check"]
+            .map(|leaf| format!("testing.(*B).runN;example.com/{package}.BenchmarkParse;example.com/{module}.{leaf}"));
+        write_runs("#.pb", &[(&parsing, parse), (&checking, 100)])
+    };
+    for (module, package) in [("shop", "shop_test"), ("shop/v2", "shop/v2"), ("shop/v2", "shop/v2_test")] {
+        let report = compare_benchmark_runs(build("shop", "shop", 100), build(module, package, 300), &setup());
+        assert_eq!(list_slower(&report), [("", &*format!("example.com/{module}.parse"))], "{}", report.to_markdown());
+    }
+}
+
+#[test]
+fn each_sentence_is_true_by_itself() {
+    let report = compare_benchmark_runs(checkout("#.pb", 100), checkout("#.pb", 190), &setup());
+    let text = report.to_markdown();
+    let (first_screen, details) = text.split_once("<details>").unwrap();
+    assert!(!text.contains("one process") && !text.contains("`candidate`"), "{text}");
+    assert!(!first_screen.contains("| p |") && details.contains("| p |"), "{text}");
+
+    let added = [checkout("a/#.pb", 100), checkout("b/#.pb", 100)].concat();
+    let text = compare_benchmark_runs(checkout("a/#.pb", 100), added, &setup()).to_markdown();
+    assert!(text.starts_with("### Flamelake: not slower, but 1 benchmark was not judged\n"), "{text}");
+
+    // All old functions became a fifth cheaper. The small new function does not explain that.
+    let steps = Vec::from_iter((0..10).map(|step| format!("main.main;main.step{step}")));
+    let build = |samples, added| {
+        let stacks = steps.iter().map(|stack| (stack.as_str(), samples)).chain([("main.main;main.added", added)]);
+        write_runs("#.pb", &Vec::from_iter(stacks.filter(|(_, samples)| *samples > 0)))
+    };
+    let text = compare_benchmark_runs(build(500, 0), build(400, 100), &setup()).to_markdown();
+    assert!(text.contains("Total −18 %") && !text.contains("less: `main.added`"), "{text}");
+}
+
+#[test]
+fn a_few_samples_name_no_culprit() {
+    let build = |grown: i64| {
+        let run = |number: i64| {
+            let stacks = [("main.main;main.pad", 2 + number / 7), ("main.main;runtime.growslice", grown)];
+            to_run(&format!("{number}.pb"), &stacks.map(|(stack, samples)| (stack.to_owned(), samples * SAMPLE)))
+        };
+        Vec::from_iter((0..8).map(run))
+    };
+    let text = compare_benchmark_runs(build(0), build(1), &setup()).to_markdown();
+    let (first_screen, _) = text.split_once("<details>").unwrap();
+    assert!(!first_screen.contains("growslice") && first_screen.contains("A run has only about 3 samples"), "{text}");
+}
+
+#[test]
+fn the_functions_of_nodes_loader_are_not_blamed() {
+    let build = |library: &str, samples| {
+        let matching = format!("(anonymous);Module._load;(anonymous);isIgnored;(anonymous);{library}");
+        write_runs("#.pb", &[(&matching, samples), ("(anonymous);Module._load;(anonymous);listFiles", 200)])
+    };
+    let own_code = ApplicationFunctions::from_names(["(anonymous)", "isIgnored", "listFiles"]);
+    let settings = BenchmarkRegressionSettings { own_code, ..setup() };
+    let report = compare_benchmark_runs(build("parse", 100), build("toRegExp", 300), &settings);
+    assert_eq!(list_slower(&report), [("", "isIgnored")]);
+}
+
+/// Builds a run of ten equal functions for each entry of `speeds`.
+fn write_runs_at(speeds: &[f64]) -> Vec<BenchmarkRun> {
+    let run = |(number, speed): (usize, &f64)| {
+        let stacks =
+            (0..10).map(|step| (format!("main.main;main.step{step}"), (100.0 * speed).round() as i64 * SAMPLE));
+        to_run(&format!("{number}.pb"), &Vec::from_iter(stacks))
+    };
+    speeds.iter().enumerate().map(run).collect()
+}
+
+#[test]
+fn pairs_cancel_the_machine_and_the_number_of_runs_allows_for_a_saving() {
+    let old = [0.4, 0.55, 0.6, 0.7, 0.9, 1.0, 1.1, 1.3, 1.6, 1.85];
+    let judge = |new: [f64; 10]| compare_benchmark_runs(write_runs_at(&old), write_runs_at(&new), &setup());
+    assert_eq!(judge(old.map(|speed| speed * 1.01)).benchmarks[0].outcome, "not slower");
+    assert_eq!(judge(old.map(|speed| speed * 1.2)).benchmarks[0].outcome, "slower");
+
+    let mut unrelated = old.map(|speed| speed * 0.75);
+    unrelated.rotate_left(5);
+    let text = judge(unrelated).describe_overall_outcome(str::to_owned);
+    let runs: usize = text.split("About ").nth(1).unwrap().split(' ').next().unwrap().parse().unwrap();
+    assert!(runs <= 60, "{text}");
+}
+
+/// Imitates `flamelake gate --record`, with 8 % of noise that the two runs of a pair do not share. Returns the outcome.
+fn judge_in_rounds(seed: u64, factor: f64) -> &'static str {
+    let mut random = StdRng::seed_from_u64(seed);
+    // The sum of three even draws from -1 to 1 has a standard deviation of 1.
+    let mut draw = || 1.0 + 0.08 * (0..3).map(|_| random.random_range(-1.0..1.0)).sum::<f64>();
+    let speeds = [1.0, factor].map(|factor| Vec::from_iter((0..10 << (LOOKS_MAX - 1)).map(|_| factor * draw())));
+    let settings = BenchmarkRegressionSettings { other_looks: LOOKS_MAX - 1, ..setup() };
+    let judge = |look: usize| {
+        let [old, new] = speeds.each_ref().map(|speeds| write_runs_at(&speeds[..10 << look]));
+        compare_benchmark_runs(old, new, &settings).benchmarks[0].outcome
+    };
+    (0..LOOKS_MAX).map(judge).find(|outcome| *outcome != "cannot tell").unwrap_or("cannot tell")
+}
+
+#[test]
+fn more_rounds_decide_and_keep_the_chance_of_a_false_alarm() {
+    let builds = flamelake_testkit::test_iteration_count(60, 600);
+    let count = |factor, outcome| (0..builds).filter(|seed| judge_in_rounds(*seed, factor) == outcome).count() as u64;
+    let [passed, alarms, found] = [count(1.0, "not slower"), count(1.0, "slower"), count(1.1, "slower")];
+    println!("of {builds} equal builds, {passed} pass and {alarms} fail; of {builds} slower ones, {found} fail");
+    assert!(passed * 10 >= builds * 9 && alarms * 20 <= builds && found * 10 >= builds * 9);
 }

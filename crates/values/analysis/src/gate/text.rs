@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use super::{BenchmarkCheckReport, BenchmarkReport};
 use crate::amount::format_count_with_noun;
-use crate::compare::RegressionCheckOutcome;
-use crate::markup::{format_code, format_text};
+use crate::compare::{Comparison, RegressionCheckOutcome};
+use crate::markup::{format_code, format_text, format_words};
 use crate::percent::{format_percent, format_percent_change};
 
 /// A comment on a pull request has a limited length. `ROWS_MAX` limits its rows of benchmarks, and `NAMES_MAX` the
@@ -16,7 +16,7 @@ const NAMES_MAX: usize = 20;
 impl BenchmarkCheckReport {
     /// Whether there is more than one benchmark, so that the output must name each of them.
     pub fn has_several_benchmarks(&self) -> bool {
-        self.benchmarks.len() + self.added.len() + self.removed.len() > 1
+        self.benchmarks.len() + self.unjudged_benchmarks > 1
     }
 
     /// Describes the outcome of the CI check over all benchmarks. `quote_name` escapes names for the output format.
@@ -35,13 +35,23 @@ impl BenchmarkCheckReport {
             RegressionCheckOutcome::Slower(_) => format!("{} of {all} got slower. {name}: {outcome}", count("slower")),
             RegressionCheckOutcome::NotSlower(_) => {
                 let highs = self.benchmarks.iter().filter_map(|it| it.comparison.ceiling).map(|ceiling| ceiling.high);
-                format!("Not slower by more than {} in any of {all}.", format_percent(highs.fold(0.0, f64::max)))
+                let unjudged = self.describe_unjudged().map(|text| format!(" But {text}.")).unwrap_or_default();
+                format!(
+                    "Not slower by more than {} in any of {all}.{unjudged}",
+                    format_percent(highs.fold(0.0, f64::max))
+                )
             }
             _ => format!(
                 "{} of {all} could not be decided, and none is clearly slower. {name}: {outcome}",
                 count("cannot tell")
             ),
         }
+    }
+
+    fn describe_unjudged(&self) -> Option<String> {
+        let count = self.unjudged_benchmarks;
+        let verb = if count == 1 { "was" } else { "were" };
+        (count > 0).then(|| format!("{} {verb} not judged", format_count_with_noun(count, "benchmark")))
     }
 
     /// Returns one sentence each for the files that were read, and for the added, removed and skipped benchmarks.
@@ -70,6 +80,9 @@ impl BenchmarkCheckReport {
     /// Returns a comment for a pull request in GitHub's Markdown.
     pub fn to_markdown(&self) -> String {
         let mut title = self.benchmarks.first().map_or("cannot tell", |worst| worst.outcome).to_owned();
+        if let Some(unjudged) = self.describe_unjudged().filter(|_| title == "not slower") {
+            let _ = write!(title, ", but {unjudged}");
+        }
         let comparisons = self.benchmarks.iter().map(|benchmark| &benchmark.comparison);
         let most_filtered = comparisons.max_by(|left, right| left.filtered_out.total_cmp(&right.filtered_out));
         if let Some(filter) = most_filtered.and_then(|comparison| comparison.describe_filter()) {
@@ -88,10 +101,15 @@ impl BenchmarkCheckReport {
         }
         let _ = writeln!(out, "{}\n", self.describe_runs_and_uncompared_benchmarks(format_code).join(" "));
         if let Some(worst) = worst {
+            for note in &worst.comparison.notes {
+                let _ = writeln!(out, "{}\n", format_words(&note.text));
+            }
+            out += "<details><summary>Functions and statistics</summary>\n\n";
             if heading.is_some() {
                 let _ = writeln!(out, "#### {}\n", format_code(&worst.name));
             }
-            out += &worst.comparison.write_details();
+            out += &Comparison { notes: Vec::new(), ..worst.comparison.clone() }.write_details();
+            out += "\n</details>\n";
         }
         out
     }

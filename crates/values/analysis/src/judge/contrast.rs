@@ -333,7 +333,13 @@ impl<'a> Contrast<'a> {
             false => String::new(),
         };
         let pods = format_count_with_noun(candidate.usage.processes.round().max(1.0), "pod");
-        format!("{measured}{estimated} That leaves +{} per pod, with {pods}.", format(after - expected))
+        let traffic = match self.occasion {
+            ContrastPurpose::Outlier => "",
+            _ => {
+                " That is at the traffic of the compared time, whereas the finding gives the mean at the traffic since then."
+            }
+        };
+        format!("{measured}{estimated} That leaves +{} per pod, with {pods}.{traffic}", format(after - expected))
     }
 
     /// Finds a request handler whose growth is ambiguous. All its code grew evenly, so it either got more requests or became slower.

@@ -54,7 +54,9 @@ impl CostGrowthExplanation {
         {
             return;
         }
-        let in_files = line_costs.iter().filter(|line| !line.place.file.is_empty());
+        // Nobody can open or change the modules that are built into Node.js.
+        let in_files =
+            line_costs.iter().filter(|line| !line.place.file.is_empty() && !line.place.file.starts_with("node:"));
         let Some(costliest) = in_files.max_by_key(|line| line.total.sum) else { return };
         let mut place = costliest.place.clone();
         // Without a responsible callee, the line that grew is unknown, because line numbers cannot be compared between builds. So point to

@@ -6,6 +6,9 @@ use super::subject::MeasuredResource;
 use crate::amount::format_aggregated_value;
 use crate::percent::format_percent;
 
+/// The words which say that a cost was corrected for more or fewer requests.
+pub(crate) const SAME_WORK: &str = "for the same work";
+
 /// The average resource usage of a set of processes within a time span.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct AverageProcessUsage {
@@ -64,10 +67,10 @@ impl CostGrowth {
         match self.actual / self.expected {
             _ if self.is_new() => format!("is new and {verb} {amount}"),
             // With such a large factor, the old cost is only a few samples. That is too few to state the factor precisely.
-            100.0.. => format!("{verb} over 100 times as much for the same work, +{amount}"),
-            factor @ 10.0.. => format!("{verb} {factor:.0} times as much for the same work, +{amount}"),
-            factor @ 3.0.. => format!("{verb} {factor:.1} times as much for the same work, +{amount}"),
-            factor => format!("{verb} {} more for the same work, +{amount}", format_percent(factor - 1.0)),
+            100.0.. => format!("{verb} over 100 times as much {SAME_WORK}, +{amount}"),
+            factor @ 10.0.. => format!("{verb} {factor:.0} times as much {SAME_WORK}, +{amount}"),
+            factor @ 3.0.. => format!("{verb} {factor:.1} times as much {SAME_WORK}, +{amount}"),
+            factor => format!("{verb} {} more {SAME_WORK}, +{amount}", format_percent(factor - 1.0)),
         }
     }
 }
@@ -75,7 +78,7 @@ impl CostGrowth {
 /// Like [`CostGrowth::describe`], but for a blamed function whose growth was measured elsewhere, for example in its callee. The text states
 /// only the additional cost, because the growth factor of the blamed function itself is too uncertain.
 pub(crate) fn describe_indirect_growth(amount: &str) -> String {
-    format!("has most of the growth for the same work, +{amount}")
+    format!("has most of the growth {SAME_WORK}, +{amount}")
 }
 
 /// Formats a cost that is given in the profile's unit per second. For example, 130 million CPU nanoseconds per second give `0.130 cores`.

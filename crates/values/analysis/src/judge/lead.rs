@@ -19,6 +19,7 @@ use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
 use super::controls::ExpectedCost;
 use super::explanation::CostGrowthExplanation;
 use super::growth::CostGrowth;
+use super::names::is_nameless;
 use super::own_code::ApplicationFunctions;
 use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
@@ -109,6 +110,10 @@ impl<'a> LeadFinder<'a, '_> {
     /// Returns the functions to report as the causes, the most important first. `suspects` are all functions that cost more than expected,
     /// which includes the callers and callees of the real causes.
     pub(crate) fn choose(&self, mut suspects: Vec<SuspectFunction<'a>>) -> Vec<LeadFunction<'a>> {
+        // A function without a name is reported only if nothing else grew.
+        if !suspects.iter().all(|suspect| is_nameless(&suspect.function.name)) {
+            suspects.retain(|suspect| !is_nameless(&suspect.function.name));
+        }
         let mut leads: Vec<LeadFunction<'a>> = Vec::new();
         while leads.len() < LEADS_MAX
             && let Some(source) = self.choose_source(&suspects)

@@ -113,6 +113,11 @@ pub(crate) fn is_task_frame(name: &str) -> bool {
         .any(|word| name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word)))
 }
 
+/// Whether a name stands for all functions without a name. Node.js gives it to those of its own module loader too, so it locates nothing.
+pub(crate) fn is_nameless(name: &str) -> bool {
+    name == "(anonymous)"
+}
+
 /// Whether a frame belongs to the profiler itself, or represents idle time.
 pub(crate) fn is_overhead(name: &str) -> bool {
     name.contains("(idle)") || PROFILERS.iter().any(|part| name.contains(part))

@@ -10,7 +10,7 @@ use flamelake_model::package::{NO_PACKAGE, package_of};
 use foldhash::HashSet;
 
 use super::call_paths::Function;
-use super::names::{is_task_frame, stable_name};
+use super::names::{is_nameless, is_task_frame, stable_name};
 
 /// The set of functions that a program's authors wrote, as opposed to libraries and the runtime. The default value guesses this from
 /// function names.
@@ -32,7 +32,7 @@ impl ApplicationFunctions {
         let is_listed = if self.names.is_empty() { function.looks_own } else { self.names.contains(&function.name) };
         // Functions of the runtime never count as application code, even if they are in `names`. They can be listed there because the CLI
         // adds the garbage collector, so that its samples are not filtered out.
-        is_listed && function.work.is_none() && !is_task_frame(&function.name)
+        is_listed && function.work.is_none() && !is_task_frame(&function.name) && !is_nameless(&function.name)
     }
 
     /// Whether there is no way to tell if a function is application code or a library. That is the case for names without a package, as in
