@@ -172,6 +172,8 @@ tags:
     routes:
       GET /api/v1/overview: {id: get_overview, summary: Returns the overview of a service, query: ReadingsParameters, only: [from, until], returns: Overview,
         parameters: {query: "A selector with `service_name=\"NAME\"`"}}
+      GET /api/v1/overview/marks: {id: list_marks, summary: Lists the services that differ from usual, query: ReadingsParameters, only: [from, until], returns: MarkList,
+        parameters: {query: A selector. All services by default}}
       GET /api/v1/traces: {id: find_trace, summary: Finds the samples of a request, query: ReadingsParameters, only: [from, until], returns: TraceReport,
         parameters: {id: "A trace id, a span id or a `traceparent`", query: A selector. All services by default}}
       GET /api/v1/readings/why-empty: {id: explain_empty, summary: Explains an empty result, query: ReadingsParameters, only: [query, from, until], returns: EmptyReason}
@@ -181,6 +183,12 @@ tags:
 
       ```sh
       curl "$FLAMELAKE/api/v1/overview" --get --data-urlencode 'query={service_name="shop"}'
+      ```
+
+      `/api/v1/overview/marks` lists the services whose CPU use is unusual at the end of the range. The overview of each says why.
+
+      ```sh
+      curl "$FLAMELAKE/api/v1/overview/marks"
       ```
 
       `/api/v1/traces` looks for a request in all services. It also lists what these services waited for, because a request that waits has no CPU samples.

@@ -38,6 +38,7 @@ mod ingest;
 mod investigations;
 mod isolation;
 mod kill_points;
+mod leads;
 mod ledger;
 mod legacy_http;
 mod live_senders;

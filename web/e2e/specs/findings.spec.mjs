@@ -136,7 +136,9 @@ test('releases have verdicts, findings can be dismissed and restored, and a quie
       .first()
       .click();
   }
-  await expect(page.locator('.findings-head')).toContainText(/No open findings\. .*5 services.*Checked up to/);
+  await expect(page.locator('.findings-head')).toContainText(/No open findings\. Checked up to/);
+  await page.locator('.findings-head summary').click();
+  await expect(page.locator('.findings-head details')).toHaveText(/5 services/, { useInnerText: true });
   await page.getByText('History', { exact: true }).click();
   for (let left = 4; left > 0; left--) {
     await expect(page.getByRole('button', { name: /^Restore/ })).toHaveCount(left);

@@ -4,13 +4,14 @@ import { get, type Call } from './api';
 import { ALL, formatMatcher, parseMatchers } from './selector';
 import { fixedRange, timeText, type Instants } from './time';
 import { DEFAULTS, type State } from './url';
-import type { Destination, EmptyReason, Overview, TraceReport } from './wire';
+import type { Destination, EmptyReason, MarkList, Overview, TraceReport } from './wire';
 
 export type {
   Destination,
   KindOverview,
   LabelCosts,
   Lead,
+  Mark,
   MissingKind,
   Overview,
   PlacedFunction,
@@ -21,6 +22,9 @@ const within = ({ start, end }: Instants) => ({ from: timeText(start), until: ti
 
 export const overviewOf = (selector: string, range: Instants, call: Call): Promise<Overview> =>
   get('api/v1/overview', { query: selector, ...within(range) }, call);
+
+export const marksOf = (range: Instants, call: Call): Promise<MarkList> =>
+  get('api/v1/overview/marks', within(range), call);
 
 export const traceOf = (id: string, range: Instants, call: Call): Promise<TraceReport> =>
   get('api/v1/traces', { id, ...within(range) }, call);
@@ -62,6 +66,18 @@ export function destinationState(to: Destination, { tenant, from, until }: State
     stacks: to.stacks,
     func: to.function,
   };
+  const { baseline_from_ms: start, baseline_until_ms: end } = to;
+  if (typeof start === 'number' && typeof end === 'number') {
+    return {
+      ...common,
+      ...fixedRange({ start, end: to.until_ms }),
+      view: 'compare',
+      sort: 'change',
+      filter: to.labels,
+      left: { ...DEFAULTS.left, ...fixedRange({ start, end }) },
+      right: { ...DEFAULTS.right, ...fixedRange({ start: to.from_ms, end: to.until_ms }) },
+    };
+  }
   if (!to.baseline) return { ...common, ...withoutIds(to.labels) };
   return {
     ...common,

@@ -515,8 +515,18 @@ export interface components {
         };
         /** @description A reference to a set of profiles, which a client turns into a link or a command. */
         Destination: {
-            /** @description Label matchers for the baseline of a comparison. The baseline is the same query with these matchers in place of `labels`. Empty if the reference is not to a comparison. */
+            /** @description Label matchers for the baseline of a comparison. The baseline is the same query with these matchers in place of `labels`. Empty if the reference is not to a comparison of labels. */
             baseline: string;
+            /**
+             * Format: int64
+             * @description The start of the baseline's time range, if the reference is to a comparison of two times. The baseline then has the same `labels`.
+             */
+            baseline_from_ms?: number | null;
+            /**
+             * Format: int64
+             * @description The end of the baseline's time range.
+             */
+            baseline_until_ms?: number | null;
             /**
              * Format: int64
              * @description The start of the time range, in Unix milliseconds.
@@ -1054,7 +1064,7 @@ export interface components {
         };
         /** @description The overview of one kind of measurement of a service, such as its CPU time: the total, the time series and the costliest functions. */
         KindOverview: {
-            /** @description The periods in which the series differs from `usual`, the largest difference first. */
+            /** @description The periods in which the series is unusual. Lasting ones come first, and then the larger. */
             deviations: components["schemas"]["Deviation"][];
             /** @description The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that the function calls. If no such function is found, all functions are considered. */
             functions: components["schemas"]["PlacedFunction"][];
@@ -1077,7 +1087,7 @@ export interface components {
             total: components["schemas"]["Reading"];
             /**
              * Format: double
-             * @description The usual value of `series`: its median in the same time range one day earlier. If that is not available, the median of the first third of the requested range is used. `null` if there are too few profiles.
+             * @description The usual value of `series`: its median in the last calm hour, or at the same time on an earlier day if the hours before were not calm either. `null` if there are too few profiles.
              */
             usual: number | null;
         };
@@ -1109,11 +1119,16 @@ export interface components {
         };
         /** @description A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting. */
         Lead: {
-            /** @description What was noticed: `spike`, `rise`, `growth`, `waiting` or `release`. */
+            /** @description What was noticed. `spike`, `rise`, `growth`, `waiting` and `release` name a function or a pod. `silence` and `fall` mean that the service sends nothing or does almost nothing. `work` and `warm_up` explain a higher cost, and blame nothing. */
             kind: string;
             /** @description The costliest line of the function in `to.function`. */
             place: components["schemas"]["Place"] | null;
-            /** @description One sentence of plain text that describes what was noticed. It contains the function name from `to.function`. */
+            /**
+             * Format: int64
+             * @description When it began, if that is known.
+             */
+            since_ms?: number | null;
+            /** @description A few sentences of plain text that describe what was noticed. They contain the function name from `to.function`. */
             text: string;
             /** @description A reference to the profiles that show what `text` describes. */
             to: components["schemas"]["Destination"];
@@ -1168,6 +1183,22 @@ export interface components {
             /** @description `valid`, `expired` or `revoked`. */
             state: string;
             tenants: string[];
+        };
+        /** @description What is unusual about a service. Its overview has a lead or a finding for it. */
+        Mark: {
+            /** @description `rise`, `fall`, `silence`, or `pod` if one pod differs from the others. */
+            kind: string;
+            /** @description The value of `service_name`. */
+            service: string;
+            /** @description One sentence of plain text with the figures. */
+            text: string;
+        };
+        /** @description The response of `/api/v1/overview/marks`. */
+        MarkList: {
+            /** @description The services whose CPU time is unusual at the end of the range, the largest change first. */
+            marks: components["schemas"]["Mark"][];
+            /** @description Caveats, such as services that were not examined. */
+            notes: components["schemas"]["Note"][];
         };
         /**
          * @description How the value of an `AggregatedProfileValue` is aggregated: as a rate, an average or a sum. `rate`: An amount, such as CPU time, per second. Only the time that is covered by profiles counts. `average`: The average of a snapshot value, such as memory in use. It is averaged over the pushes of each process, and then over the processes. `sum`: The plain sum. It is used for amounts, such as CPU time, whose profiles have no duration.
@@ -1259,6 +1290,8 @@ export interface components {
         Objection: "too_small" | "replaced" | "constant_work" | "unclear_work" | "not_lasting" | "moved" | "outweighed" | "warm_up" | "noise" | "faster_neighbour" | "odd_process" | "all_alike" | "other";
         /** @description The response of `/api/v1/overview`. */
         Overview: {
+            /** @description A sentence that says what was compared with what, or that nothing could be compared. */
+            compared: string;
             /** @description The costliest endpoints. */
             endpoints: components["schemas"]["LabelCosts"][];
             /** @description The service's open findings: problems such as regressions and leaks that the background checks have detected. They do not depend on the requested range. */
@@ -1270,7 +1303,7 @@ export interface components {
             from_ms: number;
             /** @description One entry for each kind of measurement that the service sends, such as CPU time or memory in use. */
             kinds: components["schemas"]["KindOverview"][];
-            /** @description Notable changes in the range, such as spikes, that are worth investigating. Unlike the entries of `findings`, they have not passed a statistical test. */
+            /** @description What differs from usual in the range, lasting changes first. A comparison has judged each, but unlike the entries of `findings`, they raise no alert. */
             leads: components["schemas"]["Lead"][];
             /** @description Instructions for enabling the kinds of profile that the service does not send. */
             missing: components["schemas"]["MissingKind"][];
@@ -2846,6 +2879,8 @@ export type Limit = components['schemas']['Limit'];
 export type LimitValues = components['schemas']['LimitValues'];
 export type LineRow = components['schemas']['LineRow'];
 export type ListedToken = components['schemas']['ListedToken'];
+export type Mark = components['schemas']['Mark'];
+export type MarkList = components['schemas']['MarkList'];
 export type Measure = components['schemas']['Measure'];
 export type MemberReport = components['schemas']['MemberReport'];
 export type MergeStatus = components['schemas']['MergeStatus'];

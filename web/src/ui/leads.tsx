@@ -6,7 +6,7 @@ import { usePage } from '../data/state';
 import { resolve, type Instants } from '../data/time';
 import { withSpace } from '../data/units';
 import type { State } from '../data/url';
-import { Sentence, StateLink } from './finding-row';
+import { momentText, Sentence, StateLink } from './finding-row';
 import { fileLine, Name } from './name';
 
 const LEADS: Partial<Record<string, string>> = {
@@ -15,7 +15,13 @@ const LEADS: Partial<Record<string, string>> = {
   growth: 'Growth',
   waiting: 'Waiting',
   release: 'Release',
+  silence: 'Silent',
+  fall: 'Fall',
+  work: 'More work',
+  warm_up: 'Warm-up',
 };
+/** These leads explain a higher cost, and blame nothing. */
+const HARMLESS = ['work', 'warm_up'];
 
 export function useRange(): Instants {
   const {
@@ -40,25 +46,24 @@ export function DestinationLink({ to, patch, ...rest }: LinkProps) {
 }
 
 export function LeadRow({
-  lead: { kind, text, place, to },
+  lead: { kind, text, place, to, since_ms: since },
   namesService = false,
 }: {
   lead: Lead;
   namesService?: boolean;
 }) {
+  const { now } = usePage();
   return (
     <li className="finding open">
-      <span className="badge outlier">{LEADS[kind] ?? kind}</span>
+      <span className={HARMLESS.includes(kind) ? 'badge' : 'badge outlier'}>{LEADS[kind] ?? kind}</span>
       <p className="finding-text">
         <DestinationLink to={to}>
           {namesService && <b>{to.service}</b>} <Sentence text={text} name={to.function} />
         </DestinationLink>
       </p>
-      {place && (
-        <span className="finding-time muted" title={place.file}>
-          {fileLine(place)}
-        </span>
-      )}
+      <span className="finding-time muted" title={place?.file}>
+        {[place && fileLine(place), since && `since ${momentText(since, now)}`].filter(Boolean).join(', ')}
+      </span>
     </li>
   );
 }

@@ -52,18 +52,13 @@ export function Findings({ answer }: { answer: QueryState<FindingList> }) {
       : `No ${what}${search ? ' of these services' : ''}`;
   const until = list?.checked.until_ms ? ` Checked up to ${momentText(list.checked.until_ms, now)}.` : '';
   // An empty list means something only together with what was checked.
-  const detail = !list
-    ? ''
-    : rows.length === 0
-      ? `${list.checked.summary}${until}`
-      : `${!showsReleases && findings.some(({ cost_text: cost }) => cost) ? list.price_note : ''}${until}`;
+  const checked = list && rows.length === 0 ? inLocalTime(list.checked.summary, now) : '';
+  const prices = list && !showsReleases && findings.some(({ cost_text: cost }) => cost) ? list.price_note : '';
   return (
     <section className={shown.stale && !shown.error ? 'card findings stale' : 'card findings'} aria-label="Findings">
       <div className="card-head findings-head">
         <h2>Findings</h2>
-        <span className="muted" title={list?.checked.summary}>
-          {shown.data && !shown.error && `${count}. ${detail}`}
-        </span>
+        {shown.data && !shown.error && <Bookkeeping line={`${count}.${until}`} checked={checked} prices={prices} />}
         <span className="spacer" />
         <Segmented
           label="Which findings"
@@ -83,6 +78,23 @@ export function Findings({ answer }: { answer: QueryState<FindingList> }) {
       )}
       {rows.length > 0 && <Rows key={state.findings} rows={rows} label={what} />}
     </section>
+  );
+}
+
+/** Rewrites the times in a sentence of the server, which are in UTC, in the time zone of all other times on the page. */
+const inLocalTime = (text: string, now: number): string =>
+  text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC/g, (_, day: string, time: string) =>
+    momentText(Date.parse(`${day}T${time}Z`), now),
+  );
+
+/** One short line, which unfolds to what was checked. */
+function Bookkeeping({ line, checked, prices }: { line: string; checked: string; prices: string }) {
+  if (!checked) return <span className="muted">{`${line} ${prices}`}</span>;
+  return (
+    <details className="muted">
+      <summary>{line}</summary>
+      {checked}
+    </details>
   );
 }
 

@@ -3,12 +3,12 @@
 import { overviewOf, type KindOverview, type LabelCosts, type Overview as Answer } from '../data/overview';
 import { selector } from '../data/selector';
 import { usePage } from '../data/state';
-import { localTime } from '../data/time';
-import { formatValue, readingText, withSpace } from '../data/units';
+import { readingText, withSpace } from '../data/units';
 import { useQuery } from '../data/use-query';
 import { FindingRow } from '../ui/finding-row';
 import { GraphState } from '../ui/graph-state';
 import { DestinationLink, LeadRow, MissingKinds, OwnFunctions, useRange } from '../ui/leads';
+import { LevelChart, type ChartRelease } from '../ui/level-chart';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { WhyEmpty } from '../ui/why-empty';
@@ -16,8 +16,6 @@ import { lastDay } from './explore';
 import { ReleaseRow } from './findings';
 
 const FUNCTIONS = 3;
-/** A chart is drawn in percent of its box, and its highest value leaves this much room. */
-const HEADROOM = 1.1;
 
 export function Overview() {
   const { state, update } = usePage();
@@ -44,7 +42,7 @@ export function Overview() {
           )}
           <div className="overview-grid">
             {kinds.map((kind) => (
-              <KindCard key={kind.to.kind} kind={kind} />
+              <KindCard key={kind.to.kind} kind={kind} releases={listReleases(overview)} />
             ))}
           </div>
           <div className="overview-tables">
@@ -58,7 +56,7 @@ export function Overview() {
 }
 
 function StandingOut({
-  overview: { service, findings, releases, leads },
+  overview: { service, findings, releases, leads, compared },
   isEmpty,
 }: {
   overview: Answer;
@@ -87,7 +85,9 @@ function StandingOut({
       <div className="card-head findings-head">
         <h1>{service}</h1>
         {!isEmpty && urgent.length + leads.length === 0 && (
-          <span className="muted">Nothing stands out in the profiles that it sends.</span>
+          <span className="muted">
+            {compared?.startsWith('Compared') ? `Nothing stands out. ${compared}` : compared}
+          </span>
         )}
       </div>
       {rows.length > 0 && <ul className="finding-list">{rows}</ul>}
@@ -95,7 +95,17 @@ function StandingOut({
   );
 }
 
-function KindCard({ kind }: { kind: KindOverview }) {
+/** Returns the start of each release, by the background check or by a lead. */
+function listReleases({ releases, leads }: Answer): ChartRelease[] {
+  const ofLeads = leads.flatMap(({ kind, since_ms: since }) =>
+    kind === 'release' && since ? [{ since, name: 'A release' }] : [],
+  );
+  return releases.length
+    ? releases.map(({ since_ms: since, version }) => ({ since, name: `Release ${version}` }))
+    : ofLeads;
+}
+
+function KindCard({ kind, releases }: { kind: KindOverview; releases: ChartRelease[] }) {
   const { title, total, to, functions } = kind;
   return (
     <section className={kind.deviations.length ? 'card kind unusual' : 'card kind'} aria-label={title}>
@@ -107,52 +117,9 @@ function KindCard({ kind }: { kind: KindOverview }) {
         </h2>
         <span className="muted">{readingText(total)}</span>
       </div>
-      <LevelChart kind={kind} />
+      <LevelChart kind={kind} releases={releases} />
       <OwnFunctions functions={functions.slice(0, FUNCTIONS)} to={to} />
     </section>
-  );
-}
-
-/** The series from zero, its usual level as a dashed line, and a link over each time in which it differs from that. */
-function LevelChart({
-  kind: { title, series, timestamps, step_ms: step, usual, deviations, total, to },
-}: {
-  kind: KindOverview;
-}) {
-  const highest = Math.max(usual ?? 0, ...series.map(Number));
-  const x = (time: number) => Math.min(100, Math.max(0, (100 * (time - to.from_ms)) / (to.until_ms - to.from_ms)));
-  const y = (value: number) => 99 - (98 * value) / (highest * HEADROOM || 1);
-  // A point without neighbours is a line of no length, which its round ends make visible.
-  const line = series
-    .map((value, i) =>
-      value === null
-        ? ''
-        : `${typeof series[i - 1] === 'number' ? 'L' : 'M'}${x(timestamps[i] + step / 2)} ${y(value)}h0`,
-    )
-    .join('');
-  const format = (value: number) => formatValue(value, total.value_unit);
-  return (
-    <>
-      <div className="level-chart">
-        <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
-          {usual !== null && <path className="usual" d={`M0 ${y(usual)}H100`} />}
-          <path d={line} />
-        </svg>
-        {deviations.map(({ from_ms: start, until_ms: end, value }) => (
-          <span key={start} className="deviation" style={{ left: `${x(start)}%`, width: `${x(end) - x(start)}%` }}>
-            <DestinationLink
-              to={{ ...to, from_ms: start, until_ms: end }}
-              className="deviation-link"
-              label={`${title}: ${format(value)} from ${localTime(start)} to ${localTime(end)}`}
-            />
-          </span>
-        ))}
-      </div>
-      <p className="level-text muted">
-        <span>{usual !== null && `usually ${format(usual)}`}</span>
-        <span>up to {format(Math.max(...series.map(Number)))}</span>
-      </p>
-    </>
   );
 }
 

@@ -5,6 +5,7 @@ import { inventory } from '../data/api';
 import { filterNames } from '../data/filter';
 import { chosenKind, kindLabel, NO_KINDS, typeFields, type Kind } from '../data/kinds';
 import { stepsOf, unfinished, type Steps } from '../data/lines';
+import { marksOf, type Mark } from '../data/overview';
 import { readings, ROWS_MAX, yearlyText, type GroupRow, type Reading, type Report } from '../data/readings';
 import { queryKey } from '../data/selection';
 import { ALL } from '../data/selector';
@@ -29,6 +30,12 @@ const POINTS_FEW = 8;
 const ROW = 34;
 /** Changes below it are told in grey. */
 const NOISE = 0.1;
+const MARKS: Partial<Record<string, string>> = {
+  rise: 'above usual',
+  fall: 'almost idle',
+  silence: 'silent',
+  pod: 'odd pod',
+};
 
 export interface ServiceRow {
   name: string;
@@ -40,6 +47,8 @@ export interface ServiceRow {
   times: number[];
   values: number[];
   group?: GroupRow;
+  /** What is unusual about the service now. */
+  mark?: Mark;
 }
 
 /** The small chart of a service. A step that can still change would look like a fall, so it is left out. */
@@ -73,6 +82,16 @@ export function sortServices(rows: readonly ServiceRow[], order: State['order'],
     if (one === null || two === null) return one === two ? byName(a, b) : one === null ? 1 : -1;
     return sign * (one - two) || byName(a, b);
   });
+}
+
+/** Gives the rows their marks. A service that is silent in the whole range has a mark, but no row yet. */
+function addMarks(rows: ServiceRow[], marks: readonly Mark[] = []): ServiceRow[] {
+  const byName = new Map(rows.map((row) => [row.name, row]));
+  for (const mark of marks) {
+    const empty = { name: mark.service, types: [], cost: null, before: null, times: [], values: [] };
+    byName.set(mark.service, { ...(byName.get(mark.service) ?? empty), mark });
+  }
+  return [...byName.values()];
 }
 
 /** The field, which stands where other views choose a service. */
@@ -129,7 +148,10 @@ export function Services() {
       signal,
     }),
   );
-  const rows = useMemo(() => {
+  const marks = useQuery('', key && current.data && !current.stale ? `services|marks|${span}` : null, (signal) =>
+    marksOf(range, { tenant: state.tenant, signal }),
+  );
+  const costs = useMemo(() => {
     const [today, yesterday] = [byService(current.data), byService(past.data)];
     return [...(known.data ?? [])].map(([name, types]): ServiceRow => {
       const [group, before] = [today.get(name), yesterday.get(name)];
@@ -146,6 +168,7 @@ export function Services() {
       };
     });
   }, [known.data, current.data, past.data, now]);
+  const rows = useMemo(() => addMarks(costs, marks.data?.marks), [costs, marks.data]);
   const search = useDeferredValue(state.find.trim());
   const shown = useMemo(() => {
     const names = search
@@ -156,7 +179,14 @@ export function Services() {
           ),
         )
       : null;
-    return sortServices(names ? rows.filter(({ name }) => names.has(name)) : rows, state.order, state.ascending);
+    const sorted = sortServices(
+      names ? rows.filter(({ name }) => names.has(name)) : rows,
+      state.order,
+      state.ascending,
+    );
+    // The marked services come first, unless the user has chosen an order.
+    const isDefaultOrder = state.order === 'cost' && !state.ascending;
+    return isDefaultOrder ? [...sorted.filter(({ mark }) => mark), ...sorted.filter(({ mark }) => !mark)] : sorted;
   }, [rows, search, state.order, state.ascending]);
   // A link to another view, without a service, leads to that view.
   const isStartPage = ['services', 'overview', 'explore'].includes(state.view);
@@ -204,7 +234,7 @@ export function Services() {
           choose={(id) => update({ type: id }, 'replace')}
         />
       </div>
-      <Notes notes={current.data?.notes} />
+      <Notes notes={[...(current.data?.notes ?? []), ...(marks.data?.notes ?? [])]} />
       <GraphState query={known}>
         {known.data && (
           <>
@@ -335,7 +365,12 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
                   >
                     {row.name}
                   </button>
-                  {partTime && (
+                  {row.mark && (
+                    <span className="mark" title={row.mark.text}>
+                      {MARKS[row.mark.kind] ?? row.mark.kind}
+                    </span>
+                  )}
+                  {partTime && !row.mark && (
                     <span
                       className="part-time"
                       title="The rate is spread over the time of all services, so that the rows add up"

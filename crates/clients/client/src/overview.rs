@@ -73,11 +73,15 @@ impl Client {
 
 /// Returns a `flamelake top` or `flamelake diff` command line that the user can run to see the profiles selected by `query`.
 pub fn shell_command_for_query(query: &ProfileQueryDescription) -> String {
-    let mut words = vec!["flamelake", if query.baseline.is_empty() { "top" } else { "diff" }];
+    let mut words = vec!["flamelake", if query.is_comparison() { "diff" } else { "top" }];
     words.extend([&query.service, &query.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
     let [from, until] = [query.from_ms / 1000, (query.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
+    let [base_from, base_until] = [query.baseline_from_ms, query.baseline_until_ms]
+        .map(|ms| ms.map(|ms| (ms / 1000).to_string()).unwrap_or_default());
     let flags = [
         ("--against", &query.baseline),
+        ("--base-from", &base_from),
+        ("--base-until", &base_until),
         ("-t", &query.kind),
         ("--stacks", &query.stacks),
         ("--from", &from),
@@ -121,5 +125,15 @@ mod tests {
             ..ProfileQueryDescription::default()
         };
         assert_eq!(shell_command_for_query(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
+        let to = ProfileQueryDescription {
+            labels: String::new(),
+            baseline_from_ms: Some(0),
+            baseline_until_ms: Some(1_000),
+            ..to
+        };
+        assert_eq!(
+            shell_command_for_query(&to),
+            "flamelake diff shop --base-from 0 --base-until 1 -t mutex --from 1 --until 3"
+        );
     }
 }

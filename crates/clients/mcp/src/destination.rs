@@ -18,11 +18,13 @@ fn list_arguments(to: &ProfileQueryDescription) -> impl Iterator<Item = (&'stati
         ("stacks", &to.stacks),
     ];
     let texts = texts.into_iter().filter(|(_, text)| !text.is_empty()).map(|(name, text)| (name, escape(text)));
-    texts.chain([("from", show(to.from_ms)), ("until", show(to.until_ms + 999))])
+    // The tool compares equally long times. The part of the baseline that is nearest to the candidate stands for all of it.
+    let against = to.baseline_until_ms.map(|until_ms| ("against", show(until_ms - (to.until_ms - to.from_ms))));
+    texts.chain(against).chain([("from", show(to.from_ms)), ("until", show(to.until_ms + 999))])
 }
 
 fn tool_of(to: &ProfileQueryDescription) -> &'static str {
-    if to.baseline.is_empty() { "find_hotspots" } else { "compare" }
+    if to.is_comparison() { "compare" } else { "find_hotspots" }
 }
 
 /// Formats a suggestion from the server as the text of an MCP tool call, `tool(name: value; …)`. The call shows the profiles that `to`

@@ -51,6 +51,7 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     ("/api/v1/pgo/", QUERY),
     ("/api/v1/pprof", QUERY),
     ("/api/v1/overview", QUERY),
+    ("/api/v1/overview/marks", QUERY),
     ("/api/v1/traces", QUERY),
     ("/api/v1/readings", QUERY),
     ("/api/v1/readings/", QUERY),

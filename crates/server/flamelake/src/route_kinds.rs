@@ -32,6 +32,7 @@ const QUERIES: &[&str] = &[
     "/api/v1/functions",
     "/api/v1/functions/series",
     "/api/v1/overview",
+    "/api/v1/overview/marks",
     "/api/v1/pgo/go",
     "/api/v1/pprof",
     "/api/v1/readings",
@@ -89,7 +90,8 @@ mod tests {
     #[test]
     fn each_name_is_a_route_of_the_openapi_document() {
         let routes = crate::admin::OPENAPI["paths"].as_object().unwrap();
-        for name in [INSTANT, PUSHES, QUERIES].concat() {
+        // The document leaves out gRPC's standard health service.
+        for name in [INSTANT, PUSHES, QUERIES].concat().into_iter().filter(|name| !name.starts_with("/grpc.health.")) {
             assert!(routes.contains_key(&name.replace('*', "")), "{name} is no route");
         }
         for prefix in LONG_PREFIXES {

@@ -1,27 +1,35 @@
 //! Builds the overview of a service (docs/design/overview.md). The rules that judge a series are in `flamelake_analysis::overview`.
 
 mod source;
+mod history;
+mod judgement;
+mod spread;
 mod leads;
+mod waits;
+mod marks;
 mod trace;
 mod empty;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_analysis::finding::{Finding, FindingKind, FindingsOverview};
-use flamelake_analysis::overview::level::SeriesBaseline;
+use flamelake_analysis::finding::FindingsOverview;
+use flamelake_analysis::overview::difference::Difference;
+use flamelake_analysis::overview::history::LevelHistory;
+use flamelake_analysis::overview::sentence::describe_what_was_compared;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_analysis::overview::{
-    EndpointOrPodCostShare, EndpointOrPodCosts, PerformanceHint, ProfileTypeOverview, ServiceOverviewResponse,
+    EndpointOrPodCostShare, EndpointOrPodCosts, ProfileTypeOverview, ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::GroupByResultRow;
-use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::{DAY_MS, StatusError, TenantId};
+use flamelake_model::query::ProfileSelectionCriteria;
+use flamelake_model::{DAY_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use futures::future::{BoxFuture, try_join_all};
 
 use self::source::{KindProfiles, Measurement, service_of};
 use crate::QueryApi;
+use crate::blocking::run_blocking;
 use crate::selection::{join_first_names, missing_data_notes};
 use crate::service::Caller;
 
@@ -39,9 +47,12 @@ pub type ServiceFindingsCallback =
     Arc<dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<FindingsOverview, StatusError>> + Send + Sync>;
 
 /// The part of a service's overview for one kind of measurement, such as CPU time or memory in use.
-struct Section {
+struct Section<'a> {
+    /// The profiles, without idle threads.
+    source: KindProfiles<'a>,
     overview: ProfileTypeOverview,
-    change: Option<PerformanceHint>,
+    history: LevelHistory,
+    differences: Vec<Difference>,
     endpoints: Vec<(String, EndpointOrPodCostShare)>,
     pods: Vec<(String, EndpointOrPodCostShare)>,
     notes: Vec<QueryResultCaveat>,
@@ -80,6 +91,10 @@ impl QueryApi {
         }
 
         let (mut sources, missing) = self.list_sources(caller, &selection).await?;
+        let has_profiles = !sources.is_empty();
+        if !has_profiles {
+            sources = Box::pin(self.list_former_sources(caller, &selection)).await?;
+        }
         overview.notes.extend(limit_kinds(&mut sources, |source| source.title()));
         overview.missing = missing;
         let mut sections = Vec::new();
@@ -88,38 +103,34 @@ impl QueryApi {
             sections.extend(try_join_all(reads).await?);
         }
 
-        let has_finding = |kind: FindingKind, source: &KindProfiles<'_>| {
-            overview.findings.iter().any(|it| it.kind == kind && source.kind.types.contains(&it.profile_type))
-        };
-        let mut leads = Vec::<PerformanceHint>::new();
-        for (source, section) in sources.iter().zip(&mut sections) {
-            // Avoid duplicate reports about one function. A function that is called more often usually causes a rise in both CPU and
-            // memory, so report only one of these rises. Report no rise if the function is already listed as a regression.
-            let is_reported = |lead: &PerformanceHint| {
-                let function = &lead.to.function;
-                let is_regressed = |it: &Finding| it.kind == FindingKind::Regression && it.function == *function;
-                !function.is_empty()
-                    && (leads.iter().any(|it| it.kind == lead.kind && it.to.function == *function)
-                        || lead.kind == "rise" && overview.findings.iter().any(is_regressed))
-            };
-            let lead =
-                section.change.take().filter(|lead| !is_reported(lead) && !has_finding(FindingKind::Leak, source));
-            leads.extend(lead);
-        }
-        let measured = Vec::from_iter(sources.iter().zip(sections.iter().map(|section| &section.measured)));
-        leads.extend(leads::find_waits(&measured));
-        if let Some(first) = sources.first().filter(|first| !has_finding(FindingKind::Regression, first)) {
-            leads.extend(Box::pin(leads::find_release(first)).await?);
-        }
+        let (leads, notes) = Box::pin(leads::find_leads(&sections, &overview)).await;
         overview.leads = leads;
+        overview.notes.extend(notes);
+        overview.compared = describe_what_was_compared(&Vec::from_iter(
+            sections.iter().map(|section| (section.source.title(), &section.history)),
+        ));
         overview.endpoints = rank_values(sections.iter().flat_map(|section| &section.endpoints));
         overview.pods = rank_values(sections.iter().flat_map(|section| &section.pods));
         for section in sections {
             overview.notes.extend(section.notes);
-            overview.kinds.push(section.overview);
+            overview.kinds.extend(Some(section.overview).filter(|_| has_profiles));
         }
         overview.notes.extend(missing_data_notes(None, &caller.list_excluded()));
         Ok(overview)
+    }
+
+    /// Returns the main kind of measurement that a service sent in the day before a range in which it is silent.
+    async fn list_former_sources<'a>(
+        &'a self,
+        caller: &'a Caller,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<Vec<KindProfiles<'a>>, StatusError> {
+        let (start, end) = (selection.range.start().0, selection.range.end().0);
+        let oldest = self.now().retained_range(self.limits(caller).lookback).start();
+        let range =
+            TimeRange::new(TimestampMs(start - DAY_MS).max(oldest), TimestampMs(end)).unwrap_or(selection.range);
+        let (sources, _) = self.list_sources(caller, &ProfileSelectionCriteria { range, ..selection.clone() }).await?;
+        Ok(sources.iter().take(1).map(|source| source.within(start, end)).collect())
     }
 }
 
@@ -140,16 +151,15 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<Qu
 
 /// Reads the part of the overview for one kind of measurement, such as CPU time. That is its time series, the periods with unusual values,
 /// and its costs by endpoint and pod.
-async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError> {
-    let pod_label = source.find_label(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY));
+async fn read_section<'a>(source: &KindProfiles<'a>) -> Result<Section<'a>, StatusError> {
+    let pod_label = source.find_pod_label();
     let measured = source.measure_without_idle_threads(pod_label).await?;
     let source = &source.with_stacks(&measured.stacks);
     let total = measured.totals.total();
     let step_ms = measured.totals.readings.step_ms();
-    let points = measured.points();
 
-    let (usual, usual_source) = read_usual(source, &points, step_ms).await?;
-    let deviations = usual.map(|level| level.find_deviations(&points, step_ms, &total.value_unit)).unwrap_or_default();
+    let history = Box::pin(source.read_history()).await?;
+    let (differences, history) = run_blocking(move || (history.list_differences(), history)).await?;
     let listed = measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
     let overview = ProfileTypeOverview {
         functions: listed.cloned().collect(),
@@ -158,12 +168,11 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
         total,
         step_ms,
         timestamps: measured.totals.readings.timestamps(),
-        series: measured.totals.chart_values_by_time_step(None),
-        usual: usual.map(|level| level.value),
-        deviations,
+        series: measured.totals.unbroken_values_by_time_step(None),
+        usual: history.find_usual_level(&differences),
+        deviations: differences.iter().filter_map(Difference::to_deviation).collect(),
         to: source.destination(),
     };
-    let change = Box::pin(leads::explain_change(source, &usual_source, &overview, &points, pod_label)).await?;
 
     let mut endpoints = Vec::new();
     if let Some(label) = source.find_label(ENDPOINT_LABELS) {
@@ -178,29 +187,7 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
         )
     };
     let notes = source.absent_labels.iter().map(describe).collect();
-    Ok(Section { overview, change, endpoints, pods, notes, measured })
-}
-
-/// Returns the typical value of a time series, which serves as the reference for finding unusual periods. Also returns the profiles from
-/// which it was computed. These are the profiles of the same range one day earlier if possible, and otherwise those of the first third of
-/// the range.
-async fn read_usual<'a>(
-    source: &KindProfiles<'a>,
-    points: &[(i64, f64)],
-    step_ms: i64,
-) -> Result<(Option<SeriesBaseline>, KindProfiles<'a>), StatusError> {
-    let level_of =
-        |points: &[(i64, f64)]| SeriesBaseline::from_values(&Vec::from_iter(points.iter().map(|point| point.1)));
-    let (start, end) = source.range();
-    if end - start <= DAY_MS && source.can_read(start - DAY_MS) {
-        let yesterday = source.within(start - DAY_MS, end - DAY_MS);
-        if let Some(level) = level_of(&yesterday.read_points().await?) {
-            return Ok((Some(level), yesterday));
-        }
-    }
-    let early = &points[..points.len() / 3];
-    let until_ms = early.last().map_or(end, |last| last.0 + step_ms);
-    Ok((level_of(early), source.within(start, until_ms)))
+    Ok(Section { source: source.clone(), overview, history, differences, endpoints, pods, notes, measured })
 }
 
 /// Pairs each value of `label` with its cost. Groups without the label or without any cost are skipped.

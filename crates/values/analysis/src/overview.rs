@@ -3,8 +3,21 @@
 //!
 //! The server writes all explanatory sentences in these responses. Each comes with a reference to the profiles that support it. Clients
 //! turn these references into links, commands or tool calls.
+//!
+//! An overview only chooses what to compare. The module `compare` judges it, as it does for `flamelake diff`.
+//!
+//! 1. `level` holds a time series, and `episode` finds the periods in which it leaves its calm level.
+//! 2. `history` decides which of them are usual. `difference` lists the others, each with its baseline, and `sentence` describes them.
+//! 3. `culprit` decides whether the function that the comparison names accounts for a difference.
+//! 4. `marks` chooses the services that the start page examines.
 
 pub mod level;
+mod episode;
+pub mod history;
+pub mod difference;
+pub mod culprit;
+pub mod sentence;
+pub mod marks;
 pub mod request_id;
 pub mod sdk;
 pub mod topic;
@@ -33,9 +46,12 @@ pub struct ServiceOverviewResponse {
     pub findings: Vec<Finding>,
     /// The newest releases of the service, each with the result of its regression check.
     pub releases: Vec<Release>,
-    /// Notable changes in the range, such as spikes, that are worth investigating. Unlike the entries of `findings`, they have not passed a
-    /// statistical test.
+    /// What differs from usual in the range, lasting changes first. A comparison has judged each, but unlike the entries of `findings`,
+    /// they raise no alert.
     pub leads: Vec<PerformanceHint>,
+    /// A sentence that says what was compared with what, or that nothing could be compared.
+    #[serde(default)]
+    pub compared: String,
     /// One entry for each kind of measurement that the service sends, such as CPU time or memory in use.
     pub kinds: Vec<ProfileTypeOverview>,
     /// The costliest endpoints.
@@ -59,8 +75,14 @@ pub struct ProfileQueryDescription {
     /// Additional label matchers, without braces.
     pub labels: String,
     /// Label matchers for the baseline of a comparison. The baseline is the same query with these matchers in place of `labels`. Empty if
-    /// the reference is not to a comparison.
+    /// the reference is not to a comparison of labels.
     pub baseline: String,
+    /// The start of the baseline's time range, if the reference is to a comparison of two times. The baseline then has the same `labels`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baseline_from_ms: Option<i64>,
+    /// The end of the baseline's time range.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baseline_until_ms: Option<i64>,
     /// The stack filter to apply: an expression that selects or trims call stacks, such as `own` for the service's own code.
     pub stacks: String,
     /// The name of the function that the client should point the user to. Empty if the reference is not about one function.
@@ -71,14 +93,25 @@ pub struct ProfileQueryDescription {
     pub until_ms: i64,
 }
 
+impl ProfileQueryDescription {
+    /// Whether the reference is to a comparison, of labels or of times.
+    pub fn is_comparison(&self) -> bool {
+        !self.baseline.is_empty() || self.baseline_from_ms.is_some()
+    }
+}
+
 /// A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Lead")]
 pub struct PerformanceHint {
-    /// What was noticed: `spike`, `rise`, `growth`, `waiting` or `release`.
+    /// What was noticed. `spike`, `rise`, `growth`, `waiting` and `release` name a function or a pod. `silence` and `fall` mean that the
+    /// service sends nothing or does almost nothing. `work` and `warm_up` explain a higher cost, and blame nothing.
     pub kind: String,
-    /// One sentence of plain text that describes what was noticed. It contains the function name from `to.function`.
+    /// A few sentences of plain text that describe what was noticed. They contain the function name from `to.function`.
     pub text: String,
+    /// When it began, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since_ms: Option<i64>,
     /// The costliest line of the function in `to.function`.
     pub place: Option<SourceFileLine>,
     /// A reference to the profiles that show what `text` describes.
@@ -101,10 +134,10 @@ pub struct ProfileTypeOverview {
     pub timestamps: Vec<i64>,
     /// The value in each time step, or `None` for a step without profiles.
     pub series: Vec<Option<f64>>,
-    /// The usual value of `series`: its median in the same time range one day earlier. If that is not available, the median of the first
-    /// third of the requested range is used. `None` if there are too few profiles.
+    /// The usual value of `series`: its median in the last calm hour, or at the same time on an earlier day if the hours before were not
+    /// calm either. `None` if there are too few profiles.
     pub usual: Option<f64>,
-    /// The periods in which the series differs from `usual`, the largest difference first.
+    /// The periods in which the series is unusual. Lasting ones come first, and then the larger.
     pub deviations: Vec<BaselineDeviation>,
     /// The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that
     /// the function calls. If no such function is found, all functions are considered.
@@ -158,6 +191,28 @@ pub struct ProfilingSetupHint {
     /// The category of measurement, such as waiting or memory, for which the service has no profiles.
     pub topic: ProfileCategory,
     /// How to enable these profiles in the service's SDK. Backticks enclose code.
+    pub text: String,
+}
+
+/// The response of `/api/v1/overview/marks`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MarkList")]
+pub struct ServiceMarkList {
+    /// The services whose CPU time is unusual at the end of the range, the largest change first.
+    pub marks: Vec<ServiceMark>,
+    /// Caveats, such as services that were not examined.
+    pub notes: Vec<QueryResultCaveat>,
+}
+
+/// What is unusual about a service. Its overview has a lead or a finding for it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Mark")]
+pub struct ServiceMark {
+    /// The value of `service_name`.
+    pub service: String,
+    /// `rise`, `fall`, `silence`, or `pod` if one pod differs from the others.
+    pub kind: String,
+    /// One sentence of plain text with the figures.
     pub text: String,
 }
 

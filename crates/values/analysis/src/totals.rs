@@ -102,6 +102,18 @@ impl FilteredProfileAggregates {
         }
     }
 
+    /// Like [`Self::chart_values_by_time_step`], but without gaps while profiles cover the time. In a step in which no profile begins, the
+    /// share of the filtered stacks is unknown, so the value of the step before it is repeated.
+    pub fn unbroken_values_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<ValueOrGap> {
+        let whole = group_filter
+            .map_or_else(|| self.readings.total_value_series(), |group| self.readings.value_series_for_group(group));
+        let mut values = self.chart_values_by_time_step(group_filter);
+        for at in 1..values.len() {
+            values[at] = values[at].or(whole[at].and(values[at - 1]));
+        }
+        values
+    }
+
     /// Returns the sum of the stored sample values in each time step of the chart. `group_filter` selects the samples by the values of their
     /// group-by labels. With `None`, all groups count.
     pub fn sample_sums_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<Option<i64>> {

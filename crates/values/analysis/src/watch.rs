@@ -16,6 +16,7 @@ mod uptime;
 mod leak;
 mod outlier;
 
+pub(crate) use self::fleet::WARM_UP_MS;
 pub use self::fleet::{
     DeployedVersion, IntervalIndex, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn,
     ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS, environment_name_from_labels,

@@ -83,7 +83,10 @@ impl Overview {
         let range = time::range("", from, until)?;
         let client = target.client()?;
         let overview = client.fetch_service_overview(&selector, range).await?;
-        if overview.findings.is_empty() && overview.kinds.iter().all(|kind| kind.total.profiles == 0) {
+        if overview.findings.is_empty()
+            && overview.leads.is_empty()
+            && overview.kinds.iter().all(|kind| kind.total.profiles == 0)
+        {
             bail!(ErrorWithExitCode::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
         }
         let links = Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &web_ui_url_parameters(it))));

@@ -29,7 +29,10 @@ pub(crate) fn draw_overview(
     let mut parts = vec![heading(&format!("{}, {range}", overview.service), screen)];
     parts.extend(overview.findings.iter().zip(links).map(|(one, link)| finding(one, link, zone, screen)));
     parts.extend(overview.releases.iter().filter(|it| it.finding.is_none()).map(|it| release(it, zone, screen)));
-    parts.extend(overview.leads.iter().map(|lead| draw_lead(lead, screen)));
+    parts.extend(overview.leads.iter().map(|lead| draw_lead(lead, Some(zone), screen)));
+    if overview.leads.is_empty() && !overview.compared.is_empty() {
+        parts.push(screen.paragraph(&format!("No leads. {}", overview.compared), 0));
+    }
     parts.extend(overview.kinds.iter().map(|kind| draw_kind(kind, zone, screen)));
     parts.push(draw_costs("Endpoints", &overview.endpoints, screen));
     parts.push(draw_costs("Pods", &overview.pods, screen));
@@ -46,7 +49,7 @@ pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
         parts
             .push(title + &draw_functions(&part.functions, screen) + &line(&shell_command_for_query(&part.to), screen));
     }
-    parts.extend(report.waits.iter().map(|lead| draw_lead(lead, screen)));
+    parts.extend(report.waits.iter().map(|lead| draw_lead(lead, None, screen)));
     parts.push(draw_remarks(&report.missing, &report.notes, screen));
     join(parts)
 }
@@ -65,9 +68,11 @@ fn line(text: &str, screen: &Screen) -> String {
     format!("  {}\n", screen.escape_name(text))
 }
 
-fn draw_lead(lead: &PerformanceHint, screen: &Screen) -> String {
+fn draw_lead(lead: &PerformanceHint, zone: Option<Zone>, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
-    let title = heading(&format!("{}: {}", lead.to.service, lead.kind), screen);
+    let since =
+        zone.zip(lead.since_ms).map(|(zone, ms)| format!(", since {}", zone.show_minute(ms))).unwrap_or_default();
+    let title = heading(&format!("{}: {}{since}", lead.to.service, lead.kind.replace('_', "-")), screen);
     title + &screen.paragraph(&lead.text, 2) + &place + &line(&shell_command_for_query(&lead.to), screen)
 }
 

@@ -48,11 +48,17 @@ impl ToolCall for ServiceOverview {
         let Self { service, labels, from, until, max_bytes } = self;
         let profiles = SelectionArgs { service, labels, from, until, ..SelectionArgs::default() }.profiles(context)?;
         let overview = context.client.fetch_service_overview(&profiles.selector, profiles.range).await?;
-        if overview.findings.is_empty() && overview.kinds.iter().all(|kind| kind.total.profiles == 0) {
+        if overview.findings.is_empty()
+            && overview.leads.is_empty()
+            && overview.kinds.iter().all(|kind| kind.total.profiles == 0)
+        {
             return Err(explain_empty(&profiles, context).await);
         }
         let mut page = Page::new(max_bytes, Link::for_profiles("overview", &profiles).to_url(&context.site));
         page.notes(&overview.notes);
+        if overview.leads.is_empty() && !overview.compared.is_empty() {
+            page.notes(&[QueryResultCaveat::new("compared", format!("No leads. {}", overview.compared))]);
+        }
         add_rows(&mut page, "findings", overview.findings.iter().map(|it| list_findings::row(it, &context.site)), 0.4);
         add_rows(&mut page, "leads", overview.leads.iter().map(lead_row), 0.5);
         let releases = overview.releases.iter().filter(|it| it.finding.is_none());

@@ -254,7 +254,13 @@ fn lead() -> PerformanceHint {
         function: bad(),
         ..ProfileQueryDescription::default()
     };
-    PerformanceHint { kind: "spike".to_owned(), text: bad(), place: Some(SourceFileLine { file: bad(), line: 42 }), to }
+    PerformanceHint {
+        kind: "spike".to_owned(),
+        text: bad(),
+        since_ms: None,
+        place: Some(SourceFileLine { file: bad(), line: 42 }),
+        to,
+    }
 }
 
 fn overview() -> ServiceOverviewResponse {

@@ -1,4 +1,4 @@
-//! The HTTP routes that return the overview of a service, find the samples of a trace, and explain why a query found nothing.
+//! The HTTP routes that return the overview of a service and the marks of all services, find the samples of a trace, and explain why a query found nothing.
 
 use std::sync::Arc;
 
@@ -55,6 +55,16 @@ async fn overview(
     let read = Box::pin(routes.api.overview(&caller, &selector, range.0, range.1, &findings));
     let overview = routes.api.run(&caller, "overview", read).await?;
     json(overview.map(|overview| move || Ok(overview))).await
+}
+
+pub(super) async fn marks(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Result<Response, HttpError> {
+    let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &Params::new(query))?;
+    let marks = routes.api.run(&caller, "marks", Box::pin(routes.api.list_marks(&caller, &selector, range))).await?;
+    json(marks.map(|marks| move || Ok(marks))).await
 }
 
 pub(super) async fn trace(

@@ -13,7 +13,9 @@ use flamelake_analysis::overview::{FunctionWithHottestLine, ProfileQueryDescript
 use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
 use flamelake_analysis::report::GroupByResultRow;
 use flamelake_analysis::totals::{FilteredProfileAggregates, SampleFilterOutcome};
+use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -24,28 +26,29 @@ use flamelake_runtime::query_memory::MemoryReservation;
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::budget::in_budget;
+use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::selection::{Detail, ResolvedSelection};
 use crate::service::Caller;
 
 /// The shortest step of a series. A step below the usual interval between pushes would only show the jitter of the pushes.
 const STEP_MIN_MS: i64 = 15 * SECOND_MS;
-/// The number of costliest functions that are kept per measurement. The search for the function that has grown considers only these.
+/// The number of costliest functions that are kept per measurement. A lead gets a source line only for one of these.
 const FUNCTIONS_MAX: usize = 500;
 
 /// The selected profiles of one kind of measurement, such as CPU time or memory in use, with methods to query them.
 #[derive(Clone)]
 pub(super) struct KindProfiles<'a> {
-    api: &'a QueryApi,
-    caller: &'a Caller,
+    pub(super) api: &'a QueryApi,
+    pub(super) caller: &'a Caller,
     pub(super) kind: EquivalentProfileTypes,
     /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] combines each with the
     /// request's matchers and time range, which are in the field `selection`.
     typed: Vec<ProfileSelectionCriteria>,
     /// The label matchers and time range of the request, without a profile type. Matchers on labels that these profiles lack
     /// (`absent_labels`) have been removed.
-    selection: ProfileSelectionCriteria,
-    stacks: String,
-    label_names: BTreeSet<String>,
+    pub(super) selection: ProfileSelectionCriteria,
+    pub(super) stacks: String,
+    pub(super) label_names: BTreeSet<String>,
     /// The labels that the request filters by, and that these profiles lack.
     pub(super) absent_labels: Vec<String>,
 }
@@ -55,6 +58,8 @@ pub(super) struct Measurement {
     pub(super) totals: FilteredProfileAggregates,
     /// The functions of the user's own code, as opposed to libraries, costliest first. Without such code, all functions are ranked.
     pub(super) functions: Vec<FunctionWithHottestLine>,
+    /// Whether `functions` are the user's own code.
+    pub(super) has_own_code: bool,
     /// The stack filter, as text, that chose which stacks were measured. Empty if all stacks were measured.
     pub(super) stacks: String,
     /// Keeps the memory of `totals` charged to the query.
@@ -62,22 +67,18 @@ pub(super) struct Measurement {
 }
 
 impl Measurement {
-    pub(super) fn points(&self) -> Vec<(i64, f64)> {
-        points_of(&self.totals)
-    }
-
     pub(super) fn groups(&self, label: &str) -> Vec<GroupByResultRow> {
         groups_of(&self.totals, label)
     }
 }
 
-fn points_of(totals: &FilteredProfileAggregates) -> Vec<(i64, f64)> {
-    let steps = totals.readings.timestamps().into_iter().zip(totals.chart_values_by_time_step(None));
-    steps.filter_map(|(at_ms, value)| Some((at_ms, value?))).collect()
-}
-
 fn groups_of(totals: &FilteredProfileAggregates, label: &str) -> Vec<GroupByResultRow> {
     totals.rows_by_label_group(&[label.to_owned()]).into_iter().map(|group| group.row).collect()
+}
+
+/// Returns the name by which a request selects a kind of measurement.
+fn name_for_queries(kind: &EquivalentProfileTypes) -> &str {
+    if kind.types.len() == 1 { &kind.types[0] } else { &kind.name }
 }
 
 fn names_service(matcher: &Matcher) -> bool {
@@ -152,8 +153,7 @@ impl QueryApi {
         selection: &ProfileSelectionCriteria,
     ) -> Result<KindProfiles<'a>, StatusError> {
         let whole = widen_to_service(selection);
-        let name = if kind.types.len() == 1 { &kind.types[0] } else { &kind.name };
-        let typed = self.resolve_types(caller, name, &whole).await?.selections;
+        let typed = self.resolve_types(caller, name_for_queries(&kind), &whole).await?.selections;
         let mut label_names = BTreeSet::new();
         for one in &typed {
             label_names.append(&mut self.execute(caller, PartialQuery::LabelNames(one.clone())).await?);
@@ -194,6 +194,51 @@ impl<'a> KindProfiles<'a> {
         let from_ms = if self.can_read(from_ms) { from_ms } else { self.range().0 };
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(until_ms)).unwrap_or(self.selection.range);
         Self { selection: ProfileSelectionCriteria { range, ..self.selection.clone() }, ..self.clone() }
+    }
+
+    /// Returns the same selection for `span`. A profile that begins at the end of the span belongs to the next one.
+    pub(super) fn during(&self, span: TimeSpan) -> Self {
+        self.within(span.from_ms, (span.until_ms - SECOND_MS).max(span.from_ms))
+    }
+
+    /// Returns the profiles of this kind of measurement that have the labels and the time of `other`.
+    pub(super) fn like(&self, other: &Self) -> Self {
+        Self { selection: other.selection.clone(), ..self.clone() }
+    }
+
+    pub(super) fn without_label(&self, name: &str, value: &str) -> Result<Self, StatusError> {
+        let others = Selector::from_matchers(vec![Matcher::new(name, MatchOp::NotEqual, value)?]);
+        let selector = self.selection.selector.clone().and(others);
+        Ok(Self { selection: ProfileSelectionCriteria { selector, ..self.selection.clone() }, ..self.clone() })
+    }
+
+    /// Returns the same selection with one more term in its stack filter.
+    pub(super) fn with_term(&self, term: &str) -> Self {
+        self.with_stacks(format!("{} {term}", self.stacks).trim_start())
+    }
+
+    /// Returns the label that names the pods, or else the instances or hosts.
+    pub(super) fn find_pod_label(&self) -> Option<&'static str> {
+        self.find_label(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY))
+    }
+
+    /// Returns the selection as one side of a comparison.
+    pub(super) fn to_side(&self) -> FunctionSeriesInput {
+        let (start, end) = self.range();
+        FunctionSeriesInput {
+            profile_type: name_for_queries(&self.kind).to_owned(),
+            filter: SampleFilterInput { stacks: self.stacks.clone(), ..SampleFilterInput::default() },
+            label_selector: self.selection.selector.to_string(),
+            start,
+            end,
+            step: 1.0,
+            ..FunctionSeriesInput::default()
+        }
+    }
+
+    /// Returns the length of the time steps of the chart.
+    pub(super) fn step_ms(&self) -> i64 {
+        (2 * TimeSteps::new(self.selection.range, None).step_ms()).max(STEP_MIN_MS)
     }
 
     pub(super) fn with_label(&self, name: &str, value: &str) -> Self {
@@ -262,9 +307,10 @@ impl<'a> KindProfiles<'a> {
     /// Reads the time series, the totals by the label `group_by`, and the costliest functions of the service's own code.
     pub(super) async fn measure(&self, group_by: Option<&str>) -> Result<Measurement, StatusError> {
         in_budget(|| async {
-            let (weighted, totals, charges) = Box::pin(self.read_totals(group_by, Detail::Samples)).await?;
-            let functions = Box::pin(rank_functions(&weighted, &totals.total())).await?;
-            Ok(Measurement { totals, functions, stacks: self.stacks.clone(), _charges: charges })
+            let (weighted, totals, charges) =
+                Box::pin(self.read_totals(group_by.as_slice(), self.step_ms(), Detail::Samples)).await?;
+            let (functions, has_own_code) = Box::pin(rank_functions(&weighted, &totals.total())).await?;
+            Ok(Measurement { totals, functions, has_own_code, stacks: self.stacks.clone(), _charges: charges })
         })
         .await
     }
@@ -276,32 +322,43 @@ impl<'a> KindProfiles<'a> {
         total: &AggregatedProfileValue,
     ) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
         let all = ResolvedSelection::unweighted(self.api, self.caller, &self.selections(), &SampleFilter::default());
-        in_budget(|| Box::pin(rank_functions(&all, total))).await
-    }
-
-    pub(super) async fn read_points(&self) -> Result<Vec<(i64, f64)>, StatusError> {
-        let (_, totals, _charges) = in_budget(|| Box::pin(self.read_totals(None, Detail::Totals))).await?;
-        Ok(points_of(&totals))
+        Ok(in_budget(|| Box::pin(rank_functions(&all, total))).await?.0)
     }
 
     /// Reads the cost of each value of a label, the largest first.
     pub(super) async fn read_groups(&self, label: &str) -> Result<Vec<GroupByResultRow>, StatusError> {
-        let (_, totals, _charges) = in_budget(|| Box::pin(self.read_totals(Some(label), Detail::Totals))).await?;
-        Ok(groups_of(&totals, label))
+        self.read_rows(&[label]).await
+    }
+
+    /// Reads the cost of each combination of values of some labels, the largest first.
+    pub(super) async fn read_rows(&self, labels: &[&str]) -> Result<Vec<GroupByResultRow>, StatusError> {
+        let (totals, _charges) = self.read_series(labels, self.step_ms()).await?;
+        let names = Vec::from_iter(labels.iter().map(|name| (*name).to_owned()));
+        Ok(totals.rows_by_label_group(&names).into_iter().map(|group| group.row).collect())
+    }
+
+    /// Reads the rates or averages over time. The caller must keep the memory reservations for as long as it keeps them.
+    pub(super) async fn read_series(
+        &self,
+        group_by: &[&str],
+        step_ms: i64,
+    ) -> Result<(FilteredProfileAggregates, Vec<MemoryReservation>), StatusError> {
+        let (_, totals, charges) = in_budget(|| Box::pin(self.read_totals(group_by, step_ms, Detail::Totals))).await?;
+        Ok((totals, charges))
     }
 
     /// Reads the total rate or average of the selected profiles. Also returns the selection with the weight of each profile, for further
     /// queries. The caller must keep the returned memory reservations for as long as it keeps the totals.
     async fn read_totals(
         &self,
-        group_by: Option<&str>,
+        group_by: &[&str],
+        step_ms: i64,
         detail: Detail,
     ) -> Result<(ResolvedSelection<'a>, FilteredProfileAggregates, Vec<MemoryReservation>), StatusError> {
         let stacks = StackFilter::parse(&self.stacks)?;
         let filter = SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() };
         let detail = if filter.may_drop_stacks() { Detail::Samples } else { detail };
-        let step_ms = (2 * TimeSteps::new(self.selection.range, None).step_ms()).max(STEP_MIN_MS);
-        let group_by = Vec::from_iter(group_by.map(str::to_owned));
+        let group_by = Vec::from_iter(group_by.iter().map(|name| (*name).to_owned()));
         let selection = self.selection.clone();
         let query = FunctionSeriesQuery { selection, filter, functions: FunctionSelector::All, group_by, step_ms };
         let selections = self.selections();
@@ -317,11 +374,11 @@ impl<'a> KindProfiles<'a> {
 }
 
 /// Ranks the functions of the service's own code, or all functions if there is no own code. A single query by source line gives both their
-/// costs and their locations.
+/// costs and their locations. Also returns whether the functions are own code.
 async fn rank_functions(
     selection: &ResolvedSelection<'_>,
     total: &AggregatedProfileValue,
-) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
+) -> Result<(Vec<FunctionWithHottestLine>, bool), StatusError> {
     for is_own_only in [true, false].into_iter().filter(|_| total.sum != 0) {
         let by_line = selection.refilter(|filter| {
             let stacks = Arc::make_mut(filter.stacks.get_or_insert_default());
@@ -332,8 +389,8 @@ async fn rank_functions(
         let unit = total.value_unit.clone();
         let functions = run_blocking(move || table.list_functions_with_hottest_line(FUNCTIONS_MAX, &unit)).await?;
         if !functions.is_empty() {
-            return Ok(functions);
+            return Ok((functions, is_own_only));
         }
     }
-    Ok(Vec::new())
+    Ok((Vec::new(), false))
 }

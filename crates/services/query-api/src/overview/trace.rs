@@ -14,8 +14,8 @@ use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::{SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
 
-use super::leads::find_waits;
 use super::source::{KindProfiles, widen_to_service};
+use super::waits::find_waits;
 use crate::QueryApi;
 use crate::selection::missing_data_notes;
 use crate::service::Caller;
@@ -219,7 +219,9 @@ impl QueryApi {
         for source in &sources {
             measured.push(source.measure_without_idle_threads(None).await?);
         }
-        report.waits.extend(find_waits(&Vec::from_iter(sources.iter().zip(&measured))));
+        report
+            .waits
+            .extend(find_waits(&Vec::from_iter(sources.iter().zip(&measured))).into_iter().map(|wait| wait.hint));
         Ok(())
     }
 }

@@ -1,23 +1,23 @@
-//! Finds the periods in which a time series differs from its usual level. Also detects steady growth of a snapshot value, such as memory in
-//! use.
+//! A time series of costs, and the band in which its values count as calm. Also detects steady growth of a snapshot value, such as memory
+//! in use.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::reading::TimedValue;
+use crate::judge::noise::quantile;
+use crate::watch::TimeSpan;
 
-/// Minimum number of values from which a usual level is computed.
-const VALUES_MIN: usize = 4;
-/// Thresholds for an unusual value in a time series. The value must differ from the usual level by more than the fraction `PART_MIN` of
-/// that level. It must also differ by more than `SPREADS_MIN` standard deviations.
-const PART_MIN: f64 = 0.35;
+/// Minimum number of values from which a level is computed.
+pub(super) const VALUES_MIN: usize = 4;
+/// A value is above a level if it exceeds it by more than the fraction `PART_MIN`, and by more than `SPREADS_MIN` standard deviations.
+pub(super) const PART_MIN: f64 = 0.35;
 const SPREADS_MIN: f64 = 3.0;
-/// A deviation from the usual level is normally reported only if it lasts at least `LASTING_STEPS` time steps. A shorter one is reported as
-/// a spike if it rises above the usual level by more than `SPIKE_FACTOR` times the normal threshold.
-const LASTING_STEPS: usize = 5;
-const SPIKE_FACTOR: f64 = 4.0;
 /// Multiplying the median absolute deviation of normally distributed values by this factor gives their standard deviation.
 const MAD_TO_SPREAD: f64 = 1.48;
+/// Frequent peaks do not raise the standard deviation above. So a value must also be `PEAK_FACTOR` times as far from the level as the
+/// quantile `PEAKS` of the calm values.
+const PEAKS: f64 = 0.9;
+const PEAK_FACTOR: f64 = 1.5;
 /// A snapshot value, such as memory in use, counts as growing only if it rises by at least this fraction. The medians of the first and the
 /// last quarter of the series are compared.
 const GROWTH_MIN: f64 = 0.25;
@@ -36,12 +36,65 @@ pub struct BaselineDeviation {
     pub is_spike: bool,
 }
 
-/// The usual value of a time series, and how much the series normally varies around it.
+/// The rates or averages of some profiles in consecutive time steps.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Levels {
+    /// The start of the first step.
+    pub from_ms: i64,
+    /// The length of each step.
+    pub step_ms: i64,
+    /// The value of each step, or `None` if it has no profiles.
+    pub values: Vec<Option<f64>>,
+}
+
+impl Levels {
+    pub(super) fn list_steps(&self) -> impl DoubleEndedIterator<Item = (TimeSpan, Option<f64>)> {
+        let first = TimeSpan::new(self.from_ms, self.from_ms + self.step_ms);
+        self.values.iter().enumerate().map(move |(at, value)| (first.shifted(at as i64 * self.step_ms), *value))
+    }
+
+    /// Returns the steps that begin within `span`.
+    pub(super) fn slice(&self, span: TimeSpan) -> &[Option<f64>] {
+        let index = |at_ms: i64| {
+            let steps = (at_ms - self.from_ms).max(0).unsigned_abs().div_ceil(self.step_ms.max(1).unsigned_abs());
+            (steps as usize).min(self.values.len())
+        };
+        &self.values[index(span.from_ms)..index(span.until_ms.max(span.from_ms))]
+    }
+
+    pub(super) fn list_values(&self, span: TimeSpan) -> Vec<f64> {
+        self.slice(span).iter().flatten().copied().collect()
+    }
+
+    /// Returns the mean of the steps within `span` that have profiles.
+    pub(super) fn mean(&self, span: TimeSpan) -> Option<f64> {
+        let values = self.list_values(span);
+        (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
+    }
+
+    /// Returns the time from the first step with profiles to the end of the last one.
+    pub(super) fn lifetime(&self) -> Option<TimeSpan> {
+        let (first, _) = self.list_steps().find(|(_, value)| value.is_some())?;
+        let (last, _) = self.list_steps().rfind(|(_, value)| value.is_some())?;
+        Some(TimeSpan::new(first.from_ms, last.until_ms))
+    }
+}
+
+/// The calm level of a time series, and how far above it a value is still calm.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct SeriesBaseline {
-    /// The median of the values of the time series.
-    pub value: f64,
-    spread: f64,
+pub(super) struct CalmBand {
+    pub(super) level: f64,
+    pub(super) margin: f64,
+}
+
+impl CalmBand {
+    pub(super) fn from_values(values: &[f64], value_unit: &str) -> Self {
+        let level = median(values);
+        let spread = MAD_TO_SPREAD * quantile(values.iter().map(|value| (value - level).abs()), 0.5);
+        let peak = quantile(values.iter().copied(), PEAKS) - level;
+        let least = min_reportable_absolute_change(value_unit);
+        Self { level, margin: (PART_MIN * level).max(SPREADS_MIN * spread).max(PEAK_FACTOR * peak).max(least) }
+    }
 }
 
 /// Returns the smallest change of a value that is worth reporting to an on-call engineer. The change is absolute, and in `value_unit`,
@@ -56,93 +109,48 @@ pub fn min_reportable_absolute_change(value_unit: &str) -> f64 {
     }
 }
 
-fn median(values: &[f64]) -> f64 {
-    let mut sorted = values.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    sorted[sorted.len() / 2]
-}
-
-impl SeriesBaseline {
-    /// Computes the usual level of `values`. Returns `None` if there are too few values.
-    pub fn from_values(values: &[f64]) -> Option<Self> {
-        let value = (values.len() >= VALUES_MIN).then(|| median(values))?;
-        let distances = Vec::from_iter(values.iter().map(|one| (one - value).abs()));
-        Some(Self { value, spread: MAD_TO_SPREAD * median(&distances) })
-    }
-
-    /// Lists the periods in which a series differs from this usual level, the largest difference first. Each of `points` is the start of a
-    /// time step and the value in that step.
-    pub fn find_deviations(self, points: &[TimedValue], step_ms: i64, value_unit: &str) -> Vec<BaselineDeviation> {
-        let margin =
-            (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_reportable_absolute_change(value_unit));
-        let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
-        let mut found = Vec::new();
-        for run in points.chunk_by(|one, next| side(one.1) == side(next.1)) {
-            let is_spike = run.len() < LASTING_STEPS;
-            let is_steep = run.iter().any(|(_, value)| value - self.value > SPIKE_FACTOR * margin);
-            if side(run[0].1).is_none() || (is_spike && !is_steep) {
-                continue;
-            }
-            let value = run.iter().map(|(_, value)| value).sum::<f64>() / run.len() as f64;
-            found.push(BaselineDeviation {
-                from_ms: run[0].0,
-                until_ms: run[run.len() - 1].0 + step_ms,
-                value,
-                is_spike,
-            });
-        }
-        let size = |deviation: &BaselineDeviation| (deviation.value - self.value).abs();
-        found.sort_by(|one, other| size(other).total_cmp(&size(one)));
-        found
-    }
+pub(super) fn median(values: &[f64]) -> f64 {
+    quantile(values.iter().copied(), 0.5)
 }
 
 /// The levels between which a time series grew steadily.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct SteadyGrowth {
+pub(super) struct SteadyGrowth {
     /// The median of the first quarter of the series.
-    pub start_level: f64,
+    pub(super) start_level: f64,
     /// The median of the last quarter of the series.
-    pub end_level: f64,
+    pub(super) end_level: f64,
 }
 
-/// Checks whether `values` grow steadily, so that the median of each quarter is clearly above that of the previous quarter.
-/// `value_unit`, such as `bytes`, decides how much growth is worth reporting.
-pub fn detect_steady_growth(values: &[f64], value_unit: &str) -> Option<SteadyGrowth> {
-    let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
-    let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
-    let growth = quarters[3] - quarters[0];
-    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_absolute_change(value_unit));
-    let is_steady = quarters.windows(2).all(|pair| pair[1] - pair[0] >= growth / 10.0);
-    (is_large && is_steady).then_some(SteadyGrowth { start_level: quarters[0], end_level: quarters[3] })
+impl SteadyGrowth {
+    /// Checks whether `values` grow steadily, so that the median of each quarter is clearly above that of the previous quarter. A growth
+    /// that levels off, as when a cache fills, does not count. `value_unit`, such as `bytes`, decides how much growth is worth reporting.
+    pub(super) fn detect(values: &[f64], value_unit: &str) -> Option<Self> {
+        let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
+        let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
+        let growth = quarters[3] - quarters[0];
+        let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_absolute_change(value_unit));
+        let is_steady = quarters.windows(2).all(|pair| pair[1] - pair[0] >= growth / 10.0);
+        let levels_off = quarters[3] - quarters[2] < (quarters[1] - quarters[0]) / 2.0;
+        (is_large && is_steady && !levels_off).then_some(Self { start_level: quarters[0], end_level: quarters[3] })
+    }
+
+    pub(super) fn amount(self) -> f64 {
+        self.end_level - self.start_level
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn deviations(change: impl Fn(i64) -> f64) -> Vec<(i64, i64, bool)> {
-        let points = Vec::from_iter((0..60).map(|at| (at, (1.0 + 0.02 * (at * 7 % 5) as f64) * change(at))));
-        let level = SeriesBaseline::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
-        level.find_deviations(&points, 1, "cores").iter().map(|it| (it.from_ms, it.until_ms, it.is_spike)).collect()
-    }
-
-    #[test]
-    fn spikes_and_new_levels_are_marked_and_noise_is_not() {
-        assert_eq!(deviations(|_| 1.0), []);
-        assert_eq!(deviations(|at| if at == 30 { 1.6 } else { 1.0 }), []);
-        assert_eq!(deviations(|at| if at == 59 { 0.1 } else { 1.0 }), []);
-        assert_eq!(deviations(|at| if at == 5 { 4.0 } else { 1.0 }), [(5, 6, true)]);
-        assert_eq!(deviations(|at| if at >= 40 { 1.6 } else { 1.0 }), [(40, 60, false)]);
-        assert_eq!(deviations(|at| if at >= 40 { 0.3 } else { 1.0 }), [(40, 60, false)]);
-    }
-
     #[test]
     fn only_a_steady_rise_is_growth() {
         let of =
-            |value: fn(f64) -> f64| detect_steady_growth(&Vec::from_iter((0..40).map(f64::from).map(value)), "count");
+            |value: fn(f64) -> f64| SteadyGrowth::detect(&Vec::from_iter((0..40).map(f64::from).map(value)), "count");
         assert_eq!(of(|at| 20.0 + at), Some(SteadyGrowth { start_level: 25.0, end_level: 55.0 }));
         assert_eq!(of(|at| if at < 10.0 { 20.0 } else { 90.0 }), None);
         assert_eq!(of(|at| 1000.0 + at), None);
+        assert_eq!(of(|at| 200.0 - 180.0 * (-at / 20.0).exp()), None);
     }
 }

@@ -18,7 +18,7 @@ use crate::reading::{ProfileAggregator, ProfilingPeriod};
 pub const USAGE_HISTORY_STEP_MS: i64 = 10 * MINUTE_MS;
 /// The first profiles of a new version are left out of regression checks for this long. During that time, its caches are cold and
 /// just-in-time compilers are busy.
-pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
+pub(crate) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
 /// The longest gap in a version's profiles that does not count as a pause. A period without such a pause is called a *run* of the version.
 pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 
@@ -60,6 +60,17 @@ impl TimeSpan {
     /// Returns the shortest span that contains both this span and `other`.
     pub(super) fn join(self, other: Self) -> Self {
         Self::new(self.from_ms.min(other.from_ms), self.until_ms.max(other.until_ms))
+    }
+
+    /// Whether the two spans share any time.
+    pub fn overlaps(self, other: Self) -> bool {
+        self.intersection(other).length_ms() > 0
+    }
+
+    /// Returns the span moved by `by_ms`, to the past if that is negative.
+    #[must_use]
+    pub fn shifted(self, by_ms: i64) -> Self {
+        Self::new(self.from_ms + by_ms, self.until_ms + by_ms)
     }
 
     pub(super) fn contains(self, at_ms: i64) -> bool {
