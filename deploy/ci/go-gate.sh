@@ -67,6 +67,7 @@ if [ ! -s "$scratch/plan" ]; then echo "no benchmark of $package matches ${BENCH
 
 # flamelake gate calls this for each run, with BUILD, BENCHMARK and PROFILE set.
 # Each run has a process of its own, so that its profile also has the garbage collection that it causes.
+# shellcheck disable=SC2153 # BUILD comes from flamelake gate.
 record_run() {
   local name iterations
   grep -qxF -- "$BENCHMARK" <(cut -d' ' -f1 "$scratch/$BUILD.list") || return 0

@@ -122,7 +122,7 @@ impl Compactor {
 
     async fn check_excess(&self, account: &mut SizeAccount, limit: SizeLimit) -> Result<HeldBlocks, CatalogError> {
         let census = self.take_census(&mut account.failures).await?;
-        // Profiles for which room is about to be made are no excess.
+        // Profiles for which room is about to be made do not count as excess.
         let new_bytes =
             self.deps.catalog.flushed_bytes() - account.flushed_bytes + account.owed_bytes.max(0).unsigned_abs();
         let stored_bytes = census.lasting_bytes.saturating_sub(new_bytes);

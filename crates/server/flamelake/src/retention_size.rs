@@ -78,7 +78,7 @@ pub(crate) fn check(settings: &ServerSettings, values: &ConfiguredValues) -> any
     );
     ensure!(
         size.0 > 0,
-        "compactor.retention-size is {}, but the storage is no disk with a known size: write a size such as 40GiB",
+        "compactor.retention-size is {}, but the storage is not a disk with a known size: write a size such as 40GiB",
         written.to_text()
     );
     ensure!(

@@ -107,7 +107,7 @@ impl TenantLives {
         }
     }
 
-    /// Whether the tenant's objects are being deleted from the bucket, so that missing objects are no sign of damage.
+    /// Whether the tenant's objects are being deleted from the bucket, so that missing objects do not indicate damage.
     pub fn is_being_erased(&self, tenant: &TenantId) -> bool {
         self.0.read().unwrap_or_else(PoisonError::into_inner).erasing.contains(tenant)
     }

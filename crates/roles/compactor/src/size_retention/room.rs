@@ -8,7 +8,7 @@ use crate::Compactor;
 use crate::plan::MergeTask;
 
 impl Compactor {
-    /// Claims room for a copy of `bytes`. If there is none, it first deletes the files of replaced blocks. Returns `None` if that is not
+    /// Claims room for a copy of `bytes`. If that fails, it first deletes the files of replaced blocks. Returns `None` if that is not
     /// enough.
     pub(crate) async fn claim_room(&self, bytes: u64) -> Result<Option<RoomClaim>, CatalogError> {
         let try_claim = async || match self.deps.bucket.claim_room(bytes, RoomPurpose::Replacement).await {

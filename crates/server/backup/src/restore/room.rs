@@ -19,7 +19,7 @@ impl Run<'_> {
         let block_bytes: u64 = plan.snapshot.blocks.iter().map(|block| estimate_disk_bytes(&block.meta)).sum();
         let document_bytes: u64 = plan.snapshot.documents.iter().map(|document| document.bytes).sum();
         match self.check_room(block_bytes + document_bytes).await {
-            // Nothing may stand in the way after a disaster. The next server holds the excess back, and alerts.
+            // Nothing may block a restore after a disaster. The next server holds the excess back, and alerts.
             Err(error @ StorageError::NoRoom { .. })
                 if plan.method == Method::Checkpoint && self.request.tenants.is_empty() =>
             {

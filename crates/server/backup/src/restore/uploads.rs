@@ -1,5 +1,5 @@
 //! Restores and counts a tenant's uploads: ad hoc profiles, symbols and source maps. Each has its own identity, so newer uploads do not
-//! stand in the way of older ones.
+//! block older ones.
 
 use std::collections::BTreeMap;
 

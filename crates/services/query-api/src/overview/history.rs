@@ -12,7 +12,7 @@ use super::source::KindProfiles;
 use crate::blocking::run_blocking;
 
 impl KindProfiles<'_> {
-    /// Returns the range, without the part that lies in the future.
+    /// Returns the range, without the part that is in the future.
     pub(super) fn past_range(&self) -> TimeSpan {
         let (from_ms, until_ms) = self.range();
         TimeSpan::new(from_ms, until_ms.min(self.api.now().0.0).max(from_ms))

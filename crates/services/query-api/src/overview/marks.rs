@@ -41,7 +41,7 @@ impl QueryApi {
         if suspects.len() > SERVICES_MAX {
             let count = suspects.len();
             let text = format!(
-                "Of {count} services that may differ from usual, only the {SERVICES_MAX} with the largest change were examined."
+                "The last minutes of {count} services may differ from usual, but only the {SERVICES_MAX} with the largest change were examined."
             );
             list.notes.push(QueryResultCaveat::new("services_left_out", text));
         }

@@ -15,7 +15,7 @@ use crate::selection::join_first_names;
 /// At most so many labels are searched for the value that holds a growth, and at most `VALUES_MAX` values are named.
 const LABELS_MAX: usize = 8;
 const VALUES_MAX: usize = 2;
-/// Of all other services, only this much time is read for each side.
+/// The time that is read of all other services, for each side.
 const OTHER_SERVICES_MS: i64 = 5 * MINUTE_MS;
 
 /// Returns a sentence that names the endpoint, the customer or another value of a label that holds the growth, if there is one.

@@ -54,7 +54,7 @@ pub enum RoomPurpose {
     Addition,
 }
 
-/// Room that is set aside for objects which are being written. Dropping it gives the room back.
+/// Room that is reserved for objects which are being written. Dropping it gives the room back.
 #[derive(Debug)]
 #[must_use]
 pub struct RoomClaim {
@@ -106,7 +106,7 @@ impl Bucket {
         }
     }
 
-    /// Returns the size of each folder that counts towards the limit. Without a limit, there are none.
+    /// Returns the size of each folder that counts towards the limit. Without a limit, the result is empty.
     #[boxed]
     pub async fn measure_folders(&self) -> Result<BytesByFolder, StorageError> {
         let Some(ledger) = &self.inner.sizes else { return Ok(BytesByFolder::new()) };

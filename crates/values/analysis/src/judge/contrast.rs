@@ -336,7 +336,7 @@ impl<'a> Contrast<'a> {
         let traffic = match self.occasion {
             ContrastPurpose::Outlier => "",
             _ => {
-                " That is at the traffic of the compared time, whereas the finding gives the mean at the traffic since then."
+                " That is at the traffic of the compared time, whereas the finding gives the mean over its whole duration."
             }
         };
         format!("{measured}{estimated} That leaves +{} per pod, with {pods}.{traffic}", format(after - expected))

@@ -54,7 +54,7 @@ impl CostGrowthExplanation {
         {
             return;
         }
-        // Nobody can open or change the modules that are built into Node.js.
+        // A developer cannot open or change the modules that are built into Node.js.
         let in_files =
             line_costs.iter().filter(|line| !line.place.file.is_empty() && !line.place.file.starts_with("node:"));
         let Some(costliest) = in_files.max_by_key(|line| line.total.sum) else { return };

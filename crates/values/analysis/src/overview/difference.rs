@@ -91,7 +91,7 @@ impl LevelHistory {
         }
         if self.is_state {
             let growth = self.find_growth();
-            // A steady growth crosses the margin at some time, which is no rise of its own.
+            // A steady growth crosses the margin at some time, which is not a separate rise.
             found.retain(|_| growth.is_none());
             found.extend(growth);
         }

@@ -12,14 +12,14 @@ pub(super) const LASTING_MS: i64 = 3 * MINUTE_MS;
 const LASTING_STEPS: i64 = 3;
 /// A shorter episode is a spike if it exceeds the level by this multiple of the margin for noise.
 const SPIKE_FACTOR: f64 = 4.0;
-/// A value has fallen if the level is at least this multiple of it. A smaller drop is less work, which is no trouble.
+/// A value has fallen if the level is at least this multiple of it. A smaller drop is less work, which is harmless.
 pub(super) const FALL_FACTOR: f64 = 10.0;
 /// A fall counts only from a level of this many times the smallest reportable change. A nearly idle service often has no samples.
 pub(super) const BUSY_FACTOR: f64 = 5.0;
 /// An episode goes on after a pause of up to a quarter of its length, within these bounds.
 const PAUSE_MIN_MS: i64 = MINUTE_MS;
 const PAUSE_MAX_MS: i64 = 5 * MINUTE_MS;
-/// The level is computed anew after this many calm steps, because that needs a sort.
+/// The level is recomputed after this many calm steps, because that needs a sort.
 const STEPS_PER_LEVEL: usize = 4;
 
 /// A period in which a time series is clearly above or far below its calm level.

@@ -13,7 +13,7 @@ use crate::watch::{TimeSpan, WARM_UP_MS};
 pub const DAYS_AGO: [i64; 4] = [1, 2, 3, 7];
 /// Something is usual if it happened on this many earlier days, or on all that have profiles. One day among several was an incident.
 const DAYS_MIN: usize = 2;
-/// At least so much time before the range is read.
+/// The shortest time that is read before the range.
 const BEFORE_MIN_MS: i64 = 3 * HOUR_MS;
 /// A job may start this much earlier or later than on another day or in another hour.
 pub(super) const JITTER_MS: i64 = 5 * MINUTE_MS;
@@ -34,7 +34,7 @@ pub struct ServiceLevels {
 /// The levels of one kind of measurement in a range, in the hours before it, and on earlier days.
 #[derive(Clone, Debug, Default)]
 pub struct LevelHistory {
-    /// The requested range, without the part that lies in the future.
+    /// The requested range, without the part that is in the future.
     pub range: TimeSpan,
     /// The unit of the values, such as `cores`.
     pub value_unit: String,
