@@ -26,5 +26,6 @@ export function Name({ of, file }: { of: string; file?: string }) {
 
 /** `cart.go:42`. */
 export function fileLine({ file, line }: { file: string; line: number }): string {
+  if (!file && line) return `line ${line}`;
   return `${file.split(/[/\\]/).pop()}${line ? `:${line}` : ''}`;
 }

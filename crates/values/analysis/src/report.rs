@@ -231,7 +231,11 @@ pub struct SourceFileLine {
 
 impl std::fmt::Display for SourceFileLine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        if self.line > 0 { write!(f, "{}:{}", self.file, self.line) } else { f.write_str(&self.file) }
+        match (self.file.as_str(), self.line) {
+            (file, ..=0) => f.write_str(file),
+            ("", line) => write!(f, "line {line}"),
+            (file, line) => write!(f, "{file}:{line}"),
+        }
     }
 }
 

@@ -74,8 +74,8 @@ pub(super) async fn trace(
 ) -> Result<Response, HttpError> {
     let params = Params::new(query);
     let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &params)?;
-    let id = TraceOrSpanId::parse(params.get("id"))?;
-    let find = Box::pin(routes.api.find_trace(&caller, &id, &selector, range));
+    let readings = TraceOrSpanId::list_readings(params.get("id"))?;
+    let find = Box::pin(routes.api.find_trace(&caller, &readings, &selector, range));
     let report = routes.api.run(&caller, "trace", find).await?;
     json(report.map(|report| move || Ok(report))).await
 }

@@ -179,7 +179,7 @@ impl QueryApi {
     ) -> Result<EmptyResultReason, StatusError> {
         let range = (selection.range.start().0, selection.range.end().0);
         let service = service_of(&selection.selector);
-        let mut trace = Box::pin(self.find_trace(caller, id, "{}", range)).await?;
+        let mut trace = Box::pin(self.find_trace(caller, std::slice::from_ref(id), "{}", range)).await?;
         if trace
             .parts
             .iter()
@@ -190,7 +190,8 @@ impl QueryApi {
         let mut text =
             format!("This request has no {} samples here. {}", profile_kind_title(&kind.name), trace.summary);
         if trace.parts.is_empty() {
-            trace = Box::pin(self.find_trace(caller, id, &selection.selector.to_string(), range)).await?;
+            trace = Box::pin(self.find_trace(caller, std::slice::from_ref(id), &selection.selector.to_string(), range))
+                .await?;
             text.clone_from(&trace.summary);
         }
         if let Some(advice) = trace.missing.iter().find(|advice| service.as_ref() == Some(&advice.service)) {

@@ -32,22 +32,27 @@ const NOT_FOUND: &str = "No sample in the range has this id. Most profilers labe
     probably waited, or ran for less than 10 ms. It can also be outside the range, or come from an SDK without tracing.";
 
 impl QueryApi {
-    /// Finds the samples of a trace or span in the services that match a selector, and what these services were waiting for.
+    /// Finds the samples of a trace or span in the services that match a selector, and what these services were waiting for. The first
+    /// of `readings` that has samples counts. There must be at least one.
     pub(crate) async fn find_trace(
         &self,
         caller: &Caller,
-        id: &TraceOrSpanId,
+        readings: &[TraceOrSpanId],
         selector: &str,
         range: (i64, i64),
     ) -> Result<TraceReport, StatusError> {
-        let mut report = TraceReport { summary: NOT_FOUND.to_owned(), ..TraceReport::default() };
-        match id {
-            TraceOrSpanId::Trace(id) => report.trace_id.clone_from(id),
-            TraceOrSpanId::Span(id) => report.span_id.clone_from(id),
-        }
+        let mut report = start_report(&readings[0]);
         if let Some(selection) = self.check_selection(caller, selector, range.0, range.1).await? {
             let (sources, _) = Box::pin(self.list_sources(caller, &selection)).await?;
-            let mut places = Box::pin(self.add_parts(caller, id, &sources, &selection, &mut report)).await?;
+            let mut places = Vec::new();
+            for id in readings {
+                let mut attempt = start_report(id);
+                places = Box::pin(self.add_parts(caller, id, &sources, &selection, &mut attempt)).await?;
+                if !places.is_empty() {
+                    report = attempt;
+                    break;
+                }
+            }
             if places.is_empty() {
                 places = Box::pin(self.list_waiting_services(caller, &sources, &selection)).await?;
             }
@@ -224,6 +229,15 @@ impl QueryApi {
             .extend(find_waits(&Vec::from_iter(sources.iter().zip(&measured))).into_iter().map(|wait| wait.hint));
         Ok(())
     }
+}
+
+fn start_report(id: &TraceOrSpanId) -> TraceReport {
+    let mut report = TraceReport { summary: NOT_FOUND.to_owned(), ..TraceReport::default() };
+    match id {
+        TraceOrSpanId::Trace(id) => report.trace_id.clone_from(id),
+        TraceOrSpanId::Span(id) => report.span_id.clone_from(id),
+    }
+    report
 }
 
 fn select_service(selection: &ProfileSelectionCriteria, service: &str) -> ProfileSelectionCriteria {

@@ -112,8 +112,12 @@ impl FunctionCostTable {
 }
 
 fn find_hottest(lines: &Lines<'_>) -> Option<SourceFileLine> {
-    let (&(file, line), of) =
-        lines.iter().filter(|((file, _), _)| !file.is_empty()).min_by(|(_, one), (_, other)| {
+    // Java's recordings have lines, but no file names.
+    let has_files = lines.keys().any(|(file, _)| !file.is_empty());
+    let (&(file, line), of) = lines
+        .iter()
+        .filter(|((file, line), _)| if has_files { !file.is_empty() } else { *line > 0 })
+        .min_by(|(_, one), (_, other)| {
             let one = one.costs;
             let other = other.costs;
             other.own.value.total_cmp(&one.own.value).then(other.total.value.total_cmp(&one.total.value))

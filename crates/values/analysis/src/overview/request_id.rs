@@ -1,6 +1,9 @@
-//! Reads the id of a request as people paste it: a trace id, a span id or a W3C `traceparent`.
+//! Reads the id of a request as people paste it from a tracing system, a header, a log or an address.
 
 use flamelake_model::StatusError;
+
+/// A shorter word is not taken for an id whose leading zeros were removed, because it is more likely a time or a count.
+const DIGITS_MIN: usize = 14;
 
 /// A trace id or a span id, in lower-case hexadecimal digits.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -12,20 +15,35 @@ pub enum TraceOrSpanId {
 }
 
 impl TraceOrSpanId {
-    /// Finds a trace id or span id among the words of a text. If the text has both, as a `traceparent` does, the trace id is used. The span
-    /// id in a `traceparent` belongs to the calling service, and has no samples.
+    /// Returns the most likely reading of a text.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
-        let find = |digits: usize| {
-            let is_id = |word: &&str| word.len() == digits && word.bytes().all(|byte| byte.is_ascii_hexdigit());
-            let word = text.split(|char: char| !char.is_ascii_alphanumeric()).find(is_id)?;
-            word.contains(|char| char != '0').then(|| word.to_ascii_lowercase())
+        Ok(Self::list_readings(text)?.swap_remove(0))
+    }
+
+    /// Lists the ids that a text can mean, the most likely first. The list is never empty.
+    ///
+    /// Only the longest id in the text counts. The span id beside it in a `traceparent` belongs to the caller, and has no samples.
+    pub fn list_readings(text: &str) -> Result<Vec<Self>, StatusError> {
+        let words = list_words(text);
+        let is_id = |word: &&String| {
+            (DIGITS_MIN..=32).contains(&word.len())
+                && word.bytes().all(|byte| byte.is_ascii_hexdigit())
+                && word.contains(|char| char != '0')
         };
-        find(32).map(Self::Trace).or_else(|| find(16).map(Self::Span)).ok_or_else(|| {
+        let word = words.iter().rev().filter(is_id).max_by_key(|word| word.len()).ok_or_else(|| {
             StatusError::invalid_argument(
                 "invalid trace or span id: the id must be a trace id (32 hex digits), a span id (16 hex digits) or a W3C traceparent \
                  header, and must not be all zeros",
             )
-        })
+        })?;
+        // Tempo and Jaeger remove leading zeros, and Zipkin's trace ids have only 64 bits. Datadog writes its ids in decimal.
+        let mut readings = Vec::from_iter((word.len() <= 16).then(|| Self::Span(format!("{word:0>16}"))));
+        readings.push(Self::Trace(format!("{word:0>32}")));
+        if let Some(number) = word.parse::<u64>().ok().filter(|_| !word.starts_with('0')) {
+            let at = if word.len() == 16 { readings.len() } else { 0 };
+            readings.splice(at..at, [Self::Trace(format!("{number:032x}")), Self::Span(format!("{number:016x}"))]);
+        }
+        Ok(readings)
     }
 
     /// Returns the name and the value of the label that selects the samples of this request.
@@ -37,22 +55,54 @@ impl TraceOrSpanId {
     }
 }
 
+/// Splits a text into words in lower case. It removes `0x` and the escapes of addresses, and joins the parts of a UUID or an id of AWS X-Ray.
+fn list_words(text: &str) -> Vec<String> {
+    let text = text.to_ascii_lowercase();
+    let unescaped =
+        text.split('%').enumerate().map(|(at, piece)| if at == 0 { piece } else { piece.get(2..).unwrap_or_default() });
+    let mut words = Vec::new();
+    for group in unescaped.flat_map(|piece| piece.split(|char: char| !char.is_ascii_alphanumeric() && char != '-')) {
+        let parts = Vec::from_iter(group.split('-').map(|part| part.strip_prefix("0x").unwrap_or(part)));
+        match Vec::from_iter(parts.iter().map(|part| part.len()))[..] {
+            [8, 4, 4, 4, 12] => words.push(parts.concat()),
+            [1, 8, 24] => words.push(parts[1..].concat()),
+            _ => words.extend(parts.into_iter().map(str::to_owned)),
+        }
+    }
+    words
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const TRACE: &str = "0af7651916cd43dd8448eb211c80319c";
+
     #[test]
     fn ids_are_found_as_people_paste_them() {
-        let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
-        for text in [trace.to_uppercase(), format!("traceparent: 00-{trace}-00f067aa0ba902b7-01")] {
-            assert_eq!(TraceOrSpanId::parse(&text).unwrap().label_name_and_value(), ("trace_id", trace));
+        for text in [
+            &TRACE.to_uppercase(),
+            &format!("traceparent: 00-{TRACE}-00f067aa0ba902b7-01"),
+            &TRACE[1..],
+            &format!("0x{TRACE}"),
+            &format!(
+                "https://grafana.example/explore?panes=%7B%22query%22:%22{TRACE}%22,%22from%22:%221795359600000%22%7D"
+            ),
+            "0af76519-16cd-43dd-8448-eb211c80319c",
+            "Root=1-0af76519-16cd43dd8448eb211c80319c;Parent=53995c3f42cd8ad8;Sampled=1",
+        ] {
+            assert_eq!(TraceOrSpanId::parse(text).unwrap().label_name_and_value(), ("trace_id", TRACE), "{text}");
         }
-        assert_eq!(
-            TraceOrSpanId::parse(" 00f067aa0ba902b7\n").unwrap().label_name_and_value(),
-            ("span_id", "00f067aa0ba902b7")
-        );
-        for text in ["", "checkout", "0000000000000000", &trace[1..]] {
+        for text in ["", "checkout", "0000000000000000", "1795359600000"] {
             assert!(TraceOrSpanId::parse(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn a_short_id_can_be_a_span_or_a_trace() {
+        let span = TraceOrSpanId::Span("00f067aa0ba902b7".to_owned());
+        let trace = TraceOrSpanId::Trace("000000000000000000f067aa0ba902b7".to_owned());
+        assert_eq!(TraceOrSpanId::list_readings(" 00f067aa0ba902b7\n").unwrap(), [span.clone(), trace.clone()]);
+        assert_eq!(TraceOrSpanId::list_readings("67667974448284343").unwrap()[..2], [trace, span]);
     }
 }

@@ -12,7 +12,8 @@ use crate::jfr::reader::{Reader, invalid_recording};
 use crate::jfr::tally::EventCategory;
 
 /// The fields to read from a sample event.
-const SAMPLE: [&str; 7] = ["stackTrace", "contextId", "spanId", "spanName", "state", "samples", "sampledThread"];
+const SAMPLE: [&str; 9] =
+    ["stackTrace", "contextId", "spanId", "spanName", "state", "samples", "sampledThread", "traceIdHi", "traceIdLo"];
 
 /// How to read the events of one class.
 enum Event<'a> {
@@ -76,7 +77,8 @@ fn add(chunk: &Chunk<'_>, kind: &mut Event<'_>, event: &[u8], profiles: &mut Pro
             Ok(())
         }
         Event::Sample(plan, is_wall) => {
-            let [trace, id, span, span_name, state, samples, thread] = plan.numbers(&mut reader)?;
+            let [trace, id, span, span_name, state, samples, thread, high, low] = plan.numbers(&mut reader)?;
+            let trace_id = [high, low];
             let (tally, samples) = match (is_wall, chunk.pools.thread_state(state)) {
                 (IsWall::No, ThreadState::Unknown) => (EventCategory::Unknown, 1),
                 (IsWall::No, ThreadState::Sleeping) => (EventCategory::Asleep, 1),
@@ -84,7 +86,12 @@ fn add(chunk: &Chunk<'_>, kind: &mut Event<'_>, event: &[u8], profiles: &mut Pro
                 (IsWall::Yes, ThreadState::Runnable) => (EventCategory::WallRunning, samples),
                 (IsWall::Yes, _) => (EventCategory::WallOther, samples),
             };
-            profiles.add(tally, trace, Context { id, span, span_name, thread, ..Context::default() }, [samples, 0])
+            profiles.add(
+                tally,
+                trace,
+                Context { id, span, span_name, trace_id, thread, ..Context::default() },
+                [samples, 0],
+            )
         }
         Event::Measured(measure) => {
             let (trace, context, values) = measure.read(&mut reader, chunk.ticks_per_s)?;

@@ -17,6 +17,8 @@ pub(crate) struct Context {
     pub(crate) id: i64,
     pub(crate) span: i64,
     pub(crate) span_name: i64,
+    /// The upper and the lower half of the trace id, which Pyroscope's agent records from version 2.6 on.
+    pub(crate) trace_id: [i64; 2],
     /// Two ids from Datadog's tracer: that of the current span, and that of the trace's outermost span in this process (the local root
     /// span).
     pub(crate) datadog_spans: [i64; 2],
@@ -48,6 +50,9 @@ impl LabelsSnapshot {
         let mut labels: Vec<_> = pairs.iter().map(|(key, value)| (text(key), text(value))).collect();
         if context.span != 0 {
             labels.push(("profile_id".to_owned(), format!("{:016x}", context.span)));
+        }
+        if context.trace_id != [0; 2] {
+            labels.push(("trace_id".to_owned(), format!("{:016x}{:016x}", context.trace_id[0], context.trace_id[1])));
         }
         let span_name = text(&context.span_name);
         if context.span_name != 0 && !span_name.is_empty() {

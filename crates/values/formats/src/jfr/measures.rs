@@ -169,6 +169,8 @@ impl<'a> CostReader<'a> {
             "spanName",
             "localRootSpanId",
             "eventThread",
+            "traceIdHi",
+            "traceIdLo",
             "objectClass",
         ];
         let plan = ReadPlan::new(class, classes, &fields);
@@ -187,9 +189,9 @@ impl<'a> CostReader<'a> {
 
     /// Reads one event, and converts its values to the units of its profile.
     pub(crate) fn read(&mut self, reader: &mut Reader<'_>, ticks_per_s: i64) -> Result<DecodedEvent, FormatError> {
-        let [trace, first, second, id, span, span_name, root, thread, class] = self.plan.numbers(reader)?;
+        let [trace, first, second, id, span, span_name, root, thread, high, low, class] = self.plan.numbers(reader)?;
         let context = match self.has_context {
-            HasContext::Yes => Context { id, span, span_name, thread, ..Context::default() },
+            HasContext::Yes => Context { id, span, span_name, trace_id: [high, low], thread, ..Context::default() },
             HasContext::Datadog => Context { datadog_spans: [span, root], thread, ..Context::default() },
             HasContext::No => Context { thread, ..Context::default() },
         };

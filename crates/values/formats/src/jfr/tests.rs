@@ -243,6 +243,14 @@ fn samples_of_datadog_have_their_spans() {
 }
 
 #[test]
+fn samples_of_pyroscopes_agent_have_their_trace() {
+    let fields = [("stackTrace", STACK), ("traceIdHi", Value::Long(-2)), ("traceIdLo", Value::Long(7))];
+    let chunk = Chunk::default().event("jdk.ExecutionSample", 3, &fields);
+    let frame = frames(&series(&chunk.bytes(), None, &source("a"), limits()).unwrap()[0]).remove(0);
+    assert_eq!(frame.sample_traces, [0xffff_ffff_ffff_fffe_0000_0000_0000_0007_u128.to_be_bytes()]);
+}
+
+#[test]
 fn an_allocation_ends_in_its_class() {
     let allocate = |chunk: Chunk, class| {
         let fields = [("stackTrace", STACK), ("objectClass", Value::Class(class)), ("weight", Value::Long(8))];

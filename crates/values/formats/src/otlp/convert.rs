@@ -18,6 +18,8 @@ const SERVICE: &str = "service.name";
 /// The key of the attribute that holds the allocation size. Go's heap profiles attach it to each sample, and collectors pass it on. As in
 /// pprof, it does not become a label.
 const ALLOCATION: &str = "bytes";
+/// OpenTelemetry's eBPF profiler puts this before the labels that a Go program has set, such as `span_id`.
+const PROGRAM_LABEL_PREFIX: &str = "process.context.label.";
 const EXECUTABLE: &str = "process.executable.name";
 /// The attributes that can hold a mapping's build id, in order of preference. The GNU build id is preferred, because debug symbols are
 /// looked up by it. The other ids serve only to distinguish binaries.
@@ -202,6 +204,7 @@ impl<'a> ProfileConverter<'a> {
         };
         let is_size = |key: &str, value: &str| key == ALLOCATION && value.bytes().all(|byte| byte.is_ascii_digit());
         let own = attributes.labels_at(&sample.attribute_indices);
+        let own = own.map(|(key, value)| (key.strip_prefix(PROGRAM_LABEL_PREFIX).unwrap_or(key), value));
         for (key, value) in own.filter(|(key, value)| *key != SERVICE && !is_size(key, value)) {
             add(key, value)?;
         }

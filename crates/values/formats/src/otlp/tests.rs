@@ -457,3 +457,12 @@ fn a_recorded_request_is_taken() {
     assert!(lines.iter().any(|line| line.contains("__name__=off_cpu,")), "{}", lines[0]);
     assert!(lines.iter().any(|line| line.contains("| cpu:nanoseconds |")), "{}", lines[0]);
 }
+
+#[test]
+fn the_labels_of_a_go_program_lose_the_prefix_of_the_ebpf_profiler() {
+    let mut dictionary = dictionary();
+    dictionary.string_table[8] = "process.context.label.span_name".to_owned();
+    let sample = Sample { stack_index: 1, values: vec![2], attribute_indices: vec![1], ..Sample::default() };
+    let raw = raw(dictionary.encode_to_vec(), vec![cpu(vec![sample]).encode_to_vec()]);
+    assert_eq!(converted(&raw), [format!("{LABELS},service_name=shop | cpu:nanoseconds | main;work 20 span_name=t1")]);
+}
