@@ -61,6 +61,11 @@ fn snapshot(head: &Head, request: &IngesterQuery) -> Result<HeadSnapshot, Ingest
         |tenant: &TenantId| IngesterError::StaleCatalog { tenant: tenant.clone(), version: request.catalog_version };
     let through = watermark_lookup(request.watermarks.iter().map(|mark| (mark.log.as_str(), mark.through)));
     tenant
-        .snapshot(request.catalog_version, request.query.scan_time_range(), through)
+        .snapshot(
+            request.catalog_version,
+            &request.query.selection().selector,
+            request.query.scan_time_range(),
+            through,
+        )
         .ok_or_else(|| stale(&request.tenant))
 }

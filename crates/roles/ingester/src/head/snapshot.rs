@@ -5,7 +5,8 @@ use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
-use flamelake_model::{StatusError, TimestampNs};
+use flamelake_model::selector::Selector;
+use flamelake_model::{StatusError, TimestampNs, label_name};
 use flamelake_query_engine::{PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolDetailLevel;
@@ -32,11 +33,12 @@ struct SnapshotPartition {
 
 impl TenantHead {
     /// Takes a snapshot of the in-memory rows that a query does not read from blocks. For each log, these are the rows after segment
-    /// `through(log)`. Services without rows in the time range `rows` are left out. Returns `None` if some of the needed rows are no longer
-    /// in memory.
+    /// `through(log)`. Services that `selector` excludes, or without rows in the time range `rows`, are left out, because their series would
+    /// be copied under the lock that pushes need. Returns `None` if some of the needed rows are no longer in memory.
     pub(crate) fn snapshot(
         &self,
         catalog_version: u64,
+        selector: &Selector,
         rows: (TimestampNs, TimestampNs),
         through: impl Fn(&str) -> u64,
     ) -> Option<HeadSnapshot> {
@@ -50,7 +52,7 @@ impl TenantHead {
         for generation in state.open.values().chain(flushing).chain(retained) {
             let through = through(&generation.log);
             if generation.to > through {
-                add_partitions(&mut partitions, generation, through, rows);
+                add_partitions(&mut partitions, generation, selector, through, rows);
             }
         }
         Some(HeadSnapshot { partitions })
@@ -60,13 +62,15 @@ impl TenantHead {
 fn add_partitions(
     out: &mut Vec<SnapshotPartition>,
     generation: &Generation,
+    selector: &Selector,
     through: u64,
     rows: (TimestampNs, TimestampNs),
 ) {
     let above = if through <= generation.from { 0 } else { through };
     for partition in generation.partitions.values() {
         let is_in_range = rows.0.0 <= partition.max_time_ns && partition.min_time_ns <= rows.1.0;
-        if is_in_range && partition.has_rows_above(above) {
+        let is_selected = selector.may_match_series_with_label(label_name::SERVICE_NAME, &partition.service_name);
+        if is_in_range && is_selected && partition.has_rows_above(above) {
             out.push(SnapshotPartition {
                 info: info(partition, out.len() as u32, above),
                 above,

@@ -67,7 +67,7 @@ async fn more_partitions_than_a_block_can_number() {
     let frames: Vec<ProfileFrame> =
         (0..SERVICES).map(|number| frame(&format!("s{number}"), u128::from(number) + 1)).collect();
     apply(&head, &tenant, 2, &frames);
-    let snapshot = tenant.snapshot(u64::MAX, ALWAYS, |_| 0).unwrap();
+    let snapshot = tenant.snapshot(u64::MAX, &flamelake_model::selector::Selector::all(), ALWAYS, |_| 0).unwrap();
     let partitions = snapshot.partitions();
     assert_eq!(partitions.len(), SERVICES as usize);
     for partition in partitions {
