@@ -85,6 +85,7 @@ def call_queries(call: Api) -> None:
         assert call("list_kinds" + suffix)["kinds"]
     call("get_readings", None, 400, include="colours")
     assert call("get_overview", query='{service_name="shop"}')["kinds"]
+    assert call("list_marks")["marks"] == []
     assert call("find_trace", id="4bf92f3577b34da6a3ce929d0e0e4736")["summary"]
     assert call("explain_empty", query='cpu{colour="red"}')["reason"] == "no_label"
     assert call("find_functions", q="pay", shares="true", **by_id)["functions"]

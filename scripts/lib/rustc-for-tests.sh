@@ -1,8 +1,9 @@
-#!/bin/sh
+#!/usr/bin/env bash
 # Cargo's RUSTC_WRAPPER for the tests of the local build. It compiles test programs without optimisation.
 #
 # A profile of Cargo sets one level for a library and its tests. But most tests of an optimised library run for less time than optimising them
 # would take. The exceptions are the unit tests of the crates below, which simulate or fuzz.
+# It needs bash, because dash drops variables such as CARGO_BIN_EXE_flamelake-loadgen.
 case " $* " in
   *" --crate-name flamelake_analysis "* | *" --crate-name flamelake_block "* | *" --crate-name flamelake_model "*) ;;
   *" --test "*) set -- "$@" -C opt-level=0 ;;
