@@ -139,11 +139,10 @@ impl DebugInfoUploads {
             );
             return Err(StatusError::new(ErrorCode::OutOfRange, why));
         }
-        let stored = self.store_parts(tenant, &id, offset, announced_bytes, body).await;
-        self.drop_if_refused(tenant, &id, stored).await
+        self.store_parts(tenant, &id, offset, announced_bytes, body).await
     }
 
-    /// Deletes an upload that was refused for its size. It would take room for ever, and keep others from uploading the same file.
+    /// Deletes an upload that was refused for lack of room. It would take room for ever, and keep others from uploading the same file.
     async fn drop_if_refused(
         &self,
         tenant: &TenantId,
@@ -156,11 +155,13 @@ impl DebugInfoUploads {
         outcome
     }
 
-    fn check_file_size(&self, bytes: u64) -> Result<(), StatusError> {
+    /// Refuses a file that is too large, and deletes its parts. The client may then send a smaller file in the same upload.
+    async fn check_file_size(&self, tenant: &TenantId, id: &BuildId, bytes: u64) -> Result<(), StatusError> {
         let max = self.config.file_bytes_max.0;
         if bytes <= max {
             return Ok(());
         }
+        self.store.drop_parts(tenant, id, &self.store.list_one(tenant, id).await?).await?;
         Err(StatusError::resource_exhausted(format!(
             "the file is larger than {max} bytes (symbolizer.max-symbol-size-bytes): send the debug file only (objcopy --only-keep-debug)"
         )))
@@ -175,19 +176,26 @@ impl DebugInfoUploads {
         body: impl Stream<Item = Result<Bytes, E>>,
     ) -> Result<(), StatusError> {
         // Check the whole length first, so that a refusal comes at once and names all that is needed.
-        self.check_file_size(offset.saturating_add(announced_bytes))?;
-        self.quota.check(tenant, announced_bytes).await?;
-        drop(self.store.claim_room(announced_bytes).await?);
+        self.check_file_size(tenant, id, offset.saturating_add(announced_bytes)).await?;
+        let check_room = async {
+            self.quota.check(tenant, announced_bytes).await?;
+            drop(self.store.claim_room(announced_bytes).await?);
+            Ok(())
+        };
+        self.drop_if_refused(tenant, id, check_room.await).await?;
         let store_part = async |at: u64, part: Bytes| {
-            self.quota.check(tenant, part.len() as u64).await?;
-            self.store.put_part(tenant, id, at, part).await
+            let store = async {
+                self.quota.check(tenant, part.len() as u64).await?;
+                self.store.put_part(tenant, id, at, part).await
+            };
+            self.drop_if_refused(tenant, id, store.await).await
         };
         let mut at = offset;
         let mut part = BytesMut::new();
         let mut body = std::pin::pin!(body);
         while let Some(bytes) = body.next().await {
             let mut bytes = bytes.map_err(|error| StatusError::new(ErrorCode::Canceled, error.to_string()))?;
-            self.check_file_size(at + (part.len() + bytes.len()) as u64)?;
+            self.check_file_size(tenant, id, at + (part.len() + bytes.len()) as u64).await?;
             while !bytes.is_empty() {
                 part.extend_from_slice(&bytes.split_to(bytes.len().min(PART_BYTES - part.len())));
                 if part.len() == PART_BYTES {
