@@ -1,13 +1,13 @@
 //! Finds the services that the start page marks (docs/design/overview.md#marks). It reads only the totals of pushes, and no samples.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::kind::EquivalentProfileTypes;
 use flamelake_analysis::overview::marks::{ServiceSamples, choose_sample_times};
 use flamelake_analysis::overview::{ServiceMark, ServiceMarkList};
 use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::query::ProfileSelectionCriteria;
+use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
 use flamelake_model::{StatusError, label_name};
 use futures::future::try_join_all;
 
@@ -81,6 +81,12 @@ async fn list_suspects(fleet: &KindProfiles<'_>) -> Result<Vec<String>, StatusEr
         .filter_map(|kind| fleet.find_label(kind.label_names().iter().copied()));
     let by_pod = Vec::from_iter([label_name::SERVICE_NAME].into_iter().chain(pod_labels));
     let mut services = BTreeMap::<String, ServiceSamples>::new();
+    // A service may have run only between two samples, and be silent now.
+    for selection in fleet.selections() {
+        let query = PartialQuery::LabelValues { selection, name: label_name::SERVICE_NAME.to_owned() };
+        let names: BTreeSet<String> = fleet.api.execute(fleet.caller, query).await?;
+        services.extend(names.into_iter().map(|name| (name, ServiceSamples::default())));
+    }
     for time in [now].into_iter().chain(earlier_times).filter(|time| fleet.can_read(time.from_ms)) {
         let labels = if time == now { &by_pod } else { &by_pod[..1] };
         for mut row in fleet.during(time).read_rows(labels).await? {

@@ -26,7 +26,7 @@ pub struct ServiceSamples {
 pub fn choose_sample_times(range: TimeSpan) -> (TimeSpan, [TimeSpan; 4]) {
     let now = range.truncate_to_last_ms(LASTING_MS);
     let start = TimeSpan::new(range.from_ms, range.from_ms + LASTING_MS);
-    (now, [range, start, start.shifted(-HOUR_MS), now.shifted(-DAY_MS)])
+    (now, [start.shifted(range.length_ms() * 2 / 3), start, start.shifted(-HOUR_MS), now.shifted(-DAY_MS)])
 }
 
 impl ServiceSamples {
