@@ -32,8 +32,8 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     ]);
     await expect(page.locator('#tenant')).toHaveCount(0);
     const [trace] = (await page.getByRole('note').innerText()).match(/[0-9a-f]{32}/);
-    await page.keyboard.press('o');
-    await expect(page.getByRole('region', { name: 'What stands out' })).toContainText(/for a lock in stock\.Reserve/);
+    await page.goto(`${demo.url}/?service=checkout&view=overview`);
+    await expect(page.getByRole('region', { name: 'What stands out' })).toContainText(/Mutex delay.*stock\.Reserve/);
     await page.goto(`${demo.url}/?trace=${trace}`);
     await expect(page.getByRole('region', { name: 'CPU in checkout' })).toContainText(/4\.20 s.*BestCoupons/);
     await page.close();

@@ -22,6 +22,10 @@ const SAMPLE_NS: i64 = 10_000_000;
 const SLOW_AGO_MS: i64 = 20 * MINUTE_MS;
 const SLOW_NS: i64 = 420 * SAMPLE_NS;
 
+/// The contention for a lock begins this long before the start of the demo. Until then, a pod waits at most `UNCONTENDED_SECONDS` per second.
+const CONTENDED_AGO_MS: i64 = 40 * MINUTE_MS;
+const UNCONTENDED_SECONDS: f64 = 0.01;
+
 /// A stack with the labels of its samples.
 type Stack = (String, Vec<(&'static str, &'static str)>);
 
@@ -190,7 +194,9 @@ impl Generator {
                 values.push(values[0] / SAMPLE_NS / 7 * SAMPLE_NS);
                 if service.name == "checkout" {
                     values.extend((number == 1 && age_ms == -SLOW_AGO_MS).then_some(SLOW_NS));
-                    let waits = LOCKS.map(|(stack, seconds)| seconds * (1.0 + 0.15 * noise((stack, &pod, age_ms))));
+                    let most = if age_ms >= -CONTENDED_AGO_MS { f64::MAX } else { UNCONTENDED_SECONDS };
+                    let waits =
+                        LOCKS.map(|(stack, seconds)| seconds.min(most) * (1.0 + 0.15 * noise((stack, &pod, age_ms))));
                     let waits = waits.map(|seconds| (seconds * 1e6) as i64 * length_ms);
                     add("mutex", self.locks.fill(waits.into(), at_ms, length_ms));
                 }
