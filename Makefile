@@ -40,7 +40,7 @@ run: local ## Build what is missing and start Flamelake on port 4040 with data i
 	$(RAISE_OPEN_FILES) exec $(LOCAL_BIN) $(SERVER_ARGS)
 
 local: tools page ## Build the server and command line as `run` and `test` do: only the code that takes a server's time is optimised.
-	@[ -x $(LOCAL_BIN) ] || echo "Compiling the server. The first build takes about 16 minutes on two free cores; later ones compile only what has changed."
+	@[ -x $(LOCAL_BIN) ] || echo "Compiling the server. The first build takes about 15 minutes on two free cores; later ones compile only what has changed."
 	cargo build $(LOCAL) -p flamelake
 
 dev: tools page ## Like `run`, but without any optimisation: for trying out an edit.
@@ -58,7 +58,7 @@ test: PROFILE = local
 test: run-tests ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
 
 run-tests: tools page
-	@echo "After 'make run', the first 'make test' takes up to 50 minutes on two cores. 'make quick' runs fewer tests."
+	@echo "After 'make run', the first 'make test' takes about 30 minutes on two cores. 'make quick' runs fewer tests."
 	@echo "Step 1 of 2: installing the programs that the tests use."
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test

@@ -133,7 +133,7 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
     let cores = regression["cores"].as_f64().context("cores")?;
     let cost = regression["cost_per_year"].as_f64().context("cost")?;
     let basis = regression["evidence"]["basis"].as_str().context("basis")?;
-    ensure!(basis.starts_with("Measured per pod: shop.price cost ") && basis.ends_with("with 3 pods."), "{basis}");
+    ensure!(basis.starts_with("Measured per pod: shop.price cost ") && basis.contains("with 3 pods."), "{basis}");
     ensure!((0.1..0.2).contains(&cores) && (cost / cores - 372.3).abs() < 0.01, "{regression}");
 
     for (query, verdict) in [

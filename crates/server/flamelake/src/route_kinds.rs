@@ -90,8 +90,9 @@ mod tests {
     #[test]
     fn each_name_is_a_route_of_the_openapi_document() {
         let routes = crate::admin::OPENAPI["paths"].as_object().unwrap();
-        // The document leaves out gRPC's standard health service.
-        for name in [INSTANT, PUSHES, QUERIES].concat().into_iter().filter(|name| !name.starts_with("/grpc.health.")) {
+        // The document leaves out the services that only gRPC serves.
+        let is_documented = |name: &&str| !name.starts_with("/grpc.health.") && !name.starts_with("/opentelemetry.");
+        for name in [INSTANT, PUSHES, QUERIES].concat().into_iter().filter(is_documented) {
             assert!(routes.contains_key(&name.replace('*', "")), "{name} is no route");
         }
         for prefix in LONG_PREFIXES {

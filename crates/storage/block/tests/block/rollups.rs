@@ -65,7 +65,7 @@ fn rows_times(seed: u64, shape: Shape, odd: bool, factor: i64) -> InMemoryPartit
         if !odd {
             series.values.iter_mut().for_each(|value| *value = value.unsigned_abs().clamp(1, 1 << 40) as i64);
             if factor > 1 {
-                series.values.iter_mut().for_each(|value| *value = (*value % 2 + 1) * factor);
+                series.values.iter_mut().for_each(|value| *value = (*value % 2 + 1).wrapping_mul(factor));
             }
         }
     }

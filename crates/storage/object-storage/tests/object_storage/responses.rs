@@ -146,6 +146,8 @@ async fn an_external_account_is_exchanged_for_a_token_of_google() {
     assert_eq!(exchanges.load(Ordering::Relaxed), 1);
     std::fs::write(&file, "revoked").unwrap();
     clock.advance(Duration::from_secs(301));
+    bucket.put("direct", Bytes::new()).await.expect("the old token is still valid");
+    clock.advance(Duration::from_secs(300));
     let error = format_error_chain(&bucket.put("direct", Bytes::new()).await.unwrap_err());
     assert!(error.contains("refused to issue a token") && error.contains("invalid_grant"), "{error}");
 

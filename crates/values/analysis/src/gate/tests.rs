@@ -241,14 +241,18 @@ fn each_sentence_is_true_by_itself() {
 fn a_few_samples_name_no_culprit() {
     let build = |grown: i64| {
         let run = |number: i64| {
-            let stacks = [("main.main;main.pad", 2 + number / 7), ("main.main;runtime.growslice", grown)];
+            let stacks = [
+                ("main.main;main.pad", 2 + number / 7),
+                ("main.main;main.trim", 1),
+                ("main.main;runtime.growslice", grown),
+            ];
             to_run(&format!("{number}.pb"), &stacks.map(|(stack, samples)| (stack.to_owned(), samples * SAMPLE)))
         };
         Vec::from_iter((0..8).map(run))
     };
     let text = compare_benchmark_runs(build(0), build(1), &setup()).to_markdown();
     let (first_screen, _) = text.split_once("<details>").unwrap();
-    assert!(!first_screen.contains("growslice") && first_screen.contains("A run has only about 3 samples"), "{text}");
+    assert!(!first_screen.contains("growslice") && first_screen.contains("A run has only about 4 samples"), "{text}");
 }
 
 #[test]
