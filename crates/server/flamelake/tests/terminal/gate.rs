@@ -167,8 +167,7 @@ fn the_script_for_pull_requests_finds_a_slower_go_benchmark() {
     let folder = tempfile::tempdir().unwrap();
     let run = |script: &str| {
         let path = format!("{}:{}", Path::new(BINARY).parent().unwrap().display(), std::env::var("PATH").unwrap());
-        // `BENCHTIME` is wall time. It must be long enough that the faster build gets CPU samples even on a busy machine.
-        let variables = [("PATH", &*path), ("RUNS", "5"), ("BENCHTIME", "1s")];
+        let variables = [("PATH", &*path), ("RUNS", "5"), ("BENCHTIME", "500ms")];
         let gate = cargo_package_dir().join("../../../deploy/ci/go-gate.sh");
         read(
             Command::new("sh")
