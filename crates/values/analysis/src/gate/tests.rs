@@ -250,9 +250,11 @@ fn a_few_samples_name_no_culprit() {
         };
         Vec::from_iter((0..8).map(run))
     };
-    let text = compare_benchmark_runs(build(0), build(1), &setup()).to_markdown();
-    let (first_screen, _) = text.split_once("<details>").unwrap();
-    assert!(!first_screen.contains("growslice") && first_screen.contains("A run has only about 4 samples"), "{text}");
+    let report = compare_benchmark_runs(build(0), build(1), &setup());
+    let text = report.to_markdown();
+    assert_ne!(report.benchmarks[0].function, "runtime.growslice", "{text}");
+    assert!(report.benchmarks[0].comparison.changed.is_empty(), "{text}");
+    assert!(text.contains("A run has only about 4 samples"), "{text}");
 }
 
 #[test]
