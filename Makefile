@@ -131,7 +131,7 @@ sim: tools ## Play SEEDS (default 10000) simulated stories of faults; SEED=n pla
 	$(CARGO_TARGET_DIR)/release/flamelake-sim
 
 docs: PROFILE = local
-docs: local ## Rewrite what is generated: the reference pages, the chart's schema and version, dashboards.
+docs: local ## Rewrite what is generated: the reference pages, the chart's schema and version, dashboards, licence texts.
 	@scripts/lib/install-tools.sh check
 	UPDATE_GOLDEN=1 cargo test $(LOCAL) --workspace --test command_line the_page_of_keys
 	scripts/generate/metrics-page.py
@@ -139,6 +139,7 @@ docs: local ## Rewrite what is generated: the reference pages, the chart's schem
 	UPDATE_GOLDEN=1 cargo test $(LOCAL) --workspace --lib the_served_document
 	scripts/generate/api-page.py
 	cd web/lint && npm ci --silent --no-progress && node wire-types.mjs
+	scripts/generate/licenses.py
 	scripts/generate/chart-schema.py
 	scripts/generate/dashboards.py
 

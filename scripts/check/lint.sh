@@ -21,11 +21,14 @@ if ! command -v npm >/dev/null; then
   echo 'skipped: lints of the web UI (they need Node)'
   exit 0
 fi
-[ -d node_modules ] || npm ci --silent --no-progress
+if [ ! -d node_modules ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
+  npm ci --silent --no-progress
+fi
 npm run --silent check
 if [ ! -d lint/node_modules ] || [ lint/package-lock.json -nt lint/node_modules/.package-lock.json ]; then
   (cd lint && npm ci --silent --no-progress)
 fi
+python3 ../scripts/generate/licenses.py --check
 node lint/wire-types.mjs --check
 lint/node_modules/.bin/prettier --check --log-level warn . || { echo 'to format the web UI, run: cd web && npm run format'; exit 1; }
 lint/node_modules/.bin/eslint --config lint/eslint.config.js --max-warnings 0 .
