@@ -5,6 +5,7 @@ WORKDIR /src
 COPY scripts/generate/build-web.sh scripts/generate/
 COPY web web
 RUN scripts/generate/build-web.sh
+RUN npm --prefix web run --silent sbom > /web.cdx.json
 
 FROM rust:1.95-bookworm AS build
 RUN apt-get update && apt-get install -y --no-install-recommends protobuf-compiler libprotobuf-dev python3 && rm -rf /var/lib/apt/lists/*
@@ -13,7 +14,8 @@ COPY . .
 COPY --from=page /src/web/dist web/dist
 RUN cargo build --release --locked --workspace --bins && cp target/release/flamelake /flamelake
 # What it is made of; scanners of images find no crates in a binary.
-RUN python3 scripts/release/sbom.py > /flamelake.cdx.json
+COPY --from=page /web.cdx.json /web.cdx.json
+RUN python3 scripts/release/sbom.py /web.cdx.json > /flamelake.cdx.json
 # A volume takes its owner from the folder below it; distroless has no shell to make one.
 RUN mkdir /empty
 
@@ -21,6 +23,7 @@ RUN mkdir /empty
 FROM gcr.io/distroless/cc-debian12:nonroot
 COPY --from=build --chmod=0755 /flamelake /usr/bin/flamelake
 COPY --from=build --chmod=0644 /flamelake.cdx.json /usr/share/doc/flamelake/flamelake.cdx.json
+COPY --from=build --chmod=0644 /src/LICENSE /src/THIRD-PARTY-LICENSES.txt /usr/share/doc/flamelake/
 COPY --from=build --chown=65532:65532 /empty /data
 # By number: kubelet cannot tell of a name that it is not root.
 USER 65532:65532

@@ -9,5 +9,7 @@ files="$("$1" export "$container" | tar --list --verbose --numeric-owner --file=
 ! grep -E '^-(..[sS]|.....[sS])' <<<"$files" || fail "the files listed above have the setuid or setgid bit"
 ! grep -E ' (usr/)?bin/(sh|bash|dash|busybox)$' <<<"$files" || fail "the image has a shell"
 grep -qE '^-rwxr-xr-x 0/0 .* usr/bin/flamelake$' <<<"$files" || fail "/usr/bin/flamelake is not owned by root with mode 755"
-grep -qE '^-rw-r--r-- 0/0 .* usr/share/doc/flamelake/flamelake\.cdx\.json$' <<<"$files" || fail "the SBOM is missing"
+for name in flamelake.cdx.json LICENSE THIRD-PARTY-LICENSES.txt; do
+  grep -qE "^-rw-r--r-- 0/0 .* usr/share/doc/flamelake/$name\$" <<<"$files" || fail "/usr/share/doc/flamelake/$name is missing"
+done
 grep -qE '^drwxr-xr-x 65532/65532 .* data/$' <<<"$files" || fail "/data is not owned by the server's user (65532) with mode 755"

@@ -6,6 +6,7 @@ Usage: install-test.py [archive] [deb] [cargo]. The default is `archive deb`.
 
 scripts/release/package.sh builds the archive and the Debian package. PACKAGES is their folder (default: dist). `cargo` builds the last commit with
 `cargo install --git`, which takes minutes. The image is tested by scripts/check/image-test.sh, and the chart by helm/tests."""
+import json
 import os
 import pathlib
 import re
@@ -39,11 +40,24 @@ def the_one(pattern: str) -> pathlib.Path:
     return found[0].resolve()
 
 
+def check_licenses(documents: pathlib.Path) -> None:
+    """Checks that the SBOM in a folder lists crates and npm packages, and that the licence texts beside it cover each one of other authors."""
+    components = json.loads((documents / "flamelake.cdx.json").read_text())["components"]
+    foreign = [component for component in components if not component["name"].startswith("flamelake")]
+    ecosystems = {component["purl"].split("/")[0] for component in foreign}
+    assert ecosystems == {"pkg:cargo", "pkg:npm"}, f"the SBOM lists only {ecosystems}"
+    # Each text stands below the names of its packages, one per line.
+    lines = set((documents / "THIRD-PARTY-LICENSES.txt").read_text().splitlines())
+    uncovered = [component["purl"] for component in foreign if f"{component['name']} {component['version']}" not in lines]
+    assert not uncovered, f"the licence texts of {uncovered} are missing"
+
+
 def archive(folder: pathlib.Path) -> tuple[pathlib.Path, list[str]]:
     run("tar", "--extract", "--file", the_one(f"flamelake-v*-linux-{ARCHITECTURE}.tar.gz"), folder=folder)
     unpacked = folder / f"flamelake-{ARCHITECTURE}"
-    for name in ("LICENSE", "README.md", "flamelake.cdx.json", "systemd/flamelake.service", "systemd/flamelake@.service"):
+    for name in ("LICENSE", "README.md", "systemd/flamelake.service", "systemd/flamelake@.service"):
         assert (unpacked / name).stat().st_size, name
+    check_licenses(unpacked)
     return unpacked / "flamelake", []
 
 
@@ -57,6 +71,7 @@ def deb(folder: pathlib.Path) -> tuple[pathlib.Path, list[str]]:
     unit = (folder / "usr/lib/systemd/system/flamelake.service").read_text()
     for path in re.findall(r"(?<==)/(?:usr/bin|etc/flamelake)/[\w.]+", unit):
         assert (folder / path[1:]).exists() or path.endswith("secrets.env"), f"the unit names {path}, which is not in the package"
+    check_licenses(folder / "usr/share/doc/flamelake")
     return folder / "usr/bin/flamelake", [f"--config.file={folder}/etc/flamelake/flamelake.yaml"]
 
 

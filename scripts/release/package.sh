@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Packs the built server for the machine that runs this: a release archive and a Debian package, in the folder OUT (default: dist).
-# FLAMELAKE_BIN: the server. Needs dpkg-deb for the package. Same server and same commit, same bytes.
+# FLAMELAKE_BIN: the server. Needs npm for the SBOM, and dpkg-deb for the package. Same server and same commit, same bytes.
 # On macOS it packs only the archive, and needs GNU tar (brew install gnu-tar).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -28,7 +28,7 @@ archive="$out/flamelake-v$version-$system-$arch.tar.gz"
 folder="$scratch/flamelake-$arch"
 mkdir "$folder"
 install -m 755 "$binary" "$folder/flamelake"
-install -m 644 LICENSE README.md CHANGELOG.md "$scratch/flamelake.cdx.json" "$folder"
+install -m 644 LICENSE THIRD-PARTY-LICENSES.txt README.md CHANGELOG.md "$scratch/flamelake.cdx.json" "$folder"
 if [ "$system" = linux ]; then
   mkdir "$folder/systemd"
   install -m 644 deploy/systemd/*.service "$folder/systemd"
@@ -44,7 +44,7 @@ install -D -m 755 "$binary" "$root/usr/bin/flamelake"
 for unit in deploy/systemd/*.service; do install -D -m 644 "$unit" "$root/usr/lib/systemd/system/$(basename "$unit")"; done
 install -D -m 644 deploy/debian/flamelake.yaml "$root/etc/flamelake/flamelake.yaml"
 install -D -m 644 LICENSE "$root/usr/share/doc/flamelake/copyright"
-install -D -m 644 "$scratch/flamelake.cdx.json" "$root/usr/share/doc/flamelake/flamelake.cdx.json"
+install -m 644 THIRD-PARTY-LICENSES.txt "$scratch/flamelake.cdx.json" "$root/usr/share/doc/flamelake"
 install -d "$root"/usr/share/{bash-completion/completions,zsh/vendor-completions,fish/vendor_completions.d}
 "$binary" completions bash > "$root/usr/share/bash-completion/completions/flamelake"
 "$binary" completions zsh > "$root/usr/share/zsh/vendor-completions/_flamelake"

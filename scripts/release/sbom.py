@@ -1,68 +1,62 @@
 #!/usr/bin/env python3
-"""Prints what the server is made of as a CycloneDX 1.5 document: every crate that is linked into `flamelake` for this machine, with version, licence
-and checksum, from Cargo.lock and cargo's own resolution. Needs no network once `cargo fetch` has run."""
+"""Prints the software bill of materials (SBOM) of `flamelake` for this machine, as a CycloneDX 1.5 document. It lists the linked crates and the npm
+packages of the web UI, each with its version, licence and checksum. It does not need the network once `cargo fetch` has run.
+
+Usage: sbom.py [FILE]. FILE is the output of `npm run sbom` in `web`, for a machine without Node. By default, this script runs that command."""
 import json
 import pathlib
-import re
 import subprocess
 import sys
 from typing import Any
 
-ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+from crates import ROOT, Crate, host_target, linked_crates, output_of
 
 
-def metadata() -> dict[str, Any]:
-    host = re.findall(r"^host: (.*)$", subprocess.run(["rustc", "-vV"], capture_output=True, text=True, check=True).stdout, re.M)[0]
-    done = subprocess.run(["cargo", "metadata", "--locked", "--format-version=1", f"--filter-platform={host}"], cwd=ROOT, capture_output=True, text=True, check=True)
-    return json.loads(done.stdout)
+def package_url(name: str, version: str) -> str:
+    return f"pkg:cargo/{name}@{version.replace('+', '%2B')}"
 
 
-def linked(found: dict[str, Any], root: str) -> set[str]:
-    """Ids of the packages that the root needs to run: neither build nor test dependencies."""
-    nodes = {node["id"]: node for node in found["resolve"]["nodes"]}
-    wanted, waiting = set(), [root]
-    while waiting:
-        package = waiting.pop()
-        if package not in wanted:
-            wanted.add(package)
-            waiting += [need["pkg"] for need in nodes[package]["deps"] if any(kind["kind"] is None for kind in need["dep_kinds"])]
-    return wanted
-
-
-def checksums() -> dict[tuple[str, str], str]:
-    text = (ROOT / "Cargo.lock").read_text()
-    return {(name, version): checksum for name, version, checksum in
-            re.findall(r'\[\[package\]\]\nname = "(.*)"\nversion = "(.*)"\nsource = ".*"\nchecksum = "(.*)"', text)}
-
-
-def component(package: dict[str, Any], hashes: dict[tuple[str, str], str]) -> dict[str, Any]:
-    name, version = package["name"], package["version"]
-    found = {"type": "library", "bom-ref": f"pkg:cargo/{name}@{version}", "name": name, "version": version, "purl": f"pkg:cargo/{name}@{version}"}
-    if package["license"]:
-        found["licenses"] = [{"expression": re.sub(r"\s*/\s*", " OR ", package["license"])}]
-    if (name, version) in hashes:
-        found["hashes"] = [{"alg": "SHA-256", "content": hashes[name, version]}]
+def component(crate: Crate) -> dict[str, Any]:
+    url = package_url(crate.name, crate.version)
+    found: dict[str, Any] = {"type": "library", "bom-ref": url, "name": crate.name, "version": crate.version, "purl": url, "licenses": [{"expression": crate.license}]}
+    if crate.checksum:
+        found["hashes"] = [{"alg": "SHA-256", "content": crate.checksum}]
     return found
 
 
+def web_ui_sbom() -> dict[str, Any]:
+    if len(sys.argv) > 1:
+        return json.loads(pathlib.Path(sys.argv[1]).read_text())
+    try:
+        return json.loads(output_of("npm", "--prefix", str(ROOT / "web"), "run", "--silent", "sbom"))
+    except (FileNotFoundError, subprocess.CalledProcessError):
+        sys.exit("sbom: `npm run sbom` failed in web: it requires npm 10.2 or newer")
+
+
 def main() -> None:
-    found, hashes = metadata(), checksums()
-    packages = {package["id"]: package for package in found["packages"]}
-    root = next(package for package in packages.values() if package["name"] == "flamelake")
-    wanted = linked(found, root["id"])
-    nodes = {node["id"]: node for node in found["resolve"]["nodes"]}
-    reference = lambda package: f"pkg:cargo/{packages[package]['name']}@{packages[package]['version']}"
-    main_component = component(root, hashes) | {"type": "application"}
-    document: dict[str, Any] = {
-        "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
-        "metadata": {"component": main_component},
-        "components": sorted((component(packages[each], hashes) for each in wanted if each != root["id"]), key=lambda each: each["bom-ref"]),
-        "dependencies": sorted(({"ref": reference(each), "dependsOn": sorted({reference(need["pkg"]) for need in nodes[each]["deps"] if need["pkg"] in wanted})}
-                                for each in wanted), key=lambda each: each["ref"]),
+    crates = linked_crates([host_target()])
+    program = next(crate for crate in crates if crate.name == "flamelake")
+    components = [component(crate) for crate in crates if crate is not program]
+    dependencies = {package_url(crate.name, crate.version): [package_url(*each) for each in crate.dependencies] for crate in crates}
+
+    # npm's time and serial number are left out, so that the same commit gives the same bytes.
+    web = web_ui_sbom()
+    web_ui = web["metadata"]["component"] | {"name": "flamelake-web-ui"}
+    for package in [web_ui, *web["components"]]:
+        # The download URL names the mirror of the machine that builds.
+        components.append({key: value for key, value in package.items() if key not in ("externalReferences", "properties")})
+    dependencies |= {entry["ref"]: entry["dependsOn"] for entry in web["dependencies"]}
+    dependencies[package_url(program.name, program.version)].append(web_ui["bom-ref"])
+
+    document = {
+        "bomFormat": "CycloneDX",
+        "specVersion": "1.5",
+        "version": 1,
+        "metadata": {"component": component(program) | {"type": "application"}},
+        "components": sorted(components, key=lambda each: each["purl"]),
+        "dependencies": [{"ref": reference, "dependsOn": sorted(needs)} for reference, needs in sorted(dependencies.items())],
     }
-    without = [each["name"] for each in document["components"] if "hashes" not in each and not each["name"].startswith("flamelake")]
-    if without:
-        sys.exit(f"no checksum of {', '.join(without)}")
     print(json.dumps(document, indent=1))
 
 
