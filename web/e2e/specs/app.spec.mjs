@@ -51,6 +51,16 @@ test('lists its keys', async ({ open }) => {
   await page.getByRole('dialog', { name: 'Keys' }).waitFor({ state: 'hidden' });
 });
 
+test('links to the licences of the software in it', async ({ open }) => {
+  const page = await open();
+  await drawn(page);
+  await page.keyboard.press('?');
+  const url = await page.getByRole('link', { name: 'Licences' }).evaluate((link) => link.href);
+  const response = await page.request.get(url);
+  expect(response.headers()['content-type']).toBe('text/plain; charset=utf-8');
+  expect(await response.text()).toContain('Copyright (c) Meta Platforms');
+});
+
 test('opens panels by key, which Escape closes', async ({ open }) => {
   const page = await open();
   await drawn(page);

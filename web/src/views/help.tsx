@@ -1,5 +1,6 @@
 // The keys.
 
+import licensesUrl from '../licenses.txt?url';
 import { Dialog } from '../ui/dialog';
 
 export const KEYS: { group: string; keys: [string, string][] }[] = [
@@ -91,6 +92,11 @@ export function Help({ close }: { close: () => void }) {
             </dl>
           </section>
         ))}
+        <p>
+          <a href={licensesUrl} target="_blank" rel="noreferrer">
+            Licences of the software in this web UI
+          </a>
+        </p>
       </div>
     </Dialog>
   );

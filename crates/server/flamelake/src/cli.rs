@@ -78,6 +78,9 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     if flags.take_flag_value("version").is_some() {
         return print_to_stdout(&format!("flamelake {} {BUILD_KIND} build\n", BuildInfo::current()));
     }
+    if flags.take_flag_value("licenses").is_some() {
+        return print_to_stdout(help::LICENSES);
+    }
     if flags.take_flag_value("config.docs").is_some() {
         return print_to_stdout(&render_config_reference_markdown(&ServerSettings::keys()));
     }

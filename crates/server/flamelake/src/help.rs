@@ -1,4 +1,4 @@
-//! The texts of `flamelake --help` and `flamelake --help-all`.
+//! The texts of `flamelake --help`, `flamelake --help-all` and `flamelake --licenses`.
 
 use flamelake_config::{ConfigSection as _, render_config_help};
 
@@ -37,9 +37,18 @@ Flags of the server
   --config.check       Check the configuration and the files that it names, and exit
   --config.show        Print the resolved configuration, and exit
   --version            Print the version and the kind of build, and exit
+  --licenses           Print the licences of Flamelake and of the software in it, and exit
 
 You can write every key as a flag, with one or two dashes, or in the YAML file, where dots become levels.
 ";
+
+/// The licence texts are embedded, because the program is often installed or copied without other files.
+pub(crate) const LICENSES: &str = concat!(
+    "Flamelake is licensed under the following terms.\n\n",
+    include_str!("../../../../LICENSE"),
+    "\n",
+    include_str!("../../../../THIRD-PARTY-LICENSES.txt"),
+);
 
 /// The short help, followed by the server's flags and every configuration key.
 pub(crate) fn all() -> String {

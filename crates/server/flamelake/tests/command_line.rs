@@ -106,6 +106,15 @@ fn the_version_names_the_build_that_its_folder_holds() {
 }
 
 #[test]
+fn the_program_prints_the_licences_of_the_software_in_it() {
+    let licenses = stdout(&["--licenses"]);
+    // A crate, a C library inside a crate, and a package of the web UI.
+    for holder in ["Tokio Contributors", "Jason Evans", "Leon Sorokin"] {
+        assert!(licenses.contains(holder), "the copyright notice of {holder} is missing");
+    }
+}
+
+#[test]
 fn every_admin_command_has_help() {
     let all = stdout(&["admin", "--help"]);
     assert!(all.contains("  blocks list TENANT ") && all.contains("  log inspect "), "{all}");
