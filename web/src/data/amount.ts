@@ -4,7 +4,7 @@ type Multiples = [size: number, name: string][];
 
 const MULTIPLES: Record<string, Multiples> = {
   nanoseconds: [
-    [3.6e12, 'h'],
+    [3.6e12, ' h'],
     [6e10, ' min'],
     [1e9, 's'],
     [1e6, 'ms'],
@@ -12,14 +12,14 @@ const MULTIPLES: Record<string, Multiples> = {
     [1, 'ns'],
   ],
   microseconds: [
-    [3.6e9, 'h'],
+    [3.6e9, ' h'],
     [6e7, ' min'],
     [1e6, 's'],
     [1e3, 'ms'],
     [1, 'µs'],
   ],
   milliseconds: [
-    [3.6e6, 'h'],
+    [3.6e6, ' h'],
     [6e4, ' min'],
     [1e3, 's'],
     [1, 'ms'],
@@ -43,6 +43,8 @@ const DECIMALS_MAX = 9;
 
 /** `6.65 cores`, `12.0MiB/s`, `9000`. */
 export function formatReading(value: number, unit: string): string {
+  if (unit === 'cores' && isTiny(value)) return `${significant(value * 1e6)} microcores`;
+  if (unit === 'seconds/s' && isTiny(value)) return `${significant(value * 1e6)} µs/s`;
   if (unit === 'cores') return `${significant(value)} cores`;
   if (unit === 'seconds/s') return `${significant(value)} s/s`;
   if (unit === 'bytes/s')
@@ -54,6 +56,9 @@ export function formatReading(value: number, unit: string): string {
   const whole = round(value);
   return whole === 0 && value > 0 ? '<1' : Math.abs(whole) < 1e6 ? String(whole) : withPrefix(whole);
 }
+
+/** Whether a rate has so many zeros after the point that it is easier to read in millionths. What rounds to zero there stays zero. */
+export const isTiny = (value: number): boolean => Math.abs(value) >= 5e-10 && Math.abs(value) < 0.0009995;
 
 /** Rounds halves away from zero, and never returns a negative zero. */
 const round = (value: number): number => Math.sign(value) * Math.round(Math.abs(value)) + 0;

@@ -1,6 +1,6 @@
 // Numbers as people read them.
 
-import { formatReading } from './amount';
+import { formatReading, isTiny } from './amount';
 import type { Reading } from './readings';
 
 const BINARY = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
@@ -31,7 +31,7 @@ export function formatValue(value: number, unit: string): string {
 }
 
 /** Puts a space between the number and the unit of a value that the server has written. */
-export const withSpace = (text: string): string => text.replace(/^(-?[\d.]+)(?=[KMGT]iB|B|[mµn]?s$|h$)/, '$1 ');
+export const withSpace = (text: string): string => text.replace(/^(-?[\d.]+)(?=[KMGT]iB|B|[mµn]?s$)/, '$1 ');
 
 /** Processes overlap at a restart, which does not make them several. */
 const SEVERAL = 1.5;
@@ -110,8 +110,8 @@ function columnUnit(largest: number, unit: string): [number, string] {
     const [, divisor, name] = COLUMN_TIMES.find(([least]) => largest * time >= least)!;
     return [divisor / time, name];
   }
-  if (unit === 'cores') return [1, unit];
-  if (unit === 'seconds/s') return [1, 's/s'];
+  if (unit === 'cores') return isTiny(largest) ? [1e-6, 'microcores'] : [1, unit];
+  if (unit === 'seconds/s') return isTiny(largest) ? [1e-6, 'µs/s'] : [1, 's/s'];
   if (unit === 'count/s') return columnUnit(largest, '/s');
   const isBytes = unit === 'bytes' || unit === 'bytes/s';
   const [base, names] = isBytes ? [1024, BINARY] : [1000, DECIMAL];
@@ -148,6 +148,13 @@ export function formatShare(value: number, whole: number): string {
 export function formatChange(points: number): string {
   if (Math.abs(points) < 0.005) return '0';
   return `${points > 0 ? '+' : '−'}${Math.abs(points).toFixed(Math.abs(points) < 10 ? 2 : 1)}`;
+}
+
+/** Writes a change with its sign: `+0.42`, `−3 s`. A change that is too small for `format` is `≈0`. */
+export function formatSigned(change: number, format: (size: number) => string): string {
+  const size = format(Math.abs(change));
+  if (change === 0) return size;
+  return size.startsWith('<') ? '≈0' : `${change > 0 ? '+' : '−'}${size}`;
 }
 
 /** A probability: `0.031`, `<0.0001`. */

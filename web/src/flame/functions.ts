@@ -133,3 +133,35 @@ export function heaviestNode(tree: FlameTree, label: string): number {
     if (tree.name[node] === name && (heaviest < 0 || tree.total[node] > tree.total[heaviest])) heaviest = node;
   return heaviest;
 }
+
+/** Costs that differ by a smaller fraction look the same in a table. */
+const SAME_COST_TOLERANCE = 0.002;
+
+/**
+ * Finds the functions of a diff that only pass their cost on to one callee, such as the entry functions of a thread.
+ *
+ * Returns them by the name of the innermost function that has the same costs on both sides.
+ */
+export function callersWithSameCosts(tree: FlameTree, rows: FunctionRow[]): Map<string, string[]> {
+  const rowsByName = new Map(rows.map((row) => [row.label, row]));
+  const rowOf = (node: number) => rowsByName.get(tree.names[tree.name[node]]);
+  const isSame = (a: number, b: number) => Math.abs(a - b) <= SAME_COST_TOLERANCE * Math.max(a, b);
+  const callees = new Map<string, string>();
+  for (let node = 1; node < tree.x.length; node++) {
+    const caller = tree.parent[node] > 0 ? rowOf(tree.parent[node]) : undefined;
+    const callee = rowOf(node);
+    if (!caller || !callee || callees.has(caller.label) || callees.has(callee.label) || caller === callee) continue;
+    const passesOn = isSame(caller.leftTotal, callee.leftTotal) && isSame(caller.rightTotal, callee.rightTotal);
+    const hasOwnCost =
+      caller.leftSelf + caller.rightSelf > SAME_COST_TOLERANCE * (caller.leftTotal + caller.rightTotal);
+    if (passesOn && !hasOwnCost) callees.set(caller.label, callee.label);
+  }
+  const callers = new Map<string, string[]>();
+  for (const caller of callees.keys()) {
+    // This ends, because a function that already passes its cost on is never added as a callee.
+    let innermost = caller;
+    while (callees.has(innermost)) innermost = callees.get(innermost)!;
+    callers.set(innermost, [...(callers.get(innermost) ?? []), caller]);
+  }
+  return callers;
+}

@@ -2,7 +2,7 @@
 
 import { useMemo, useRef, useState } from 'react';
 import type { FunctionChange } from '../data/comparison';
-import { columnFormat, columnName, formatChance, formatChange } from '../data/units';
+import { columnFormat, columnName, formatChance, formatChange, formatSigned } from '../data/units';
 import { Name } from './name';
 
 export type ChangeKey = 'name' | 'left' | 'right' | 'change' | 'p';
@@ -135,8 +135,7 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
               {format(row.after)}
             </div>
             <div role="cell" className={`cell change ${row.change > 0 ? 'more' : 'less'}`}>
-              {`${row.change > 0 ? '+' : '−'}${format(Math.abs(row.change))}`}{' '}
-              <span className="relative">{formatRelative(row.relative)}</span>
+              {formatSigned(row.change, format)} <span className="relative">{formatRelative(row.relative)}</span>
             </div>
             <Interval row={row} x={scale.x} />
             <div role="cell" className="cell p">

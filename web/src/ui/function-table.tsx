@@ -2,9 +2,9 @@
 
 import { useLayoutEffect, useMemo, useRef, useState } from 'react';
 import type { Place } from '../data/readings';
-import { columnFormat, columnName, formatChange, formatShare, formatValue } from '../data/units';
+import { columnFormat, columnName, formatChange, formatShare, formatSigned, formatValue } from '../data/units';
 import { confirmedChanges } from '../flame/color';
-import { change, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
+import { callersWithSameCosts, change, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
 import { matcher } from '../flame/search';
 import { wholes, type FlameTree } from '../flame/tree';
 import { formatRelative } from './change-table';
@@ -75,16 +75,19 @@ export function FunctionTable({
   const columns = sides ? DOUBLE : SINGLE;
   const key = columns.some((column) => column.key === sort) ? sort : sides ? 'change' : 'self';
   const [left, right] = sides ? wholes(sides) : [0, 0];
+  const foldsCallers = key === 'change' && !search;
+  const sameCallers = useMemo(() => (foldsCallers ? callersWithSameCosts(tree, all) : null), [foldsCallers, tree, all]);
   const rows = useMemo(() => {
     const matches = matcher(search, places);
-    const found = matches ? all.filter((row) => matches(row.label)) : all;
+    const folded = new Set([...(sameCallers?.values() ?? [])].flat());
+    const found = all.filter((row) => !folded.has(row.label) && (!matches || matches(row.label)));
     const sorted = sortRows(found, key, !ascending, left, right);
     // The largest changes first, whichever way they go.
     if (key !== 'change' || ascending) return sorted;
     const size = (row: FunctionRow, by?: 'self') => Math.abs(change(row, left, right, by));
     // A function comes before the callers that only pass its change on.
     return sorted.sort((a, b) => size(b) - size(a) || size(b, 'self') - size(a, 'self'));
-  }, [places, all, search, key, ascending, left, right]);
+  }, [places, all, sameCallers, search, key, ascending, left, right]);
   const { first, last, top, height } = useWindow(scroller, rows.length, ROW);
   const [active, setActive] = useState(0);
   useLayoutEffect(() => setActive(0), [rows]);
@@ -182,7 +185,9 @@ export function FunctionTable({
                   className="cell name"
                   title={place ? `${row.label}\n${place.file}${place.line ? `:${place.line}` : ''}` : row.label}
                 >
-                  <Name of={row.label} file={place && fileLine(place)} />
+                  <Name of={row.label} file={place && fileLine(place)}>
+                    <FoldedCallers names={sameCallers?.get(row.label)} />
+                  </Name>
                 </div>
                 {sides ? (
                   <Compared
@@ -212,6 +217,16 @@ export function FunctionTable({
   );
 }
 
+/** Says how many callers with the same numbers a row stands for. */
+function FoldedCallers({ names }: { names: string[] | undefined }) {
+  if (!names) return null;
+  return (
+    <span className="folded-callers" title={`The same numbers as:\n${names.join('\n')}`}>
+      +{names.length} {names.length === 1 ? 'caller' : 'callers'}
+    </span>
+  );
+}
+
 /** Whoever copies a name wants all of it. */
 function copyNames(event: React.ClipboardEvent): void {
   const chosen = getSelection();
@@ -223,12 +238,13 @@ function copyNames(event: React.ClipboardEvent): void {
 
 function Value({ value, whole, text, yearly }: { value: number; whole: number; text: string; yearly?: string }) {
   // The head of the table says "in cores", which leaves more room for names.
-  const [shown, unit] = text.split(/(?= cores$)/);
+  const isTiny = text.endsWith(' microcores');
+  const [shown, unit] = (isTiny ? '<0.001 cores' : text).split(/(?= cores$)/);
   return (
     <div role="cell" className="cell number" title={yearly && `About ${yearly} a year`}>
       <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, value / whole)})` }} aria-hidden="true" />
       <span className="value">
-        {/^0\.000\d/.test(shown) ? <span title={text}>{shown.replace(/^[\d.]+/, '<0.001')}</span> : shown}
+        {isTiny ? <span title={text}>{shown}</span> : shown}
         {unit && <span className="said-above">{unit}</span>}
       </span>
       <span className="share">{formatShare(value, whole)}</span>
@@ -258,7 +274,7 @@ function Compared({ row, wholes: [left, right], format, confirmed }: ComparedPro
         {format ? format(row.rightTotal) : formatShare(row.rightTotal, right)}
       </div>
       <div role="cell" className={`cell number ${confirmed === null || confirmed * points > 0 ? tone : ''}`}>
-        {format ? `${tone ? (by > 0 ? '+' : '−') : ''}${tone ? format(Math.abs(by)) : '0'}` : formatChange(points)}
+        {format ? formatSigned(tone ? by : 0, format) : formatChange(points)}
         {format && (
           <span className="relative">{tone && formatRelative(row.leftTotal > 0 ? by / row.leftTotal : null)}</span>
         )}

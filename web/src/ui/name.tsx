@@ -1,6 +1,6 @@
 // The name of a function where there is little room: without its path, cut in the middle, whole when pointed at.
 
-import { useContext } from 'react';
+import { useContext, type ReactNode } from 'react';
 import { granularityOf } from '../data/stacks';
 import { PageContext } from '../data/state';
 import { shortName, withoutArguments } from '../flame/draw';
@@ -8,7 +8,7 @@ import { shortName, withoutArguments } from '../flame/draw';
 /** So many letters at the end stay. */
 const TAIL = 14;
 
-export function Name({ of, file }: { of: string; file?: string }) {
+export function Name({ of, file, children }: { of: string; file?: string; children?: ReactNode }) {
   // Packages and files often differ only in their folders.
   const text =
     granularityOf(useContext(PageContext)?.state.stacks) === 'function' ? withoutArguments(shortName(of)) : of;
@@ -20,6 +20,7 @@ export function Name({ of, file }: { of: string; file?: string }) {
         {cut < text.length && <span className="name-tail">{text.slice(cut)}</span>}
       </span>
       {file && <span className="name-file">{file}</span>}
+      {children}
     </span>
   );
 }

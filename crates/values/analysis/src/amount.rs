@@ -10,9 +10,9 @@ pub fn format_count_with_noun(number: impl std::fmt::Display, noun: &str) -> Str
 pub fn format_value(value: f64, unit: &str) -> String {
     let scale: &[(f64, &str)] = match unit {
         // Minutes are written `min`, because `35.1m` could be read as thousandths or as metres.
-        "nanoseconds" => &[(3.6e12, "h"), (6e10, " min"), (1e9, "s"), (1e6, "ms"), (1e3, "µs"), (1.0, "ns")],
-        "microseconds" => &[(3.6e9, "h"), (6e7, " min"), (1e6, "s"), (1e3, "ms"), (1.0, "µs")],
-        "milliseconds" => &[(3.6e6, "h"), (6e4, " min"), (1e3, "s"), (1.0, "ms")],
+        "nanoseconds" => &[(3.6e12, " h"), (6e10, " min"), (1e9, "s"), (1e6, "ms"), (1e3, "µs"), (1.0, "ns")],
+        "microseconds" => &[(3.6e9, " h"), (6e7, " min"), (1e6, "s"), (1e3, "ms"), (1.0, "µs")],
+        "milliseconds" => &[(3.6e6, " h"), (6e4, " min"), (1e3, "s"), (1.0, "ms")],
         "bytes" => &[(1099511627776.0, "TiB"), (1073741824.0, "GiB"), (1048576.0, "MiB"), (1024.0, "KiB"), (1.0, "B")],
         _ => &[(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k"), (1.0, "")],
     };
@@ -34,7 +34,9 @@ pub fn format_value(value: f64, unit: &str) -> String {
 /// The web UI has the same function. Both are tested with the cases of `testdata/amounts.json`.
 pub fn format_aggregated_value(value: f64, value_unit: &str) -> String {
     match (value_unit, value_unit.strip_suffix("/s")) {
+        ("cores", _) if is_tiny(value) => format!("{} microcores", format_significant(value * 1e6)),
         ("cores", _) => format!("{} cores", format_significant(value)),
+        ("seconds/s", _) if is_tiny(value) => format!("{} µs/s", format_significant(value * 1e6)),
         ("seconds/s", _) => format!("{} s/s", format_significant(value)),
         ("bytes/s", _) if value.abs() < 1024.0 => format!("{}B/s", format_significant(value)),
         ("bytes/s", _) => format!("{}/s", format_value(value, "bytes")),
@@ -43,6 +45,19 @@ pub fn format_aggregated_value(value: f64, value_unit: &str) -> String {
         (unit, _) if is_count(unit) => format_count(value),
         (unit, _) => format!("{} {unit}", format_multiple(value)),
     }
+}
+
+/// Whether a rate has so many zeros after the point that it is easier to read in millionths. What rounds to zero there stays zero.
+fn is_tiny(value: f64) -> bool {
+    (5e-10..0.000_999_5).contains(&value.abs())
+}
+
+/// Formats a length of time for a sentence, without zeros after the point: `1 h`, `3.33 min`, `20 s`.
+pub fn format_duration(nanoseconds: f64) -> String {
+    let text = format_value(nanoseconds, "nanoseconds");
+    let (number, unit) = text.split_at(text.find(|char: char| char == ' ' || char.is_alphabetic()).unwrap_or(0));
+    let number = if number.contains('.') { number.trim_end_matches('0').trim_end_matches('.') } else { number };
+    format!("{number} {}", unit.trim_start())
 }
 
 fn is_count(unit: &str) -> bool {
@@ -111,13 +126,18 @@ mod tests {
     }
 
     #[test]
+    fn durations_have_no_needless_zeros() {
+        assert_eq!([3.6e12, 2e11, 2e10, 100.0].map(format_duration), ["1 h", "3.33 min", "20 s", "100 ns"]);
+    }
+
+    #[test]
     fn cpu_time_is_a_number_of_cores() {
         for (seconds, expected) in [
             (100.0, "0.0278 cores"),
             (3600.0, "1.00 cores"),
             (46_800.0, "13.0 cores"),
             (0.0, "0 cores"),
-            (0.1, "0.0000278 cores"),
+            (0.1, "27.8 microcores"),
         ] {
             assert_eq!(format_aggregated_value(seconds / 3600.0, "cores"), expected);
         }

@@ -39,7 +39,7 @@ use self::twins::twins_note;
 pub use self::weight_groups::ProfileWeightGroup;
 use self::weight_groups::weigh_snapshots;
 pub use self::windows::{RateWindows, TimeBucketWeights, TimedValue};
-use crate::amount::{format_aggregated_value, format_value};
+use crate::amount::{format_aggregated_value, format_duration};
 use crate::money::YearlyCost;
 use crate::percent::format_percent;
 
@@ -523,7 +523,7 @@ pub(crate) fn coverage_note(measure: AggregationMethod, covered_ms: f64, range_m
         AggregationMethod::Average if covered_ms >= 1000.0 => "average",
         AggregationMethod::Average | AggregationMethod::Sum => return None,
     };
-    let [covered, range] = [covered_ms, range_ms].map(|ms| format_value(ms * 1e6, "nanoseconds"));
+    let [covered, range] = [covered_ms, range_ms].map(|ms| format_duration(ms * 1e6));
     let text = format!("Profiles cover {covered} of the range of {range}. The {measure} is for that time.");
     (covered_ms < range_ms * COVERED_PART_MIN).then(|| QueryResultCaveat::new("partial_coverage", text))
 }

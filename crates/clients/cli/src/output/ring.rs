@@ -69,7 +69,7 @@ fn cells(row: &ClusterMemberReport, now_ms: i64) -> [String; 9] {
         row.address.clone(),
         row.tokens.to_string(),
         if row.shares.is_empty() { String::new() } else { format!("{:.1}%", share * 100.0) },
-        amount::format_value(age, "nanoseconds"),
+        amount::format_duration(age),
         row.roles.join(","),
     ]
 }
@@ -86,9 +86,9 @@ mod tests {
             {"id":"longer","roles":["querier"],"address":"b:1","zone":"z","state":"LEAVING","healthy":false,"forget":true,"read_only_since_ms":5,
             "incarnation":"","registered_at_ms":0,"tokens":0,"shares":{}}]}"#;
         let expected = "\
-MEMBER  STATE                     ALIVE  ZONE  ADDRESS  TOKENS  SHARE  AGE    ROLES
-a       ACTIVE                    yes          a:1      128     50.0%  1.00h  ingester
-longer  LEAVING,read-only,forget  no     z     b:1      0              1.00h  querier
+MEMBER  STATE                     ALIVE  ZONE  ADDRESS  TOKENS  SHARE  AGE  ROLES
+a       ACTIVE                    yes          a:1      128     50.0%  1 h  ingester
+longer  LEAVING,read-only,forget  no     z     b:1      0              1 h  querier
 epoch 3
 ";
         let report = serde_json::from_str(report).unwrap();

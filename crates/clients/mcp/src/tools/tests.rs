@@ -39,7 +39,7 @@ const PROFILES: f64 = 4.0;
 /// The time that the test profiles cover, which is much less than the query range. 100 s of CPU time therefore equal
 /// half a core.
 const SECONDS: f64 = 200.0;
-const COVERAGE: &str = "Profiles cover 3.33 min of the range of 1.00h. The rate is for that time.";
+const COVERAGE: &str = "Profiles cover 3.33 min of the range of 1 h. The rate is for that time.";
 
 fn stacks() -> [(Vec<&'static str>, i64); 4] {
     [

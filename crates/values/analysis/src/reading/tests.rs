@@ -171,7 +171,7 @@ fn a_pause_is_not_covered() {
         assert_eq!((total.seconds, &*total.text), (1200.0, "2.00 cores"));
     }
     let notes = read(CPU, &pushes, 3600, &[], None).caveats();
-    assert_eq!(notes[0].text, "Profiles cover 20.0 min of the range of 1.00h. The rate is for that time.");
+    assert_eq!(notes[0].text, "Profiles cover 20 min of the range of 1 h. The rate is for that time.");
 }
 
 #[test]
