@@ -20,6 +20,7 @@ import { matcher } from '../flame/search';
 import { ChangeTable, formatRelative, type ChangeKey } from '../ui/change-table';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
+import { LinkedNames } from '../ui/linked-names';
 import { Notice } from '../ui/notice';
 import { Segmented } from '../ui/segmented';
 
@@ -140,7 +141,7 @@ export function Changes({ left, right, result: answer, open }: Props) {
       <GraphState query={answer}>
         {found && (
           <div className="change-scroll">
-            <Verdict {...verdict(found)} />
+            <Verdict result={found} open={open} />
             {rows.length > 0 && (
               <ChangeTable
                 rows={rows}
@@ -170,11 +171,15 @@ interface Words {
   text: string;
 }
 
-function Verdict({ title, text }: Words) {
+function Verdict({ result, open }: { result: Comparison; open: (name: string) => void }) {
+  const { title, text } = verdict(result);
+  const names = result.changed.slice(0, 1).map(({ name }) => name);
   return (
     <div className="verdict" role="status">
       <h3>{title}</h3>
-      <p>{text}</p>
+      <p>
+        <LinkedNames text={text} names={names} open={open} />
+      </p>
     </div>
   );
 }

@@ -32,6 +32,7 @@ import { isEmpty } from '../flame/tree';
 import { formatRelative } from '../ui/change-table';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
+import { LinkedNames } from '../ui/linked-names';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { RefusedHint } from '../ui/refusals';
@@ -268,8 +269,15 @@ function useScaledDiff(both: QueryState<Diff>, result: QueryState<Comparison>): 
   return useMemo(() => both.data && scaleDiff(both.data, own, scale), [both.data, own, scale]);
 }
 
+/** Returns the functions that the summary of a comparison may mention. */
+function namesIn({ release, changed, uncertain, unjudged }: Comparison): string[] {
+  const names = [...changed, ...uncertain, ...unjudged].map(({ name }) => name);
+  return release?.function ? [release.function, ...names] : names;
+}
+
 /** The server's sentence, and the totals that it is about. */
 function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; tellsProblems: boolean }) {
+  const { update } = usePage();
   const { data, error, cancelled, stale } = result;
   if (error || cancelled) {
     if (!tellsProblems) return null;
@@ -289,7 +297,7 @@ function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; t
     <p className={stale ? 'headline stale' : 'headline'} role="status">
       <b>
         {data.release && <span className={`badge ${data.release.verdict}`}>{VERDICTS[data.release.verdict]}</span>}
-        {data.summary}
+        <LinkedNames text={data.summary} names={namesIn(data)} open={(func) => update({ func, pane: 'lines' })} />
       </b>
       <span>
         {data.sides.map(({ value }) => formatValue(value, data.value_unit)).join(' → ')}

@@ -1,0 +1,33 @@
+// How the tables and sentences of a comparison are written.
+
+import { expect, test } from 'vitest';
+import { columnFormat, formatSigned } from '../src/data/units';
+import { joinTrees } from '../src/flame/diff';
+import { callersWithSameCosts, functions } from '../src/flame/functions';
+import { splitAtNames } from '../src/ui/linked-names';
+import { treeOf } from './trees';
+
+test('callers that only pass their cost on are found by their innermost callee, but equal siblings are not', () => {
+  const side = (cost: number) => treeOf(`start;run;loop;a ${cost}\nstart;run;loop;b ${cost}\nx;y;x;y ${cost}`);
+  const diff = joinTrees(side(5), side(9));
+  expect(Object.fromEntries(callersWithSameCosts(diff, functions(diff)))).toEqual({ loop: ['start', 'run'], y: ['x'] });
+});
+
+test('a change that is too small for its column has no sign', () => {
+  const format = columnFormat(2, 'cores', false);
+  expect([0.5, -0.5, 0.001, 0].map((change) => formatSigned(change, format))).toEqual(['+0.50', '−0.50', '≈0', '0']);
+});
+
+test('a column of tiny rates is in millionths', () => {
+  expect(columnFormat(0.0000529, 'cores')(0.0000529)).toBe('52.9 microcores');
+});
+
+test('a sentence is split at whole names only', () => {
+  expect(splitAtNames('a.(*T).run costs more, but a.running and run.b do not.', ['run', 'a.(*T).run', 'not'])).toEqual([
+    '',
+    'a.(*T).run',
+    ' costs more, but a.running and run.b do ',
+    'not',
+    '.',
+  ]);
+});
