@@ -29,7 +29,7 @@ export function impliedBy(patch: Partial<State>, before: State): Partial<State> 
   const emptiesSides =
     ('left' in patch || 'right' in patch) && isBlank(patch.left ?? before.left) && isBlank(patch.right ?? before.right);
   return {
-    ...('from' in patch || 'until' in patch ? { zoomed: '' } : {}),
+    ...('from' in patch || 'until' in patch ? { zoomed: '', home: '' } : homeRange(patch, before)),
     ...('focus' in patch ? { part: '' } : {}),
     ...('func' in patch ? { above: '', below: '' } : {}),
     ...('file' in patch || 'against' in patch ? { thread: '' } : {}),
@@ -39,6 +39,19 @@ export function impliedBy(patch: Partial<State>, before: State): Partial<State> 
     ...(emptiesSides ? { sides: 'halves' as const } : {}),
     ...(otherType ? { left: { ...before.left, type: '' }, right: { ...before.right, type: '' } } : {}),
   };
+}
+
+/** Returns to the user's own range when a list of findings or leads is opened. The search for an id stays in the range where it was seen. */
+function homeRange({ view, find }: Partial<State>, { home }: State): Partial<State> {
+  const isLeaving = (view === 'services' || view === 'overview') && !find;
+  const [range] = isLeaving ? parseZooms(home) : [];
+  return range ? { ...range, zoomed: '', home: '' } : {};
+}
+
+/** Makes the target of a link remember the user's range, if the link leads to another one. */
+export function withHome(target: State, { from, until, home }: State): State {
+  const isSameRange = target.from === from && target.until === until;
+  return { ...target, home: home || (isSameRange ? '' : formatZooms([{ from, until }])) };
 }
 
 /** So many ranges are remembered. */
@@ -98,6 +111,7 @@ export function fixedLink(state: State, now: number): string {
     ...state,
     ...moments(state),
     zoomed: formatZooms(parseZooms(state.zoomed).map(moments)),
+    home: '',
     left: side(state.left),
     right: side(state.right),
   });

@@ -40,6 +40,8 @@ export interface State {
   until: string;
   /** The ranges that a person zoomed in from, the last one behind: `now-1h~now`, with commas. */
   zoomed: string;
+  /** The range that the user had before a link to a finding or lead replaced it: `now-1h~now`. Services and Overview return to it. */
+  home: string;
   group: string;
   pane: Pane;
   orientation: Orientation;
@@ -122,6 +124,7 @@ export const DEFAULTS: State = {
   from: 'now-1h',
   until: 'now',
   zoomed: '',
+  home: '',
   group: '',
   pane: 'both',
   orientation: 'icicle',

@@ -2,7 +2,7 @@
 
 import type { MouseEvent, ReactNode } from 'react';
 import { evidenceState, setDismissed, type Finding } from '../data/findings';
-import { usePage } from '../data/state';
+import { usePage, withHome } from '../data/state';
 import { localDate, localTime } from '../data/time';
 import { format, type State } from '../data/url';
 import { messageOf } from '../data/use-query';
@@ -26,14 +26,15 @@ export function StateLink({
   label?: string;
   children?: ReactNode;
 }) {
-  const { update } = usePage();
+  const { state, update } = usePage();
+  const target = withHome(to, state);
   const follow = (event: MouseEvent) => {
     if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
     event.preventDefault();
-    update(to);
+    update(target);
   };
   return (
-    <a className={className} aria-label={label} title={label} href={format(to)} onClick={follow}>
+    <a className={className} aria-label={label} title={label} href={format(target)} onClick={follow}>
       {children}
     </a>
   );

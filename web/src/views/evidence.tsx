@@ -15,10 +15,11 @@ import {
 } from '../data/findings';
 import { chartOf } from '../data/lines';
 import { fileName } from '../data/share';
-import { usePage } from '../data/state';
+import { usePage, withHome } from '../data/state';
 import { describeRange, fixedRange } from '../data/time';
 import { typeLabel } from '../data/types';
 import { formatCount, formatValue } from '../data/units';
+import { DEFAULTS } from '../data/url';
 import { useQuery } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { growthOf } from '../flame/diff';
@@ -60,7 +61,7 @@ export function FindingView({ theme }: { theme: Theme }) {
   const answer = useFindings('all', state.service);
   const finding = answer.data?.findings.find(({ id }) => id === state.finding);
   useEffect(() => {
-    if (finding && !isGrowth(finding)) update(evidenceState(state.tenant, finding), 'replace');
+    if (finding && !isGrowth(finding)) update(withHome(evidenceState(state.tenant, finding), DEFAULTS), 'replace');
   }, [finding, state.tenant, update]);
   const refused = answer.error && barred(answer.code, answer.error);
   if (refused) return refused;
