@@ -9,6 +9,7 @@ mod auth;
 mod backup;
 mod bad_input;
 mod bad_store;
+mod call_graph;
 mod cluster;
 mod cluster_golden;
 mod cluster_late_news;

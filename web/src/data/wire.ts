@@ -73,6 +73,58 @@ export interface components {
             /** @description The sum of the self costs of the binary's addresses that have no function name. */
             self: components["schemas"]["Amount"];
         };
+        /** @description Functions and the calls between them. */
+        CallGraph: {
+            /** @description The calls between the functions that are shown. */
+            calls: components["schemas"]["CallGraphCall"][];
+            /** @description The functions that are shown, the most telling first. */
+            functions: components["schemas"]["CallGraphFunction"][];
+            /**
+             * Format: uint
+             * @description The number of functions before any were left out.
+             */
+            functions_found: number;
+            /**
+             * Format: double
+             * @description The cost of all stacks. All costs are in the unit of the response.
+             */
+            total: number;
+        };
+        /** @description An arrow of a call graph. */
+        CallGraphCall: {
+            /**
+             * Format: uint
+             * @description The index of the called function in `functions`.
+             */
+            callee: number;
+            /**
+             * Format: uint
+             * @description The index of the calling function in `functions`.
+             */
+            caller: number;
+            /** @description Whether the call leads through functions that are not shown, in at least one stack. */
+            indirect: boolean;
+            /**
+             * Format: double
+             * @description The cost of the stacks that contain this call. A stack that repeats the call counts once.
+             */
+            value: number;
+        };
+        /** @description A box of a call graph. Its costs include the stacks of functions that are not shown. */
+        CallGraphFunction: {
+            /** @description The name of the function. */
+            function: string;
+            /**
+             * Format: double
+             * @description The cost of the function itself.
+             */
+            self: number;
+            /**
+             * Format: double
+             * @description The cost including callees. A stack that contains the function several times counts once.
+             */
+            total: number;
+        };
         /** @description One line in a tree of callers or callees. */
         CallRow: {
             /**
@@ -1337,7 +1389,7 @@ export interface components {
          * @description An optional part of a report, which is requested with the parameter `include`.
          * @enum {string}
          */
-        Part: "series" | "sums" | "functions" | "function_series" | "packages" | "callers" | "callees" | "tree" | "lines" | "places";
+        Part: "series" | "sums" | "functions" | "function_series" | "packages" | "callers" | "callees" | "tree" | "inverted_tree" | "call_graph" | "lines" | "places";
         /** @description A line of source code. */
         Place: {
             /** @description The path of the file, as recorded in the profile. */
@@ -1677,6 +1729,8 @@ export interface components {
         };
         /** @description The response of `/api/v1/readings`. */
         Report: {
+            /** @description The call graph, with the functions and calls that `go tool pprof` would draw. */
+            call_graph?: components["schemas"]["CallGraph"] | null;
             /** @description The requested function and the tree of its callees, as rows in preorder. If the request names no function, it is the whole call tree below a root named `total`. */
             callees: components["schemas"]["CallRow"][];
             /** @description The requested function and the tree of its callers, as rows in preorder. Empty if the function has no cost. */
@@ -1700,6 +1754,8 @@ export interface components {
              * @description The number of groups that were found. `groups` has fewer rows if the request limits their number.
              */
             groups_found: number;
+            /** @description The flame graph of all stacks read from their ends. Its first level has the self cost of each function. */
+            inverted_tree?: components["schemas"]["ScaledTree"] | null;
             /** @description The cost of each source line of the requested function, sorted by file and line. */
             lines?: components["schemas"]["LineRow"][];
             /** @description Caveats that help to interpret the numbers. */
@@ -2247,11 +2303,14 @@ export interface components {
         };
         "adhocprofiles.v1.AdHocProfilesGetRequest": {
             id?: string;
+            inverted?: boolean;
             maxNodes?: string | number;
             profileType?: string;
             stacks?: string;
+            withCallGraph?: boolean;
         };
         "adhocprofiles.v1.AdHocProfilesGetResponse": {
+            callGraph?: string;
             flamebearerProfile?: string;
             id?: string;
             name?: string;
@@ -2820,6 +2879,9 @@ export type AdminChange = components['schemas']['AdminChange'];
 export type AdminParameters = components['schemas']['AdminParameters'];
 export type Amount = components['schemas']['Amount'];
 export type BinaryRow = components['schemas']['BinaryRow'];
+export type CallGraph = components['schemas']['CallGraph'];
+export type CallGraphCall = components['schemas']['CallGraphCall'];
+export type CallGraphFunction = components['schemas']['CallGraphFunction'];
 export type CallRow = components['schemas']['CallRow'];
 export type Caller = components['schemas']['Caller'];
 export type Cardinality = components['schemas']['Cardinality'];

@@ -161,6 +161,7 @@ impl QueryApi {
         let mut report = report?;
         tables.add_functions(&mut report, steps_per_round).await?;
         tables.add_calls(&mut report).await?;
+        tables.add_graphs_of_all_stacks(&mut report).await?;
         tables.add_lines(&mut report).await?;
         if let Some(prices) = self.prices(caller) {
             report.apply_prices(&prices);

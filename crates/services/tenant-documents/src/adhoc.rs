@@ -13,6 +13,8 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use flamelake_analysis::call_graph::{CallGraph, CallGraphLimits};
+use flamelake_analysis::inverted_tree::invert_tree;
 use flamelake_analysis::kind::{are_related_profile_types, conventional_profile_type_id};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::waste::list_cpu_waste_advice;
@@ -141,7 +143,7 @@ impl AdHocProfiles {
         self.quota.check(tenant, file.len() as u64).await?;
         let types = self.read(file.clone(), "").await?;
         let stored = self.store.add(tenant, &request.name, file).await?;
-        run_blocking(move || build_response(stored, &types, None, nodes)).await
+        run_blocking(move || build_response(stored, &types, &v1::AdHocProfilesGetRequest::default(), nodes)).await
     }
 
     async fn get(
@@ -152,8 +154,7 @@ impl AdHocProfiles {
         let nodes = self.nodes(tenant, request.max_nodes)?;
         let (stored, file) = self.store.get(tenant, &request.id).await?;
         let read = self.reader(file, &request.stacks)?;
-        let build = move || build_response(stored, &read()?, request.profile_type.as_deref(), nodes);
-        Ok(v1::AdHocProfilesGetResponse { stacks: request.stacks, ..run_blocking(build).await? })
+        run_blocking(move || build_response(stored, &read()?, &request, nodes)).await
     }
 
     async fn list(&self, tenant: &TenantId) -> Result<v1::AdHocProfilesListResponse, StatusError> {
@@ -232,11 +233,20 @@ impl AdHocProfiles {
 fn build_response(
     stored: StoredFile,
     types: &[TypeTree],
-    wanted: Option<&str>,
+    request: &v1::AdHocProfilesGetRequest,
     nodes: FlameGraphNodeLimit,
 ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
-    let chosen = trees::choose(types, wanted.filter(|api_name| !api_name.is_empty()))?;
-    let graph = FlameGraph::new(&chosen.tree.truncated_view(nodes.0));
+    let chosen = trees::choose(types, request.profile_type.as_deref().filter(|api_name| !api_name.is_empty()))?;
+    let graph = if request.inverted {
+        FlameGraph::new(&invert_tree(&chosen.tree, nodes.0).truncated_view(None))
+    } else {
+        FlameGraph::new(&chosen.tree.truncated_view(nodes.0))
+    };
+    let call_graph = if request.with_call_graph {
+        json(&CallGraph::new(&chosen.tree, 1.0, CallGraphLimits::default()))?
+    } else {
+        String::new()
+    };
     let mut notes = Vec::from_iter(chosen.is_estimated.then(|| QueryResultCaveat::for_estimated_stacks().text));
     if are_related_profile_types(conventional_profile_type_id("cpu"), &chosen.profile_type.to_string()) {
         notes.extend(list_cpu_waste_advice(&chosen.tree));
@@ -244,7 +254,8 @@ fn build_response(
     Ok(v1::AdHocProfilesGetResponse {
         notes,
         id: stored.id,
-        stacks: String::new(),
+        stacks: request.stacks.clone(),
+        call_graph,
         name: stored.name,
         uploaded_at: stored.uploaded_at_ms,
         profile_type: chosen.api_name.clone(),
@@ -253,7 +264,7 @@ fn build_response(
     })
 }
 
-fn json(document: &FlamebearerDocument) -> Result<String, StatusError> {
+fn json(document: &impl serde::Serialize) -> Result<String, StatusError> {
     serde_json::to_string(document).map_err(|error| StatusError::internal(error.to_string()))
 }
 

@@ -5,6 +5,7 @@
 //! storage.
 
 pub mod amount;
+pub mod call_graph;
 pub mod compare;
 pub mod cost;
 pub mod finding;
@@ -12,9 +13,10 @@ pub mod function_name;
 pub mod function_table;
 pub mod gate;
 pub mod goroutines;
+pub mod inverted_tree;
 mod judge;
 pub mod kind;
-mod markup;
+pub mod markup;
 pub mod moment;
 pub mod money;
 pub mod overview;

@@ -1,4 +1,4 @@
-//! Escapes names from profiles, so that Markdown does not interpret them as markup.
+//! Escapes names from profiles, so that Markdown, HTML and SVG do not interpret them as markup.
 
 /// Escapes each word of a sentence for Markdown.
 pub(crate) fn format_words(text: &str) -> String {
@@ -33,4 +33,10 @@ pub(crate) fn format_code(name: &str) -> String {
         return format!("<code>{}</code>", plain.chars().map(html).collect::<String>());
     }
     format!("`{}`", plain.replace('|', "\\|"))
+}
+
+/// Escapes text for HTML and SVG, also within double quotes. Characters that XML cannot hold become spaces.
+pub fn escape_xml(text: &str) -> String {
+    let text = text.replace(|char: char| char.is_control() || matches!(char, '\u{fffe}' | '\u{ffff}'), " ");
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

@@ -8,6 +8,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::amount::format_aggregated_value;
+use crate::call_graph::CallGraph;
 use crate::kind::{are_equivalent_profile_types, conventional_profile_type_id};
 use crate::money::{Prices, YearlyCost};
 use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
@@ -80,6 +81,12 @@ pub struct AggregatedProfileReport {
     /// The flame graph.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tree: Option<FlameGraphWithUnitFactor>,
+    /// The flame graph of all stacks read from their ends. Its first level has the self cost of each function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub inverted_tree: Option<FlameGraphWithUnitFactor>,
+    /// The call graph, with the functions and calls that `go tool pprof` would draw.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call_graph: Option<CallGraph>,
     /// The prices that the costs per year assume. `None` if the measurement has no price.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prices: Option<Prices>,
@@ -119,6 +126,8 @@ impl AggregatedProfileReport {
             places: BTreeMap::new(),
             stacks: String::new(),
             tree: None,
+            inverted_tree: None,
+            call_graph: None,
             prices: None,
             notes: Vec::new(),
         }

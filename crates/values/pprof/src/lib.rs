@@ -38,12 +38,10 @@ mod coverage;
 mod truncate;
 mod tables;
 mod append;
-mod dot;
 
 pub use append::{ProtobufFieldValue, append_field};
 pub use coverage::ProfileTimeMetadata;
 pub use decoder::{ProfileDecoder, ProfileStats};
-pub use dot::{DOT_NODES_DEFAULT, MIN_NODE_BUDGET_FOR_DOT, render_dot_graph};
 pub use error::{DecodeError, RejectReason};
 pub use go_fixes::is_go_generic_instantiation;
 pub use language::Language;

@@ -9,6 +9,7 @@
 //! result does not depend on how the input was divided into parts.
 
 use flamelake_model::query::GoPgoOptions;
+use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, TimestampMs};
 use hashbrown::{HashMap, HashTable};
 
@@ -156,6 +157,17 @@ impl PprofBuilder {
     /// Number of distinct stacks.
     pub fn sample_count(&self) -> usize {
         self.values.len()
+    }
+
+    /// Returns the samples as a tree of function names. Inlined functions are frames like any other.
+    pub fn to_call_tree(&self) -> Tree {
+        let mut tree = Tree::new();
+        for (sample, value) in self.values.iter().enumerate() {
+            let locations = self.stack(sample).iter().rev();
+            let lines = locations.flat_map(|location| self.location_lines(*location).iter().rev());
+            tree.add(lines.map(|line| self.strings.get(self.functions[line.function as usize].name)), *value);
+        }
+        tree
     }
 
     /// The bytes of memory that the builder uses. The spare capacity of its vectors is not counted, because memory that was never written

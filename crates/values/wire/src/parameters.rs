@@ -40,6 +40,8 @@ pub enum ProfileReportSection {
     Callers,
     Callees,
     Tree,
+    InvertedTree,
+    CallGraph,
     Lines,
     Places,
 }

@@ -1,9 +1,11 @@
-//! Adds the parts of a report that need samples: functions, packages, lines, callers, callees and the flame graph.
+//! Adds the parts of a report that need samples: functions, packages, lines, callers, callees, the flame graph and the call graph.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use flamelake_analysis::call_graph::{CallGraph, CallGraphLimits};
 use flamelake_analysis::function_table::{FunctionCostTable, add_service_counts_to_rows};
+use flamelake_analysis::inverted_tree::invert_tree;
 use flamelake_analysis::reading::{QueryResultCaveat, TimeSteps};
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::step_costs::{CostsByTimeStep, FunctionChartOptions};
@@ -245,6 +247,35 @@ impl<'a> TableReader<'a> {
             let max_nodes = self.checked.max_nodes;
             let charged = ChargedTree::new(tree, max_nodes, 1).await?;
             report.tree = Some(run_blocking(move || tree_to_flame_graph(&charged, scale, max_nodes)).await?);
+        }
+        Ok(())
+    }
+
+    /// Adds the inverted flame graph and the call graph. They need the whole tree, because truncating it removes the ends of stacks.
+    pub(super) async fn add_graphs_of_all_stacks(
+        &self,
+        report: &mut AggregatedProfileReport,
+    ) -> Result<(), StatusError> {
+        let with_inverted_tree = self.checked.input.has(ProfileReportSection::InvertedTree);
+        let with_call_graph = self.checked.input.has(ProfileReportSection::CallGraph);
+        if !with_inverted_tree && !with_call_graph {
+            return Ok(());
+        }
+        let max_nodes = self.checked.max_nodes;
+        let (tree, charge) = self.selection.tree().await?;
+        let rearrange = move || {
+            let IntegerCallTree { tree, scale } = tree.into_integer_tree();
+            let call_graph = with_call_graph.then(|| CallGraph::new(&tree, scale, CallGraphLimits::default()));
+            let inverted = with_inverted_tree.then(|| IntegerCallTree { tree: invert_tree(&tree, max_nodes), scale });
+            (call_graph, inverted)
+        };
+        let (call_graph, inverted) = run_blocking(rearrange).await?;
+        drop(charge);
+        report.call_graph = call_graph;
+        if let Some(IntegerCallTree { tree, scale }) = inverted {
+            // Inverting has applied the limit on nodes.
+            let charged = ChargedTree::new(tree, None, 1).await?;
+            report.inverted_tree = Some(run_blocking(move || tree_to_flame_graph(&charged, scale, None)).await?);
         }
         Ok(())
     }

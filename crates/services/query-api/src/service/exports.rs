@@ -3,11 +3,12 @@
 use std::convert::identity;
 use std::sync::Arc;
 
+use flamelake_analysis::call_graph::render_dot_graph;
 use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::PartialQuery;
 use flamelake_model::top_k::PrunedCallTree;
 use flamelake_model::{StatusError, TimestampMs};
-use flamelake_pprof::{DOT_NODES_DEFAULT, FlameGraphCutoff, MIN_NODE_BUDGET_FOR_DOT, PprofBuilder};
+use flamelake_pprof::{FlameGraphCutoff, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{Caller, QueryApi};
@@ -15,6 +16,12 @@ use crate::blocking::run_blocking;
 use crate::budget::{charge_profile_cut, charge_profile_response, in_budget};
 use crate::check::{CheckedPprof, StacktracesInput};
 use crate::render::{self, ProfileConsumer};
+
+/// Before a DOT graph is built, the profile's call tree is truncated to this many nodes, or to the requested number of graph nodes if that
+/// is larger.
+const MIN_NODE_BUDGET_FOR_DOT: usize = 512;
+/// The default number of nodes in a DOT graph.
+const DOT_NODES_DEFAULT: usize = 100;
 
 impl QueryApi {
     /// Returns the merge of the selected profiles, in the form that tools such as `go tool pprof` expect of a pprof file.
@@ -61,8 +68,8 @@ impl QueryApi {
             let kind = checked.profile_type.clone();
             let source_nodes = max_nodes.max(MIN_NODE_BUDGET_FOR_DOT);
             let cut = self.truncated_profile(caller, &checked, source_nodes, ProfileConsumer::File).await?;
-            let draw = move |(cut, _charge)| {
-                flamelake_pprof::render_dot_graph(&cut, &kind.to_string(), &kind.sample_unit, max_nodes)
+            let draw = move |(cut, _charge): (PprofBuilder, MemoryReservation)| {
+                render_dot_graph(&cut.to_call_tree(), &kind.to_string(), &kind.sample_unit, max_nodes)
             };
             run_blocking(move || draw(cut)).await
         })

@@ -77,8 +77,7 @@ impl World {
 
     async fn get(&self, id: &str, kind: Option<&str>) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
         let profile_type = kind.map(str::to_owned);
-        let request =
-            v1::AdHocProfilesGetRequest { stacks: String::new(), id: id.to_owned(), profile_type, max_nodes: None };
+        let request = v1::AdHocProfilesGetRequest { id: id.to_owned(), profile_type, ..Default::default() };
         self.profiles.get(&self.tenant, request).await
     }
 }
@@ -112,6 +111,25 @@ async fn what_is_uploaded_can_be_seen_again() {
     let listed = world.profiles.list(&world.tenant).await.unwrap().profiles;
     assert_eq!(listed.iter().map(|one| one.name.as_str()).collect::<Vec<_>>(), ["heap", "my cpu.pprof"]);
     assert!(world.profiles.list(&TenantId::parse("b").unwrap()).await.unwrap().profiles.is_empty());
+}
+
+#[tokio::test]
+async fn the_inverted_graph_and_the_call_graph_see_stacks_that_the_flame_graph_cuts() {
+    let world = World::new();
+    let file = cpu("main;a;log 3\nmain;b;log 4\nmain;price 5");
+    let id = world.upload("cpu.pb.gz", &file).await.unwrap().id;
+    let request = v1::AdHocProfilesGetRequest {
+        id,
+        max_nodes: Some(2),
+        inverted: true,
+        with_call_graph: true,
+        ..Default::default()
+    };
+    let answer = world.profiles.get(&world.tenant, request).await.unwrap();
+    assert_eq!(names(&answer.flamebearer_profile), ["log", "other", "price", "total"]);
+    let graph: CallGraph = serde_json::from_str(&answer.call_graph).unwrap();
+    let log = graph.functions.iter().find(|row| row.function == "log").unwrap();
+    assert_eq!(log.own / graph.total, 7.0 / 12.0);
 }
 
 #[tokio::test]

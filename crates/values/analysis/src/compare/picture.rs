@@ -3,6 +3,7 @@
 use std::fmt::Write as _;
 
 use super::result::{Comparison, FunctionCostChange};
+use crate::markup::escape_xml;
 use crate::percent::format_percent_change;
 
 /// Maximum number of bars.
@@ -95,9 +96,4 @@ fn shorten(name: &str) -> String {
     }
     let end: String = name.chars().skip(length - NAME_MAX + 1).collect();
     format!("…{end}")
-}
-
-fn escape_xml(text: &str) -> String {
-    let text = text.replace(|char: char| char.is_control() || matches!(char, '\u{fffe}' | '\u{ffff}'), " ");
-    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

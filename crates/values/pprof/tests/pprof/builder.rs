@@ -1,9 +1,9 @@
-//! Tests of `PprofBuilder`: merging, truncation, trimming for PGO, encoding and DOT output.
+//! Tests of `PprofBuilder`: merging, truncation, trimming for PGO, and encoding.
 
 use flamelake_model::query::GoPgoOptions;
 use flamelake_model::{ProfileType, TimestampMs};
 use flamelake_pprof::frame::Line;
-use flamelake_pprof::{FunctionToIntern, MappingDescriptor, PprofBuilder, PprofMetadata, render_dot_graph};
+use flamelake_pprof::{FunctionToIntern, MappingDescriptor, PprofBuilder, PprofMetadata};
 use proptest::prelude::*;
 use prost::Message;
 
@@ -163,24 +163,9 @@ fn pgo_keeps_leaves_and_aggregates_callees() {
 }
 
 #[test]
-fn dot_draws_functions_and_calls() {
-    let builder = built("main;a;leaf 10\nmain;b \"q\" 30");
-    let text = render_dot_graph(&builder, "process_cpu:cpu", "nanoseconds", 100);
-    assert!(text.starts_with("digraph \"process_cpu:cpu\" {\nnode [style=filled fillcolor=\"#f8f8f8\"]\n"), "{text}");
-    assert!(text.contains("N1 [label=\"main\\n0ns (0.00%)\\nof 40ns (100.00%)\""), "{text}");
-    assert!(text.contains("N1 -> N2 [label=\" 30ns\""), "{text}");
-    assert!(text.contains("b \\\"q\\\""), "{text}");
-    assert!(text.ends_with("}\n"));
-    let small = render_dot_graph(&builder, "t", "count", 2);
-    assert!(!small.contains("N3") && !small.contains("leaf"), "{small}");
-    assert_eq!(render_dot_graph(&PprofBuilder::new(), "t", "count", 9), "");
-}
-
-#[test]
-fn dot_bridges_what_it_leaves_out() {
-    let builder = built("main;thin;fat 10\nfat 90\nmain 20");
-    let text = render_dot_graph(&builder, "t", "count", 2);
-    assert!(text.contains("N2 -> N1 [label=\" 10\"") || text.contains("style=\"dotted\""), "{text}");
+fn the_call_tree_has_the_stacks_with_their_inlined_frames() {
+    let stacks = built("main;a > leaf 10\nmain;b 30").to_call_tree().folded_stacks();
+    assert_eq!(Vec::from_iter(stacks), [("main;a;leaf".to_owned(), 10), ("main;b".to_owned(), 30)]);
 }
 
 fn folded_text() -> impl Strategy<Value = String> {
