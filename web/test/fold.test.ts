@@ -3,7 +3,6 @@
 import { expect, test } from 'vitest';
 import { fold } from '../src/flame/fold';
 import { folded } from '../src/flame/folded';
-import { invert } from '../src/flame/invert';
 import { treeOf } from './trees';
 
 const stacksOf = (text: string, own?: string[]) => {
@@ -28,13 +27,4 @@ test('a handler that has all the cost stays, with what it calls', () => {
 
 test('short chains, and those that lead to no own code, stay', () => {
   expect(stacksOf('a;b;c;own.x 9\nd;e;f;g;h;i 9', ['own.x'])).toBeNull();
-});
-
-test('an inverted graph leaves out the callers of tiny costs, but not the costs', () => {
-  expect(
-    folded(invert(treeOf('a;b 99\na;c;d 1'), 0.05))
-      .trim()
-      .split('\n')
-      .sort(),
-  ).toEqual(['b;a 99', 'd 1']);
 });

@@ -4,9 +4,32 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, test } from '../fixtures.mjs';
+import { settled } from '../page.mjs';
 import { binary, startDemo, startServer } from '../server.mjs';
 
 const EXAMPLE = fileURLToPath(new URL('../../../docs/examples/shop.pb.gz', import.meta.url));
+
+/** Takes the steps of the first section of docs/quick-start.md, word by word. */
+async function followQuickStart(page) {
+  await page.getByRole('table', { name: 'Services' }).getByRole('button', { name: 'checkout', exact: true }).click();
+  await expect(page.getByRole('region', { name: 'What stands out' })).toContainText('stock.Reserve');
+  await page.locator('.overview .finding-list').getByRole('link').first().click();
+  await page.getByRole('radio', { name: 'Lines' }).click();
+  const lines = page.getByRole('region', { name: 'Lines' });
+  await expect(lines.locator('td:first-child').last()).toHaveText('87');
+
+  // The comparison is per pod, and so are its lines. Together they cost what the table says of their function.
+  await settled(page);
+  const totals = await lines.locator('section').last().locator('td:nth-child(3)').allInnerTexts();
+  const inTable = await page.locator('.table-row.marked .cell.number').nth(1).innerText();
+  expect(totals.reduce((sum, text) => sum + parseFloat(text), 0)).toBeCloseTo(parseFloat(inTable), 1);
+
+  await page.getByRole('navigation', { name: 'Views' }).getByRole('button', { name: 'Services' }).click();
+  const [trace] = (await page.getByRole('note').innerText()).match(/[0-9a-f]{32}/);
+  await page.getByRole('searchbox').fill(trace);
+  await expect(page.getByRole('region', { name: 'CPU in checkout' })).toContainText(/4\.20 s.*BestCoupons/);
+  await page.close();
+}
 
 test('the demo leads to the line of its regression in two clicks, has a lock and a slow trace, and leaves nothing', async ({
   open,
@@ -37,6 +60,7 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     await page.goto(`${demo.url}/?trace=${trace}`);
     await expect(page.getByRole('region', { name: 'CPU in checkout' })).toContainText(/4\.20 s.*BestCoupons/);
     await page.close();
+    await followQuickStart(await open('from=now-6h', { at: demo.url, realTime: true }));
   } finally {
     await demo.stop();
   }

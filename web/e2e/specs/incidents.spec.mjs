@@ -1,9 +1,9 @@
 // From an alert to the line of code, on a recording of real services (integration-tests/clients/incidents).
 //
-// Nobody here knows the profile type. The web UI gets four steps from the start page. The terminal and MCP get two calls.
+// Nobody here knows the profile type. The web UI gets three steps from the start page. The terminal and MCP get two calls.
 
 import { execFile } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -12,8 +12,9 @@ import { play, readRecording, SERVICES } from '../incidents/recording.mjs';
 import { download, drawn, expectAccessible, graph, RENDERED, settled, state } from '../page.mjs';
 import { binary } from '../server.mjs';
 
-const STEPS_MAX = 4;
 const CONTROLS_MAX = 25;
+/** The policy with which Jenkins serves the files of a build. */
+const JENKINS_POLICY = "sandbox allow-same-origin; default-src 'none'; img-src 'self'; style-src 'self'";
 const viewport = { width: 1280, height: 720 };
 const { requests } = readRecording();
 
@@ -108,17 +109,12 @@ for (const { name, service, id, culprit, place, row } of INCIDENTS) {
       .filter({ hasText: culprit })
       .filter({ hasText: row ?? '' })
       .first();
-    const steps = [
-      () => (id ? page.getByRole('searchbox').fill(id) : openService(page, service)),
-      async () => {
-        await expect(hint).toContainText(place);
-        await expect(hint).toBeInViewport();
-        await hint.getByRole('link').click();
-      },
-      () => page.getByRole('radio', { name: 'Lines' }).click(),
-    ];
-    expect(steps.length).toBeLessThanOrEqual(STEPS_MAX);
-    for (const step of steps) await step();
+    if (id) await page.getByRole('searchbox').fill(id);
+    else await openService(page, service);
+    await expect(hint).toContainText(place);
+    await expect(hint).toBeInViewport();
+    await hint.getByRole('link').click();
+    await page.getByRole('radio', { name: 'Lines' }).click();
     const lines = page.getByRole('region', { name: 'Lines' });
     await expect(lines).toContainText(culprit);
     await expect(lines.locator('tr.hot td:first-child')).toContainText([place.split(':')[1]]);
@@ -213,6 +209,13 @@ test('Compare opens on the last release, with few controls and its graph in the 
   await expect(page.locator('.sides-line')).toHaveText(/1\.5\.0.*1\.4\.0/);
 });
 
+test('the function in the verdict of a comparison leads to its lines', async ({ open }) => {
+  const page = await open('service=catalog&view=compare', { viewport });
+  await drawn(page);
+  await page.locator('.headline').getByRole('button', { name: 'main.slugify' }).click();
+  await expect(page.getByRole('region', { name: 'Lines' })).toContainText('Baseline: lines of main.slugify');
+});
+
 test('middleware is folded until it is clicked', async ({ open }) => {
   const page = await open('service=catalog', { viewport });
   await drawn(page);
@@ -272,6 +275,7 @@ test('the HTML file of the web UI, of a command and of the gate works alone, and
   const folder = mkdtempSync(join(tmpdir(), 'flamelake-html-'));
   const at = (file) => join(folder, file);
   const page = await browser.newPage();
+  const onJenkins = await browser.newPage();
   try {
     for (const [file, value] of [
       ['old.folded', 100],
@@ -299,8 +303,63 @@ test('the HTML file of the web UI, of a command and of the gate works alone, and
       await expect(bars).toHaveText(['total', 'main', name]);
     }
     expect(events).toEqual(addresses);
+
+    const headers = { 'content-type': 'text/html', 'content-security-policy': JENKINS_POLICY };
+    await onJenkins.route('**/*.html', (route) =>
+      route.fulfill({ headers, body: readFileSync(at(basename(route.request().url()))) }),
+    );
+    for (const address of addresses) {
+      await onJenkins.goto(`${server.url}/${basename(address)}`);
+      await expect(onJenkins.getByRole('row').nth(1)).toContainText(name);
+      await expect(onJenkins.locator('svg text', { hasText: name })).toBeVisible();
+      await expect(onJenkins.getByRole('searchbox')).toBeHidden();
+    }
   } finally {
     await page.close();
+    await onJenkins.close();
     rmSync(folder, { recursive: true });
   }
+});
+
+test('a function in many small stacks leads the inverted graph, the call graph and the HTML files', async ({
+  open,
+  server,
+}, { outputDir }) => {
+  const calls = Array.from({ length: 14_000 }, (_, i) => `main;route${i % 300};step${i};log.Printf 1\n`);
+  const range = `from=${server.seededAt - 20_000}&until=${server.seededAt - 10_000}`;
+  await fetch(`${server.url}/ingest?name=scattered&${range}`, {
+    method: 'POST',
+    body: `${calls.join('')}main;price 6000\n`,
+  });
+  const page = await open('service=scattered&nodes=2048&pane=inverted&fold=0', { viewport });
+  await drawn(page);
+  await page.locator('.flame-scroll').hover({ position: { x: 40, y: 30 } });
+  await expect(page.locator('.tooltip')).toContainText(/log\.Printf.*70\.0 %/s);
+  await page.getByRole('radio', { name: 'Call graph' }).click();
+  await expect(page.getByRole('button', { name: /^log\.Printf/ })).toContainText('70.0 %');
+
+  mkdirSync(outputDir, { recursive: true });
+  const files = ['web.html', 'command.html'].map((name) => join(outputDir, name));
+  writeFileSync(files[0], (await download(page, 'HTML')).bytes);
+  await run(server, 'flamegraph', 'scattered', '--html', files[1]);
+  for (const file of files) {
+    const html = readFileSync(file, 'utf8');
+    expect(html).toContain('"functions":[{"name":"log.Printf"');
+    expect(html.match(/<td>([^<]*)<\/td><\/tr>/)[1]).toBe('log.Printf');
+  }
+});
+
+test('the call graph opens on its costliest path in text that can be read, and names boxes when it is fitted', async ({
+  open,
+}) => {
+  const page = await open('service=catalog&pane=calls', { viewport });
+  const region = page.getByRole('region', { name: 'Call graph' });
+  const handler = region.getByRole('button', { name: /^main\.handleSearch/ });
+  await expect(region.locator('.costliest').nth(1)).toBeAttached();
+  await expect(handler).toBeInViewport({ ratio: 1 });
+  expect((await handler.locator('text').first().boundingBox()).height).toBeGreaterThanOrEqual(12);
+  await page.getByRole('button', { name: 'Fit' }).click();
+  const landmark = region.locator('.landmarks text').first();
+  await expect(landmark).toBeInViewport();
+  expect((await landmark.boundingBox()).height).toBeGreaterThanOrEqual(12);
 });

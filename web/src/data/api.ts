@@ -389,21 +389,34 @@ export async function files(call: Call): Promise<AdHocFile[]> {
   return (answer.profiles ?? []).map(fileOf).sort((a, b) => b.uploaded - a.uploaded);
 }
 
-export async function file(
-  id: string,
-  type: string,
-  stacks: string,
-  maxNodes: number,
+/** One type of values in an uploaded file. An empty `type` means the file's default. */
+export interface FileQuery {
+  id: string;
+  type: string;
+  stacks: string;
+}
+
+async function getFile(
+  { id, type, stacks }: FileQuery,
+  options: wire.AdhocprofilesV1AdHocProfilesGetRequest,
   call: Call,
-): Promise<AdHocGraph> {
-  const answer = checkFiltered(
-    await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(
-      `${ADHOC}/Get`,
-      { id, profileType: type || undefined, stacks, maxNodes },
-      call,
-    ),
-    stacks,
-  );
+) {
+  const request = { id, profileType: type || undefined, stacks, ...options };
+  return checkFiltered(await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Get`, request, call), stacks);
+}
+
+export async function invertedFile(query: FileQuery, maxNodes: number, call: Call): Promise<FlameTree> {
+  const answer = await getFile(query, { maxNodes, inverted: true }, call);
+  return fromFlamebearer(answer.flamebearerProfile ?? '{}').tree;
+}
+
+export async function fileCallGraph(query: FileQuery, call: Call): Promise<wire.CallGraph | undefined> {
+  const { callGraph } = await getFile(query, { maxNodes: 1, withCallGraph: true }, call);
+  return callGraph ? (JSON.parse(callGraph) as wire.CallGraph) : undefined;
+}
+
+export async function file(query: FileQuery, maxNodes: number, call: Call): Promise<AdHocGraph> {
+  const answer = await getFile(query, { maxNodes }, call);
   const { tree, unit } = fromFlamebearer(answer.flamebearerProfile ?? '{}');
   return {
     ...fileOf(answer),

@@ -3,7 +3,7 @@
 import { fromLevels, isEmpty, scaled, type FlameTree } from '../flame/tree';
 import { pprof, type Call, type Query, type Stacks } from './api';
 import { isNameless, parseProfile, scaledProfile, treeOf } from './pprof';
-import { readings, type BinaryRow, type Note, type Reading } from './readings';
+import { readings, type BinaryRow, type Note, type Reading, type Report } from './readings';
 import { functionTable, tableOf, TABLE_ROWS, type Source, type Table } from './tables';
 
 export interface Graph {
@@ -28,6 +28,12 @@ export interface Graph {
   binaries?: BinaryRow[];
 }
 
+/** Converts a flame graph of a report to a tree in the report's unit. */
+export function treeOfReport(graph: Report['tree']): FlameTree {
+  const { names, levels = [] } = graph?.flamebearer ?? {};
+  return scaled(fromLevels({ names, levels: levels.map((values) => ({ values })) }), graph?.scale ?? 1);
+}
+
 export async function graphOf(query: Query, { maxNodes, ...narrowed }: Stacks, call: Call): Promise<Graph> {
   const report = await readings(
     query,
@@ -45,8 +51,7 @@ export async function graphOf(query: Query, { maxNodes, ...narrowed }: Stacks, c
     source,
     binaries: report.unnamed_binaries,
   };
-  const { names, levels = [] } = report.tree?.flamebearer ?? {};
-  const tree = fromLevels({ names, levels: levels.map((values) => ({ values })) });
+  const tree = treeOfReport(report.tree);
   if (isEmpty(tree) && total.sum > 0) {
     // Stacks of a native program have no names until somebody uploads them. The profile itself has their addresses.
     const bare = treeOf(parseProfile(await pprof(query, narrowed, call)));
@@ -54,7 +59,7 @@ export async function graphOf(query: Query, { maxNodes, ...narrowed }: Stacks, c
   }
   return {
     ...about,
-    tree: scaled(tree, report.tree?.scale ?? 1),
+    tree,
     table: tableOf([report], source),
     nameless: isNameless(tree),
   };

@@ -26,7 +26,8 @@ export const TABLE_ROWS = 4000;
 /** The largest depth of callers and callees that the server accepts. */
 const DEPTH_MAX = 1000;
 
-function valueOf(amount: Amount, side: number, { sides }: Source): number {
+/** Returns a cost in the scale of its graph. */
+export function valueOf(amount: Amount, side: number, { sides }: Source): number {
   if (sides) return amount.share * (side === 0 ? sides.leftTicks : sides.rightTicks);
   return amount.value;
 }

@@ -1,131 +1,85 @@
 // A call graph as boxes and arrows. A box grows with the own cost of its function, and gets warmer with the total.
 
-import { Graph, layout } from '@dagrejs/dagre';
 import { useId, useLayoutEffect, useMemo, useRef, useState, type CSSProperties } from 'react';
+import type { CallGraph as Graph } from '../data/all-stacks';
 import { formatCount, formatShare, formatValue } from '../data/units';
-import { callGraph, type CallGraph as Calls } from '../flame/call-graph';
-import { shortName, withoutArguments } from '../flame/draw';
+import {
+  curveThrough,
+  FONT_MIN,
+  layOutCalls,
+  LETTER_WIDTH,
+  LINE_HEIGHT,
+  PADDING,
+  type Arrow,
+  type Box,
+  type CallLayout,
+  type CostFormat,
+  type Point,
+} from '../flame/call-layout';
 import { matcher } from '../flame/search';
-import type { FlameTree } from '../flame/tree';
 
-const FONT_MIN = 12;
-const FONT_MAX = 22;
-/** The width of an average letter, and the height of a line, as parts of the font's size. */
-const LETTER = 0.58;
-const LINE = 1.3;
-const PADDING = 8;
-const NAME_MAX = 44;
 const ZOOM_STEP = 1.25;
-
-interface Point {
-  x: number;
-  y: number;
-}
-
-function place({ nodes, edges }: Calls, whole: number, unit: string) {
-  const graph = new Graph().setGraph({ nodesep: 12, edgesep: 6, ranksep: 20, marginx: PADDING, marginy: PADDING });
-  const most = Math.max(...nodes.map(({ self }) => self), Number.MIN_VALUE);
-  // The head names the longest unit.
-  const format = (value: number) => formatValue(value, unit).replace(' cores', '');
-  const boxes = nodes.map((row) => {
-    const name = withoutArguments(shortName(row.label));
-    const title = name.length > NAME_MAX ? `…${name.slice(-NAME_MAX)}` : name;
-    const costs = `${row.self > 0 ? format(row.self) : '0'} of ${format(row.total)} (${formatShare(row.total, whole)})`;
-    const font = FONT_MIN + (FONT_MAX - FONT_MIN) * Math.sqrt(row.self / most);
-    return {
-      ...row,
-      title,
-      costs,
-      font,
-      x: 0,
-      y: 0,
-      width: LETTER * Math.max(font * title.length, FONT_MIN * costs.length) + 2 * PADDING,
-      height: LINE * (font + FONT_MIN) + PADDING,
-    };
-  });
-  const arrows = edges.map((edge) => {
-    const text = format(edge.value);
-    return {
-      ...edge,
-      text,
-      x: 0,
-      y: 0,
-      points: [] as Point[],
-      width: LETTER * FONT_MIN * text.length,
-      height: FONT_MIN,
-      weight: 1 + Math.round((20 * edge.value) / whole),
-    };
-  });
-  // The library writes the places into these objects. It gets numbers as ids, because a function can have any name.
-  const ids = new Map(boxes.map(({ label }, i) => [label, String(i)]));
-  boxes.forEach((box) => graph.setNode(ids.get(box.label)!, box));
-  arrows.forEach((arrow) => graph.setEdge(ids.get(arrow.caller)!, ids.get(arrow.callee)!, arrow));
-  if (boxes.length) layout(graph);
-  const { width = 0, height = 0 } = graph.graph() as { width?: number; height?: number };
-  return { boxes, arrows, width, height };
-}
-
-/** A line through the ends that bends round the points between them. */
-function curve(points: Point[]): string {
-  const last = points.length - 1;
-  const bends = points.slice(1, last).map(({ x, y }, i) => {
-    const next = points[i + 2];
-    return i + 2 === last ? `Q${x} ${y} ${next.x} ${next.y}` : `Q${x} ${y} ${(x + next.x) / 2} ${(y + next.y) / 2}`;
-  });
-  return `M${points[0].x} ${points[0].y}${bends.join('') || `L${points[last].x} ${points[last].y}`}`;
-}
+/** Below this zoom, the text of the boxes cannot be read. The costliest functions then get large labels instead. */
+const READABLE_ZOOM_MIN = 0.55;
 
 interface Props {
-  tree: FlameTree;
+  graph: Graph;
   unit: string;
   search: string;
   marked: string;
   mark: (name: string) => void;
 }
 
-export function CallGraph({ tree, unit, search, marked, mark }: Props) {
-  const whole = tree.total[0];
-  const calls = useMemo(() => callGraph(tree), [tree]);
-  const { boxes, arrows, width, height } = useMemo(() => place(calls, whole, unit), [calls, whole, unit]);
-  const [zoom, setZoom] = useState(0.7);
-  const scroller = useRef<HTMLDivElement>(null);
-  const head = useId();
-  // It opens on the marked function, or else where the costliest path ends or divides.
-  const centre =
-    boxes.find(({ label }) => label === marked) ??
-    boxes.filter(({ total }) => total >= whole / 2).sort((a, b) => b.y - a.y)[0] ??
-    boxes[0];
-  useLayoutEffect(() => {
-    const element = scroller.current;
-    if (element && centre)
-      element.scrollTo(centre.x * zoom - element.clientWidth / 2, centre.y * zoom - element.clientHeight / 2);
-  }, [centre, zoom]);
-  const fit = () =>
-    scroller.current &&
-    setZoom(Math.min(1, scroller.current.clientWidth / width, scroller.current.clientHeight / height));
+export function CallGraph({ graph, unit, search, marked, mark }: Props) {
+  const format = useMemo<CostFormat>(
+    () => ({
+      // The sentence above the graph says "in cores", which keeps the boxes narrow.
+      value: (cost) => formatValue(cost, unit).replace(' cores', ''),
+      share: (cost) => formatShare(cost, graph.total),
+    }),
+    [graph, unit],
+  );
+  const layout = useMemo(() => layOutCalls(graph, format), [graph, format]);
+  const { boxes, arrows, width, height } = layout;
+  const { scroller, zoom, zoomTo, fit } = useViewport(layout, marked);
+  const isOverview = zoom < READABLE_ZOOM_MIN;
+  const arrowhead = useId();
   const matches = matcher(search);
-  const heat = (value: number) => ({ '--heat': Math.sqrt(value / whole) }) as CSSProperties;
+  const choose = (box: Box) => {
+    mark(box.function);
+    if (isOverview) zoomTo(1, box);
+  };
+  const classOf = (box: Box) => {
+    if (box.function === marked) return 'marked';
+    return matches && !matches(box.function) ? 'faded' : undefined;
+  };
   return (
     <>
       <div className="call-graph-head">
         <p className="hint">
-          {formatCount(boxes.length)} of {formatCount(calls.found)} functions, with own and total cost
-          {unit === 'cores' && ' in cores'}. Dashed calls lead through others.
+          {formatCount(boxes.length)} of {formatCount(graph.functions_found)} functions
+          {unit === 'cores' && ', in cores'}. The costliest path is bold. Dashed calls lead through other functions.
         </p>
-        <button type="button" className="button small" aria-label="Zoom out" onClick={() => setZoom(zoom / ZOOM_STEP)}>
+        <button type="button" className="button small" aria-label="Zoom out" onClick={() => zoomTo(zoom / ZOOM_STEP)}>
           −
         </button>
-        <button type="button" className="button small" aria-label="Zoom in" onClick={() => setZoom(zoom * ZOOM_STEP)}>
+        <button type="button" className="button small" aria-label="Zoom in" onClick={() => zoomTo(zoom * ZOOM_STEP)}>
           +
         </button>
         <button type="button" className="button small" onClick={fit}>
           Fit
         </button>
       </div>
-      <div className="call-graph" ref={scroller} role="region" aria-label="Call graph" tabIndex={0}>
+      <div
+        className={isOverview ? 'call-graph from-afar' : 'call-graph'}
+        ref={scroller}
+        role="region"
+        aria-label="Call graph"
+        tabIndex={0}
+      >
         <svg viewBox={`0 0 ${width} ${height}`} width={width * zoom} height={height * zoom} fontSize={FONT_MIN}>
           <marker
-            id={head}
+            id={arrowhead}
             markerUnits="userSpaceOnUse"
             markerWidth="10"
             markerHeight="10"
@@ -135,41 +89,146 @@ export function CallGraph({ tree, unit, search, marked, mark }: Props) {
           >
             <path d="M0 0L10 5L0 10Z" />
           </marker>
-          {arrows.map(({ caller, callee, value, isIndirect, points, text, x, y }, i) => (
-            <g key={i} className="call" style={heat(value)}>
-              <title>{`${caller} → ${callee}: ${text}`}</title>
-              <path
-                d={curve(points)}
-                strokeWidth={1 + (4 * value) / whole}
-                strokeDasharray={isIndirect ? '4 4' : undefined}
-                markerEnd={`url(#${head})`}
-              />
-              <text x={x} y={y + FONT_MIN / 3}>
-                {text}
-              </text>
-            </g>
+          {arrows.map((arrow, index) => (
+            <CallArrow key={index} arrow={arrow} graph={graph} format={format} arrowhead={arrowhead} />
           ))}
           {boxes.map((box) => (
-            <g
-              key={box.label}
-              role="button"
-              tabIndex={0}
-              className={box.label === marked ? 'marked' : matches && !matches(box.label) ? 'faded' : undefined}
-              style={heat(box.total)}
-              transform={`translate(${box.x} ${box.y - box.height / 2})`}
-              onClick={() => mark(box.label)}
-              onKeyDown={(event) => event.key === 'Enter' && mark(box.label)}
-            >
-              <title>{`${box.label}: ${box.costs}`}</title>
-              <rect x={-box.width / 2} width={box.width} height={box.height} rx={4} />
-              <text y={PADDING / 2 + box.font} fontSize={box.font}>
-                {box.title}
-              </text>
-              <text y={box.height - PADDING}>{box.costs}</text>
-            </g>
+            <FunctionBox key={box.function} box={box} whole={graph.total} className={classOf(box)} choose={choose} />
           ))}
+          {isOverview && <Landmarks layout={layout} zoom={zoom} />}
         </svg>
       </div>
     </>
+  );
+}
+
+/** Returns the box on which the graph opens: the marked function, or else the middle of the heavy part of the costliest path. */
+function openingBox({ boxes, heavyPart }: CallLayout, marked: string): Box | undefined {
+  return boxes.find((box) => box.function === marked) ?? heavyPart[Math.floor(heavyPart.length / 2)];
+}
+
+/** Holds the zoom, and scrolls so that zooming keeps the middle of the view in place. */
+function useViewport(layout: CallLayout, marked: string) {
+  const scroller = useRef<HTMLDivElement>(null);
+  const [view, setView] = useState({ layout, zoom: 1, centre: openingBox(layout, marked) as Point | undefined });
+  if (view.layout !== layout) setView({ layout, zoom: view.zoom, centre: openingBox(layout, marked) });
+  useLayoutEffect(() => {
+    const element = scroller.current;
+    const { centre, zoom } = view;
+    if (element && centre)
+      element.scrollTo(centre.x * zoom - element.clientWidth / 2, centre.y * zoom - element.clientHeight / 2);
+  }, [view]);
+
+  const visibleCentre = (): Point => {
+    const { scrollLeft, scrollTop, clientWidth, clientHeight } = scroller.current!;
+    return {
+      x: Math.min(layout.width / 2, clientWidth / 2 / view.zoom) + scrollLeft / view.zoom,
+      y: Math.min(layout.height / 2, clientHeight / 2 / view.zoom) + scrollTop / view.zoom,
+    };
+  };
+  const zoomTo = (zoom: number, centre = visibleCentre()) => setView({ layout, zoom, centre });
+  const fit = () => {
+    const { clientWidth, clientHeight } = scroller.current!;
+    zoomTo(Math.min(1, clientWidth / layout.width, clientHeight / layout.height));
+  };
+  return { scroller, zoom: view.zoom, zoomTo, fit };
+}
+
+const heatOf = (share: number) => ({ '--heat': Math.sqrt(share) }) as CSSProperties;
+
+interface ArrowProps {
+  arrow: Arrow;
+  graph: Graph;
+  format: CostFormat;
+  /** The id of the marker at the arrow's end. */
+  arrowhead: string;
+}
+
+function CallArrow({ arrow, graph, format, arrowhead }: ArrowProps) {
+  const share = arrow.value / graph.total;
+  const caller = graph.functions[arrow.caller].function;
+  const callee = graph.functions[arrow.callee].function;
+  return (
+    <g className={arrow.isOnCostliestPath ? 'call costliest' : 'call'} style={heatOf(share)}>
+      <title>{`${caller} → ${callee}: ${format.value(arrow.value)}`}</title>
+      <path
+        d={curveThrough(arrow.points)}
+        strokeWidth={arrow.isOnCostliestPath ? 4 : 1 + 3 * share}
+        strokeDasharray={arrow.indirect ? '4 4' : undefined}
+        markerEnd={`url(#${arrowhead})`}
+      />
+      {arrow.label && (
+        <text x={arrow.x} y={arrow.y + FONT_MIN / 3}>
+          {arrow.label}
+        </text>
+      )}
+    </g>
+  );
+}
+
+interface BoxProps {
+  box: Box;
+  whole: number;
+  className: string | undefined;
+  choose: (box: Box) => void;
+}
+
+function FunctionBox({ box, whole, className, choose }: BoxProps) {
+  const costsTop = PADDING + LINE_HEIGHT * box.font * box.nameLines.length;
+  return (
+    <g
+      role="button"
+      tabIndex={0}
+      className={className}
+      style={heatOf(box.total / whole)}
+      transform={`translate(${box.x} ${box.y - box.height / 2})`}
+      onClick={() => choose(box)}
+      onKeyDown={(event) => event.key === 'Enter' && choose(box)}
+    >
+      <title>{`${box.function}: ${box.costLines.join(', ')}`}</title>
+      <rect x={-box.width / 2} width={box.width} height={box.height} rx={4} />
+      <TextLines className="function-name" lines={box.nameLines} top={PADDING} font={box.font} />
+      <TextLines lines={box.costLines} top={costsTop} font={FONT_MIN} />
+    </g>
+  );
+}
+
+function TextLines({
+  lines,
+  top,
+  font,
+  className,
+}: {
+  lines: string[];
+  top: number;
+  font: number;
+  className?: string;
+}) {
+  return lines.map((line, index) => (
+    <text key={index} className={className} y={top + font * (0.9 + LINE_HEIGHT * index)} fontSize={font}>
+      {line}
+    </text>
+  ));
+}
+
+/** Names the costliest boxes in a size that can be read at any zoom, as far as the names do not cover each other. */
+function Landmarks({ layout, zoom }: { layout: CallLayout; zoom: number }) {
+  const font = FONT_MIN / zoom;
+  const nameOf = (box: Box) => box.nameLines.join('');
+  const halfWidthOf = (box: Box) => (LETTER_WIDTH * font * nameOf(box).length) / 2;
+  const centreOf = (box: Box) => Math.max(halfWidthOf(box), Math.min(box.x, layout.width - halfWidthOf(box)));
+  const overlap = (a: Box, b: Box) =>
+    Math.abs(a.y - b.y) < LINE_HEIGHT * font && Math.abs(centreOf(a) - centreOf(b)) < halfWidthOf(a) + halfWidthOf(b);
+  const named: Box[] = [];
+  for (const box of [...layout.boxes].sort((a, b) => b.total - a.total))
+    if (!named.some((other) => overlap(box, other))) named.push(box);
+  return (
+    <g className="landmarks" fontSize={font} strokeWidth={font / 3} aria-hidden="true">
+      {named.map((box) => (
+        <text key={box.function} x={centreOf(box)} y={box.y + font / 3}>
+          {nameOf(box)}
+        </text>
+      ))}
+    </g>
   );
 }

@@ -1,6 +1,7 @@
 // A flame graph with its tools: search, panes, table, sandwich, export. Used by every view that has a tree.
 
 import { useCallback, useDeferredValue, useMemo, useRef, useState, type CSSProperties, type ReactNode } from 'react';
+import { allStacksOfProfiles, type AllStacks } from '../data/all-stacks';
 import type { Query } from '../data/api';
 import type { Graph } from '../data/graph';
 import type { Place } from '../data/readings';
@@ -10,7 +11,7 @@ import { save } from '../data/share';
 import { sourceLink, sourceTemplate } from '../data/sources';
 import { granularityOf, toggled } from '../data/stacks';
 import { usePage } from '../data/state';
-import type { Source } from '../data/tables';
+import { functionTable, type Source } from '../data/tables';
 import { formatCount, formatShare, formatValue, isPerProcess } from '../data/units';
 import { NODES, type Pane, type State } from '../data/url';
 import { useRows } from '../data/use-rows';
@@ -18,7 +19,7 @@ import { collapseRecursion, hasRecursion, leftHeavy } from '../flame/build';
 import { hueOf, LEGEND_MAX, packages, packagesOfRows, palette, type Theme } from '../flame/color';
 import { fold, isFold } from '../flame/fold';
 import { folded } from '../flame/folded';
-import { heaviestNode, sortRows, type FunctionRow } from '../flame/functions';
+import { functions, heaviestNode, sortRows, type FunctionRow } from '../flame/functions';
 import { packageOf } from '../flame/package';
 import { matcher, search as searchTree } from '../flame/search';
 import { svg } from '../flame/svg';
@@ -37,7 +38,8 @@ import { describeNode } from '../ui/tooltip';
 import { Lines } from './lines';
 import { Sandwich } from './sandwich';
 
-const WholeGraph = loadedOnUse(async () => (await import('./whole-graphs')).WholeGraph);
+const InvertedPane = loadedOnUse(async () => (await import('./whole-graphs')).InvertedPane);
+const CallGraphPane = loadedOnUse(async () => (await import('./whole-graphs')).CallGraphPane);
 
 /** A graph of stored profiles, or any other tree with the unit of its values. */
 type Shown = { graph: Graph; tree?: never; unit?: never } | { graph?: never; tree: FlameTree; unit: string };
@@ -47,6 +49,8 @@ interface Props {
   sides?: [Query, Query];
   /** The same tree with more nodes, for the table. */
   larger?: { tree: FlameTree; maxNodes: number };
+  /** Requests the inverted graph and the call graph, if the tree is not of stored profiles. */
+  allStacks?: AllStacks;
   theme: Theme;
   title: string;
   /** What exported files are called by. */
@@ -136,11 +140,13 @@ export function Analysis(props: Props & Shown) {
   const zoom = useMemo(() => (state.focus ? Math.max(0, findKey(tree, state.focus)) : 0), [tree, state.focus]);
   const marked = useMemo(() => (state.func ? tree.names.indexOf(state.func) : -1), [tree, state.func]);
   const flame = useRef<FlameHandle>(null);
-  const stored =
-    granularity === 'function' ? (graph?.source ?? (sides && { queries: sides, narrowed: {} })) : undefined;
+  const profiles = graph?.source ?? (sides && sourceOfDiff(sides, original)) ?? undefined;
+  const stored = granularity === 'function' ? profiles : undefined;
+  // The server has no graphs of a tree that the browser has built from bare addresses.
+  const allStacks = props.allStacks ?? (profiles && graph?.table !== null ? allStacksOfProfiles(profiles) : undefined);
   const panes = [
     ...PANES,
-    ...(isOrdered ? [] : tree.sides ? [INVERTED] : [INVERTED, CALLS]),
+    ...(!allStacks ? [] : tree.sides ? [INVERTED] : [INVERTED, CALLS]),
     ...(stored || lines ? [LINES] : []),
     ...(trend ? [TREND] : []),
     ...(changes ? [CHANGES] : []),
@@ -246,15 +252,13 @@ export function Analysis(props: Props & Shown) {
     {
       text: 'HTML',
       note: 'graph and table',
-      run: async () =>
-        save(
-          `${name}.html`,
-          (await import('../export/html')).toHtml(tree, unit, title, [
-            ...remarks,
-            ...(state.stacks ? [`Filter of stacks: ${state.stacks}`] : []),
-          ]),
-          'text/html',
-        ),
+      run: async () => {
+        const { toHtml } = await import('../export/html');
+        const exact = source && (graph?.table ?? (await functionTable(source, {}, { tenant: state.tenant })));
+        const allRows = exact?.rows ?? functions(listed, 0, larger ? isCut(larger.tree, larger.maxNodes) : wasCut);
+        const notes = [...remarks, ...(state.stacks ? [`Filter of stacks: ${state.stacks}`] : [])];
+        save(`${name}.html`, toHtml({ title, notes, tree, rows: allRows, unit }), 'text/html');
+      },
     },
     {
       text: 'PNG',
@@ -309,7 +313,7 @@ export function Analysis(props: Props & Shown) {
   ];
 
   if (isEmpty(original)) return null;
-  const common = { tree, unit, theme, orientation: state.orientation, colorBy, onSandwich: sandwich, places } as const;
+  const look = { unit, theme, orientation: state.orientation, colorBy, onSandwich: sandwich, places } as const;
   const table = (
     <FunctionTable
       tree={listed}
@@ -413,6 +417,7 @@ export function Analysis(props: Props & Shown) {
             {pane === 'lines' && stored ? (
               <Lines
                 func={state.func || heaviest}
+                unit={unit}
                 source={
                   ownRows?.some(({ label }) => label === (state.func || heaviest))
                     ? { ...stored, queries: stored.queries.map((each) => ({ ...each, stacks: 'own' })) }
@@ -421,20 +426,20 @@ export function Analysis(props: Props & Shown) {
               />
             ) : pane === 'lines' ? (
               lines?.(state.func || heaviest)
-            ) : isOfAll ? (
-              <WholeGraph
-                {...common}
-                tree={listed}
-                ref={flame}
-                pane={pane}
-                query={query}
-                wasCut={larger ? isCut(larger.tree, larger.maxNodes) : wasCut}
-                source={graph?.source}
+            ) : pane === 'inverted' ? (
+              <InvertedPane
+                {...look}
+                stacks={allStacks!}
+                upright={original}
                 arrange={arrange}
+                query={query}
+                ref={flame}
               />
+            ) : pane === 'calls' ? (
+              <CallGraphPane stacks={allStacks!} unit={unit} query={query} />
             ) : pane === 'sandwich' ? (
               <Sandwich
-                {...common}
+                {...look}
                 tree={listed}
                 search={query}
                 func={state.func || heaviest}
@@ -455,7 +460,7 @@ export function Analysis(props: Props & Shown) {
                     />
                   )}
                   <FlameGraph
-                    {...common}
+                    {...look}
                     tree={drawn}
                     found={found}
                     ref={flame}

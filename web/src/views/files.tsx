@@ -1,6 +1,7 @@
 // Files that people uploaded to look at: of no service, shared by their address, compared two by two.
 
 import { useEffect, useMemo, type ReactNode } from 'react';
+import { allStacksOfFiles } from '../data/all-stacks';
 import { file, fileAsSent, fileDiff, files, type AdHocFile } from '../data/api';
 import { fileName } from '../data/share';
 import { granularityOf, withGranularity } from '../data/stacks';
@@ -47,12 +48,13 @@ export function Files({ theme, upload, barred }: Props) {
     [list.data],
   );
   const ids = useMemo<string[]>(() => [...known.keys()], [known]);
+  const queryOf = (id: string, type = state.kind) => ({ id, type, stacks: state.stacks });
   const one = useQuery(
     'the file',
     state.file && !state.against
       ? `file|${state.tenant}|${state.file}|${state.kind}|${state.stacks}|${state.nodes}`
       : null,
-    (signal, progress) => file(state.file, state.kind, state.stacks, state.nodes, { ...call, signal, progress }),
+    (signal, progress) => file(queryOf(state.file), state.nodes, { ...call, signal, progress }),
   );
   const both = useQuery(
     'the comparison',
@@ -72,7 +74,7 @@ export function Files({ theme, upload, barred }: Props) {
     async (signal, progress) => {
       const { tree } = await (state.against
         ? costDiff(state.file, state.against, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress })
-        : file(state.file, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }));
+        : file(queryOf(state.file), NODES_MAX, { ...call, signal, progress }));
       return { tree, maxNodes: NODES_MAX };
     },
   );
@@ -230,6 +232,9 @@ export function Files({ theme, upload, barred }: Props) {
                     <Analysis
                       tree={data.tree}
                       unit={data.unit}
+                      allStacks={allStacksOfFiles(
+                        [state.file, state.against].filter(Boolean).map((id) => queryOf(id, kind)),
+                      )}
                       larger={larger.stale ? undefined : larger.data}
                       theme={theme}
                       title={title}
@@ -257,7 +262,10 @@ function FileLines({ func, kind }: { func: string; kind: string }) {
   const answer = useQuery('the lines', `file lines|${tenant}|${first}|${against}|${kind}|${stacks}`, (signal) =>
     Promise.all(
       [first, against].filter(Boolean).map(async (id) => {
-        const { tree, unit } = await file(id, kind, withGranularity(stacks, 'line'), NODES_MAX, { tenant, signal });
+        const { tree, unit } = await file({ id, type: kind, stacks: withGranularity(stacks, 'line') }, NODES_MAX, {
+          tenant,
+          signal,
+        });
         return { rows: functions(tree), whole: tree.total[0], unit };
       }),
     ),
@@ -272,7 +280,7 @@ function FileLines({ func, kind }: { func: string; kind: string }) {
     });
     return { lines, notes: [] };
   });
-  return <LineTables func={func} owner={first} answer={{ ...answer, data }} />;
+  return <LineTables func={func} owner={first} answer={{ ...answer, data }} textOf={({ text }) => text} />;
 }
 
 function List({

@@ -5,7 +5,8 @@ import { readings, type Amount, type LineRow, type Report } from '../data/readin
 import { useSetting } from '../data/settings';
 import { sourceLink } from '../data/sources';
 import { usePage } from '../data/state';
-import type { Source } from '../data/tables';
+import { valueOf, type Source } from '../data/tables';
+import { formatShare, formatValue } from '../data/units';
 import { useQuery, type QueryState } from '../data/use-query';
 import { GraphState } from '../ui/graph-state';
 import { Notes } from '../ui/notes';
@@ -18,28 +19,36 @@ const opened = new Map<string, string[]>();
 
 type LinesOfSide = Pick<Report, 'lines' | 'notes'>;
 
-export function Lines({ func, source }: { func: string; source: Source }) {
+export function Lines({ func, source, unit }: { func: string; source: Source; unit: string }) {
   const { tenant, service } = usePage().state;
-  const answer = useQuery('the lines', func ? `lines|${tenant}|${JSON.stringify(source)}|${func}` : null, (signal) =>
+  const { queries, narrowed, sides } = source;
+  const key = `lines|${tenant}|${JSON.stringify([queries, narrowed])}|${func}`;
+  const answer = useQuery('the lines', func ? key : null, (signal) =>
     Promise.all(
-      source.queries.map((query): Promise<LinesOfSide> =>
-        readings(query, { include: ['lines'], function: func, ...source.narrowed }, { tenant, signal }),
+      queries.map((query): Promise<LinesOfSide> =>
+        readings(query, { include: ['lines'], function: func, ...narrowed }, { tenant, signal }),
       ),
     ),
   );
-  return <LineTables func={func} owner={service} answer={answer} />;
+  // The lines of a diff have the scale of the table beside them, which can be per pod, for the same work, or in shares.
+  const textOf: AmountText = (amount, side) =>
+    sides?.byShare ? formatShare(amount.share, 1) : formatValue(valueOf(amount, side, source), unit);
+  return <LineTables func={func} owner={service} answer={answer} textOf={textOf} />;
 }
 
-/** The sides have a table each, because an edit moves the lines. Source files that are opened belong to `owner`. */
-export function LineTables({
-  func,
-  owner,
-  answer,
-}: {
+/** Writes a cost of the side with this index. */
+type AmountText = (amount: Amount, side: number) => string;
+
+interface TablesProps {
   func: string;
+  /** The service or uploaded file to which opened source files belong. */
   owner: string;
   answer: QueryState<LinesOfSide[]>;
-}) {
+  textOf: AmountText;
+}
+
+/** Each side has its own table, because an edit moves the lines. */
+export function LineTables({ func, owner, answer, textOf }: TablesProps) {
   return (
     <div className={answer.stale ? 'pane lines stale' : 'pane lines'} role="region" aria-label="Lines" tabIndex={0}>
       <GraphState query={answer}>
@@ -55,6 +64,7 @@ export function LineTables({
                   key={file}
                   id={`${owner}|${side}|${file}`}
                   func={func}
+                  textOf={(amount) => textOf(amount, side)}
                   rows={lines.filter((row) => row.file === file)}
                 />
               ))
@@ -72,9 +82,15 @@ export function LineTables({
   );
 }
 
-const cost = (amount?: Amount): string => (amount?.sum ? amount.text : '');
+interface ListingProps {
+  id: string;
+  func: string;
+  rows: LineRow[];
+  textOf: (amount: Amount) => string;
+}
 
-function Listing({ id, func, rows }: { id: string; func: string; rows: LineRow[] }) {
+function Listing({ id, func, rows, textOf }: ListingProps) {
+  const cost = (amount?: Amount) => (amount?.sum ? textOf(amount) : '');
   const [, redraw] = useState(0);
   const template = useSetting('source');
   const [{ file, start_line: start }] = rows;
@@ -97,7 +113,7 @@ function Listing({ id, func, rows }: { id: string; func: string; rows: LineRow[]
   return (
     <>
       <p className="lines-file">
-        <code>{file || '(no file)'}</code>
+        {file ? <code>{file}</code> : <span className="muted">The profile does not name the source file.</span>}
         <label className="button small" title="The file stays in this browser">
           Open the source file
           <input type="file" className="sr-only" onChange={(event) => void open(event.target.files?.[0])} />
@@ -129,7 +145,7 @@ function Listing({ id, func, rows }: { id: string; func: string; rows: LineRow[]
                       {line}
                     </a>
                   ) : (
-                    line || '?'
+                    line || 'unknown'
                   )}
                 </td>
                 <td>{cost(row?.self)}</td>
@@ -138,7 +154,7 @@ function Listing({ id, func, rows }: { id: string; func: string; rows: LineRow[]
                   {text[line - 1]}
                   {Object.entries(row?.inlined ?? {}).map(([name, amount]) => (
                     <div key={name} className="muted">
-                      inlined {name}: {amount.text}
+                      inlined {name}: {textOf(amount)}
                     </div>
                   ))}
                 </td>

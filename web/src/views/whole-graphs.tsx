@@ -1,90 +1,85 @@
 // The panes that rearrange all stacks of a selection: the inverted flame graph and the call graph.
 
 import { useMemo, type ComponentProps } from 'react';
-import { graphOf } from '../data/graph';
+import { invertedDiff, type AllStacks } from '../data/all-stacks';
 import { usePage } from '../data/state';
-import type { Source } from '../data/tables';
-import { NODES } from '../data/url';
 import { useQuery } from '../data/use-query';
-import { invert } from '../flame/invert';
+import { leftHeavy } from '../flame/build';
 import { search } from '../flame/search';
-import { findKey, isCut, nodeKey, type FlameTree } from '../flame/tree';
+import { findKey, nodeKey, type FlameTree } from '../flame/tree';
 import { FlameGraph } from '../ui/flame-graph';
+import { GraphState } from '../ui/graph-state';
 import { loadedOnUse } from '../ui/loaded-on-use';
 
-// Its layout is a library of its own.
+// The library that lays out the call graph is large, and the inverted graph does not need it.
 const CallGraph = loadedOnUse(async () => (await import('../ui/call-graph')).CallGraph);
-
-const NODES_MAX = Math.max(...NODES);
 
 type Look = Pick<
   ComponentProps<typeof FlameGraph>,
-  'tree' | 'unit' | 'theme' | 'orientation' | 'colorBy' | 'onSandwich' | 'places' | 'ref'
+  'unit' | 'theme' | 'orientation' | 'colorBy' | 'onSandwich' | 'places' | 'ref'
 >;
 
-interface Props extends Look {
-  pane: 'inverted' | 'calls';
-  query: string;
-  wasCut: boolean;
-  /** Where a larger tree is to be had. */
-  source?: Source;
+interface InvertedProps extends Look {
+  stacks: AllStacks;
+  /** The usual flame graph of the same stacks. A diff takes its scale from it. */
+  upright: FlameTree;
+  /** Applies the display options to a tree. */
   arrange: (tree: FlameTree) => FlameTree;
+  query: string;
 }
 
-export function WholeGraph({ pane, query, wasCut, source, arrange, ...look }: Props) {
+export function InvertedPane({ stacks, upright, arrange, query, ...look }: InvertedProps) {
   const { state, update } = usePage();
-  // A cut takes the ends of stacks, and these graphs begin there.
-  const larger = useQuery(
-    'all stacks',
-    wasCut && source ? `all stacks|${state.tenant}|${JSON.stringify(source)}` : null,
-    async (signal, progress) => {
-      return (
-        await graphOf(
-          source!.queries[0],
-          { maxNodes: NODES_MAX, ...source!.narrowed },
-          { tenant: state.tenant, signal, progress },
-        )
-      ).tree;
-    },
+  const { tenant, nodes, above } = state;
+  const answer = useQuery('the inverted graph', `inverted|${tenant}|${stacks.key}|${nodes}`, (signal, progress) =>
+    stacks.inverted(nodes, { tenant, signal, progress }),
   );
-  const all = larger.stale ? undefined : larger.data;
-  const tree = useMemo(() => (all ? arrange(all) : look.tree), [all, arrange, look.tree]);
+  const tree = useMemo(() => {
+    const sides = answer.data;
+    // While another answer loads, the previous one may be of a single graph although a diff is shown.
+    if (sides?.length !== (upright.sides ? 2 : 1)) return null;
+    return leftHeavy(arrange(upright.sides ? invertedDiff(sides, upright) : sides[0]));
+  }, [answer.data, upright, arrange]);
+  const found = useMemo(() => tree && search(tree, query, look.places), [tree, query, look.places]);
+  const zoom = useMemo(() => (tree && above ? Math.max(0, findKey(tree, above)) : 0), [tree, above]);
   return (
-    <div className="pane graph">
-      {(all ? isCut(all, NODES_MAX) : wasCut) && (
-        <p className="hint">
-          The smallest stacks are summed up as “other”, so small functions cost more than is shown here.
-        </p>
-      )}
-      {pane === 'inverted' ? (
-        <Inverted {...look} tree={tree} query={query} />
-      ) : (
-        <CallGraph
-          tree={tree}
-          unit={look.unit}
-          search={query}
-          marked={state.func}
-          mark={(func) => update({ func }, 'replace')}
-        />
-      )}
+    <div className={answer.stale ? 'pane graph stale' : 'pane graph'}>
+      <GraphState query={answer}>
+        {tree && (
+          <FlameGraph
+            {...look}
+            tree={tree}
+            label="Inverted flame graph"
+            found={found}
+            zoom={zoom}
+            setZoom={(node) => update({ above: node > 0 ? nodeKey(tree, node) : '' })}
+            marked={tree.names.indexOf(state.func)}
+          />
+        )}
+      </GraphState>
     </div>
   );
 }
 
-function Inverted({ query, ...look }: Look & { query: string }) {
+export function CallGraphPane({ stacks, unit, query }: { stacks: AllStacks; unit: string; query: string }) {
   const { state, update } = usePage();
-  const tree = useMemo(() => invert(look.tree), [look.tree]);
-  const found = useMemo(() => search(tree, query, look.places), [tree, query, look.places]);
-  const zoom = useMemo(() => (state.above ? Math.max(0, findKey(tree, state.above)) : 0), [tree, state.above]);
+  const { tenant } = state;
+  const answer = useQuery('the call graph', `call graph|${tenant}|${stacks.key}`, (signal, progress) =>
+    stacks.callGraph({ tenant, signal, progress }),
+  );
   return (
-    <FlameGraph
-      {...look}
-      tree={tree}
-      label="Inverted flame graph"
-      found={found}
-      zoom={zoom}
-      setZoom={(node) => update({ above: node > 0 ? nodeKey(tree, node) : '' })}
-      marked={tree.names.indexOf(state.func)}
-    />
+    <div className={answer.stale ? 'pane graph stale' : 'pane graph'}>
+      <GraphState query={answer}>
+        {answer.data && (
+          <CallGraph
+            graph={answer.data}
+            unit={unit}
+            search={query}
+            marked={state.func}
+            mark={(func) => update({ func }, 'replace')}
+          />
+        )}
+      </GraphState>
+    </div>
   );
 }

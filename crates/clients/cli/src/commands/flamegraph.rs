@@ -9,7 +9,7 @@ use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 
 use crate::arguments::SeriesArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
-use crate::output::html::HtmlPage;
+use crate::output::html::{FUNCTIONS_MAX, HtmlPage};
 use crate::view::{View, title_of};
 
 #[derive(Debug, Args)]
@@ -35,19 +35,22 @@ pub(crate) struct Flamegraph {
 impl Flamegraph {
     pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
-        let request = ProfileReportRequest {
+        let mut request = ProfileReportRequest {
             include: vec![ProfileReportSection::Callees],
             depth: Some(self.depth),
             ..queries.new_cost_report_request()
         };
+        if self.html.is_some() {
+            request.include.push(ProfileReportSection::Functions);
+            request.limit = Some(FUNCTIONS_MAX);
+        }
         let report = view.fetch_report(queries, &request).await?;
         if let Some(file) = &self.html {
             if report.total.profiles == 0 {
                 return view.report_empty(queries).await;
             }
-            let mut page = HtmlPage::from_calls(&report.callees, &report.total.value_unit);
+            let mut page = HtmlPage::from_report(&report);
             page.title = title_of(queries, &report);
-            page.notes = report.notes.iter().map(|note| note.text.clone()).collect();
             return std::fs::write(file, page.to_html()?).with_context(|| format!("cannot write {}", file.display()));
         }
         let table = || {
