@@ -1,42 +1,51 @@
-// Functions with self and total: a real table for eyes and for screen readers, of which only visible rows exist.
+// The table of functions with their self and total cost. Screen readers can use it, although only its visible rows are rendered.
 
-import { useLayoutEffect, useMemo, useRef, useState } from 'react';
+import { useLayoutEffect, useMemo, useRef, useState, type KeyboardEvent } from 'react';
 import type { Place } from '../data/readings';
+import { usePage } from '../data/state';
 import { columnFormat, columnName, formatChange, formatShare, formatSigned, formatValue } from '../data/units';
 import { confirmedChanges } from '../flame/color';
 import { callersWithSameCosts, change, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
 import { matcher } from '../flame/search';
 import { wholes, type FlameTree } from '../flame/tree';
 import { formatRelative } from './change-table';
+import { classNames } from './class-names';
 import { fileLine, Name } from './name';
 import { reveal, useWindow } from './virtual-list';
 
-interface Props {
+export interface TableContent {
   tree: FlameTree;
-  /** Shares are of this node. */
+  /** The node of which the shares are computed. */
   root: number;
-  all: FunctionRow[];
-  /** What a row stands for. */
+  rows: FunctionRow[];
+  /** The heading of the first column, which says what a row stands for. */
   heading: string;
-  stale: boolean;
+  places?: ReadonlyMap<string, Place>;
+}
+
+export interface ValueStyle {
   unit: string;
   /** Whether each value is written as the server writes it. Otherwise a column has one unit. */
   isReading: boolean;
   isPerProcess: boolean;
   /** Whether there is room for a column of costs per year. Otherwise they show on hover. */
   isWide: boolean;
+}
+
+interface Props {
+  content: TableContent;
+  values: ValueStyle;
+  stale: boolean;
   search: string;
-  sort: SortKey;
-  ascending: boolean;
-  setSort: (sort: SortKey, ascending: boolean) => void;
-  marked: string;
-  places?: ReadonlyMap<string, Place>;
   choose: (row: FunctionRow) => void;
   open: (row: FunctionRow) => void;
 }
 
+/** The heights of a row and of the head, in pixels. */
 const ROW = 26;
 const HEAD = 28;
+/** By how many rows each key moves. */
+const KEY_STEPS: Record<string, number> = { ArrowDown: 1, ArrowUp: -1, PageDown: 15, PageUp: -15 };
 
 const SINGLE: { key: SortKey; text: string }[] = [
   { key: 'name', text: 'Function' },
@@ -50,31 +59,9 @@ const DOUBLE: { key: SortKey; text: string }[] = [
   { key: 'change', text: 'Change' },
 ];
 
-export function FunctionTable({
-  tree,
-  root,
-  all,
-  heading,
-  stale,
-  unit,
-  isReading,
-  isPerProcess,
-  isWide,
-  search,
-  sort,
-  ascending,
-  setSort,
-  marked,
-  places,
-  choose,
-  open,
-}: Props) {
-  const scroller = useRef<HTMLDivElement>(null);
-  const sides = tree.sides;
-  const confirmed = useMemo(() => confirmedChanges(tree), [tree]);
-  const columns = sides ? DOUBLE : SINGLE;
-  const key = columns.some((column) => column.key === sort) ? sort : sides ? 'change' : 'self';
-  const [left, right] = sides ? wholes(sides) : [0, 0];
+/** Filters and sorts the rows. Also returns the callers that were left out because another row has their numbers. */
+function useSortedRows({ tree, rows: all, places }: TableContent, search: string, key: SortKey, ascending: boolean) {
+  const [left, right] = tree.sides ? wholes(tree.sides) : [0, 0];
   const foldsCallers = key === 'change' && !search;
   const sameCallers = useMemo(() => (foldsCallers ? callersWithSameCosts(tree, all) : null), [foldsCallers, tree, all]);
   const rows = useMemo(() => {
@@ -88,12 +75,46 @@ export function FunctionTable({
     // A function comes before the callers that only pass its change on.
     return sorted.sort((a, b) => size(b) - size(a) || size(b, 'self') - size(a, 'self'));
   }, [places, all, sameCallers, search, key, ascending, left, right]);
+  return { rows, sameCallers };
+}
+
+export function FunctionTable({ content, values, stale, search, choose, open }: Props) {
+  const { state } = usePage();
+  const { tree, root, places } = content;
+  const { sides } = tree;
+  const { unit, isReading } = values;
+  const columns = sides ? DOUBLE : SINGLE;
+  const wantedKey = state.sort === 'p' ? 'change' : state.sort;
+  const defaultKey = sides ? 'change' : 'self';
+  const sortKey = columns.some(({ key }) => key === wantedKey) ? wantedKey : defaultKey;
+  const { rows, sameCallers } = useSortedRows(content, search, sortKey, state.ascending);
+
+  const scroller = useRef<HTMLDivElement>(null);
   const { first, last, top, height } = useWindow(scroller, rows.length, ROW);
   const [active, setActive] = useState(0);
   useLayoutEffect(() => setActive(0), [rows]);
+  const go = (index: number) => {
+    const next = Math.max(0, Math.min(rows.length - 1, index));
+    setActive(next);
+    reveal(scroller.current, next, ROW, HEAD);
+  };
+  const onKeyDown = (event: KeyboardEvent) => {
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    if (event.target instanceof HTMLButtonElement && event.key === 'Enter') return;
+    if (event.key in KEY_STEPS) go(active + KEY_STEPS[event.key]);
+    else if (event.key === 'Home') go(0);
+    else if (event.key === 'End') go(rows.length - 1);
+    else if (event.key === 'Enter' && rows[active]) choose(rows[active]);
+    else if (event.key === 's' && rows[active]) open(rows[active]);
+    else return;
+    event.preventDefault();
+    event.stopPropagation();
+  };
+
   const whole = tree.total[root] || 1;
-  const showsYearly = isWide && all.some((row) => row.yearly);
-  const priced = key === 'total' ? 'total' : 'self';
+  const confirmed = useMemo(() => confirmedChanges(tree), [tree]);
+  const pricedCost = sortKey === 'total' ? 'total' : 'self';
+  const yearly = values.isWide && content.rows.some((row) => row.yearly) ? pricedCost : null;
   const format = useMemo(
     () =>
       isReading
@@ -101,119 +122,139 @@ export function FunctionTable({
         : columnFormat(sides ? Math.max(sides.leftTicks, sides.rightTicks) : whole, unit, !sides),
     [isReading, sides, whole, unit],
   );
-  const go = (index: number) => {
-    const next = Math.max(0, Math.min(rows.length - 1, index));
-    setActive(next);
-    reveal(scroller.current, next, ROW, HEAD);
-  };
+  const classes = classNames('table', {
+    double: sides !== null,
+    values: sides !== null && !sides.byShare,
+    'long-values': unit === 'bytes/s',
+    stale,
+  });
   return (
     <div
-      className={`table${sides ? (sides.byShare ? ' double' : ' double values') : ''}${unit === 'bytes/s' ? ' long-values' : ''}${stale ? ' stale' : ''}`}
+      className={classes}
       ref={scroller}
       tabIndex={0}
       role="table"
       aria-label="Functions"
       aria-rowcount={rows.length + 1}
-      aria-colcount={columns.length + Number(showsYearly)}
+      aria-colcount={columns.length + (yearly ? 1 : 0)}
       onCopy={copyNames}
-      onKeyDown={(event) => {
-        const steps: Record<string, number> = { ArrowDown: 1, ArrowUp: -1, PageDown: 15, PageUp: -15 };
-        if (event.ctrlKey || event.metaKey || event.altKey) return;
-        if (event.target instanceof HTMLButtonElement && event.key === 'Enter') return;
-        if (event.key in steps) go(active + steps[event.key]);
-        else if (event.key === 'Home') go(0);
-        else if (event.key === 'End') go(rows.length - 1);
-        else if (event.key === 'Enter' && rows[active]) choose(rows[active]);
-        else if (event.key === 's' && rows[active]) open(rows[active]);
-        else return;
-        event.preventDefault();
-        event.stopPropagation();
-      }}
+      onKeyDown={onKeyDown}
     >
-      <div className="table-head" role="row" aria-rowindex={1}>
-        {columns.map((column) => (
-          <div
-            key={column.key}
-            role="columnheader"
-            aria-sort={key === column.key ? (ascending ? 'ascending' : 'descending') : 'none'}
-            className={column.key === 'name' ? 'cell name' : 'cell number'}
-          >
-            <button
-              type="button"
-              tabIndex={-1}
-              onClick={() => setSort(column.key, key === column.key ? !ascending : column.key === 'name')}
-            >
-              {column.key === 'name' ? heading : column.text}
-              {column.key === 'name' && sides && !sides.byShare && (
-                <span className="column-unit">in {columnName(Math.max(sides.leftTicks, sides.rightTicks), unit)}</span>
-              )}
-              {column.key === 'name' && !sides && (unit === 'cores' || isPerProcess) && (
-                <span className="column-unit">{isPerProcess ? 'per process' : 'in cores'}</span>
-              )}
-              <span className="sort" aria-hidden="true">
-                {key === column.key ? (ascending ? '↑' : '↓') : ''}
-              </span>
-            </button>
-          </div>
-        ))}
-        {showsYearly && (
-          <div role="columnheader" className="cell number yearly">
-            {priced === 'self' ? 'Self' : 'Total'} per year
-          </div>
-        )}
-      </div>
+      <Head content={content} values={values} sortKey={sortKey} yearly={yearly} />
       <div style={{ height, position: 'relative' }} role="rowgroup">
         <div style={{ transform: `translateY(${top}px)` }} role="presentation">
-          {rows.slice(first, last).map((row, i) => {
-            const index = first + i;
-            const className = `table-row${index === active ? ' active' : ''}${row.label === marked ? ' marked' : ''}`;
-            const place = places?.get(row.label);
-            return (
-              <div
-                key={row.label}
-                role="row"
-                aria-rowindex={index + 2}
-                className={className}
-                onClick={() => {
-                  setActive(index);
-                  choose(row);
-                }}
-                onDoubleClick={() => open(row)}
-              >
-                <div
-                  role="cell"
-                  className="cell name"
-                  title={place ? `${row.label}\n${place.file}${place.line ? `:${place.line}` : ''}` : row.label}
-                >
-                  <Name of={row.label} file={place && fileLine(place)}>
-                    <FoldedCallers names={sameCallers?.get(row.label)} />
-                  </Name>
-                </div>
-                {sides ? (
-                  <Compared
-                    row={row}
-                    wholes={[left, right]}
-                    format={sides.byShare ? null : format}
-                    confirmed={confirmed && (confirmed.get(row.label) ?? 0)}
-                  />
-                ) : (
-                  <>
-                    <Value value={row.self} whole={whole} text={format(row.self)} yearly={row.yearly?.self} />
-                    <Value value={row.total} whole={whole} text={format(row.total)} yearly={row.yearly?.total} />
-                    {showsYearly && (
-                      <div role="cell" className="cell number yearly">
-                        {row.yearly?.[priced]}
-                      </div>
-                    )}
-                  </>
-                )}
-              </div>
-            );
-          })}
+          {rows.slice(first, last).map((row, i) => (
+            <div
+              key={row.label}
+              role="row"
+              aria-rowindex={first + i + 2}
+              className={classNames('table-row', { active: first + i === active, marked: row.label === state.func })}
+              onClick={() => {
+                setActive(first + i);
+                choose(row);
+              }}
+              onDoubleClick={() => open(row)}
+            >
+              <NameCell name={row.label} place={places?.get(row.label)} sameCallers={sameCallers?.get(row.label)} />
+              {sides ? (
+                <Compared
+                  row={row}
+                  wholes={wholes(sides)}
+                  format={sides.byShare ? null : format}
+                  confirmed={confirmed && (confirmed.get(row.label) ?? 0)}
+                />
+              ) : (
+                <Costs row={row} whole={whole} format={format} yearly={yearly} />
+              )}
+            </div>
+          ))}
         </div>
       </div>
       {rows.length === 0 && <p className="nothing">No function matches</p>}
     </div>
+  );
+}
+
+/** The cost whose price per year has a column, or null if there is no such column. */
+type YearlyColumn = 'self' | 'total' | null;
+
+/** Returns what the head says about all values, so that the cells need not repeat it. */
+function unitRemark({ sides }: FlameTree, { unit, isPerProcess }: ValueStyle): string {
+  if (sides) return sides.byShare ? '' : `in ${columnName(Math.max(sides.leftTicks, sides.rightTicks), unit)}`;
+  if (isPerProcess) return 'per process';
+  return unit === 'cores' ? 'in cores' : '';
+}
+
+interface HeadProps {
+  content: TableContent;
+  values: ValueStyle;
+  sortKey: SortKey;
+  yearly: YearlyColumn;
+}
+
+function Head({ content: { tree, heading }, values, sortKey, yearly }: HeadProps) {
+  const { state, update } = usePage();
+  const remark = unitRemark(tree, values);
+  const [direction, arrow] = state.ascending ? (['ascending', '↑'] as const) : (['descending', '↓'] as const);
+  // Names begin at A, and numbers with the largest. A second click reverses the order.
+  const sortBy = (key: SortKey) =>
+    update({ sort: key, ascending: key === sortKey ? !state.ascending : key === 'name' }, 'replace');
+  return (
+    <div className="table-head" role="row" aria-rowindex={1}>
+      {(tree.sides ? DOUBLE : SINGLE).map(({ key, text }) => (
+        <div
+          key={key}
+          role="columnheader"
+          aria-sort={key === sortKey ? direction : 'none'}
+          className={key === 'name' ? 'cell name' : 'cell number'}
+        >
+          <button type="button" tabIndex={-1} onClick={() => sortBy(key)}>
+            {key === 'name' ? heading : text}
+            {key === 'name' && remark && <span className="column-unit">{remark}</span>}
+            <span className="sort" aria-hidden="true">
+              {key === sortKey ? arrow : ''}
+            </span>
+          </button>
+        </div>
+      ))}
+      {yearly && (
+        <div role="columnheader" className="cell number yearly">
+          {yearly === 'self' ? 'Self' : 'Total'} per year
+        </div>
+      )}
+    </div>
+  );
+}
+
+function NameCell({ name, place, sameCallers }: { name: string; place?: Place; sameCallers?: string[] }) {
+  const line = place?.line ? `:${place.line}` : '';
+  return (
+    <div role="cell" className="cell name" title={place ? `${name}\n${place.file}${line}` : name}>
+      <Name of={name} file={place && fileLine(place)}>
+        <FoldedCallers names={sameCallers} />
+      </Name>
+    </div>
+  );
+}
+
+interface CostsProps {
+  row: FunctionRow;
+  whole: number;
+  format: (value: number) => string;
+  yearly: YearlyColumn;
+}
+
+function Costs({ row, whole, format, yearly }: CostsProps) {
+  return (
+    <>
+      <Value value={row.self} whole={whole} text={format(row.self)} yearly={row.yearly?.self} />
+      <Value value={row.total} whole={whole} text={format(row.total)} yearly={row.yearly?.total} />
+      {yearly && (
+        <div role="cell" className="cell number yearly">
+          {row.yearly?.[yearly]}
+        </div>
+      )}
+    </>
   );
 }
 
@@ -227,7 +268,7 @@ function FoldedCallers({ names }: { names: string[] | undefined }) {
   );
 }
 
-/** Whoever copies a name wants all of it. */
+/** Copies the full name of a function when the user has selected a part of its shortened name. */
 function copyNames(event: React.ClipboardEvent): void {
   const chosen = getSelection();
   const name = chosen?.anchorNode?.parentElement?.closest<HTMLElement>('[data-name]');
@@ -255,7 +296,7 @@ function Value({ value, whole, text, yearly }: { value: number; whole: number; t
 interface ComparedProps {
   row: FunctionRow;
   wholes: [number, number];
-  /** Of costs; null for shares. */
+  /** Writes a cost. It is null if shares are compared. */
   format: ((value: number) => string) | null;
   /** The change that the server's test confirmed, or null without a test. A difference within the noise has no colour, as in the graph. */
   confirmed: number | null;
@@ -281,9 +322,4 @@ function Compared({ row, wholes: [left, right], format, confirmed }: ComparedPro
       </div>
     </>
   );
-}
-
-/** `0.42 cores → 0.74 cores, +77 %`. */
-export function sumChange(left: number, right: number, unit: string): string {
-  return `${formatValue(left, unit)} → ${formatValue(right, unit)}${left > 0 ? `, ${formatRelative(right / left - 1)}` : ''}`;
 }

@@ -1,0 +1,50 @@
+// The panes between which an analysis switches.
+
+import type { Pane } from '../../data/url';
+import type { AnalysisProps, ShownTree } from './shown-tree';
+
+interface PaneChoice {
+  value: Pane;
+  text: string;
+  title: string;
+}
+
+const PANES: PaneChoice[] = [
+  { value: 'both', text: 'Both', title: 'Table and flame graph' },
+  { value: 'flame', text: 'Graph', title: 'Flame graph' },
+  { value: 'table', text: 'Table', title: 'Table' },
+  { value: 'sandwich', text: 'Callers', title: 'Callers and callees of one function' },
+  { value: 'inverted', text: 'Inverted', title: 'The functions with own cost on top, and their callers below' },
+  { value: 'calls', text: 'Call graph', title: 'Functions as boxes and calls as arrows, as in go tool pprof' },
+  { value: 'lines', text: 'Lines', title: 'The cost of each line of one function' },
+  { value: 'trend', text: 'Trend', title: 'Top functions over time' },
+  { value: 'changes', text: 'Changes', title: 'Which functions changed beyond the noise' },
+];
+
+/** The panes that a compact analysis offers, besides the one that is open. */
+export const COMPACT_PANES: Pane[] = ['both', 'lines', 'changes'];
+
+export const hasLines = (props: AnalysisProps, shown: ShownTree): boolean => Boolean(shown.linesSource || props.lines);
+
+export function availablePanes(props: AnalysisProps, shown: ShownTree): PaneChoice[] {
+  const isAvailable: Partial<Record<Pane, boolean>> = {
+    inverted: shown.allStacks !== undefined,
+    calls: shown.allStacks !== undefined && !shown.tree.sides,
+    lines: hasLines(props, shown),
+    trend: props.trend !== undefined,
+    changes: props.changes !== undefined,
+  };
+  return PANES.filter(({ value }) => isAvailable[value] ?? true);
+}
+
+/** Whether the pane shows the function that is chosen in the table. */
+export const showsOneFunction = (pane: Pane): boolean => pane === 'sandwich' || pane === 'lines';
+
+/** Whether the pane rearranges all stacks, so that the focused block does not apply to it. */
+export const showsAllStacks = (pane: Pane): boolean => pane === 'inverted' || pane === 'calls';
+
+/** Returns the class that divides the width between the table and the pane. */
+export function layoutClassOf(pane: Pane): string {
+  const sharedLayouts: Partial<Record<Pane, Pane>> = { lines: 'sandwich', calls: 'flame', inverted: 'both' };
+  return `show-${sharedLayouts[pane] ?? pane}`;
+}
