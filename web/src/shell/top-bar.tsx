@@ -1,0 +1,185 @@
+// The bar at the top of the page, with the tabs of the views.
+
+import { heatmap } from '../data/api';
+import { ALL } from '../data/selector';
+import { usePage } from '../data/state';
+import { OF_SERVICE, type View } from '../data/url';
+import { useQuery } from '../data/use-query';
+import { Access, barred } from '../ui/access';
+import { Icon } from '../ui/icons';
+import { Popover } from '../ui/popover';
+import { RefusalsMark } from '../ui/refusals';
+import { copyLink, showView } from './navigation';
+import type { Scope } from './use-scope';
+
+const VIEWS: { value: View; text: string; key: string }[] = [
+  { value: 'services', text: 'Services', key: '0' },
+  { value: 'overview', text: 'Overview', key: 'o' },
+  { value: 'explore', text: 'Explore', key: '1' },
+  { value: 'compare', text: 'Compare', key: '2' },
+  { value: 'heatmap', text: 'Heatmap', key: '3' },
+  { value: 'spans', text: 'Spans', key: '4' },
+  { value: 'functions', text: 'Functions', key: '5' },
+  { value: 'files', text: 'Files', key: '6' },
+  { value: 'cardinality', text: 'Label counts', key: '7' },
+  { value: 'usage', text: 'Usage', key: '8' },
+];
+/** These views are in a menu. One gets a tab while it is open, and Spans also if the service has spans. */
+const RARE_VIEWS: View[] = ['heatmap', 'spans', 'cardinality', 'usage'];
+/** Only this last part of the range is searched for spans, because that reads samples. */
+const SPANS_SECONDS = 300;
+
+/** An entry of the menu below the views. */
+export interface MenuAction {
+  text: string;
+  key: string;
+  run: () => void;
+}
+
+function useHasSpans({ isFleet, hasRange, typeIds, kindsSelector, range }: Scope): boolean {
+  const { tenant, service, type } = usePage().state;
+  const isOneSelection = hasRange && !isFleet && service !== ALL && typeIds?.includes(type);
+  const answer = useQuery('', isOneSelection ? `has spans|${tenant}|${service}|${type}` : null, async (signal) => {
+    const query = { type, selector: kindsSelector, start: range.end - SPANS_SECONDS * 1000, end: range.end };
+    const slots = await heatmap(query, SPANS_SECONDS, true, { tenant, signal });
+    return slots.some(({ counts }) => counts.some(Boolean));
+  });
+  return !isFleet && answer.data === true;
+}
+
+export function TopBar({ scope, actions }: { scope: Scope; actions: MenuAction[] }) {
+  const page = usePage();
+  const { currentView } = scope;
+  const hasSpans = useHasSpans(scope);
+  const views = VIEWS.filter(({ value }) => value !== 'overview' || scope.isOneService);
+  const hasTab = (view: View) => view === currentView || !RARE_VIEWS.includes(view) || (view === 'spans' && hasSpans);
+  const show = (view: View) => showView(view, page, scope);
+  const onTabClick = (view: View, isByPointer: boolean) => {
+    show(view);
+    // After a click, the user goes on to type a name. After a key, the next key may be another shortcut.
+    if (isByPointer && view === 'functions') requestAnimationFrame(() => document.getElementById('search')?.focus());
+  };
+  return (
+    <header className="top">
+      <Brand />
+      <nav aria-label="Views">
+        {views
+          .filter(({ value }) => hasTab(value))
+          .map(({ value, text, key }) => (
+            <button
+              type="button"
+              key={value}
+              aria-current={currentView === value ? 'page' : undefined}
+              aria-keyshortcuts={key}
+              onClick={(event) => onTabClick(value, event.detail > 0)}
+            >
+              {text}
+            </button>
+          ))}
+        <ViewMenu
+          view={currentView}
+          views={views.filter(({ value }) => !hasTab(value))}
+          show={show}
+          actions={actions}
+        />
+      </nav>
+      <ViewMenu view={currentView} views={views} show={show} actions={actions} />
+      <span className="spacer" />
+      <RefusalsMark />
+      <Access isAsked={Boolean(scope.refused || barred(scope.longest.code, ''))} />
+      <button
+        type="button"
+        className="button quiet"
+        aria-label="Copy a link to what is shown"
+        aria-keyshortcuts="y"
+        title="Copy link (y)"
+        onClick={() => void copyLink(page, scope)}
+      >
+        <Icon name="link" />
+      </button>
+    </header>
+  );
+}
+
+function Brand() {
+  const { update } = usePage();
+  return (
+    <a
+      className="brand"
+      href="./"
+      aria-label="Flamelake"
+      onClick={(event) => {
+        event.preventDefault();
+        update({ ...OF_SERVICE, view: 'services', service: '', search: '', find: '' });
+      }}
+    >
+      <svg viewBox="0 0 16 16" width="18" height="18" aria-hidden="true">
+        <g fill="currentColor">
+          <rect x="1" y="2" width="14" height="3" rx=".8" />
+          <rect x="1" y="6.5" width="9" height="3" rx=".8" />
+          <rect x="1" y="11" width="5" height="3" rx=".8" />
+        </g>
+      </svg>
+      <span>Flamelake</span>
+    </a>
+  );
+}
+
+interface ViewMenuProps {
+  view: View;
+  views: typeof VIEWS;
+  show: (view: View) => void;
+  actions: MenuAction[];
+}
+
+/** Lists the views that have no room for a tab, and the actions that are seldom needed. */
+function ViewMenu({ view, views, show, actions }: ViewMenuProps) {
+  const current = views.find((each) => each.value === view)?.text;
+  return (
+    <Popover
+      label={current ? `View: ${current}` : 'More views'}
+      className={current ? 'button quiet views' : 'button quiet'}
+      button={
+        <>
+          <span>{current ?? 'More'}</span>
+          <Icon name="chevron" />
+        </>
+      }
+    >
+      {(close) => (
+        <div className="choices">
+          {views.map((each) => (
+            <button
+              type="button"
+              key={each.value}
+              className="option"
+              aria-current={each.value === view ? 'page' : undefined}
+              onClick={() => {
+                close();
+                show(each.value);
+              }}
+            >
+              {each.text}
+            </button>
+          ))}
+          <hr />
+          {actions.map(({ text, key, run }) => (
+            <button
+              type="button"
+              key={key}
+              className="option"
+              aria-keyshortcuts={key}
+              onClick={() => {
+                close();
+                run();
+              }}
+            >
+              <span className="option-text">{text}</span>
+              <kbd aria-hidden="true">{key}</kbd>
+            </button>
+          ))}
+        </div>
+      )}
+    </Popover>
+  );
+}
