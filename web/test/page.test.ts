@@ -8,7 +8,7 @@ import { base64, serviceOf } from '../src/data/upload';
 import { spacing } from '../src/data/time';
 import { DEFAULTS, format, parse } from '../src/data/url';
 import { exemplarsOf, findCell, nextCell } from '../src/ui/heat-grid';
-import { lonely, stack, table } from '../src/ui/time-chart';
+import { lonely, stack, table } from '../src/ui/time-chart/columns';
 import { formatRelative, scaleOf, sortChanges } from '../src/ui/change-table';
 import { verdict } from '../src/views/changes';
 import type { Comparison } from '../src/data/comparison';

@@ -511,3 +511,6 @@ export async function longestRange(call: Call): Promise<number> {
   );
   return length || Number.POSITIVE_INFINITY;
 }
+
+/** Whether an error code means that the server lacks the route, as an older release does. */
+export const isUnsupported = (code: string): boolean => ['404', 'not_found', 'unimplemented'].includes(code);

@@ -1,7 +1,7 @@
 // Which functions cost more or less for the same work, beyond the noise: the server's test, beside the diff.
 
 import { useDeferredValue, useMemo } from 'react';
-import type { Query } from '../data/api';
+import { isUnsupported, type Query } from '../data/api';
 import {
   compareFunctions,
   compareMarkdown,
@@ -12,9 +12,9 @@ import {
 } from '../data/comparison';
 import { copy } from '../data/share';
 import { usePage } from '../data/state';
-import { messageOf, useQuery, type QueryState } from '../data/use-query';
 import { formatCount, formatValue } from '../data/units';
 import { LEAST, SURE, type State } from '../data/url';
+import { messageOf, useQuery, type QueryState } from '../data/use-query';
 import { shortName } from '../flame/draw';
 import { matcher } from '../flame/search';
 import { ChangeTable, formatRelative, type ChangeKey } from '../ui/change-table';
@@ -87,7 +87,7 @@ export function Changes({ left, right, result: answer, open }: Props) {
         {capital(answer.error ?? '')}. The other panes compare shares.
       </Notice>
     );
-  if (['404', 'not_found', 'unimplemented'].includes(answer.code))
+  if (isUnsupported(answer.code))
     return <Notice title="This server does not support this view yet">The other panes compare shares instead.</Notice>;
   return (
     <div className={answer.stale ? 'change-pane stale' : 'change-pane'}>

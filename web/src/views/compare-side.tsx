@@ -1,11 +1,11 @@
 // One side of a comparison: the choice of its profiles, and their cost over time.
 
-import { useEffect, useMemo } from 'react';
+import { useCallback, useEffect, useMemo, useState } from 'react';
 import type { Query } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
 import { kindLabel, kindOf, kindsOf, NO_KINDS, typeFields, type Kind } from '../data/kinds';
 import { chartOf } from '../data/lines';
-import { readings } from '../data/readings';
+import { readings, type Reading } from '../data/readings';
 import { queryKey } from '../data/selection';
 import { selector, serviceLabel } from '../data/selector';
 import { sideRange, type SideQuery, type Which } from '../data/sides';
@@ -62,83 +62,85 @@ export function useSide(which: Which, whole: Instants): ChosenSide {
   return { query, key: query.type && kinds ? queryKey(state.tenant, query) : null, kinds };
 }
 
-interface Props {
-  which: Which;
-  title: string;
-  side: ChosenSide;
-  /** What the other side asks. */
-  other: Query;
+/** What the panels of both sides have in common. */
+interface Shared {
+  /** The range of the page. */
   whole: Instants;
   theme: Theme;
   services: readonly string[];
   /** Whether the server compares the sides per process. */
   perProcess: boolean;
-  /** The largest value of both charts, per process if the sides are compared so. Each chart reports its own. */
+}
+
+/** Both charts have one scale, so that what is twice as high costs twice as much. */
+interface CommonScale {
+  /** The largest value of both charts, per process if the sides are compared so. */
   top: number;
+  /** Each chart reports its own largest value. */
   setTop: (which: Which, value: number) => void;
 }
 
 const POINTS = 120;
+const TITLES: Record<Which, string> = { left: 'Baseline', right: 'Comparison' };
+const COLORS: Record<Which, Record<Theme, string>> = {
+  left: { light: '#4468b8', dark: '#82a4f0' },
+  right: { light: '#a2429a', dark: '#dd86d5' },
+};
 
-export function SidePanel({
-  which,
-  title,
-  side: { query, key, kinds },
-  other,
-  whole,
-  theme,
-  services,
-  perProcess,
-  top,
-  setTop,
-}: Props) {
-  const { state, update, now } = usePage();
-  const side = state[which];
-  const set = (patch: Partial<Side>, how?: 'replace') => update({ [which]: { ...side, ...patch }, focus: '' }, how);
-  // A side that lies elsewhere in time charts its own range.
-  const charted = query.start >= whole.start && query.end <= whole.end ? { ...query, ...whole } : query;
-  const answer = useQuery('the time series', key && `side|${queryKey(state.tenant, charted)}`, (signal) =>
-    chartOf(charted, POINTS, {}, now, { tenant: state.tenant, signal }),
+export function SidePanels({
+  sides: [left, right],
+  shared,
+  hasOneUnit,
+}: {
+  sides: ChosenSide[];
+  shared: Shared;
+  hasOneUnit: boolean;
+}) {
+  const [tops, setTops] = useState<Record<Which, number>>({ left: 0, right: 0 });
+  const setTop = useCallback(
+    (which: Which, value: number) =>
+      setTops((before) => (before[which] === value ? before : { ...before, [which]: value })),
+    [],
   );
-  const chart = answer.data;
-  const backdrop = useBackdrop(charted, { step: chart?.step, showsTotal: true });
-  // The reading of the side's own range, which need not be what the chart shows.
+  const scale = { top: hasOneUnit ? Math.max(tops.left, tops.right) : 0, setTop };
+  return (
+    <div className="sides">
+      <SidePanel which="left" chosen={left} other={right.query} shared={shared} scale={scale} />
+      <SidePanel which="right" chosen={right} other={left.query} shared={shared} scale={scale} />
+    </div>
+  );
+}
+
+interface PanelProps {
+  which: Which;
+  chosen: ChosenSide;
+  /** The query of the other side. */
+  other: Query;
+  shared: Shared;
+  scale: CommonScale;
+}
+
+/** Returns a function that changes one side in the address. */
+function useSetSide(which: Which) {
+  const { state, update } = usePage();
+  return (patch: Partial<Side>, how?: 'replace') => update({ [which]: { ...state[which], ...patch }, focus: '' }, how);
+}
+
+function SidePanel(props: PanelProps) {
+  const { which, chosen, shared } = props;
+  const { query, key } = chosen;
+  const { whole } = shared;
+  const { state, now } = usePage();
+  const side = state[which];
+  const title = TITLES[which];
+  const set = useSetSide(which);
+  // The total is that of the side's own range, which can be shorter than the chart's.
   const report = useQuery('the total', key && `side total|${key}`, (signal) =>
     readings(query, {}, { tenant: state.tenant, signal }),
   );
   const total = report.data?.total;
-  const lines: Line[] = useMemo(
-    () => (chart?.lines ?? []).map(({ times, values }) => ({ label: title, times, values })),
-    [chart, title],
-  );
-  // A rate is that of all processes. The axis keeps it, but reaches so high that equal heights are equal costs per process.
-  const processes = perProcess && total && total.per_process > 0 ? total.value / total.per_process : 1;
-  const earlier = backdrop.earlier?.unit === chart?.unit ? (backdrop.earlier?.values ?? []) : [];
-  const highest = Math.max(0, ...lines.flatMap(({ values }) => values), ...earlier.map(Number)) / processes;
-  useEffect(() => setTop(which, highest), [setTop, which, highest]);
-  const color =
-    which === 'left' ? (theme === 'light' ? '#4468b8' : '#82a4f0') : theme === 'light' ? '#a2429a' : '#dd86d5';
   const isWhole = query.start === whole.start && query.end === whole.end;
   const value = sideRangeOf(side, state) ?? (isWhole ? { from: state.from, until: state.until } : fixedRange(query));
-  const span = charted.end - charted.start || 1;
-  const known = kinds ?? NO_KINDS;
-  // What the type is called in a service of another profiler. The page does this for the common type of its own service.
-  const closest =
-    side.type || side.service
-      ? (known.find(({ name }) => name === query.type)?.id ??
-        closestType(
-          known.flatMap(({ types }) => types),
-          query.type,
-        ))
-      : '';
-  useEffect(() => {
-    if (closest && closest !== query.type) set({ type: closest }, 'replace');
-    // eslint-disable-next-line react-hooks/exhaustive-deps -- it is new at each render
-  }, [closest, query.type]);
-  const choices = known
-    .map(({ id }) => id)
-    .filter((id) => parseType(id).unit === parseType(other.type).unit)
-    .sort();
   const reading =
     total && !report.stale && total.profiles > 0
       ? [readingText(total), processesText(total)].filter(Boolean).join(' · ')
@@ -162,6 +164,35 @@ export function SidePanel({
           apply={(range) => set(range)}
         />
       </div>
+      <SideChoices {...props} />
+      <div className="side-chart" title={describeRange(value, now)}>
+        <SideChart {...props} total={total} />
+      </div>
+    </section>
+  );
+}
+
+/** Chooses the service, the profile type and the labels of a side. */
+function SideChoices({ which, chosen: { query, kinds }, other, shared: { whole, services } }: PanelProps) {
+  const { state } = usePage();
+  const side = state[which];
+  const title = TITLES[which];
+  const set = useSetSide(which);
+  const known = kinds ?? NO_KINDS;
+  // Another service can have another profiler, which calls the type differently. The page resolves this only for its own service.
+  const storedTypes = known.flatMap(({ types }) => types);
+  const ofKind = known.find(({ name }) => name === query.type)?.id;
+  const closest = side.type || side.service ? (ofKind ?? closestType(storedTypes, query.type)) : '';
+  useEffect(() => {
+    if (closest && closest !== query.type) set({ type: closest }, 'replace');
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- `set` is new at each render
+  }, [closest, query.type]);
+  const choices = known
+    .map(({ id }) => id)
+    .filter((id) => parseType(id).unit === parseType(other.type).unit)
+    .sort();
+  return (
+    <>
       <div className="side-what">
         <Picker
           label="Service"
@@ -196,32 +227,66 @@ export function SidePanel({
           {choices.length ? 'Choose another type of this unit.' : 'It has no other profile types with this unit.'}
         </p>
       )}
-      <div className="side-chart" title={describeRange(value, now)}>
-        <TimeChart
-          lines={lines}
-          unit={chart?.unit ?? ''}
-          type={query.type}
-          range={charted}
-          step={chart?.step ?? 60}
-          top={top * processes}
-          unfinished={chart?.unfinished}
-          backdrop={backdrop}
-          theme={theme}
-          label={`${title} over time`}
-          height={92}
-          color={color}
-          brush={(range) => set(fixedRange(range))}
+    </>
+  );
+}
+
+function SideChart({
+  which,
+  chosen: { query, key },
+  shared,
+  scale,
+  total,
+}: PanelProps & { total: Reading | undefined }) {
+  const { whole, theme, perProcess } = shared;
+  const { top, setTop } = scale;
+  const { state, now } = usePage();
+  const title = TITLES[which];
+  const set = useSetSide(which);
+  // A side that lies elsewhere in time charts its own range.
+  const charted = query.start >= whole.start && query.end <= whole.end ? { ...query, ...whole } : query;
+  const answer = useQuery('the time series', key && `side|${queryKey(state.tenant, charted)}`, (signal) =>
+    chartOf(charted, POINTS, {}, now, { tenant: state.tenant, signal }),
+  );
+  const chart = answer.data;
+  const backdrop = useBackdrop(charted, { step: chart?.step, showsTotal: true });
+  const lines: Line[] = useMemo(
+    () => (chart?.lines ?? []).map(({ times, values }) => ({ label: title, times, values })),
+    [chart, title],
+  );
+  // A rate is that of all processes. The axis keeps it, but reaches so high that equal heights are equal costs per process.
+  const processes = perProcess && total && total.per_process > 0 ? total.value / total.per_process : 1;
+  const earlier = backdrop.earlier?.unit === chart?.unit ? (backdrop.earlier?.values ?? []) : [];
+  const highest = Math.max(0, ...lines.flatMap(({ values }) => values), ...earlier.map(Number)) / processes;
+  useEffect(() => setTop(which, highest), [setTop, which, highest]);
+  const color = COLORS[which][theme];
+  const span = charted.end - charted.start || 1;
+  return (
+    <>
+      <TimeChart
+        lines={lines}
+        unit={chart?.unit ?? ''}
+        type={query.type}
+        range={charted}
+        step={chart?.step ?? 60}
+        top={top * processes}
+        unfinished={chart?.unfinished}
+        backdrop={backdrop}
+        theme={theme}
+        label={`${title} over time`}
+        height={92}
+        color={color}
+        brush={(range) => set(fixedRange(range))}
+      />
+      <div className="side-range">
+        <i
+          style={{
+            left: `${Math.max(0, ((query.start - charted.start) / span) * 100)}%`,
+            right: `${Math.max(0, ((charted.end - query.end) / span) * 100)}%`,
+            background: color,
+          }}
         />
-        <div className="side-range">
-          <i
-            style={{
-              left: `${Math.max(0, ((query.start - charted.start) / span) * 100)}%`,
-              right: `${Math.max(0, ((charted.end - query.end) / span) * 100)}%`,
-              background: color,
-            }}
-          />
-        </div>
       </div>
-    </section>
+    </>
   );
 }

@@ -1,6 +1,6 @@
 // Two ranges, two sets of labels, or two services: side by side, or as a diff below the server's verdict.
 
-import { useCallback, useEffect, useMemo, useState } from 'react';
+import { useEffect, useMemo, useState, type ReactNode } from 'react';
 import { useVersions } from '../data/backdrop';
 import { diffOf, perWhat, scaleDiff, type Comparison, type Diff, type ScaledDiff } from '../data/comparison';
 import { VERDICTS } from '../data/findings';
@@ -19,14 +19,13 @@ import {
   titleOf,
   withRanges,
   type SideQuery,
-  type Which,
 } from '../data/sides';
-import { usePage } from '../data/state';
+import { usePage, type Update } from '../data/state';
 import { resolve, type Instants } from '../data/time';
 import { parseType, typeLabel } from '../data/types';
-import { useQuery, type QueryState } from '../data/use-query';
 import { formatValue } from '../data/units';
-import { isBlank, type Side } from '../data/url';
+import { isBlank, type Side, type State } from '../data/url';
+import { useQuery, type QueryState } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
 import { formatRelative } from '../ui/change-table';
@@ -41,7 +40,7 @@ import { StackTerms } from '../ui/stack-filter';
 import { WhyEmpty } from '../ui/why-empty';
 import { Analysis } from './analysis';
 import { Changes, useComparison } from './changes';
-import { SidePanel, useSide } from './compare-side';
+import { SidePanels, useSide } from './compare-side';
 import { describeSelection, savePprof } from './explore';
 
 interface Props {
@@ -70,8 +69,8 @@ export function Compare(props: Props) {
 
 function Sides({ theme, services }: Props) {
   const { state, update, now } = usePage();
-  // eslint-disable-next-line react-hooks/exhaustive-deps -- a range depends on these two of its fields
-  const whole = useMemo(() => resolve(state, now), [state.from, state.until, now]);
+  const { from, until } = state;
+  const whole = useMemo(() => resolve({ from, until }, now), [from, until, now]);
   const sides = [useSide('left', whole), useSide('right', whole)];
   const [left, right] = sides.map(({ query }) => query);
   const units = [left, right].map(({ type }) => parseType(type).unit);
@@ -87,24 +86,8 @@ function Sides({ theme, services }: Props) {
     (signal, progress) => diffOf(left, right, state.nodes, { tenant: state.tenant, signal, progress }),
   );
   const scaled = useScaledDiff(both, ofSelf);
-  // Both charts have one scale, so that what is twice as high costs twice as much.
-  const [tops, setTops] = useState<Record<Which, number>>({ left: 0, right: 0 });
-  const setTop = useCallback(
-    (which: Which, value: number) =>
-      setTops((before) => (before[which] === value ? before : { ...before, [which]: value })),
-    [],
-  );
   const found = result.stale && !result.loading ? undefined : result.data;
-  const panel = {
-    whole,
-    theme,
-    services,
-    top: alike ? Math.max(tops.left, tops.right) : 0,
-    setTop,
-    perProcess: found?.per_process ?? false,
-  };
   const title = titleOf(left, right);
-  const sideBySide = { text: 'Side by side', run: () => update({ side: 'both' }) };
   const lacking = both.data?.totals.map(({ profiles }) => profiles === 0) ?? [];
   const showsChanges = state.side === 'diff' && state.pane === 'changes';
   // Where there is no diff, the controls are the way out.
@@ -140,115 +123,163 @@ function Sides({ theme, services }: Props) {
       </div>
       {isUnfolded && (
         <>
-          <div className="sides">
-            <SidePanel which="left" title="Baseline" side={sides[0]} other={right} {...panel} />
-            <SidePanel which="right" title="Comparison" side={sides[1]} other={left} {...panel} />
-          </div>
-          <div className="compare-bar">
-            <Segmented
-              label="Show"
-              value={state.side}
-              options={[
-                { value: 'diff', text: 'Diff' },
-                { value: 'both', text: 'Side by side' },
-              ]}
-              choose={(side) => update({ side, focus: '' })}
-            />
-            <button
-              type="button"
-              className="button quiet"
-              title="Swap baseline and comparison"
-              onClick={() => update({ ...swapped(state, whole, now), focus: '' })}
-            >
-              <Icon name="swap" /> <span>Swap</span>
-            </button>
-            <Ranges />
-            <LastRelease whole={whole} />
-            <label
-              className="same-load"
-              title="Both sides did the same work, as in a benchmark. Every change of cost then counts, even if all functions change alike"
-            >
-              <input
-                type="checkbox"
-                checked={state.load === 'same'}
-                onChange={(event) => update({ load: event.target.checked ? 'same' : 'any' }, 'replace')}
-              />{' '}
-              Same load
-            </label>
-            <span className="spacer" />
-            {state.side === 'diff' && (
-              <Segmented
-                label="Compare by"
-                value={scaled && !isPending(ofSelf) ? scaled.scale : state.scale}
-                options={[
-                  {
-                    value: 'work',
-                    text: 'Same work',
-                    title: 'Costs at the baseline’s amount of work. Only changes beyond the noise have a colour',
-                  },
-                  { value: 'value', text: 'Cost', title: 'Costs as they were measured, including more or less work' },
-                  { value: 'share', text: 'Share', title: 'Percentage of each side’s total' },
-                ]}
-                choose={(scale) => update({ scale }, 'replace')}
-              />
-            )}
-          </div>
+          <SidePanels
+            sides={sides}
+            shared={{ whole, theme, services, perProcess: found?.per_process ?? false }}
+            hasOneUnit={alike}
+          />
+          <CompareBar whole={whole} scale={scaled && !isPending(ofSelf) ? scaled.scale : state.scale} />
         </>
       )}
       <StackTerms />
-      {state.side === 'both' ? (
+      {state.side === 'both' && (
         <div className="twins">
           <Twin query={left} isReady={sides[0].key !== null} title="Baseline" theme={theme} />
           <Twin query={right} isReady={sides[1].key !== null} title="Comparison" theme={theme} />
         </div>
-      ) : alike ? (
-        <GraphState query={both}>
-          {both.data &&
-            scaled &&
-            (lacking.every(Boolean) ? (
-              <Notice title="Nothing to compare">
-                Neither side has profiles. Choose other ranges or labels above.
-                <WhyEmpty query={right} />
-                <RefusedHint service={state.service} />
-              </Notice>
-            ) : lacking.includes(true) ? (
-              <Notice title={`The ${lacking[0] ? 'baseline' : 'comparison'} has no profiles`} action={sideBySide}>
-                Choose another range, other labels or another type for it, or view the other side on its own.
-                <WhyEmpty query={lacking[0] ? left : right} />
-                <RefusedHint service={state.service} />
-              </Notice>
-            ) : isEmpty(scaled.tree) ? (
-              <Notice title="Nothing to compare">
-                The profiles of both sides have no samples{state.stacks && ' that pass the filter'}.
-              </Notice>
-            ) : (
-              <>
-                <ScaleLegend scaled={scaled} result={ofSelf} />
-                <Analysis
-                  tree={scaled.tree}
-                  unit={scaled.unit}
-                  sides={both.data.queries}
-                  theme={theme}
-                  title={title}
-                  name={fileName(title)}
-                  stale={both.stale || isPending(ofSelf)}
-                  isCompact={!isUnfolded}
-                  remarks={[
-                    `Baseline: ${describeSelection(left)}`,
-                    `Comparison: ${describeSelection(right)}`,
-                    ...(found ? [found.summary] : []),
-                  ]}
-                  changes={(open) => <Changes left={left} right={right} result={result} open={open} />}
-                />
-              </>
-            ))}
-        </GraphState>
-      ) : (
-        <Notice title="These profile types have different units" action={sideBySide}>
-          {typeLabel(left.type)} is measured in {units[0]}, {typeLabel(right.type)} in {units[1]}. Choose types of one
-          unit for a diff.
-        </Notice>
       )}
+      {state.side === 'diff' && !alike && <DifferentUnits left={left} right={right} />}
+      {state.side === 'diff' && alike && (
+        <GraphState query={both}>
+          {both.data && scaled && (
+            <DiffOrNotice left={left} right={right} diff={both.data} scaled={scaled} result={ofSelf}>
+              <Analysis
+                tree={scaled.tree}
+                unit={scaled.unit}
+                sides={both.data.queries}
+                theme={theme}
+                title={title}
+                name={fileName(title)}
+                stale={both.stale || isPending(ofSelf)}
+                isCompact={!isUnfolded}
+                remarks={[
+                  `Baseline: ${describeSelection(left)}`,
+                  `Comparison: ${describeSelection(right)}`,
+                  ...(found ? [found.summary] : []),
+                ]}
+                changes={(open) => <Changes left={left} right={right} result={result} open={open} />}
+              />
+            </DiffOrNotice>
+          )}
+        </GraphState>
+      )}
+    </>
+  );
+}
+
+interface CompareBarProps {
+  whole: Instants;
+  /** The scale that is in use, which can differ from the one that the user chose. */
+  scale: State['scale'];
+}
+
+function CompareBar({ whole, scale }: CompareBarProps) {
+  const { state, update, now } = usePage();
+  return (
+    <div className="compare-bar">
+      <Segmented
+        label="Show"
+        value={state.side}
+        options={[
+          { value: 'diff', text: 'Diff' },
+          { value: 'both', text: 'Side by side' },
+        ]}
+        choose={(side) => update({ side, focus: '' })}
+      />
+      <button
+        type="button"
+        className="button quiet"
+        title="Swap baseline and comparison"
+        onClick={() => update({ ...swapped(state, whole, now), focus: '' })}
+      >
+        <Icon name="swap" /> <span>Swap</span>
+      </button>
+      <Ranges />
+      <LastRelease whole={whole} />
+      <label
+        className="same-load"
+        title="Both sides did the same work, as in a benchmark. Every change of cost then counts, even if all functions change alike"
+      >
+        <input
+          type="checkbox"
+          checked={state.load === 'same'}
+          onChange={(event) => update({ load: event.target.checked ? 'same' : 'any' }, 'replace')}
+        />{' '}
+        Same load
+      </label>
+      <span className="spacer" />
+      {state.side === 'diff' && (
+        <Segmented
+          label="Compare by"
+          value={scale}
+          options={[
+            {
+              value: 'work',
+              text: 'Same work',
+              title: 'Costs at the baseline’s amount of work. Only changes beyond the noise have a colour',
+            },
+            { value: 'value', text: 'Cost', title: 'Costs as they were measured, including more or less work' },
+            { value: 'share', text: 'Share', title: 'Percentage of each side’s total' },
+          ]}
+          choose={(chosen) => update({ scale: chosen }, 'replace')}
+        />
+      )}
+    </div>
+  );
+}
+
+const sideBySide = (update: Update) => ({ text: 'Side by side', run: () => update({ side: 'both' }) });
+
+function DifferentUnits({ left, right }: { left: SideQuery; right: SideQuery }) {
+  const { update } = usePage();
+  const units = [left, right].map(({ type }) => parseType(type).unit);
+  return (
+    <Notice title="These profile types have different units" action={sideBySide(update)}>
+      {typeLabel(left.type)} is measured in {units[0]}, {typeLabel(right.type)} in {units[1]}. Choose types of one unit
+      for a diff.
+    </Notice>
+  );
+}
+
+interface DiffProps {
+  left: SideQuery;
+  right: SideQuery;
+  diff: Diff;
+  scaled: ScaledDiff;
+  result: QueryState<Comparison>;
+  children: ReactNode;
+}
+
+/** Shows its children below the legend of the diff, or says why there is nothing to compare. */
+function DiffOrNotice({ left, right, diff, scaled, result, children }: DiffProps) {
+  const { state, update } = usePage();
+  const [lacksLeft, lacksRight] = diff.totals.map(({ profiles }) => profiles === 0);
+  if (lacksLeft && lacksRight)
+    return (
+      <Notice title="Nothing to compare">
+        Neither side has profiles. Choose other ranges or labels above.
+        <WhyEmpty query={right} />
+        <RefusedHint service={state.service} />
+      </Notice>
+    );
+  if (lacksLeft || lacksRight)
+    return (
+      <Notice title={`The ${lacksLeft ? 'baseline' : 'comparison'} has no profiles`} action={sideBySide(update)}>
+        Choose another range, other labels or another type for it, or view the other side on its own.
+        <WhyEmpty query={lacksLeft ? left : right} />
+        <RefusedHint service={state.service} />
+      </Notice>
+    );
+  if (isEmpty(scaled.tree))
+    return (
+      <Notice title="Nothing to compare">
+        The profiles of both sides have no samples{state.stacks && ' that pass the filter'}.
+      </Notice>
+    );
+  return (
+    <>
+      <ScaleLegend scaled={scaled} result={result} />
+      {children}
     </>
   );
 }

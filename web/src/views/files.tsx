@@ -2,18 +2,18 @@
 
 import { useEffect, useMemo, type ReactNode } from 'react';
 import { allStacksOfFiles } from '../data/all-stacks';
-import { file, fileAsSent, fileDiff, files, type AdHocFile } from '../data/api';
+import { file, fileAsSent, fileDiff, files, isUnsupported, type AdHocFile, type Call } from '../data/api';
 import { fileName } from '../data/share';
 import { granularityOf, withGranularity } from '../data/stacks';
 import { usePage } from '../data/state';
 import { dateTime } from '../data/time';
 import { timelines } from '../data/timeline';
 import { formatChange, formatCount, formatValue } from '../data/units';
-import { NODES } from '../data/url';
-import { useQuery } from '../data/use-query';
+import { NODES, type State } from '../data/url';
+import { useQuery, type QueryState, type Run } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { functions } from '../flame/functions';
-import { isCut, isEmpty, scaledSides } from '../flame/tree';
+import { isCut, isEmpty, scaledSides, type FlameTree, type Sides } from '../flame/tree';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notes } from '../ui/notes';
@@ -33,6 +33,8 @@ const costDiff: typeof fileDiff = async (...parameters) => {
   return { ...diff, tree: scaledSides(diff.tree, 1, 1, false) };
 };
 
+type FileGraph = Awaited<ReturnType<typeof fileDiff>>;
+
 interface Props {
   theme: Theme;
   upload: () => void;
@@ -40,127 +42,68 @@ interface Props {
   barred: (code: string, message: string) => ReactNode;
 }
 
-export function Files({ theme, upload, barred }: Props) {
+/** Loads the flame graph of the chosen file, or the diff of two. */
+function useFileGraph() {
   const { state, update } = usePage();
-  const call = { tenant: state.tenant };
-  const list = useQuery('the files', `files|${state.tenant}`, (signal) => files({ ...call, signal }));
-  const known = useMemo(
-    () => new Map<string, AdHocFile>((list.data ?? []).map((each) => [each.id, each])),
-    [list.data],
-  );
-  const ids = useMemo<string[]>(() => [...known.keys()], [known]);
-  const queryOf = (id: string, type = state.kind) => ({ id, type, stacks: state.stacks });
-  const one = useQuery(
-    'the file',
-    state.file && !state.against
-      ? `file|${state.tenant}|${state.file}|${state.kind}|${state.stacks}|${state.nodes}`
-      : null,
-    (signal, progress) => file(queryOf(state.file), state.nodes, { ...call, signal, progress }),
-  );
-  const both = useQuery(
-    'the comparison',
-    state.file && state.against
-      ? `files|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}|${state.nodes}`
-      : null,
-    (signal, progress) =>
-      costDiff(state.file, state.against, state.kind, state.stacks, state.nodes, { ...call, signal, progress }),
-  );
-  const shown = state.against ? both : one;
-  const data = shown.data;
-  // The table must not depend on the number of nodes that the graph shows.
-  const needsLarger = data !== undefined && !shown.stale && state.nodes < NODES_MAX && isCut(data.tree, state.nodes);
-  const larger = useQuery(
-    'the table of functions',
-    needsLarger ? `larger|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}` : null,
-    async (signal, progress) => {
-      const { tree } = await (state.against
-        ? costDiff(state.file, state.against, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress })
-        : file(queryOf(state.file), NODES_MAX, { ...call, signal, progress }));
-      return { tree, maxNodes: NODES_MAX };
-    },
-  );
-  // A kind of the file before, which this one has not: the server then says so; the page asks without.
-  useEffect(() => {
-    if (shown.code === 'invalid_argument' && state.kind && !shown.error?.includes('filter of stacks'))
-      update({ kind: '' }, 'replace');
-  }, [shown.code, shown.error, state.kind, update]);
+  const { tenant, file: id, against, kind, stacks, nodes } = state;
+  const load = (maxNodes: number, call: Call): Promise<FileGraph> =>
+    against ? costDiff(id, against, kind, stacks, maxNodes, call) : file({ id, type: kind, stacks }, maxNodes, call);
+  const key = `${tenant}|${id}|${against}|${kind}|${stacks}`;
+  // A single file and a diff have a query each, so that one is never shown as the previous result of the other.
+  const run: Run<FileGraph> = (signal, progress) => load(nodes, { tenant, signal, progress });
+  const single = useQuery('the file', id && !against ? `file|${key}|${nodes}` : null, run);
+  const diff = useQuery('the comparison', id && against ? `files|${key}|${nodes}` : null, run);
+  const shown = against ? diff : single;
 
-  const name = (id: string) => known.get(id)?.name ?? nameOf(id);
-  const when = (id: string) => (known.get(id) ? dateTime(known.get(id)!.uploaded) : '');
-  const kind = data?.type ?? state.kind;
-  const title = state.against ? `${name(state.file)} → ${name(state.against)}` : name(state.file);
-  // The graph does not wait for it: the server merges stacks, and the file itself may be large.
-  const order = useQuery(
-    '',
-    one.data && !state.against ? `order|${state.tenant}|${state.file}` : null,
-    async (signal) => timelines(await fileAsSent(state.file, { ...call, signal })),
+  // The table must not depend on the number of nodes that the graph shows.
+  const needsLarger = shown.data !== undefined && !shown.stale && nodes < NODES_MAX && isCut(shown.data.tree, nodes);
+  const larger = useQuery('the table of functions', needsLarger ? `larger|${key}` : null, async (signal, progress) => {
+    const { tree } = await load(NODES_MAX, { tenant, signal, progress });
+    return { tree, maxNodes: NODES_MAX };
+  });
+
+  // The address can still name a type of the previous file. If the server refuses it, the file's default type is shown.
+  useEffect(() => {
+    if (shown.code === 'invalid_argument' && kind && !shown.error?.includes('filter of stacks'))
+      update({ kind: '' }, 'replace');
+  }, [shown.code, shown.error, kind, update]);
+  return { shown, larger: larger.stale ? undefined : larger.data };
+}
+
+/** Reads the threads of a single file in order of time. The flame graph does not wait for this, because the file can be large. */
+function useThreads(isFileLoaded: boolean) {
+  const { tenant, file: id, against, stacks, thread } = usePage().state;
+  const order = useQuery('', isFileLoaded && !against ? `order|${tenant}|${id}` : null, async (signal) =>
+    timelines(await fileAsSent(id, { tenant, signal })),
   );
   // The browser puts a file in order of time, so the server's filter cannot apply to that.
-  const threads = (!state.stacks && !order.stale && order.data) || [];
-  const thread = threads[Number(state.thread || -1)];
-  // A link to a thread opens on it, and not on all of the file first.
-  const isComing = !!state.thread && !state.against && !order.data && !order.error;
+  const all = (!stacks && !order.stale && order.data) || [];
+  // A link to a thread must not show the merged file first.
+  const isAwaited = thread !== '' && !against && !order.data && !order.error;
+  return { all, chosen: thread ? all[Number(thread)] : undefined, isAwaited };
+}
+
+type Threads = ReturnType<typeof useThreads>;
+
+/** The uploaded files by their id. */
+type KnownFiles = ReadonlyMap<string, AdHocFile>;
+
+const nameIn = (known: KnownFiles, id: string) => known.get(id)?.name ?? nameOf(id);
+const uploadTimeIn = (known: KnownFiles, id: string) => (known.has(id) ? dateTime(known.get(id)!.uploaded) : '');
+const opening = (id: string): Partial<State> => ({ file: id, against: '', focus: '', func: '' });
+
+export function Files({ theme, upload, barred }: Props) {
+  const { state, update } = usePage();
+  const { tenant } = state;
+  const list = useQuery('the files', `files|${tenant}`, (signal) => files({ tenant, signal }));
+  const known = useMemo(() => new Map((list.data ?? []).map((each) => [each.id, each])), [list.data]);
+  const { shown, larger } = useFileGraph();
+  const threads = useThreads(shown.data !== undefined);
   const refused = list.error && barred(list.code, list.error);
   return (
     <>
       <div className="query" role="search" aria-label="Query">
-        <Picker
-          id="service"
-          label="File"
-          shortcut="p"
-          placeholder="choose"
-          value={state.file}
-          options={ids}
-          text={name}
-          note={when}
-          loading={list.loading}
-          choose={(id) => update({ file: id, against: '', focus: '', func: '' })}
-        />
-        {state.file && (
-          <Picker
-            id="type"
-            label="Type"
-            shortcut="t"
-            placeholder="choose"
-            value={kind}
-            options={data?.types ?? NONE}
-            text={(word) => word.replaceAll('_', ' ')}
-            note={() => ''}
-            choose={(word) => update({ kind: word, focus: '' })}
-          />
-        )}
-        {state.file && (
-          <Picker
-            label="Compare with"
-            placeholder="none"
-            value={state.against}
-            options={['', ...ids.filter((id) => id !== state.file)]}
-            text={(id) => (id ? name(id) : 'none')}
-            note={when}
-            choose={(id) => update({ against: id, focus: '' })}
-          />
-        )}
-        {state.against && (
-          <button
-            type="button"
-            className="button quiet"
-            title="Swap the two files"
-            onClick={() => update({ file: state.against, against: state.file, focus: '' })}
-          >
-            <Icon name="swap" /> <span>Swap</span>
-          </button>
-        )}
-        {threads.length > 0 && (
-          <Picker
-            label="Order"
-            placeholder="merged"
-            value={state.thread}
-            options={['', ...threads.keys()].map(String)}
-            text={(index) => (index ? `by time: ${threads[Number(index)].name}` : 'merged')}
-            note={() => ''}
-            choose={(index) => update({ thread: index, focus: '', part: '' })}
-          />
-        )}
+        <Pickers known={known} isLoading={list.loading} graph={shown.data} threads={threads} />
         <span className="spacer" />
         <button type="button" className="button" onClick={upload}>
           <Icon name="upload" /> <span>Upload a file</span>
@@ -168,92 +111,183 @@ export function Files({ theme, upload, barred }: Props) {
       </div>
       <main id="content" className="explore files" aria-busy={list.loading || shown.loading} tabIndex={-1}>
         {state.file && <StackTerms />}
-        {refused ? (
-          refused
-        ) : list.error ? (
-          <Notice
-            tone="error"
-            title={unknown(list.code) ? 'This server does not support this view yet' : 'The files could not be listed'}
-            action={{ text: 'Try again', run: list.retry }}
-          >
-            {unknown(list.code) ? 'Upload the profile into a service instead.' : list.error}
-          </Notice>
-        ) : !state.file ? (
-          <List
-            files={list.data}
-            upload={upload}
-            open={(id) => update({ file: id, against: '', focus: '', func: '' })}
-          />
-        ) : (
+        {list.error && (refused || <ListProblem list={list} />)}
+        {!list.error && !state.file && <List files={list.data} upload={upload} open={(id) => update(opening(id))} />}
+        {!list.error && state.file && (
           <GraphState query={shown}>
-            {data &&
-              (isEmpty(data.tree) ? (
-                <Notice title="An empty profile">
-                  {title} has no samples of this type{state.stacks && ' that pass the filter'}.
-                </Notice>
-              ) : (
-                <>
-                  <div className="file-head">
-                    <button
-                      type="button"
-                      className="button quiet"
-                      onClick={() => update({ file: '', against: '', focus: '', func: '' })}
-                    >
-                      <Icon name="back" /> <span>All files</span>
-                    </button>
-                    <h1 title={title}>{title}</h1>
-                    {data.tree.sides && (
-                      <p className="compare-sum">
-                        {formatValue(data.tree.sides.leftTicks, data.unit)} →{' '}
-                        {formatValue(data.tree.sides.rightTicks, data.unit)}
-                        {data.tree.sides.leftTicks > 0 && (
-                          <span className="muted">
-                            {' '}
-                            {formatChange((data.tree.sides.rightTicks / data.tree.sides.leftTicks - 1) * 100)} %
-                          </span>
-                        )}
-                      </p>
-                    )}
-                    <span className="spacer" />
-                    {data.tree.sides ? <DiffLegend /> : <span className="muted">{when(state.file)}</span>}
-                  </div>
-                  {!state.against && <Notes notes={one.data?.notes?.map((text) => ({ kind: 'file', text }))} />}
-                  {isComing ? null : thread ? (
-                    <Analysis
-                      key={state.thread}
-                      tree={thread.tree}
-                      unit={thread.unit}
-                      theme={theme}
-                      title={`${title} · ${thread.name}`}
-                      name={fileName(title, thread.name)}
-                      stale={false}
-                      isOrdered
-                    />
-                  ) : (
-                    <Analysis
-                      tree={data.tree}
-                      unit={data.unit}
-                      allStacks={allStacksOfFiles(
-                        [state.file, state.against].filter(Boolean).map((id) => queryOf(id, kind)),
-                      )}
-                      larger={larger.stale ? undefined : larger.data}
-                      theme={theme}
-                      title={title}
-                      name={fileName(title, kind)}
-                      stale={shown.stale}
-                      lines={
-                        granularityOf(state.stacks) === 'function'
-                          ? (func) => <FileLines func={func} kind={kind} />
-                          : undefined
-                      }
-                    />
-                  )}
-                </>
-              ))}
+            {shown.data && (
+              <OpenFile
+                graph={shown.data}
+                larger={larger}
+                threads={threads}
+                known={known}
+                stale={shown.stale}
+                theme={theme}
+              />
+            )}
           </GraphState>
         )}
       </main>
     </>
+  );
+}
+
+function ListProblem({ list }: { list: QueryState<AdHocFile[]> }) {
+  return (
+    <Notice
+      tone="error"
+      title={isUnsupported(list.code) ? 'This server does not support this view yet' : 'The files could not be listed'}
+      action={{ text: 'Try again', run: list.retry }}
+    >
+      {isUnsupported(list.code) ? 'Upload the profile into a service instead.' : list.error}
+    </Notice>
+  );
+}
+
+interface PickersProps {
+  known: KnownFiles;
+  isLoading: boolean;
+  graph: FileGraph | undefined;
+  threads: Threads;
+}
+
+function Pickers({ known, isLoading, graph, threads: { all: threads } }: PickersProps) {
+  const { state, update } = usePage();
+  const ids = useMemo(() => [...known.keys()], [known]);
+  const name = (id: string) => nameIn(known, id);
+  const when = (id: string) => uploadTimeIn(known, id);
+  return (
+    <>
+      <Picker
+        id="service"
+        label="File"
+        shortcut="p"
+        placeholder="choose"
+        value={state.file}
+        options={ids}
+        text={name}
+        note={when}
+        loading={isLoading}
+        choose={(id) => update(opening(id))}
+      />
+      {state.file && (
+        <Picker
+          id="type"
+          label="Type"
+          shortcut="t"
+          placeholder="choose"
+          value={graph?.type ?? state.kind}
+          options={graph?.types ?? NONE}
+          text={(word) => word.replaceAll('_', ' ')}
+          note={() => ''}
+          choose={(word) => update({ kind: word, focus: '' })}
+        />
+      )}
+      {state.file && (
+        <Picker
+          label="Compare with"
+          placeholder="none"
+          value={state.against}
+          options={['', ...ids.filter((id) => id !== state.file)]}
+          text={(id) => (id ? name(id) : 'none')}
+          note={when}
+          choose={(id) => update({ against: id, focus: '' })}
+        />
+      )}
+      {state.against && (
+        <button
+          type="button"
+          className="button quiet"
+          title="Swap the two files"
+          onClick={() => update({ file: state.against, against: state.file, focus: '' })}
+        >
+          <Icon name="swap" /> <span>Swap</span>
+        </button>
+      )}
+      {threads.length > 0 && (
+        <Picker
+          label="Order"
+          placeholder="merged"
+          value={state.thread}
+          options={['', ...threads.keys()].map(String)}
+          text={(index) => (index ? `by time: ${threads[Number(index)].name}` : 'merged')}
+          note={() => ''}
+          choose={(index) => update({ thread: index, focus: '', part: '' })}
+        />
+      )}
+    </>
+  );
+}
+
+interface OpenFileProps {
+  graph: FileGraph;
+  larger: { tree: FlameTree; maxNodes: number } | undefined;
+  threads: Threads;
+  known: KnownFiles;
+  stale: boolean;
+  theme: Theme;
+}
+
+function OpenFile({ graph, larger, threads, known, stale, theme }: OpenFileProps) {
+  const { state, update } = usePage();
+  const { tree, unit, type } = graph;
+  const ids = [state.file, state.against].filter(Boolean);
+  const title = ids.map((id) => nameIn(known, id)).join(' → ');
+  if (isEmpty(tree))
+    return (
+      <Notice title="An empty profile">
+        {title} has no samples of this type{state.stacks && ' that pass the filter'}.
+      </Notice>
+    );
+  const thread = threads.chosen;
+  const hasLines = granularityOf(state.stacks) === 'function';
+  return (
+    <>
+      <div className="file-head">
+        <button type="button" className="button quiet" onClick={() => update(opening(''))}>
+          <Icon name="back" /> <span>All files</span>
+        </button>
+        <h1 title={title}>{title}</h1>
+        {tree.sides && <TotalChange sides={tree.sides} unit={unit} />}
+        <span className="spacer" />
+        {tree.sides ? <DiffLegend /> : <span className="muted">{uploadTimeIn(known, state.file)}</span>}
+      </div>
+      {!state.against && <Notes notes={graph.notes?.map((text) => ({ kind: 'file', text }))} />}
+      {thread && (
+        <Analysis
+          key={state.thread}
+          tree={thread.tree}
+          unit={thread.unit}
+          theme={theme}
+          title={`${title} · ${thread.name}`}
+          name={fileName(title, thread.name)}
+          stale={false}
+          isOrdered
+        />
+      )}
+      {!thread && !threads.isAwaited && (
+        <Analysis
+          tree={tree}
+          unit={unit}
+          allStacks={allStacksOfFiles(ids.map((id) => ({ id, type, stacks: state.stacks })))}
+          larger={larger}
+          theme={theme}
+          title={title}
+          name={fileName(title, type)}
+          stale={stale}
+          lines={hasLines ? (func) => <FileLines func={func} kind={type} /> : undefined}
+        />
+      )}
+    </>
+  );
+}
+
+function TotalChange({ sides: { leftTicks: before, rightTicks: after }, unit }: { sides: Sides; unit: string }) {
+  return (
+    <p className="compare-sum">
+      {formatValue(before, unit)} → {formatValue(after, unit)}
+      {before > 0 && <span className="muted"> {formatChange((after / before - 1) * 100)} %</span>}
+    </p>
   );
 }
 
@@ -332,8 +366,6 @@ function List({
     </section>
   );
 }
-
-const unknown = (code: string) => code === '404' || code === 'not_found' || code === 'unimplemented';
 
 /** The name within an id, `<ulid>-<name in hex>`. */
 export function nameOf(id: string): string {

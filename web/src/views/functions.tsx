@@ -1,16 +1,16 @@
 // Functions across all services: the costliest ones, and the way from a name in a stack trace or a review to the services that run it.
 
 import { useDeferredValue, useMemo } from 'react';
-import { functionIndex } from '../data/api';
+import { functionIndex, isUnsupported } from '../data/api';
 import { chosenKind, NO_KINDS, typeFields } from '../data/kinds';
-import { readings, yearlyText } from '../data/readings';
+import { readings, yearlyText, type PackageRow, type Reading } from '../data/readings';
 import { queryKey } from '../data/selection';
 import { ALL } from '../data/selector';
 import { usePage } from '../data/state';
 import { describeRange, type Instants } from '../data/time';
+import { formatCount, formatValue } from '../data/units';
 import { OF_SERVICE } from '../data/url';
 import { useQuery } from '../data/use-query';
-import { formatCount, formatValue } from '../data/units';
 import { asRegex, quoteRegex } from '../flame/search';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
@@ -99,7 +99,7 @@ export function Functions({ range }: { range: Instants }) {
       places: indexed.get(name),
     }));
   }, [report, shownBy, index.data]);
-  if (['404', 'not_found', 'unimplemented'].includes(index.code))
+  if (isUnsupported(index.code))
     return (
       <Notice title="This server does not support this view yet">Search within a service’s flame graph instead.</Notice>
     );
@@ -137,28 +137,7 @@ export function Functions({ range }: { range: Instants }) {
           </span>
         )}
         <span className="spacer" />
-        {rank === 'functions' && !wanted && (
-          <Segmented
-            label="Value"
-            value={by}
-            options={[
-              { value: 'self', text: 'Self', title: 'In the function itself' },
-              { value: 'total', text: 'Total', title: 'Including the functions that it calls' },
-            ]}
-            choose={(value) => update({ by: value }, 'replace')}
-          />
-        )}
-        {!wanted && (
-          <Segmented
-            label="Rank"
-            value={rank}
-            options={[
-              { value: 'functions', text: 'By function' },
-              { value: 'packages', text: 'By package' },
-            ]}
-            choose={(value) => update({ rank: value, func: '' })}
-          />
-        )}
+        {!wanted && <RankingChoices />}
         <KindPicker
           label="Cost"
           align="right"
@@ -175,49 +154,83 @@ export function Functions({ range }: { range: Instants }) {
               <FunctionItem key={item.name} {...item} by={shownBy} total={total} kind={kind} query={query} />
             ))}
             {packages.map((row) => (
-              <li key={row.package} className="ranked">
-                <div className="function-name">
-                  <p>
-                    <b>{row.package}</b>
-                  </p>
-                  {total && <Cost amount={row.self} total={total} services={row.services} />}
-                  <button
-                    type="button"
-                    className="button quiet"
-                    aria-label={`Graph of ${row.package}`}
-                    title="Find its functions in the flame graph of all services"
-                    onClick={() =>
-                      update({
-                        ...OF_SERVICE,
-                        view: 'explore',
-                        service: ALL,
-                        type: query.type,
-                        pane: 'both',
-                        search: `package:${row.package}`,
-                      })
-                    }
-                  >
-                    <span>Graph</span>
-                  </button>
-                </div>
-              </li>
+              <PackageItem key={row.package} row={row} total={total} type={query.type} />
             ))}
           </ul>
         )}
         {shown === 0 && index.cancelled && <p className="nothing">Cancelled</p>}
-        {shown === 0 && isDone && wanted && (
-          <Notice title="No function name matches">
-            Nothing with “{wanted}” ran in this range. Type a part of a name in any case, a <code>"whole name"</code> or
-            a <code>/regular expression/</code>.
-          </Notice>
-        )}
-        {shown === 0 && isDone && !wanted && (
-          <Notice title="No functions here">
-            There are no profiles with function names in this range.
-            <RefusedHint />
-          </Notice>
-        )}
+        {shown === 0 && isDone && <NothingFound wanted={wanted} />}
       </GraphState>
     </section>
+  );
+}
+
+function RankingChoices() {
+  const { state, update } = usePage();
+  const { rank, by } = state;
+  return (
+    <>
+      {rank === 'functions' && (
+        <Segmented
+          label="Value"
+          value={by}
+          options={[
+            { value: 'self', text: 'Self', title: 'In the function itself' },
+            { value: 'total', text: 'Total', title: 'Including the functions that it calls' },
+          ]}
+          choose={(value) => update({ by: value }, 'replace')}
+        />
+      )}
+      <Segmented
+        label="Rank"
+        value={rank}
+        options={[
+          { value: 'functions', text: 'By function' },
+          { value: 'packages', text: 'By package' },
+        ]}
+        choose={(value) => update({ rank: value, func: '' })}
+      />
+    </>
+  );
+}
+
+function PackageItem({ row, total, type }: { row: PackageRow; total: Reading | undefined; type: string }) {
+  const { update } = usePage();
+  const showGraph = () =>
+    update({ ...OF_SERVICE, view: 'explore', service: ALL, type, pane: 'both', search: `package:${row.package}` });
+  return (
+    <li className="ranked">
+      <div className="function-name">
+        <p>
+          <b>{row.package}</b>
+        </p>
+        {total && <Cost amount={row.self} total={total} services={row.services} />}
+        <button
+          type="button"
+          className="button quiet"
+          aria-label={`Graph of ${row.package}`}
+          title="Find its functions in the flame graph of all services"
+          onClick={showGraph}
+        >
+          <span>Graph</span>
+        </button>
+      </div>
+    </li>
+  );
+}
+
+function NothingFound({ wanted }: { wanted: string }) {
+  if (wanted)
+    return (
+      <Notice title="No function name matches">
+        Nothing with “{wanted}” ran in this range. Type a part of a name in any case, a <code>"whole name"</code> or a{' '}
+        <code>/regular expression/</code>.
+      </Notice>
+    );
+  return (
+    <Notice title="No functions here">
+      There are no profiles with function names in this range.
+      <RefusedHint />
+    </Notice>
   );
 }

@@ -8,9 +8,10 @@ import { useSelection } from '../data/selection';
 import { serviceLabel } from '../data/selector';
 import { fileName } from '../data/share';
 import { usePage } from '../data/state';
+import type { Instants } from '../data/time';
 import { parseType } from '../data/types';
-import { useQuery } from '../data/use-query';
 import { formatCount, formatValue } from '../data/units';
+import { useQuery } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
 import { GraphState } from '../ui/graph-state';
@@ -31,7 +32,7 @@ const HEIGHT = 230;
 const UNCHOSEN = 20;
 
 export function Spans({ theme }: { theme: Theme }) {
-  const { state, update, notify } = usePage();
+  const { state } = usePage();
   const { answer, query, label, every, slots, cell, setCell, exemplars } = useHeat(true);
   const { unit } = parseType(state.type);
   const spans = useMemo(
@@ -41,14 +42,6 @@ export function Spans({ theme }: { theme: Theme }) {
         .map((each) => ({ ...each, ...splitLabels(each.labels) })),
     [exemplars],
   );
-  const narrowed = narrowedBy({ ...state, profile: '' });
-  const chosen = new Set(narrowed.spans);
-  const toggle = (id: string) => {
-    const next = chosen.has(id) ? narrowed.spans.filter((each) => each !== id) : [...narrowed.spans, id];
-    if (next.length > CHOSEN_MAX) notify(`${CHOSEN_MAX} spans at once`);
-    else update({ span: next.join(','), trace: '', profile: '', focus: '' });
-  };
-  const most = spans[0]?.value ?? 1;
   return (
     <>
       <div className="span-panels">
@@ -94,75 +87,7 @@ export function Spans({ theme }: { theme: Theme }) {
           </div>
           <Ids />
           <div className="scroll" tabIndex={0} role="region" aria-label="Spans, scrolls">
-            <table className="exemplars">
-              <thead>
-                <tr>
-                  <th scope="col">
-                    <span className="sr-only">Chosen</span>
-                  </th>
-                  <th scope="col">Endpoint</th>
-                  <th scope="col">Pod</th>
-                  <th scope="col" className="number">
-                    Value
-                  </th>
-                  <th scope="col">Time</th>
-                  <th scope="col">Span</th>
-                  <th scope="col">Trace</th>
-                  <th scope="col">Labels</th>
-                </tr>
-              </thead>
-              <tbody>
-                {spans.map((each) => (
-                  <tr
-                    key={each.spanId}
-                    className={chosen.has(each.spanId) ? 'chosen' : undefined}
-                    onClick={() => toggle(each.spanId)}
-                  >
-                    <td>
-                      <input
-                        type="checkbox"
-                        aria-label={`Span ${each.spanId}`}
-                        checked={chosen.has(each.spanId)}
-                        onChange={() => toggle(each.spanId)}
-                        onClick={(event) => event.stopPropagation()}
-                      />
-                    </td>
-                    <td>{each.endpoint}</td>
-                    <td>{each.pod}</td>
-                    <td className="number bar-cell">
-                      <span
-                        className="share-bar"
-                        style={{ transform: `scaleX(${Math.min(1, each.value / most)})` }}
-                        aria-hidden="true"
-                      />
-                      <span className="value">{formatValue(each.value, unit)}</span>
-                    </td>
-                    <td>{timeWithin(each.time, query)}</td>
-                    <td>
-                      <code>{each.spanId}</code> <TraceLink request={each} />
-                    </td>
-                    <td>
-                      {each.traceId && (
-                        <button
-                          type="button"
-                          className="link"
-                          title={`All spans of trace ${each.traceId}`}
-                          onClick={(event) => {
-                            event.stopPropagation();
-                            update({ trace: each.traceId, span: '', profile: '', focus: '' });
-                          }}
-                        >
-                          {each.traceId.slice(0, 8)}…
-                        </button>
-                      )}
-                    </td>
-                    <td className="labels">
-                      <Labels of={each.rest} />
-                    </td>
-                  </tr>
-                ))}
-              </tbody>
-            </table>
+            <SpanTable spans={spans} range={query} unit={unit} />
             {answer.data && spans.length === 0 && <p className="nothing">None</p>}
           </div>
         </section>
@@ -170,6 +95,92 @@ export function Spans({ theme }: { theme: Theme }) {
       <HeatNotes />
       <Chosen theme={theme} costliest={spans.slice(0, UNCHOSEN).map((each) => each.spanId)} />
     </>
+  );
+}
+
+type ListedSpan = Exemplar & ReturnType<typeof splitLabels>;
+
+/** Lists spans, the costliest first. A click adds a span to those whose flame graph is shown, or removes it. */
+function SpanTable({ spans, range, unit }: { spans: ListedSpan[]; range: Instants; unit: string }) {
+  const { state, update, notify } = usePage();
+  const narrowed = narrowedBy({ ...state, profile: '' });
+  const chosen = new Set(narrowed.spans);
+  const toggle = (id: string) => {
+    const next = chosen.has(id) ? narrowed.spans.filter((each) => each !== id) : [...narrowed.spans, id];
+    if (next.length > CHOSEN_MAX) notify(`${CHOSEN_MAX} spans at once`);
+    else update({ span: next.join(','), trace: '', profile: '', focus: '' });
+  };
+  const most = spans[0]?.value ?? 1;
+  return (
+    <table className="exemplars">
+      <thead>
+        <tr>
+          <th scope="col">
+            <span className="sr-only">Chosen</span>
+          </th>
+          <th scope="col">Endpoint</th>
+          <th scope="col">Pod</th>
+          <th scope="col" className="number">
+            Value
+          </th>
+          <th scope="col">Time</th>
+          <th scope="col">Span</th>
+          <th scope="col">Trace</th>
+          <th scope="col">Labels</th>
+        </tr>
+      </thead>
+      <tbody>
+        {spans.map((each) => (
+          <tr
+            key={each.spanId}
+            className={chosen.has(each.spanId) ? 'chosen' : undefined}
+            onClick={() => toggle(each.spanId)}
+          >
+            <td>
+              <input
+                type="checkbox"
+                aria-label={`Span ${each.spanId}`}
+                checked={chosen.has(each.spanId)}
+                onChange={() => toggle(each.spanId)}
+                onClick={(event) => event.stopPropagation()}
+              />
+            </td>
+            <td>{each.endpoint}</td>
+            <td>{each.pod}</td>
+            <td className="number bar-cell">
+              <span
+                className="share-bar"
+                style={{ transform: `scaleX(${Math.min(1, each.value / most)})` }}
+                aria-hidden="true"
+              />
+              <span className="value">{formatValue(each.value, unit)}</span>
+            </td>
+            <td>{timeWithin(each.time, range)}</td>
+            <td>
+              <code>{each.spanId}</code> <TraceLink request={each} />
+            </td>
+            <td>
+              {each.traceId && (
+                <button
+                  type="button"
+                  className="link"
+                  title={`All spans of trace ${each.traceId}`}
+                  onClick={(event) => {
+                    event.stopPropagation();
+                    update({ trace: each.traceId, span: '', profile: '', focus: '' });
+                  }}
+                >
+                  {each.traceId.slice(0, 8)}…
+                </button>
+              )}
+            </td>
+            <td className="labels">
+              <Labels of={each.rest} />
+            </td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
   );
 }
 

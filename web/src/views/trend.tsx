@@ -1,15 +1,16 @@
 // Top functions over time, as the server counts them: areas one on the other, or lines; a function opens in the flame graph.
 
 import { useDeferredValue, useMemo, useState } from 'react';
+import { isUnsupported } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
 import { stepsOf, unfinished } from '../data/lines';
 import { readings, type Report } from '../data/readings';
 import { useSelection } from '../data/selection';
 import { usePage } from '../data/state';
 import { fixedRange, step } from '../data/time';
-import { useQuery } from '../data/use-query';
 import { formatCount, formatShare, formatValue } from '../data/units';
 import { TOPS } from '../data/url';
+import { useQuery } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { shortName } from '../flame/draw';
 import { asRegex } from '../flame/search';
@@ -62,7 +63,7 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
   const lit = useMemo(() => (over < 0 ? null : new Set([over])), [over]);
   // The top of a stack is the total.
   const backdrop = useBackdrop(query, { step: report && report.step_ms / 1000, showsTotal: stacked });
-  if (answer.code === '404' || answer.code === 'not_found' || answer.code === 'unimplemented')
+  if (isUnsupported(answer.code))
     return (
       <Notice title="This server does not support this view yet">
         The flame graph and the table show the whole range.

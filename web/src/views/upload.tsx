@@ -2,11 +2,11 @@
 
 import { useEffect, useState } from 'react';
 import { uploadFile } from '../data/api';
-import { usePage } from '../data/state';
-import { base64, FILE_BYTES_MAX, read, send, serviceOf, type Upload as File_ } from '../data/upload';
+import { usePage, type Page } from '../data/state';
+import { formatValue } from '../data/units';
+import { base64, FILE_BYTES_MAX, read, send, serviceOf, type Upload as ChosenFile } from '../data/upload';
 import { OF_SERVICE } from '../data/url';
 import { forget, messageOf } from '../data/use-query';
-import { formatValue } from '../data/units';
 import { Dialog } from '../ui/dialog';
 import { Segmented } from '../ui/segmented';
 
@@ -15,95 +15,97 @@ interface Props {
   close: () => void;
 }
 
+/** Whether the files are kept as files to look at, or stored as profiles of a service. */
 type Way = 'look' | 'store';
 
+interface Outcome<T> {
+  accepted: { file: ChosenFile; answer: T }[];
+  /** One message for each file that was refused. */
+  refusals: string[];
+}
+
+/** The files to send, and how to stop or follow the sending. */
+interface Batch {
+  files: ChosenFile[];
+  signal: AbortSignal;
+  onProgress: (done: number) => void;
+}
+
+/** Sends the files one after the other. A refused file does not stop the others, and this only throws if all are refused. */
+async function sendEach<T>(
+  { files, signal, onProgress }: Batch,
+  sendOne: (file: ChosenFile) => Promise<T>,
+): Promise<Outcome<T>> {
+  const outcome: Outcome<T> = { accepted: [], refusals: [] };
+  for (const [index, file] of files.entries()) {
+    try {
+      outcome.accepted.push({ file, answer: await sendOne(file) });
+    } catch (error) {
+      if (signal.aborted) throw error;
+      outcome.refusals.push(files.length > 1 ? `${file.name}: ${messageOf(error)}` : messageOf(error));
+    }
+    onProgress(index + 1);
+  }
+  if (outcome.accepted.length === 0) throw new Error(outcome.refusals.join('. '));
+  return outcome;
+}
+
+async function storeInService(batch: Batch, service: string, { state, update, refresh, notify }: Page): Promise<void> {
+  const call = { tenant: state.tenant, signal: batch.signal };
+  const { accepted, refusals } = await sendEach(batch, (file) => send(file, service, call));
+  const stored = accepted.length === 1 ? `${accepted[0].file.name} is stored` : `${accepted.length} files are stored`;
+  const skipped = accepted.flatMap(({ file, answer }) => answer.map((sentence) => `${file.name}: ${sentence}`));
+  notify([stored, ...skipped, ...refusals].join('. '));
+  update({ ...OF_SERVICE, view: 'explore', service, search: '', from: 'now-15m', until: 'now' });
+  refresh();
+}
+
+async function storeAsFiles(batch: Batch, { state, update, notify }: Page): Promise<void> {
+  const call = { tenant: state.tenant, signal: batch.signal };
+  const { accepted, refusals } = await sendEach(batch, ({ name, bytes }) =>
+    uploadFile(name.slice(-120), base64(bytes), call),
+  );
+  const ids = accepted.map(({ answer }) => answer.id);
+  forget();
+  const stored = ids.length === 1 ? 'Stored: the link to this page opens it' : `${ids.length} files are stored`;
+  notify([stored, ...refusals].join('. '));
+  // Two files are uploaded to be compared. Of more than two, the first is shown.
+  const against = ids.length === 2 ? ids[1] : '';
+  update({ view: 'files', file: ids[0], against, kind: '', focus: '', func: '', search: '', pane: 'both' });
+}
+
 export function Upload({ dropped, close }: Props) {
-  const { state, update, refresh, notify } = usePage();
-  const [files, setFiles] = useState<File_[]>([]);
+  const page = usePage();
+  const { state } = page;
+  const [files, setFiles] = useState<ChosenFile[]>([]);
   const [way, setWay] = useState<Way>('look');
   const [service, setService] = useState('');
   const [problem, setProblem] = useState('');
   const [sending, setSending] = useState<{ abort: AbortController; done: number } | null>(null);
 
-  const add = async (list: File[]) => {
-    const read_ = await Promise.allSettled(list.map(read));
-    const found = read_.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
-    setProblem(
-      read_
-        .flatMap((each, i) => (each.status === 'rejected' ? [`${list[i].name}: ${messageOf(each.reason)}`] : []))
-        .join('. '),
+  const choose = async (list: File[]) => {
+    const results = await Promise.allSettled(list.map(read));
+    const readable = results.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
+    const problems = results.flatMap((each, i) =>
+      each.status === 'rejected' ? [`${list[i].name}: ${messageOf(each.reason)}`] : [],
     );
-    setFiles(found);
-    if (found[0]) setService((before) => before || serviceOf(found[0].name));
-  };
-  /** One after the other; one that is refused does not stop the others. Null if all are. */
-  const each = async <T,>(
-    signal: AbortSignal,
-    run: (file: File_) => Promise<T>,
-  ): Promise<{ good: { file: File_; answer: T }[]; bad: string[] } | null> => {
-    const good: { file: File_; answer: T }[] = [];
-    const bad: string[] = [];
-    for (const [i, file] of files.entries()) {
-      try {
-        good.push({ file, answer: await run(file) });
-      } catch (error) {
-        if (signal.aborted) throw error;
-        bad.push(files.length > 1 ? `${file.name}: ${messageOf(error)}` : messageOf(error));
-      }
-      setSending((before) => before && { ...before, done: i + 1 });
-    }
-    if (good.length) return { good, bad };
-    setProblem(bad.join('. '));
-    setSending(null);
-    return null;
+    setProblem(problems.join('. '));
+    setFiles(readable);
+    if (readable[0]) setService((before) => before || serviceOf(readable[0].name));
   };
   useEffect(() => {
-    if (dropped.length) void add(dropped);
+    if (dropped.length) void choose(dropped);
   }, [dropped]);
 
-  const store = async (signal: AbortSignal) => {
-    const done = await each(signal, (file) => send(file, service, { tenant: state.tenant, signal }));
-    if (!done) return false;
-    const skipped = done.good.flatMap(({ file, answer }) => answer.map((sentence) => `${file.name}: ${sentence}`));
-    const stored =
-      done.good.length === 1 ? `${done.good[0].file.name} is stored` : `${done.good.length} files are stored`;
-    notify([stored, ...skipped, ...done.bad].join('. '));
-    update({ ...OF_SERVICE, view: 'explore', service, search: '', from: 'now-15m', until: 'now' });
-    refresh();
-    return true;
-  };
-  const look = async (signal: AbortSignal) => {
-    const done = await each(signal, (file) =>
-      uploadFile(file.name.slice(-120), base64(file.bytes), { tenant: state.tenant, signal }),
-    );
-    if (!done) return false;
-    const ids = done.good.map(({ answer }) => answer.id);
-    forget();
-    notify(
-      [
-        ids.length === 1 ? 'Stored: the link to this page opens it' : `${ids.length} files are stored`,
-        ...done.bad,
-      ].join('. '),
-    );
-    // Two files are uploaded to be compared; of more, the first shows.
-    update({
-      view: 'files',
-      file: ids[0],
-      against: ids.length === 2 ? ids[1] : '',
-      kind: '',
-      focus: '',
-      func: '',
-      search: '',
-      pane: 'both',
-    });
-    return true;
-  };
   const submit = async () => {
     const abort = new AbortController();
+    const onProgress = (done: number) => setSending((before) => before && { ...before, done });
+    const batch = { files, signal: abort.signal, onProgress };
     setSending({ abort, done: 0 });
     setProblem('');
     try {
-      if (await (way === 'look' ? look(abort.signal) : store(abort.signal))) close();
+      await (way === 'look' ? storeAsFiles(batch, page) : storeInService(batch, service, page));
+      close();
     } catch (error) {
       if (!abort.signal.aborted) setProblem(messageOf(error));
       setSending(null);
@@ -128,32 +130,7 @@ export function Upload({ dropped, close }: Props) {
           void submit();
         }}
       >
-        <label className="drop">
-          <input
-            type="file"
-            multiple
-            aria-label="Files"
-            onChange={(event) => void add([...(event.target.files ?? [])])}
-          />
-          {files.length ? (
-            <ul>
-              {files.map((file) => (
-                <li key={file.name}>
-                  <b>{file.name}</b>
-                  <span className="muted">{formatValue(file.bytes.length, 'bytes')}</span>
-                </li>
-              ))}
-            </ul>
-          ) : (
-            <span>
-              Drop files here, or <u>choose</u> them
-              <small>
-                pprof, JFR, speedscope, .cpuprofile, Chrome traces, Firefox Profiler, callgrind, cProfile, Go’s text
-                profiles, jemalloc, stackprof, perf script, folded stacks; gzipped or not
-              </small>
-            </span>
-          )}
-        </label>
+        <DropZone files={files} choose={(list) => void choose(list)} />
         <div className="form-row">
           <span>Purpose</span>
           <Segmented
@@ -206,5 +183,31 @@ export function Upload({ dropped, close }: Props) {
         </div>
       </form>
     </Dialog>
+  );
+}
+
+function DropZone({ files, choose }: { files: ChosenFile[]; choose: (list: File[]) => void }) {
+  return (
+    <label className="drop">
+      <input type="file" multiple aria-label="Files" onChange={(event) => choose([...(event.target.files ?? [])])} />
+      {files.length ? (
+        <ul>
+          {files.map((file) => (
+            <li key={file.name}>
+              <b>{file.name}</b>
+              <span className="muted">{formatValue(file.bytes.length, 'bytes')}</span>
+            </li>
+          ))}
+        </ul>
+      ) : (
+        <span>
+          Drop files here, or <u>choose</u> them
+          <small>
+            pprof, JFR, speedscope, .cpuprofile, Chrome traces, Firefox Profiler, callgrind, cProfile, Go’s text
+            profiles, jemalloc, stackprof, perf script, folded stacks; gzipped or not
+          </small>
+        </span>
+      )}
+    </label>
   );
 }
