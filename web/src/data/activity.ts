@@ -1,4 +1,4 @@
-// Queries under way, for the bar on top and the button that cancels them.
+// Tracks the running queries, for the progress bar and the button that cancels them.
 
 import { useSyncExternalStore } from 'react';
 

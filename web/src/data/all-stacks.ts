@@ -1,4 +1,5 @@
-// The inverted graph and the call graph. The server computes both, because they need the ends of stacks that a cut flame graph lacks.
+// The inverted graph and the call graph. The server computes both, because they need the ends of stacks that a cut
+// flame graph lacks.
 
 import { joinTrees } from '../flame/diff';
 import { scaledSides, sumUp, type FlameTree } from '../flame/tree';
@@ -44,7 +45,10 @@ export function allStacksOfFiles(files: FileQuery[]): AllStacks {
   };
 }
 
-/** Joins the inverted sides of a diff, and gives them the scale and the colours of `upright`, the diff as it is usually drawn. */
+/**
+ * Joins the inverted sides of a diff, and gives them the scale and the colours of `upright`, the diff as it is usually
+ * drawn.
+ */
 export function invertedDiff([left, right]: FlameTree[], upright: FlameTree): FlameTree {
   const { leftTicks, rightTicks, byShare, confirmed } = upright.sides!;
   const leftFactor = leftTicks / (left.total[0] || 1);
@@ -54,7 +58,8 @@ export function invertedDiff([left, right]: FlameTree[], upright: FlameTree): Fl
 
   const changed = new Set<string>();
   confirmed.self.forEach((change, node) => change !== 0 && changed.add(upright.names[upright.name[node]]));
-  // A node shows the own cost of the function on the first level above it, so it has a colour only if that function changed.
+  // A node shows the own cost of the function on the first level above it, so it has a colour only if that function
+  // changed.
   const sides = diff.sides!;
   const isChanged = new Uint8Array(diff.name.length);
   const self = new Float64Array(diff.name.length);

@@ -1,4 +1,5 @@
-// Writes rates, averages and sums exactly as the server does. Both are tested with `crates/values/analysis/testdata/amounts.json`.
+// Writes rates, averages and sums exactly as the server does. Both are tested with
+// `crates/values/analysis/testdata/amounts.json`.
 
 type Multiples = [size: number, name: string][];
 
@@ -41,7 +42,7 @@ const PREFIXES: Multiples = [
 const COUNTS = ['', 'count', 'objects', 'samples', 'goroutines'];
 const DECIMALS_MAX = 9;
 
-/** `6.65 cores`, `12.0MiB/s`, `9000`. */
+/** Writes a value with its unit, such as `6.65 cores`, `12.0MiB/s` or `9000`. */
 export function formatReading(value: number, unit: string): string {
   if (unit === 'cores' && isTiny(value)) return `${significant(value * 1e6)} microcores`;
   if (unit === 'seconds/s' && isTiny(value)) return `${significant(value * 1e6)} µs/s`;
@@ -57,7 +58,10 @@ export function formatReading(value: number, unit: string): string {
   return whole === 0 && value > 0 ? '<1' : Math.abs(whole) < 1e6 ? String(whole) : withPrefix(whole);
 }
 
-/** Whether a rate has so many zeros after the point that it is easier to read in millionths. What rounds to zero there stays zero. */
+/**
+ * Whether a rate has so many zeros after the point that it is easier to read in millionths. What rounds to zero there
+ * stays zero.
+ */
 export const isTiny = (value: number): boolean => Math.abs(value) >= 5e-10 && Math.abs(value) < 0.0009995;
 
 /** Rounds halves away from zero, and never returns a negative zero. */
@@ -73,7 +77,7 @@ function inMultiples(value: number, multiples: Multiples): string {
   return `${(isHalf ? (2 * round((scaled * 10 ** decimals) / 2)) / 10 ** decimals : scaled).toFixed(decimals)}${name}`;
 }
 
-/** `12.3k`. A number that rounds up to 1000 takes the next prefix. */
+/** Writes a number with a decimal prefix, such as `12.3k`. A number that rounds up to 1000 takes the next prefix. */
 function withPrefix(value: number): string {
   const [size, prefix] = PREFIXES.find(([size]) => Math.abs(value) >= size * 0.9995) ?? [1, ''];
   return `${significant(value / size)}${prefix}`;

@@ -1,4 +1,4 @@
-// Calls of the server: Connect with JSON, at the address the page came from.
+// Calls the server that the page came from, with Connect's JSON protocol or plain HTTP.
 
 import { fromFlamebearer } from '../flame/flamebearer';
 import { quoteRegex } from '../flame/search';
@@ -19,11 +19,11 @@ export class ApiError extends Error {
 export interface Call {
   tenant: string;
   signal?: AbortSignal;
-  /** Told how much of the answer has come, in bytes. */
+  /** Receives the number of bytes of the answer that have arrived. */
   progress?: (bytes: number) => void;
 }
 
-/** What a profile is chosen by. */
+/** Selects profiles by type, labels and time range. */
 export interface Query extends Instants {
   /** The id of a stored type. */
   type: string;
@@ -34,12 +34,15 @@ export interface Query extends Instants {
   stacks?: string;
 }
 
-/** The code of a 401 that wants a token; one that wants a tenant has that of the server, `unauthenticated`. */
+/**
+ * The error code of a 401 that asks for a token. A 401 that asks for a tenant keeps the server's code,
+ * `unauthenticated`.
+ */
 export const TOKEN_NEEDED = 'token_needed';
-/** The same of a server where people can sign in. */
+/** The error code of a 401 from a server with single sign-on. */
 export const SIGN_IN_NEEDED = 'sign_in_needed';
 
-/** The server's words, unless they only tell a program which header to send. */
+/** Returns the server's message, unless it only tells a program which header to send. */
 export const refusalOf = (message: string): string =>
   message.includes('Bearer TOKEN') ? '' : `The server says: ${message}`;
 
@@ -65,7 +68,7 @@ async function failure(response: Response): Promise<ApiError> {
       message || `the server answered ${response.status}`,
     );
   } catch {
-    // A page of a proxy is for nobody to read here.
+    // The HTML of a proxy's error page would be unreadable in a message.
     const isPage = /html/.test(response.headers.get('content-type') ?? '') || text.trimStart().startsWith('<');
     const words = isPage ? '' : text.trim().slice(0, 300);
     return new ApiError(
@@ -114,7 +117,7 @@ function querier<T>(method: string, body: unknown, call: Call): Promise<T> {
   return rpc<T>(`querier.v1.QuerierService/${method}`, body, call);
 }
 
-/** A plain GET. */
+/** Sends a GET request, and parses its answer as JSON. */
 export async function get<T>(path: string, parameters: Record<string, string>, call: Call): Promise<T> {
   const response = await fetch(`${path}?${new URLSearchParams(parameters)}`, {
     headers: headers(call.tenant),
@@ -168,7 +171,7 @@ async function json<T>(response: Response, call: Call): Promise<T> {
   try {
     return JSON.parse(text) as T;
   } catch {
-    // A proxy that wants a sign-in, say, answers with a page of its own.
+    // A proxy can answer with a page of its own, for example to ask for a sign-in.
     throw new ApiError(
       'not_json',
       'The response did not come from Flamelake but from something in between, such as a proxy or a sign-in page. Reload this page to sign in again.',
@@ -189,13 +192,13 @@ export async function labelValues(name: string, matchers: string[], range: Insta
   return answer.names ?? [];
 }
 
-/** Names that a person may filter by. */
+/** Lists the names of the labels by which a user can filter. */
 export async function labelNames(matchers: string[], range: Instants, call: Call): Promise<string[]> {
   const answer = await querier<wire.TypesV1LabelNamesResponse>('LabelNames', { matchers, ...range }, call);
   return (answer.names ?? []).filter((name) => name === '__tenant_id__' || !name.startsWith('__'));
 }
 
-/** Ids of the types that a service has. */
+/** Lists the ids of the profile types that a selection has. */
 export async function profileTypes(selector: string, range: Instants, call: Call): Promise<string[]> {
   const body = { matchers: [selector], labelNames: ['__profile_type__'], ...range };
   const answer = await querier<wire.QuerierV1SeriesResponse>('Series', body, call);
@@ -203,7 +206,7 @@ export async function profileTypes(selector: string, range: Instants, call: Call
   return [...new Set(ids)].sort();
 }
 
-/** What a flame graph is narrowed to besides labels: single profiles, spans, traces. Empty lists narrow nothing. */
+/** Narrows a flame graph to single profiles, spans or traces. An empty list does not narrow it. */
 export interface Stacks {
   maxNodes: number;
   profileIds?: string[];
@@ -247,7 +250,7 @@ export async function series(query: Query, options: SeriesOptions, call: Call): 
   }));
 }
 
-/** The types of each service. */
+/** Lists the profile types of each service. */
 export async function inventory(range: Instants, call: Call): Promise<Map<string, string[]>> {
   const body = { matchers: ['{}'], labelNames: ['service_name', '__profile_type__'], ...range };
   const answer = await querier<wire.QuerierV1SeriesResponse>('Series', body, call);
@@ -332,7 +335,7 @@ export async function pprof(
   return bytesOf(response);
 }
 
-/** `POST /ingest`. */
+/** Pushes a profile with `POST /ingest`. */
 export async function ingest(
   parameters: Record<string, string>,
   body: Uint8Array<ArrayBuffer>,
@@ -353,7 +356,7 @@ export async function ingest(
   return skipped;
 }
 
-/** Whether this tenant has any profile, and since when. */
+/** Returns whether the tenant has any profiles, and the times of its oldest and newest one. */
 export async function stats(call: Call): Promise<{ ingested: boolean; oldest: number; newest: number }> {
   const answer = await querier<wire.TypesV1GetProfileStatsResponse>('GetProfileStats', {}, call);
   return {
@@ -365,15 +368,15 @@ export async function stats(call: Call): Promise<{ ingested: boolean; oldest: nu
 
 export type FunctionsBy = wire.FunctionValue;
 
-/** A file of the ad hoc service, without its content. */
+/** An uploaded file, without its content. */
 export interface AdHocFile {
   id: string;
   name: string;
-  /** Milliseconds. */
+  /** The time of the upload, in Unix milliseconds. */
   uploaded: number;
 }
 
-/** What of a file is looked at. */
+/** The flame graph of one type of values in an uploaded file. */
 export interface AdHocGraph extends AdHocFile {
   tree: FlameTree;
   unit: string;
@@ -428,7 +431,7 @@ export async function file(query: FileQuery, maxNodes: number, call: Call): Prom
   };
 }
 
-/** What was uploaded, byte for byte. */
+/** Downloads a file exactly as it was uploaded. */
 export async function fileAsSent(id: string, call: Call): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
   const response = await fetch(`api/v1/files/${encodeURIComponent(id)}`, {
     headers: headers(call.tenant),
@@ -458,7 +461,7 @@ export async function fileDiff(
   return { ...fromFlamebearer(answer.flamebearerProfile ?? '{}'), type: type || (types[0] ?? ''), types };
 }
 
-/** The file as base64; the answer tells its id. */
+/** Uploads a file, which `profile` holds in base64. The answer has the file's id. */
 export async function uploadFile(name: string, profile: string, call: Call): Promise<AdHocFile> {
   return fileOf(
     await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Upload`, { name, profile, maxNodes: 1 }, call),
@@ -471,19 +474,19 @@ function fileOf({ id = '', name = '', uploadedAt = 0 }: wire.AdhocprofilesV1AdHo
 
 const INDEX = 'api/v1/functions';
 
-/** Functions whose names match. */
+/** Finds the functions whose names match a regular expression. */
 export function functionIndex(regex: string, range: Instants, limit: number, call: Call): Promise<wire.FunctionList> {
   return get(INDEX, { regex, from: timeText(range.start), until: timeText(range.end), limit: String(limit) }, call);
 }
 
-/** One function with its shares of each service's whole, of one profile type. */
+/** Returns the share that a function has in each service, for one profile type. */
 export async function functionShares(
   name: string,
   type: string,
   range: Instants,
   call: Call,
 ): Promise<wire.IndexedService[]> {
-  // Points are at the start and at the end; that of the end is the whole range.
+  // The series has a point at the start and one at the end. The one at the end covers the whole range.
   const step = String(Math.max(1, Math.floor((range.end - range.start) / 1000)));
   const parameters = {
     regex: quoteRegex(name),
@@ -500,7 +503,7 @@ export async function functionShares(
 
 const MILLISECONDS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 3.6e6, d: 8.64e7, w: 6.048e8, y: 3.1536e10 };
 
-/** The longest range that the server takes, in milliseconds. */
+/** Returns the longest range that the server accepts, in milliseconds. */
 export async function longestRange(call: Call): Promise<number> {
   if (call.tenant.includes('|'))
     return Math.min(...(await Promise.all(call.tenant.split('|').map((tenant) => longestRange({ ...call, tenant })))));

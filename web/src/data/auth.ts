@@ -1,15 +1,15 @@
-// Who asks: the request token, where the server wants one, and the tenants that were looked at before. The token stands in no link.
+// Holds the user's token, and the tenants that they have recently opened. The token is never part of a link.
 
 import { useSyncExternalStore } from 'react';
 
 const TOKEN = 'flamelake.token';
 const TENANTS = 'flamelake.tenants';
-/** So many tenants are remembered. */
+/** How many recent tenants are remembered. */
 const TENANTS_MAX = 8;
 
 const listeners = new Set<() => void>();
 
-/** A browser that keeps nothing (or refuses to) still works: until the page is closed. */
+/** Returns the browser's storages. If it refuses them, the token is only kept in memory until the page is closed. */
 function stores(): Storage[] {
   try {
     return [sessionStorage, localStorage];
@@ -22,7 +22,7 @@ let current = stores().reduce((found, store) => found || (store.getItem(TOKEN) ?
 
 export const token = (): string => current;
 
-/** `keep` in this browser; else until the tab is closed. */
+/** Stores the token. With `keep`, it stays in this browser. Otherwise it is forgotten when the tab is closed. */
 export function setToken(text: string, keep: boolean): void {
   current = text;
   const [session, local] = stores();
@@ -30,7 +30,7 @@ export function setToken(text: string, keep: boolean): void {
     for (const store of [session, local]) store?.removeItem(TOKEN);
     if (text) (keep ? local : session)?.setItem(TOKEN, text);
   } catch {
-    // It is in memory.
+    // The token is still held in memory.
   }
   for (const listener of listeners) listener();
 }
@@ -45,7 +45,7 @@ export function useToken(): string {
   );
 }
 
-/** Who signed in by the provider, as the server's cookie says; empty if nobody did. */
+/** Returns the name of the user who signed in with single sign-on, from the server's cookie, or ''. */
 export function person(): string {
   const value =
     document.cookie
@@ -55,7 +55,7 @@ export function person(): string {
   return decodeURIComponent(value.replaceAll('+', ' '));
 }
 
-/** Leaves for the provider, and comes back to this page. */
+/** Goes to the sign-on provider, which then returns to this page. */
 export function signIn(): void {
   location.assign(`auth/login?${new URLSearchParams({ to: location.pathname + location.search })}`);
 }
@@ -69,7 +69,7 @@ export function isKept(): boolean {
   return Boolean(stores()[1]?.getItem(TOKEN));
 }
 
-/** The last ones first. */
+/** Lists the tenants that were opened, the latest first. */
 export function recentTenants(): string[] {
   try {
     const list: unknown = JSON.parse(stores()[1]?.getItem(TENANTS) ?? '[]');
@@ -87,11 +87,11 @@ export function rememberTenant(tenant: string): void {
       JSON.stringify([tenant, ...recentTenants().filter((each) => each !== tenant)].slice(0, TENANTS_MAX)),
     );
   } catch {
-    // A full store forgets.
+    // If the storage is full, the tenant is not remembered.
   }
 }
 
-/** What is wrong with it as a header's value (the server's rule for ids), null if nothing. */
+/** Says why a text is not a valid tenant id by the server's rule, or returns null if it is valid. */
 export function tenantProblem(tenant: string): string | null {
   for (const id of tenant ? tenant.split('|') : []) {
     if (!id) return 'A tenant between | is empty.';

@@ -26,7 +26,10 @@ export interface Backdrop {
 interface Options {
   /** The step of the chart in seconds, or undefined until it is known. */
   step: number | undefined;
-  /** Whether the chart shows the total. Among the lines of groups or functions, an earlier total would be taken for one of them. */
+  /**
+   * Whether the chart shows the total. Among the lines of groups or functions, an earlier total would be taken for one
+   * of them.
+   */
   showsTotal: boolean;
   callSite?: string[];
 }
@@ -34,7 +37,8 @@ interface Options {
 /**
  * Runs a query that the user does not wait for, and whose failure only leaves the chart without it.
  *
- * While a new range loads, the result for the old one stays, so that a refresh does not flicker. The result for another `subject` does not stay.
+ * While a new range loads, the result for the old one stays, so that a refresh does not flicker. The result for another
+ * `subject` does not stay.
  */
 function useQuietly<T>(subject: string | null, range: string, run: Run<T>): { result: T | null; isLoading: boolean } {
   const { data, stale } = useQuery('', subject && `${subject}|${range}`, async (signal, progress) => ({

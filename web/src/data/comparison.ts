@@ -20,7 +20,10 @@ import type {
 /** How a function's cost changed for the same work. */
 export interface FunctionChange {
   name: string;
-  /** Its cost in the baseline, and in the comparison at the baseline's work. These and the next three are fractions of the baseline's total. */
+  /**
+   * Its cost in the baseline, and in the comparison at the baseline's work. These and the next three are fractions of
+   * the baseline's total.
+   */
   before: number;
   after: number;
   change: number;
@@ -29,7 +32,7 @@ export interface FunctionChange {
   high: number;
   /** The change as a fraction of its own cost; null for a new function. */
   relative: number | null;
-  /** How likely so large a change is by chance, corrected for the number of functions. */
+  /** The probability that chance alone causes such a change, corrected for the number of functions. */
   p: number;
   /** Why the function could not be tested, or ''. */
   reason: string;
@@ -60,7 +63,7 @@ export interface Comparison
 
 export interface CompareOptions {
   by: FunctionValue;
-  /** 0 to 1: one minus the chance of any false alarm. */
+  /** One minus the probability of any false alarm, from 0 to 1. */
   confidence: number;
   /** The smallest change that is listed, as a fraction of the baseline's total. */
   least: number;
@@ -137,7 +140,7 @@ export async function compareFunctions(
   };
 }
 
-/** What follows a value of a result, in the words of the server's summary. */
+/** Returns the words that follow a value of the result, such as ` per pod`. They are those of the server's summary. */
 export function perWhat({ per_process: perProcess, per_profile: perProfile, sides }: Comparison): string {
   if (perProfile) return ' per profile';
   if (perProcess) return ' per pod';
@@ -207,7 +210,8 @@ export function scaleDiff(
   if (workChange === null || workChange <= -1)
     return { tree: scaleTo(sides[0].value, sides[1].value, 'value'), unit, scale: 'value' };
   const scaled = scaleTo(sides[0].value, sides[1].value / (1 + workChange), 'work');
-  // Without a test, the summary names the differences as they are. And a total can change although no single function does so clearly.
+  // Without a test, the summary names the differences as they are. And a total can change although no single function
+  // does so clearly.
   const isUnconfirmed = tested === 0 || (totalChanged && !changed.length);
   return {
     tree: isUnconfirmed

@@ -1,4 +1,4 @@
-// Which of many names a person means by a few letters.
+// Filters a list of names by the letters that the user has typed.
 
 /** Names with all words of `query`, those that start with it first, then those where it stands early. */
 export function filterNames(names: readonly string[], query: string): string[] {

@@ -49,7 +49,9 @@ function filterOf({ selector }: Scope): string {
     : selector;
 }
 
-/** The comparison of the two sides of some evidence, at fixed times. Nothing else of the present address carries over. */
+/**
+ * The comparison of the two sides of some evidence, at fixed times. Nothing else of the present address carries over.
+ */
 export function comparisonState(
   tenant: string,
   service: string,
@@ -75,7 +77,10 @@ export function comparisonState(
   };
 }
 
-/** Whether the evidence is growth over time. Goroutines that the runtime has found to be leaked need no earlier time to compare with. */
+/**
+ * Whether the evidence is growth over time. Goroutines that the runtime has found to be leaked need no earlier time to
+ * compare with.
+ */
 export const isGrowth = ({ kind, evidence }: Finding): boolean => kind === 'leak' && evidence.baseline !== null;
 
 /** The address of a finding's evidence, in which its function is marked. */
@@ -84,7 +89,7 @@ export function evidenceState(listed: string, finding: Finding): State {
   const own = { finding: id, func: finding.function };
   if (isGrowth(finding)) return { ...DEFAULTS, tenant, service, view: 'finding', ...own };
   if (evidence.baseline) return { ...comparisonState(tenant, service, type, evidence), ...own };
-  // Who causes waste shows among the callers of the function that the rule matched.
+  // The code that causes the waste is among the callers of the function that the rule matched.
   const search = `"${finding.waste?.function ?? finding.function}"`;
   return {
     ...DEFAULTS,

@@ -16,13 +16,13 @@ export interface Graph {
   /** The stored types that were read. */
   types: string[];
   notes: Note[];
-  /** What was requested, for further tables. */
+  /** The request that the graph answers. Further tables are requested for the same profiles. */
   source: Source;
   /** The functions with the highest own cost; null if the server knows no names. */
   table: Table | null;
   /** The same for own code, if that was requested and the service has both own and other code. */
   ownTable?: Table;
-  /** Most of it are addresses that nobody has uploaded names for. */
+  /** Whether most of the cost is in addresses for which no names have been uploaded. */
   nameless: boolean;
   /** The binaries of such addresses, the costliest first. */
   binaries?: BinaryRow[];
@@ -72,7 +72,10 @@ export async function graphWithOwnCode(query: Query, { maxNodes, ...narrowed }: 
   return own?.found && graph.table && own.found < graph.table.found ? { ...graph, ownTable: own } : graph;
 }
 
-/** The pprof of one stored type. The API returns sums, so the sum of a state is scaled to its average. */
+/**
+ * Returns the pprof of one stored type. The API returns sums, so a state such as memory in use is scaled to its
+ * average.
+ */
 export async function averagePprof(
   { type, selector, start, end, stacks }: Query,
   narrowed: Omit<Stacks, 'maxNodes'>,

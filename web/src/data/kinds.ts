@@ -1,4 +1,5 @@
-// Kinds of measurement. Profilers store one kind, such as goroutines, under several type ids; the server says which belong together.
+// Kinds of measurement. Profilers store one kind, such as goroutines, under several type ids; the server says which
+// belong together.
 
 import { get, type Call } from './api';
 import { timeText, type Instants } from './time';
@@ -12,13 +13,13 @@ export interface Kind {
   types: string[];
   /** The type id that stands for the kind in links. */
   id: string;
-  /** The name for people. */
+  /** The name that is shown to users. */
   label: string;
 }
 
 export const NO_KINDS: Kind[] = [];
 
-/** The names for people of the kinds that the server knows. */
+/** The names that users see for the kinds that the server knows. */
 const LABELS = new Map([
   ['cpu', 'CPU'],
   ['wall', 'Wall clock'],
@@ -51,7 +52,7 @@ export function fromWire(rows: Pick<KindRow, 'name' | 'profile_types'>[]): Kind[
 export const kindOf = (kinds: readonly Kind[], id: string): Kind | undefined =>
   kinds.find(({ types }) => types.includes(id));
 
-/** The name for people of the kind that a type belongs to. */
+/** Returns the name that users see for the kind of a type. */
 export const kindLabel = (kinds: readonly Kind[], id: string): string => kindOf(kinds, id)?.label ?? typeLabel(id);
 
 /** The part of a query that selects the kind of a type. */

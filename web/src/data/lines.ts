@@ -18,14 +18,17 @@ export interface Chart {
   lines: (Steps & { labels: Record<string, string>; reading: Reading })[];
   /** The number of groups before the limit. */
   found: number;
-  /** From when on more profiles are to come, in milliseconds. */
+  /** The time in milliseconds from which further profiles are expected. */
   unfinished: number | null;
   total: Reading;
   prices?: Report['prices'];
   notes: Note[];
 }
 
-/** A profile is sent when it is over, and arrives a little later. So this many profiles of each process can be missing at the end. */
+/**
+ * A profile is sent when it is over, and arrives a little later. So this many profiles of each process can be missing
+ * at the end.
+ */
 const UNSENT = 2;
 
 /** The series of a query in about `points` steps. */

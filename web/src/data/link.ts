@@ -1,4 +1,4 @@
-// Finds what a link says that the web UI cannot use, so that no parameter is replaced without a word.
+// Finds the parts of a link that the web UI cannot use, so that no parameter is replaced silently.
 
 import { parseSpan } from '../flame/zoom';
 import { parseMatchers } from './selector';
@@ -21,7 +21,10 @@ const TIME_FORMS =
 const clip = (text: string): string => (text.length > QUOTED_MAX ? `${text.slice(0, QUOTED_MAX)}…` : text);
 const quote = (name: string, value: string): string => `“${clip(name)}=${clip(value)}”`;
 
-/** The first time or label filter that cannot be read. No view is shown then, because any substitute would show other profiles. */
+/**
+ * The first time or label filter that cannot be read. No view is shown then, because any substitute would show other
+ * profiles.
+ */
 export function findObstacle(state: State, now: number): Obstacle | null {
   if (state.view === 'files' || state.view === 'cardinality' || state.view === 'usage' || state.view === 'finding')
     return null;

@@ -1,6 +1,8 @@
-// Parses points in time as the command line does: `now-1.5h`, `2h ago`, `yesterday`, `10:30`, `2026-11-22T15:00:00Z`, Unix seconds.
+// Parses points in time as the command line does: `now-1.5h`, `2h ago`, `yesterday`, `10:30`, `2026-11-22T15:00:00Z`,
+// Unix seconds.
 //
-// The grammar is that of `crates/values/analysis/src/moment.rs`. The tests of both read the cases in `testdata/moments.json` of that crate.
+// The grammar is that of `crates/values/analysis/src/moment.rs`. The tests of both read the cases in
+// `testdata/moments.json` of that crate.
 
 /** A time zone: maps Unix milliseconds to the zone's offset from UTC at that time, in milliseconds. */
 export type AheadOfUtc = (ms: number) => number;
@@ -42,7 +44,10 @@ const ZONES = new Map(
   Object.entries({ gmt: 0, ut: 0, z: 0, edt: -4, est: -5, cdt: -5, cst: -6, mdt: -6, mst: -7, pdt: -7, pst: -8 }),
 );
 
-/** Parses a time into Unix milliseconds, or returns null if it is invalid. `ahead` is the time zone for texts that do not specify one. */
+/**
+ * Parses a time into Unix milliseconds, or returns null if it is invalid. `ahead` is the time zone for texts that do
+ * not specify one.
+ */
 export function parseMoment(given: string, nowMs: number, ahead: AheadOfUtc): number | null {
   const text = given.trim();
   const now = BigInt(Math.floor(nowMs)) * MILLISECOND;
@@ -72,7 +77,10 @@ const firstMatch = (patterns: RegExp[], text: string): string[] | undefined =>
     .find((found) => found !== null)
     ?.slice(1);
 
-/** Interprets a number by its count of digits: a date (8), milliseconds (13), microseconds (16), nanoseconds (19), and otherwise seconds. */
+/**
+ * Interprets a number by its count of digits: a date (8), milliseconds (13), microseconds (16), nanoseconds (19), and
+ * otherwise seconds.
+ */
 function parseNumber(text: string, ahead: AheadOfUtc): bigint | null {
   const [, whole, fraction = ''] = text.replace(/[ _,]/g, '').match(/^(\d{1,19})(?:\.(\d*))?$/) ?? [];
   if (!whole) return null;

@@ -1,4 +1,5 @@
-// When a service sent its newest profile. If the server limits the length of a query, one range after the other is requested, back from now.
+// When a service sent its newest profile. If the server limits the length of a query, one range after the other is
+// requested, back from now.
 
 import { profileTypes, stats, type Call } from './api';
 import { readings } from './readings';
@@ -6,11 +7,11 @@ import { selector } from './selector';
 import type { Instants, Range } from './time';
 import { preferredType } from './types';
 
-/** So many ranges are asked for at most. */
+/** The maximum number of ranges that are requested. */
 const RANGES_MAX = 14;
 const HOUR_MS = 3.6e6;
 
-/** Ranges of a length, back from `end` to the oldest profile of all. */
+/** Divides the time from `end` back to `oldest` into ranges of at most `length`, the latest first. */
 export function backwards(end: number, oldest: number, length: number): Instants[] {
   const ranges: Instants[] = [];
   for (let until = end; until > oldest && ranges.length < RANGES_MAX; until = ranges[ranges.length - 1].start)
@@ -18,7 +19,10 @@ export function backwards(end: number, oldest: number, length: number): Instants
   return ranges;
 }
 
-/** When it was, in milliseconds; 0 if there is none, or only one that is too old to be found. */
+/**
+ * Returns the time of a service's newest profile in milliseconds. It is 0 if there is none, or if it is too old to be
+ * found.
+ */
 export async function newestOf(service: string, now: number, longest: number, call: Call): Promise<number> {
   const { ingested, oldest } = await stats(call);
   if (!ingested) return 0;
@@ -30,7 +34,7 @@ export async function newestOf(service: string, now: number, longest: number, ca
   return 0;
 }
 
-/** The hour that ends with a profile. */
+/** Returns the hour that ends with the profile at `time`. */
 export const hourOf = (time: number, now: number): Range => ({
   from: String(time - HOUR_MS),
   until: String(Math.min(now, time + 6e4)),

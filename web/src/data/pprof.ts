@@ -1,4 +1,5 @@
-// The pprof of a query, as far as the page needs it: stacks without names, and values that are means.
+// Reads and rewrites pprof messages, for two purposes: drawing stacks that have no names, and turning sums into
+// averages.
 
 import { Builder } from '../flame/build';
 import { allocate, type FlameTree } from '../flame/tree';
@@ -7,15 +8,15 @@ type Bytes = Uint8Array<ArrayBufferLike>;
 
 interface Field {
   number: number;
-  /** Of a number. */
+  /** The value of a numeric field. */
   value: number;
-  /** Of what has a length; null for numbers. */
+  /** The content of a length-delimited field, or null for a numeric field. */
   bytes: Bytes | null;
   start: number;
   end: number;
 }
 
-/** The fields of a message. Numbers above 2^53 lose their last digits; what is broken ends it. */
+/** Iterates over the fields of a message, and stops at a malformed one. Numbers above 2^53 lose their last digits. */
 function* fields(message: Bytes): Generator<Field> {
   let at = 0;
   const next = () => {
@@ -45,7 +46,7 @@ function* fields(message: Bytes): Generator<Field> {
   }
 }
 
-/** Numbers of a repeated field, packed or not. */
+/** Returns the numbers of a repeated field, whether it is packed or not. */
 function numbers({ value, bytes }: Field): number[] {
   if (!bytes) return [value];
   const out: number[] = [];
@@ -68,7 +69,7 @@ export interface Profile {
   samples: { locations: number[]; value: number }[];
   locations: Map<number, { mapping: number; address: number; lines: Line[] }>;
   functions: Map<number, { name: string; file: string; start: number }>;
-  /** Names of binaries and where they begin in memory. */
+  /** The name and the start address of each binary. */
   mappings: Map<number, { name: string; start: number; offset: number }>;
 }
 
@@ -126,7 +127,7 @@ export function parseProfile(message: Bytes): Profile {
   };
 }
 
-/** The flame graph of stacks of which some have no names: those are `binary!0x1234`. */
+/** Builds the flame graph of a profile. A frame without a name is called `binary!0x1234`. */
 export function treeOf({ samples, locations, functions, mappings }: Profile): FlameTree {
   const names = ['total'];
   const known = new Map<string, number>([['total', 0]]);
@@ -137,7 +138,7 @@ export function treeOf({ samples, locations, functions, mappings }: Profile): Fl
   };
   const stacks = samples.map(({ locations: stack, value }) => ({
     value,
-    // Leaf first, as inlined functions are within a location.
+    // The locations of a stack begin with the leaf, and so do the inlined functions within a location.
     frames: stack
       .flatMap((id) => {
         const at = locations.get(id);
@@ -163,7 +164,7 @@ export function treeOf({ samples, locations, functions, mappings }: Profile): Fl
   return builder.finish();
 }
 
-/** Whether nothing but addresses is known of most of a graph's own cost. */
+/** Whether most of a graph's own cost is in frames that are only addresses. */
 export function isNameless(tree: FlameTree): boolean {
   const bare = Uint8Array.from(tree.names, (name) => (/!0x[0-9a-f]+$/.test(name) ? 1 : 0));
   let cost = 0;
@@ -171,7 +172,10 @@ export function isNameless(tree: FlameTree): boolean {
   return cost > tree.total[0] / 2;
 }
 
-/** A profile whose values are multiplied, rounded to whole ones: a mean of many. */
+/**
+ * Multiplies all values of a profile, and rounds them to whole numbers. This turns a sum of profiles into their
+ * average.
+ */
 export function scaledProfile(message: Bytes, factor: number): Uint8Array<ArrayBuffer> {
   const parts: Bytes[] = [];
   for (const { number, bytes, start, end } of fields(message)) {

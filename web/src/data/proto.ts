@@ -1,4 +1,4 @@
-// The little of protobuf that the page writes: the time of an uploaded profile.
+// Writes the one protobuf field that the page changes: the time of an uploaded profile.
 
 function varint(value: bigint): number[] {
   const bytes: number[] = [];
@@ -11,7 +11,10 @@ function varint(value: bigint): number[] {
   return bytes;
 }
 
-/** A pprof message moved in time: field 9 (`time_nanos`) put behind it; of a field that comes twice the last counts. */
+/**
+ * Changes the time of a pprof message by appending field 9, `time_nanos`. In protobuf, the last occurrence of a field
+ * counts.
+ */
 export function withTime(profile: Uint8Array, milliseconds: number): Uint8Array<ArrayBuffer> {
   const tail = [9 << 3, ...varint(BigInt(Math.trunc(milliseconds)) * 1_000_000n)];
   const out = new Uint8Array(profile.length + tail.length);

@@ -22,7 +22,10 @@ export type {
 /** One value per step; null where the step has no profiles. */
 export type Values = (number | null)[];
 
-/** `about $740 a year at an assumed $0.0425 per core-hour`, or '' without a price. */
+/**
+ * Writes the yearly cost, such as `about $740 a year at an assumed $0.0425 per core-hour`. Returns '' if there is no
+ * price.
+ */
 export const yearlyText = ({ total, prices }: Pick<Report, 'total' | 'prices'>): string =>
   prices && total.cost_per_year_text ? `about ${total.cost_per_year_text} a year at an assumed ${prices.text}` : '';
 
@@ -30,7 +33,7 @@ export const yearlyText = ({ total, prices }: Pick<Report, 'total' | 'prices'>):
 export interface ReportOptions {
   include?: Part[];
   groupBy?: string[];
-  /** In seconds. */
+  /** The length of a step, in seconds. */
   step?: number;
   /** The maximum number of groups, functions and packages. */
   limit?: number;

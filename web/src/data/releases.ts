@@ -46,7 +46,7 @@ export function lastReleases(found: Pick<Release, 'value' | 'first'>[]): [string
 
 type Group = Pick<GroupRow, 'labels' | 'first_ms'>;
 
-/** Each version once, with its first profile. Profiles without the label are the version ''. */
+/** Lists each version with the time of its first profile. Profiles without the label have the version ''. */
 function firstProfiles(groups: Group[], label: string): Release[] {
   const found = new Map<string, Release>();
   for (const { labels, first_ms: first } of groups) {
@@ -57,7 +57,10 @@ function firstProfiles(groups: Group[], label: string): Release[] {
   return [...found.values()].sort(byTime);
 }
 
-/** The versions of the first of `labels` that has a release. `before` holds the groups from just before the range, which begins at `start`. */
+/**
+ * The versions of the first of `labels` that has a release. `before` holds the groups from just before the range, which
+ * begins at `start`.
+ */
 export function pickVersions(labels: string[], groups: Group[], before: Group[], start: number): Versions {
   const choices = labels.map((label): Versions => {
     const all = firstProfiles([...before, ...groups], label);
@@ -76,7 +79,7 @@ export function pickVersions(labels: string[], groups: Group[], before: Group[],
   );
 }
 
-/** A selection of one version would hide the version before it, without which a release cannot be told. */
+/** Removes the matchers on versions. A release can only be recognised if the version before it is selected too. */
 export function withAllVersions(selector: string): string {
   const parsed = parseMatchers(selector);
   return 'matchers' in parsed
@@ -93,7 +96,8 @@ export async function versionsOf(query: Query, call: Call): Promise<Versions> {
   if (!labels.length) return NONE;
   const options = { groupBy: ['service_name', ...labels], limit: VERSIONS_MAX };
   const earlier = { ...query, start: Math.max(0, query.start - LOOK_BACK_MS), end: query.start };
-  // The time before the range can be beyond the look-back limit. The oldest version in the range then counts as the one that already ran.
+  // The time before the range can be beyond the look-back limit. The oldest version in the range then counts as the one
+  // that already ran.
   const [within, before] = await Promise.all([
     readings(query, options, call),
     readings(earlier, options, call).catch(() => null),

@@ -7,7 +7,7 @@ import { selector } from './selector';
 import { usePage } from './state';
 import { resolve } from './time';
 
-/** The same text means the same query. */
+/** Writes a query as a text that is equal for equal queries. */
 export const queryKey = (tenant: string, { type, kind, selector, start, end, stacks }: Query): string =>
   [tenant, type, kind, selector, start, end, stacks].join('|');
 

@@ -1,4 +1,4 @@
-// Label selectors: what a person typed, and what the API takes.
+// Converts between the label filters that users type and the selectors that the API accepts.
 
 import { quoteRegex } from '../flame/search';
 
@@ -18,7 +18,10 @@ export function formatMatcher({ name, op, value }: Matcher): string {
   return `${PLAIN.test(name) ? name : quote(name)}${op}${quote(value)}`;
 }
 
-/** The matchers of `a="x", b!~"y"`, with or without braces; a value without quotes ends at a comma or before the next matcher. A text that is none gives the place where it goes wrong. */
+/**
+ * Parses matchers such as `a="x", b!~"y"`, with or without braces. A value without quotes ends at a comma or before the
+ * next matcher. For an invalid text, it returns the position of the mistake.
+ */
 export function parseMatchers(text: string): { matchers: Matcher[] } | { error: string; at: number } {
   const inner = text.trim().replace(/^\{/, '').replace(/\}$/, '');
   const shift = text.indexOf(inner);
@@ -32,7 +35,7 @@ export function parseMatchers(text: string): { matchers: Matcher[] } | { error: 
     if (!name) return { error: 'a label name is missing', at: at + shift };
     at = name.end;
     while (/\s/.test(inner[at] ?? '')) at++;
-    // Who writes programs types `==`.
+    // Programmers often type `==`, so it is accepted for `=`.
     const typed = inner.slice(at).match(/^(=~|!=|!~|==?)/)?.[0];
     if (!typed) return { error: `an operator is missing behind ${name.text}: =, !=, =~ or !~`, at: at + shift };
     const op = (typed === '==' ? '=' : typed) as Matcher['op'];
@@ -66,10 +69,10 @@ function readBare(text: string, at: number): { text: string; end: number } | nul
   return value ? { text: value, end: at + value.length } : null;
 }
 
-/** Why a text is no regular expression; null if it is one, or one that only the server reads. */
+/** Says why a text is not a regular expression. Returns null if it is one, or if only the server can tell. */
 export function regexProblem(pattern: string): string | null {
   try {
-    // RE2 has flags within, which browsers do not all know.
+    // RE2 allows flags within a pattern, which some browsers do not support.
     new RegExp(
       pattern
         .replace(/\(\?[a-zA-Z]+\)/g, '')
@@ -110,7 +113,7 @@ export function selector(service: string, filter: string): string {
   return `{${all.map(formatMatcher).join(', ')}}`;
 }
 
-/** `filter` with a matcher put in; one with the same name and operator gives way. */
+/** Adds a matcher to a filter. It replaces a matcher with the same name and operator. */
 export function withMatcher(filter: string, matcher: Matcher): string {
   const parsed = parseMatchers(filter);
   const kept =
@@ -118,7 +121,7 @@ export function withMatcher(filter: string, matcher: Matcher): string {
   return [...kept, matcher].map(formatMatcher).join(', ');
 }
 
-/** The values of a label that a filter asks for and those that it leaves out, where it does so by name. */
+/** Returns the values of a label that a filter includes and excludes by name. */
 export function chosenValues(filter: string, name: string): { only: string[]; not: string[] } {
   const parsed = parseMatchers(filter);
   const found = { only: [] as string[], not: [] as string[] };
@@ -130,14 +133,14 @@ export function chosenValues(filter: string, name: string): { only: string[]; no
   return found;
 }
 
-/** `a|b\\.c` → `a`, `b.c`; null for what is more than a list of texts. */
+/** Splits a pattern such as `a|b\\.c` into the texts `a` and `b.c`. Returns null if it is more than a list of texts. */
 function alternatives(pattern: string): string[] | null {
   const parts = pattern.split('|');
   const texts = parts.map((part) => part.replace(/\\(.)/g, '$1'));
   return texts.every((text, i) => quoteRegex(text) === parts[i]) ? texts : null;
 }
 
-/** `filter` with these values of a label asked for, and these left out, in place of what it said of the label. */
+/** Replaces a filter's matchers on a label, so that it includes and excludes the given values. */
 export function withValues(
   filter: string,
   name: string,
@@ -154,7 +157,7 @@ export function withValues(
   return [...kept, ...matcher(only, '=', '=~'), ...matcher(not, '!=', '!~')].map(formatMatcher).join(', ');
 }
 
-/** `filter` without what it says of a label. */
+/** Removes all matchers on a label from a filter. */
 export const withoutLabel = (filter: string, name: string): string => withValues(filter, name, { only: [], not: [] });
 
 export type Wanted =

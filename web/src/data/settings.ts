@@ -1,4 +1,4 @@
-// What a person prefers on this browser, and no link should say: the time zone, where source code is, how wide the table is.
+// The user's preferences, such as the time zone. They are stored in the browser, and are not part of links.
 
 import { useSyncExternalStore } from 'react';
 
@@ -7,9 +7,9 @@ const PREFIX = 'flamelake.';
 export interface Settings {
   /** `utc`, or '' for the time of this computer. */
   zone: string;
-  /** Where a line of source code is to be seen, with {file}, {line} and {function}. */
+  /** The address of a line of source code, with the placeholders {file}, {line} and {function}. */
   source: string;
-  /** The table's part of the width beside the flame graph, in percent; '' is the page's own. */
+  /** The width of the table beside the flame graph in percent, or '' for the default. */
   split: string;
   /** Seconds between refreshes, '' for none. */
   refresh: string;
@@ -37,7 +37,7 @@ export function setSetting(name: keyof Settings, value: string): void {
     if (value) localStorage.setItem(PREFIX + name, value);
     else localStorage.removeItem(PREFIX + name);
   } catch {
-    // It holds until the page is closed.
+    // Without storage, the setting lasts until the page is closed.
   }
   for (const listener of listeners) listener();
 }

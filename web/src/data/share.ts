@@ -1,4 +1,4 @@
-// Things that leave the page: files and the clipboard.
+// Saves files, and copies text to the clipboard.
 
 export function save(name: string, content: BlobPart, type: string): void {
   const link = document.createElement('a');
@@ -12,7 +12,7 @@ export async function copy(text: string): Promise<void> {
   try {
     await navigator.clipboard.writeText(text);
   } catch {
-    // Without TLS, or without the permission, a browser has no clipboard but for this.
+    // The clipboard API needs TLS and a permission. Without them, only this older way works.
     const focused = document.activeElement as HTMLElement | null;
     const area = document.createElement('textarea');
     area.value = text;
@@ -24,7 +24,7 @@ export async function copy(text: string): Promise<void> {
   }
 }
 
-/** `shop/checkout CPU` → `shop-checkout-cpu`, with the letters of all languages. */
+/** Makes a file name, such as `shop-checkout-cpu` from `shop/checkout CPU`. Letters of all languages are kept. */
 export function fileName(...parts: string[]): string {
   return (
     parts
@@ -36,7 +36,7 @@ export function fileName(...parts: string[]): string {
   );
 }
 
-/** As `gzip` does; pprof files are kept so. */
+/** Compresses bytes with gzip, as is usual for pprof files. */
 export async function zip(bytes: Uint8Array<ArrayBuffer>): Promise<Blob> {
   return new Response(new Blob([bytes]).stream().pipeThrough(new CompressionStream('gzip'))).blob();
 }

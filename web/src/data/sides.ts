@@ -10,7 +10,7 @@ import { DEFAULTS, sideRangeOf, type Side, type State } from './url';
 
 export type Which = 'left' | 'right';
 
-/** What a side asks, with its service. */
+/** The query of one side, with the name of its service. */
 export interface SideQuery extends Query {
   service: string;
 }
@@ -19,7 +19,10 @@ export interface SideQuery extends Query {
 export const differ = ({ left, right }: Pick<State, Which>): boolean =>
   [left, right].some((side) => side.filter || side.service || side.type);
 
-/** The range of a side: what it does not say itself is the first half, or the second, of the whole one; all of it if the sides differ otherwise. */
+/**
+ * Returns the range of a side. By default, the baseline has the first half of the page's range and the comparison has
+ * the second. If the sides differ in more than time, both have all of it.
+ */
 export function sideRange(state: Pick<State, Which>, which: Which, whole: Instants, now: number): Instants {
   const own = sideRangeOf(state[which], fixedRange(whole));
   if (own) return resolve(own, now);
@@ -31,7 +34,10 @@ export function sideRange(state: Pick<State, Which>, which: Which, whole: Instan
 /** The halves of a range are worth comparing if profiles span this much of it. */
 const SPANNED_MIN = 0.75;
 
-/** The sides that a comparison opens on: those of the last release in the range, or else the halves of the time that has profiles. Null means the halves of the range. */
+/**
+ * The sides that a comparison opens on: those of the last release in the range, or else the halves of the time that has
+ * profiles. Null means the halves of the range.
+ */
 export async function firstSides(query: Query, isOneService: boolean, call: Call): Promise<Pick<State, Which> | null> {
   const all = { ...query, stacks: '' };
   const [versions, { total }] = await Promise.all([
@@ -53,7 +59,7 @@ export async function firstSides(query: Query, isOneService: boolean, call: Call
   return sides(fixedRange({ start: first - 1, end: middle }), fixedRange({ start: middle + 1, end: end + 1 }));
 }
 
-/** What sets a side apart from the common selection: `version="1.4.0"`, `cart, 10:00 – 10:30`. */
+/** Says how a side differs from the common selection, such as `version="1.4.0"` or `cart, 10:00 – 10:30`. */
 export function describeSide(state: State, which: Which, query: SideQuery, now: number): string {
   const side = state[which];
   const hasOwnTime = sideRangeOf(side, state) !== null || !differ(state);
@@ -64,7 +70,10 @@ export function describeSide(state: State, which: Which, query: SideQuery, now: 
   );
 }
 
-/** The sides the other way round. Where they are the halves of the range, each keeps its half by name. */
+/**
+ * Swaps the sides. If they are the halves of the range, their times are written out, so that the halves are swapped
+ * too.
+ */
 export function swapped(state: Pick<State, Which>, whole: Instants, now: number): Pick<State, Which> {
   const { left, right } = state;
   if (differ(state)) return { left: right, right: left };
@@ -75,21 +84,24 @@ export function swapped(state: Pick<State, Which>, whole: Instants, now: number)
   return { left: fixed('right'), right: fixed('left') };
 }
 
-/** What the whole range may be compared with. */
+/** The earlier ranges with which the page's range can be compared. */
 export const BEFORE = [
   { value: 'before', text: 'With the time before', by: '' },
   { value: 'day', text: 'With a day before', by: '1d' },
   { value: 'week', text: 'With a week before', by: '1w' },
 ];
 
-/** Which of these the ranges of the sides are: '' if they have none of their own, `own` for others. */
+/**
+ * Returns the entry of `BEFORE` that matches the ranges of the sides. It is '' if they have no ranges of their own, and
+ * `own` for any other ranges.
+ */
 export function rangesOf({ left, right, ...whole }: Pick<State, Which | 'from' | 'until'>, now: number): string {
   if (!sideRangeOf(left, whole) && !sideRangeOf(right, whole)) return '';
   const is = (side: Range, wanted: Range) => side.from === wanted.from && side.until === wanted.until;
   return (is(right, whole) && BEFORE.find(({ by }) => is(left, earlier(whole, by, now)))?.value) || 'own';
 }
 
-/** The sides with such ranges. */
+/** Sets the ranges of the sides to a choice that `rangesOf` returns. */
 export function withRanges(
   { left, right, from, until }: Pick<State, Which | 'from' | 'until'>,
   value: string,
@@ -100,7 +112,7 @@ export function withRanges(
   return { left: { ...left, ...earlier({ from, until }, before.by, now) }, right: { ...right, from, until } };
 }
 
-/** `shop · CPU · diff`, `shop · CPU → cart · CPU`. */
+/** Returns the title of a comparison, such as `shop · CPU · diff` or `shop · CPU → cart · CPU`. */
 export function titleOf(left: Pick<SideQuery, 'service' | 'type'>, right: Pick<SideQuery, 'service' | 'type'>): string {
   const name = ({ service, type }: Pick<SideQuery, 'service' | 'type'>) =>
     `${serviceLabel(service)} · ${typeLabel(type)}`;

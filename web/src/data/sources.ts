@@ -1,4 +1,4 @@
-// Where functions stand in source code, and the way there.
+// Loads the file and line of each function, and builds links to its source code.
 
 import type { Query } from './api';
 import { readings, type Place } from './readings';
@@ -8,11 +8,11 @@ import { granularityOf } from './stacks';
 import { TABLE_ROWS } from './tables';
 import { useQuery } from './use-query';
 
-/** A refresh within this time asks for nothing new. */
+/** A refresh within this time does not load the lines again. */
 const KEPT_MS = 3e5;
 const NONE: ReadonlyMap<string, Place> = new Map();
 
-/** The costliest line of each function. `ready` when nothing more urgent is under way. */
+/** Loads the costliest line of each function. The caller sets `ready` once its more urgent queries have finished. */
 export function usePlaces(query: Query, tenant: string, ready: boolean): ReadonlyMap<string, Place> {
   const about = `places|${queryKey(tenant, { ...query, start: Math.floor(query.start / KEPT_MS), end: Math.floor(query.end / KEPT_MS) })}`;
   const answer = useQuery(
@@ -26,7 +26,10 @@ export function usePlaces(query: Query, tenant: string, ready: boolean): Readonl
   return answer.data ?? NONE;
 }
 
-/** The address of a line where the person has said how they look: `https://example.org/{file}#L{line}`. Null for what is no address of the web. */
+/**
+ * Fills in the user's template for links to source code, such as `https://example.org/{file}#L{line}`. Returns null if
+ * the result is not a valid link.
+ */
 export function sourceLink(template: string, name: string, { file, line }: Place): string | null {
   const path = file.replace(/^\/+/, '').split(/[/\\]/).map(encodeURIComponent).join('/');
   const link = template

@@ -1,4 +1,5 @@
-// Reads and edits the text of a filter of stacks, such as `own focus=checkout`. Only the server applies it (docs/filters.md).
+// Reads and edits the text of a filter of stacks, such as `own focus=checkout`. Only the server applies it
+// (docs/filters.md).
 
 export interface Term {
   word: string;

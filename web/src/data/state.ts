@@ -1,4 +1,5 @@
-// The state of the page lives in the address. A change is an entry of the history, except where it only refines (typing).
+// Keeps the state of the page in its address. A change adds an entry to the browser's history, unless it is a small one
+// such as typing.
 
 import { createContext, useCallback, useContext, useEffect, useState } from 'react';
 import type { Kind } from './kinds';
@@ -11,17 +12,20 @@ export type Update = (patch: Partial<State>, how?: 'push' | 'replace') => void;
 export interface Page {
   state: State;
   update: Update;
-  /** What `now` means; moves on refresh. */
+  /** The time that `now` stands for. It advances when the page is refreshed. */
   now: number;
-  /** The kinds of measurement of the chosen service, or of all services in the views that list them. Null until they are known. */
+  /**
+   * The kinds of measurement of the chosen service, or of all services in the views that list them. Null until they are
+   * known.
+   */
   kinds: readonly Kind[] | null;
   refresh: () => void;
   notify: (message: string) => void;
 }
 
 /**
- * What goes when something else changes: the way back from a zoom leads to no range that was chosen otherwise, what was zoomed to by hand is a part of what is focused, a sandwich's blocks are of its function, the
- * types of a comparison's sides have the unit of the main one.
+ * Returns the fields that must be reset because of a change. For example, a new range forgets the earlier zooms, and a
+ * new function forgets the focused blocks among its callers and callees.
  */
 export function impliedBy(patch: Partial<State>, before: State): Partial<State> {
   // The page replaces the name of a kind, or another profiler's id, with the stored id. That is no change of type.
@@ -41,7 +45,10 @@ export function impliedBy(patch: Partial<State>, before: State): Partial<State> 
   };
 }
 
-/** Returns to the user's own range when a list of findings or leads is opened. The search for an id stays in the range where it was seen. */
+/**
+ * Returns to the user's own range when a list of findings or leads is opened. The search for an id stays in the range
+ * where it was seen.
+ */
 function homeRange({ view, find }: Partial<State>, { home }: State): Partial<State> {
   const isLeaving = (view === 'services' || view === 'overview') && !find;
   const [range] = isLeaving ? parseZooms(home) : [];
@@ -54,7 +61,7 @@ export function withHome(target: State, { from, until, home }: State): State {
   return { ...target, home: home || (isSameRange ? '' : formatZooms([{ from, until }])) };
 }
 
-/** So many ranges are remembered. */
+/** How many earlier ranges are remembered for zooming out. */
 const ZOOMS = 8;
 
 /** Commas separate the ranges in `zoomed`, so a comma within a time is escaped. */
@@ -66,7 +73,7 @@ function parseZooms(zoomed: string): Range[] {
   return ends.flatMap(([from, until]) => (from && until ? [{ from, until }] : []));
 }
 
-/** A part of the range, with the way back. */
+/** Zooms in on a part of the range, and remembers the range for zooming out. */
 export function zoomedIn({ from, until, zoomed }: State, part: Range): Partial<State> {
   return { ...part, zoomed: formatZooms([...parseZooms(zoomed), { from, until }].slice(-ZOOMS)) };
 }
@@ -87,7 +94,7 @@ export function useUrlState(): [State, Update] {
   }, []);
   const update = useCallback<Update>((patch, how = 'push') => {
     setState(() => {
-      // The address is the truth: two changes in one event both count.
+      // The state is read from the address, so that two changes within one event both apply.
       const before = parse(location.search);
       const next = { ...before, ...impliedBy(patch, before), ...patch };
       const link = `${location.pathname}${format(next)}`;
@@ -99,7 +106,7 @@ export function useUrlState(): [State, Update] {
   return [state, update];
 }
 
-/** What a link to others says: with times that stay, so that they see what is seen now. */
+/** Returns the query string of a link to share. Its times are absolute, so that others see the same profiles later. */
 export function fixedLink(state: State, now: number): string {
   const moments = ({ from, until }: Range): Range =>
     rangeProblem(from, until, now) ? { from, until } : fixedRange(resolve({ from, until }, now));

@@ -1,4 +1,5 @@
-// The server's tables of functions, callers and callees. They are exact, however many nodes the flame graph beside them has.
+// The server's tables of functions, callers and callees. They are exact, however many nodes the flame graph beside them
+// has.
 
 import { Builder } from '../flame/build';
 import type { FunctionRow } from '../flame/functions';
@@ -77,8 +78,9 @@ export async function functionTable(
 }
 
 /**
- * Keeps the functions below a block, of a table of all stacks that start with the block's call path. The block's callers are in each of these
- * stacks, so the table does not show how much of their total is below the block. That is taken from `inTree`.
+ * Keeps the functions below a block, of a table of all stacks that start with the block's call path. The block's
+ * callers are in each of these stacks, so the table does not show how much of their total is below the block. That is
+ * taken from `inTree`.
  */
 export function rowsBelow(rows: FunctionRow[], path: string[], inTree: FunctionRow[]): FunctionRow[] {
   const above = new Set(path.filter((name) => name !== path.at(-1)));

@@ -1,4 +1,5 @@
-// Ranges of time: `now-1h` stays relative in links, a brush makes it absolute (milliseconds).
+// Parses and writes time ranges. A range such as `now-1h` stays relative in links. Dragging on a chart gives absolute
+// milliseconds.
 
 import { parseMoment } from './moment';
 import { setting } from './settings';
@@ -33,10 +34,10 @@ export const PRESETS: { label: string; from: string }[] = [
   { label: 'Last 30 days', from: 'now-30d' },
 ];
 
-/** Whether times are written and read in UTC; else in the time of this computer. */
+/** Whether times are written and read in UTC, rather than in the computer's time zone. */
 const isUtc = (): boolean => setting('zone') === 'utc';
 
-/** `UTC`, `UTC+1`, `UTC−3:30`: what the times on the page are in. */
+/** Names the time zone of the page, such as `UTC`, `UTC+1` or `UTC−3:30`. */
 export function zoneName(time: number): string {
   const minutes = isUtc() ? 0 : -new Date(time).getTimezoneOffset();
   if (!minutes) return 'UTC';
@@ -47,7 +48,10 @@ export function zoneName(time: number): string {
 /** How far the times on the page are ahead of UTC, in milliseconds. */
 const aheadOfUtc = (time: number): number => (isUtc() ? 0 : -new Date(time).getTimezoneOffset() * 6e4 || 0);
 
-/** Parses a time as the command line does, into Unix milliseconds. Returns NaN if it is invalid or too far in the future. */
+/**
+ * Parses a time as the command line does, into Unix milliseconds. Returns NaN if it is invalid or too far in the
+ * future.
+ */
 export function parseTime(text: string, now: number): number {
   const time = parseMoment(text, now, aheadOfUtc);
   return time !== null && time < LATEST ? time : Number.NaN;
@@ -61,13 +65,19 @@ export const fixedRange = ({ start, end }: Instants): Range => ({ from: timeText
 /** Whether a time moves with the clock, as `now-1h` and `2h ago` do. `yesterday` does not. */
 const isRelative = (text: string, now: number): boolean => parseTime(text, now + 1) - parseTime(text, now) === 1;
 
-/** What a person typed as a link should say it: what counts from now stays so, a date becomes its moment, which is the same in every time zone. */
+/**
+ * Prepares a typed time for a link. A relative time stays as it is. A date becomes Unix milliseconds, which mean the
+ * same in every time zone.
+ */
 export function fixed(text: string, now: number): string {
   const time = parseTime(text, now);
   return isRelative(text, now) || Number.isNaN(time) ? text.trim() : timeText(time);
 }
 
-/** The times of a range. An invalid range gives an hour, which no view shows: the page reports its `rangeProblem` instead. */
+/**
+ * The times of a range. An invalid range gives an hour, which no view shows: the page reports its `rangeProblem`
+ * instead.
+ */
 export function resolve(range: Range, now: number): Instants {
   const until = parseTime(range.until, now);
   const end = Number.isFinite(until) ? until : now;
@@ -75,13 +85,18 @@ export function resolve(range: Range, now: number): Instants {
   return { start: Math.max(0, from < end ? from : end - 3.6e6), end };
 }
 
-/** Goes back by whole days and keeps the time of day, even across a daylight saving change, as the command line does. */
+/**
+ * Goes back by whole days and keeps the time of day, even across a daylight saving change, as the command line does.
+ */
 export function daysBefore(time: number, days: number): number {
   const wall = time + aheadOfUtc(time) - days * DAY_MS;
   return wall - aheadOfUtc(wall - aheadOfUtc(wall));
 }
 
-/** The same range so long before: `1d`, `1w`; '' for the time just before it. Relative ranges stay so. */
+/**
+ * Moves a range back by a duration such as `1d` or `1w`, or by its own length if `by` is ''. A relative range stays
+ * relative.
+ */
 export function earlier(range: Range, by: string, now: number): Range {
   const ago = by || `${(parseTime(range.until, now) - parseTime(range.from, now)) / 1000}s`;
   const span = now - parseTime(ago, now);
@@ -118,7 +133,7 @@ export function describeRange(range: Range, now: number): string {
   const { start, end } = resolve(range, now);
   const sameDay = localDate(start) === localDate(end);
   const today = sameDay && localDate(start) === localDate(now);
-  // Of this year without it: two whole dates have no room in a button.
+  // The current year is left out, because two full dates do not fit into the button.
   const thisYear = [start, end].every((time) => localDate(time).slice(0, 4) === localDate(now).slice(0, 4));
   const date = (time: number) => `${localDate(time).slice(thisYear ? 5 : 0)} `;
   return `${today ? '' : date(start)}${localTime(start, end - start)} – ${sameDay ? '' : date(end)}${localTime(end, end - start)}`;
@@ -134,7 +149,7 @@ export function localDate(time: number): string {
   return `${date.getUTCFullYear()}-${two(date.getUTCMonth() + 1)}-${two(date.getUTCDate())}`;
 }
 
-/** `2026-11-23 08:30:05`, which `parseTime` reads. */
+/** Writes a time as `2026-11-23 08:30:05`, which `parseTime` can read. */
 export const dateTime = (time: number): string => `${localDate(time)} ${localTime(time)}`;
 
 export function localTime(time: number, span = 0): string {
@@ -145,20 +160,26 @@ export function localTime(time: number, span = 0): string {
 
 const STEPS = [1, 5, 10, 15, 20, 30, 60, 120, 240, 300, 600, 900, 1800, 3600, 7200, 21600, 43200, 86400];
 
-/** Seconds between points: about `points` of them, and each a multiple of the `interval` between profiles, so that all hold as many of them. */
+/**
+ * Chooses the seconds per step for about `points` points. The step is a multiple of the `interval` between profiles, so
+ * that each step has the same number of profiles.
+ */
 export function step({ start, end }: Instants, points: number, interval = 15): number {
   const wanted = Math.max(interval, (end - start) / 1000 / Math.max(1, points));
   return STEPS.find((each) => each >= wanted && each % interval === 0) ?? Math.ceil(wanted / interval) * interval;
 }
 
-/** Seconds between the points of a series as a rule; it may be sparser than its step, as a profile a minute in steps of 15 s is. */
+/**
+ * Returns the usual number of seconds between the points of a series. It exceeds the step if profiles are rarer than
+ * steps.
+ */
 export function spacing(times: readonly number[], step: number): number {
   const apart = times.slice(1).map((time, i) => (time - times[i]) / 1000);
   const median = apart.sort((a, b) => a - b)[(apart.length - 1) >> 1] ?? step;
   return Math.max(step, median);
 }
 
-/** Twice as wide or half, around the middle; never into the future. */
+/** Multiplies the length of a range by `factor`, around its middle. The result never reaches into the future. */
 export function zoomRange({ start, end }: Instants, factor: number, now: number): Range {
   const middle = (start + end) / 2;
   const half = Math.max(5e3, ((end - start) / 2) * factor);

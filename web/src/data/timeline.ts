@@ -1,5 +1,5 @@
-// Files that know when each function ran: speedscope and .cpuprofile. The server merges stacks; here they stay in order of time, a thread each.
-// What was opened is known until the page is closed: the server does not keep the order.
+// Reads the files that record when each function ran: speedscope and .cpuprofile. Each thread becomes a graph in order
+// of time. The browser does this, because the server merges stacks and loses their order.
 
 import { allocate, type FlameTree } from '../flame/tree';
 
@@ -16,10 +16,10 @@ interface Block {
   end: number;
 }
 
-/** Blocks as they open and close; a function that goes on from one sample to the next is one block. */
+/** Collects blocks as they open and close. A function that continues from one sample to the next is one block. */
 class Recorder {
   private readonly levels: Block[][] = [];
-  /** Places of the open blocks within their levels. */
+  /** The index of each open block within its level. */
   private readonly open: number[] = [];
 
   constructor(private readonly names: string[]) {}
@@ -35,7 +35,7 @@ class Recorder {
     if (place !== undefined) this.levels[this.open.length][place].end = at;
   }
 
-  /** Root first. */
+  /** Records the stack at a time. Its frames begin with the root. */
   stack(frames: readonly number[], at: number): void {
     let common = 0;
     while (
@@ -120,7 +120,7 @@ interface CpuProfile {
 }
 
 function cpuProfile({ nodes, samples = [], timeDeltas = [] }: CpuProfile): Timeline[] {
-  // As in the server's graph of the file, a function without a name has its place.
+  // A function without a name is called by its file and line, as in the server's graph of the file.
   const names = nodes.map(
     ({ callFrame: { functionName, url, lineNumber = 0 } = {} }) =>
       functionName || (url ? `(anonymous) ${url.split(/[/\\]/).pop()}:${lineNumber + 1}` : '(anonymous)'),
@@ -133,7 +133,8 @@ function cpuProfile({ nodes, samples = [], timeDeltas = [] }: CpuProfile): Timel
   let at = 0;
   samples.forEach((id, i) => {
     const frames: number[] = [];
-    // The root is what the graph has anyway; more frames than nodes are a circle.
+    // The graph has a root of its own, so this one is skipped. A stack with more frames than there are nodes runs in a
+    // circle.
     for (
       let node = places.get(id);
       node !== undefined && parents.has(node) && frames.length <= nodes.length;
@@ -146,7 +147,7 @@ function cpuProfile({ nodes, samples = [], timeDeltas = [] }: CpuProfile): Timel
   return [{ name: 'Main thread', unit: 'microseconds', tree: recorder.finish(0, at) }];
 }
 
-/** Both ways: the stream, and whether its first part passes. */
+/** Tests the first chunk of a stream. Returns the complete stream, and the result of the test. */
 async function begins(
   stream: ReadableStream<Uint8Array<ArrayBuffer>>,
   test: (first: Uint8Array) => boolean,
@@ -165,7 +166,10 @@ async function begins(
   return [whole, !first.done && test(first.value)];
 }
 
-/** The threads of a file in order of time; none if it does not say when what ran. A file that is not JSON is not read to its end. */
+/**
+ * Returns the threads of a file in order of time, or none if the file has no times. A file that is not JSON is not read
+ * to its end.
+ */
 export async function timelines(sent: ReadableStream<Uint8Array<ArrayBuffer>>): Promise<Timeline[]> {
   try {
     const [packed, isZipped] = await begins(sent, (first) => first[0] === 0x1f && first[1] === 0x8b);
@@ -186,7 +190,7 @@ export async function timelines(sent: ReadableStream<Uint8Array<ArrayBuffer>>): 
         : [];
     return found.filter(({ tree }) => tree.total[0] > 0);
   } catch {
-    // What it is the server says.
+    // The server reports what is wrong with the file.
     return [];
   }
 }

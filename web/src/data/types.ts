@@ -1,4 +1,5 @@
-// Profile types: `process_cpu:cpu:nanoseconds:cpu:nanoseconds` as people say it.
+// Parses the ids of profile types, such as `process_cpu:cpu:nanoseconds:cpu:nanoseconds`, and gives them readable
+// names.
 
 export interface ProfileType {
   id: string;
@@ -66,7 +67,7 @@ export function typeLabel(id: string): string {
   return KNOWN[`${name}:${sampleType}`] ?? `${name} ${sampleType.replaceAll('_', ' ')}`.trim();
 }
 
-/** What people look at first, in this order. */
+/** The types that users need most, in the order in which they are listed. */
 const FIRST = [
   /^process_cpu:cpu:/,
   /:cpu:/,
@@ -89,13 +90,16 @@ export function preferredType(ids: readonly string[]): string {
   return ids[0] ?? '';
 }
 
-/** What people look at first stands first. */
+/** Sorts types so that those of `FIRST` come first. */
 export function sortTypes(ids: readonly string[]): string[] {
   const place = (id: string) => FIRST.findIndex((pattern) => pattern.test(id)) + 1 || FIRST.length + 1;
   return [...ids].sort((a, b) => place(a) - place(b) || (a < b ? -1 : 1));
 }
 
-/** Of the types that a service has, the one that says the same as `wanted`: itself, or what another profiler calls so; '' if none does. */
+/**
+ * Finds the type among `ids` that measures the same as `wanted`, even if another profiler names it differently. Returns
+ * '' if there is none.
+ */
 export function closestType(ids: readonly string[], wanted: string): string {
   const { name, sampleType, unit } = parseType(wanted);
   const alike = ids.filter((id) => parseType(id).unit === unit);

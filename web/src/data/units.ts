@@ -1,4 +1,4 @@
-// Numbers as people read them.
+// Writes numbers, shares and units for display.
 
 import { formatReading, isTiny } from './amount';
 import type { Reading } from './readings';
@@ -22,7 +22,10 @@ const NANOSECONDS: Record<string, number> = {
 };
 const DECIMAL = ['', 'k', 'M', 'G', 'T', 'P'];
 
-/** A value as the server writes it, with a space before its unit: `1.24 s`, `3.10 MiB`, `0.250 cores`. Files have further names for units of time. */
+/**
+ * A value as the server writes it, with a space before its unit: `1.24 s`, `3.10 MiB`, `0.250 cores`. Files have
+ * further names for units of time.
+ */
 export function formatValue(value: number, unit: string): string {
   const text = Object.hasOwn(NANOSECONDS, unit)
     ? formatReading(value * NANOSECONDS[unit], 'nanoseconds')
@@ -39,13 +42,13 @@ const SEVERAL = 1.5;
 /** Whether a value is the average of several processes. */
 export const isPerProcess = ({ measure, processes }: Reading): boolean => measure === 'average' && processes >= SEVERAL;
 
-/** `mean 0.420 cores`, `mean 64.0 MiB per process`, `sum 30.0 s`. */
+/** Writes a total, such as `mean 0.420 cores`, `mean 64.0 MiB per process` or `sum 30.0 s`. */
 export function readingText(reading: Reading): string {
   const { measure, value, value_unit: unit } = reading;
   return `${measure === 'sum' ? 'sum' : 'mean'} ${formatValue(value, unit)}${isPerProcess(reading) ? ' per process' : ''}`;
 }
 
-/** `4 processes, 0.420 cores each`, `4 processes, 256.0 MiB together`; '' for one process. */
+/** Describes the processes of a total, such as `4 processes, 0.420 cores each`. Returns '' for one process. */
 export function processesText({ measure, value_unit: unit, processes, per_process: each, together }: Reading): string {
   if (measure === 'sum' || processes < SEVERAL) return '';
   return `${Number(processes.toFixed(processes < 10 ? 1 : 0))} processes, ${measure === 'average' ? `${formatValue(together, unit)} together` : `${formatValue(each, unit)} each`}`;
@@ -54,7 +57,9 @@ export function processesText({ measure, value_unit: unit, processes, per_proces
 /** Below this part of the total's time, a group's rate is clearly less than what it cost while it ran. */
 const MOSTLY = 0.9;
 
-/** `ran 20 min` for a group whose rate is spread over a longer time; '' otherwise. */
+/**
+ * Says how long a group ran, such as `ran 20 min`, if its rate is spread over a longer time. Otherwise it returns ''.
+ */
 export function partTimeText({ measure, seconds }: Reading, total: Reading): string {
   if (measure !== 'rate' || !(seconds < total.seconds * MOSTLY)) return '';
   const [size, name] = (
@@ -67,12 +72,16 @@ export function partTimeText({ measure, seconds }: Reading, total: Reading): str
   return `ran ${Math.round(seconds / size)} ${name}`;
 }
 
-/** Values of a column in one unit and with as many decimals, those of the largest, so that they compare at a glance. What is smaller is said to be less. Where the head of the column names the unit, they do not. */
+/**
+ * Returns the format for a column. All values get the unit and the decimals of the largest, so that they are easy to
+ * compare. A value that would round to zero is written as `<0.01`. Pass false for `isNamed` if the column's head names
+ * the unit.
+ */
 export function columnFormat(largest: number, unit: string, isNamed = true): (value: number) => string {
   const [divisor, ownName] = columnUnit(Math.abs(largest), unit);
   const name = isNamed ? ownName : '';
   const most = Math.abs(largest) / divisor;
-  // What is counted has no decimals.
+  // Counts and bytes have no decimals.
   const isWhole = divisor === 1 && /^(B|)$/.test(ownName);
   const decimals =
     isWhole || most >= 1000
@@ -94,7 +103,10 @@ export function columnFormat(largest: number, unit: string, isNamed = true): (va
 /** The unit of a column. */
 export const columnName = (largest: number, unit: string): string => columnUnit(Math.abs(largest), unit)[1];
 
-/** From so many nanoseconds on a column is in this unit: seconds stay seconds for some hours, for 4 min and 102 s are hard to compare. */
+/**
+ * The units of a column of times: from how many nanoseconds each is used, its size, and its name. There are no minutes,
+ * because 4 min and 102 s are hard to compare.
+ */
 const COLUMN_TIMES: [number, number, string][] = [
   [3.6e13, 3.6e12, 'h'],
   [1e9, 1e9, 's'],
@@ -103,7 +115,7 @@ const COLUMN_TIMES: [number, number, string][] = [
   [0, 1, 'ns'],
 ];
 
-/** What values are divided by, and the name of what comes of it. */
+/** Returns the divisor for the values of a column, and the name of the resulting unit. */
 function columnUnit(largest: number, unit: string): [number, string] {
   const time = NANOSECONDS[unit];
   if (time) {
@@ -128,7 +140,7 @@ function columnUnit(largest: number, unit: string): [number, string] {
   ];
 }
 
-/** Three digits that matter. */
+/** Writes a number with three significant digits. */
 export function digits(value: number): string {
   const size = Math.abs(value);
   if (size === 0) return '0';
@@ -136,7 +148,7 @@ export function digits(value: number): string {
   return String(Number(value.toPrecision(3)));
 }
 
-/** `12.3 %`; small shares do not look like nothing. */
+/** Writes a share, such as `12.3 %`. A tiny share is `<0.01 %`, so that it does not look like zero. */
 export function formatShare(value: number, whole: number): string {
   if (!(whole > 0)) return '0 %';
   const share = (value / whole) * 100;
@@ -144,7 +156,7 @@ export function formatShare(value: number, whole: number): string {
   return `${share >= 99.995 ? '100' : share.toFixed(share < 10 ? 2 : 1)} %`;
 }
 
-/** `+1.24`, `−0.3` percentage points. */
+/** Writes a change in percentage points, such as `+1.24` or `−0.30`. */
 export function formatChange(points: number): string {
   if (Math.abs(points) < 0.005) return '0';
   return `${points > 0 ? '+' : '−'}${Math.abs(points).toFixed(Math.abs(points) < 10 ? 2 : 1)}`;

@@ -1,15 +1,15 @@
-// Files that a person drops. What they are is the server's to tell: it reads them as it reads those of every other sender.
+// Reads and sends the files that a user uploads. The server detects their format, as it does for every push.
 
 import { ingest, type Call } from './api';
 
 /** Uploads above this are refused before they are sent. */
 export const UPLOAD_BYTES_MAX = 256 * 1024 * 1024;
-/** What the service for files takes. */
+/** The largest file that the server keeps for viewing. */
 export const FILE_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface Upload {
   name: string;
-  /** As it was dropped. */
+  /** The unchanged content of the file. */
   bytes: Uint8Array<ArrayBuffer>;
 }
 
@@ -18,7 +18,7 @@ export async function read(file: File): Promise<Upload> {
   return { name: file.name, bytes: new Uint8Array(await file.arrayBuffer()) };
 }
 
-/** A service name made of a file's. */
+/** Derives a service name from the name of a file. */
 export function serviceOf(fileName: string): string {
   const base = fileName.replace(
     /(\.speedscope)?\.(pb\.gz|pb|pprof|prof|jfr\.gz|jfr|json|cpuprofile|perf|txt|folded|collapsed|gz)$/i,
@@ -27,7 +27,7 @@ export function serviceOf(fileName: string): string {
   return base.replace(/[^a-zA-Z0-9_./-]+/g, '-').replace(/^-+|-+$/g, '') || 'upload';
 }
 
-/** In pieces: a call takes only so many arguments. */
+/** Encodes bytes in pieces, because a function call accepts only a limited number of arguments. */
 export function base64(bytes: Uint8Array): string {
   const PIECE = 3 * 8192;
   let out = '';

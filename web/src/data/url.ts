@@ -1,4 +1,5 @@
-// The state of the page as a query string: all of it, so that a link shows what its sender saw.
+// Converts between the state of the page and a query string. It holds all state, so that a link shows what its sender
+// saw.
 
 import type { SortKey } from '../flame/functions';
 import type { Orientation } from '../flame/layout';
@@ -38,9 +39,15 @@ export interface State {
   filter: string;
   from: string;
   until: string;
-  /** The ranges that a person zoomed in from, the last one behind: `now-1h~now`, with commas. */
+  /**
+   * The ranges from which the user has zoomed in, such as `now-1h~now`. They are separated by commas, and the latest is
+   * last.
+   */
   zoomed: string;
-  /** The range that the user had before a link to a finding or lead replaced it: `now-1h~now`. Services and Overview return to it. */
+  /**
+   * The range that the user had before a link to a finding or lead replaced it: `now-1h~now`. Services and Overview
+   * return to it.
+   */
   home: string;
   group: string;
   pane: Pane;
@@ -49,37 +56,41 @@ export interface State {
   collapse: boolean;
   /** Whether chains of frames that only pass their cost on are drawn as one. */
   fold: boolean;
-  /** Whether the heaviest of siblings stands on the left; else they stand by name, so that two graphs look alike. */
+  /**
+   * Whether the heaviest sibling is on the left. Otherwise siblings are sorted by name, so that two graphs look alike.
+   */
   heavy: boolean;
   /** The server's filter of stacks. */
   stacks: string;
   /** What a service's table lists while there is no such filter. */
   rows: 'own' | 'all';
   search: string;
-  /** Key of the focused node. */
+  /** The key of the focused node. */
   focus: string;
-  /** The part of the graph that a person zoomed to by hand. */
+  /** The part of the graph to which the user has zoomed or dragged. */
   part: string;
-  /** Function of the sandwich, and the blocks that are focused among its callers and callees. */
+  /** The chosen function. `above` and `below` are the focused blocks among its callers and callees. */
   func: string;
   above: string;
   below: string;
   sort: SortKey | 'p';
   ascending: boolean;
   nodes: number;
-  /** A single profile; spans, or a trace, with commas. */
+  /** The id of a single profile. `span` and `trace` hold ids that are separated by commas. */
   profile: string;
   span: string;
   trace: string;
-  /** What is known of the single profile: when it was taken, and its labels. */
+  /** The time and the labels of the single profile. */
   about: string;
   /** A cell of a heatmap: the time of its column and its row. */
   cell: string;
-  /** Functions over time, and those that changed: whose value; how drawn, how many. */
+  /**
+   * Whether Trend and Changes use self or total cost. `shape` and `top` say how Trend draws, and how many functions.
+   */
   by: 'self' | 'total';
   shape: 'area' | 'lines';
   top: number;
-  /** What changed: how sure, in percent, and the smallest change that is told, in percentage points. */
+  /** The confidence of Changes, in percent. `least` is the smallest change that it lists, in percentage points. */
   sure: number;
   least: number;
   /** The function that is looked for in all services. */
@@ -202,14 +213,14 @@ const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
   sides: ['release', 'halves'],
 };
 
-/** Nodes that may be asked for, functions over time, how sure a change must be and how large. */
+/** The choices for the fields `nodes`, `top`, `sure` and `least`. */
 export const NODES = [2048, 8192, 16384, 65536, 200000];
 export const TOPS = [5, 10, 20, 40];
 export const SURE = [90, 95, 99, 99.9];
 export const LEAST = [0, 0.1, 0.5, 1, 5];
 const NUMBERS: Partial<Record<keyof State, readonly number[]>> = { nodes: NODES, top: TOPS, sure: SURE, least: LEAST };
 
-/** What is said about the data of one service: gone when another one is chosen. */
+/** Resets the fields that only make sense for one service. It is applied when another service is chosen. */
 export const OF_SERVICE: Partial<State> = {
   type: '',
   filter: '',
@@ -273,7 +284,7 @@ export function parse(query: string): State {
           ? Number(text)
           : text;
   }
-  // Links of before the spans had a view of their own.
+  // Older links open the spans as a mode of the heatmap.
   if (state.view === 'heatmap' && params.get('heat') === 'spans') state.view = 'spans';
   state.stacks ||= withGranularity(
     formatTerms(termsOfOldLink(params.get('frames') ?? '')),
@@ -282,7 +293,7 @@ export function parse(query: string): State {
   return state;
 }
 
-/** Only what differs from the defaults. */
+/** Writes the fields that differ from their defaults. */
 export function format(state: State): string {
   const params = new URLSearchParams();
   for (const [key, fallback] of Object.entries(DEFAULTS) as [keyof State, unknown][]) {

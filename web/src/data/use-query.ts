@@ -1,4 +1,5 @@
-// One query of a component: started when its key changes, aborted when it changes again, answers kept for going back.
+// Runs one query of a component. It starts when its key changes, and is aborted when the key changes again. Answers are
+// cached, so that going back is fast.
 
 import { useCallback, useEffect, useRef, useState } from 'react';
 import { begin } from './activity';
@@ -6,23 +7,28 @@ import { ApiError } from './api';
 
 export interface QueryState<T> {
   data: T | undefined;
-  /** The data are of an older key: the new ones are under way, were not to be had or not waited for. */
+  /**
+   * Whether `data` belongs to an older key, because the current query is still running, has failed or was cancelled.
+   */
   stale: boolean;
   loading: boolean;
   error: string | null;
-  /** The code of a server's error, '' for others. */
+  /** The server's error code, or '' if the error did not come from the server. */
   code: string;
   cancelled: boolean;
   retry: () => void;
 }
 
-/** Answers kept; a flame graph of 200,000 nodes has about 10 MB. */
+/** How many answers are cached. A flame graph of 200,000 nodes takes about 10 MB. */
 const KEPT = 24;
 const cache = new Map<string, unknown>();
 let epoch = 0;
 let asker = 0;
 
-/** Forgets all answers: what was asked may have changed, or somebody else asks. Who renders next asks again; what nobody waits for only for somebody else. */
+/**
+ * Empties the cache, so that queries run again at the next render. Background queries run again only for an `other`
+ * user.
+ */
 export function forget(who: 'same' | 'other' = 'same'): void {
   epoch++;
   if (who === 'other') asker++;
@@ -40,7 +46,10 @@ function remember(key: string, data: unknown): void {
 
 export type Run<T> = (signal: AbortSignal, progress: (bytes: number) => void) => Promise<T>;
 
-/** `question` null asks nothing. The same text must mean the same question. Without a label nobody waits for it: it is not told as under way. */
+/**
+ * Runs a query. `question` is its key, which must be equal only for equal queries, or null to run nothing. `label`
+ * names it in the progress box. A query without a label runs in the background.
+ */
 export function useQuery<T>(label: string, question: string | null, run: Run<T>): QueryState<T> {
   const key = question && `${label ? epoch : `${asker}+`} ${question}`;
   const [state, setState] = useState<{

@@ -1,4 +1,5 @@
-// Chooses the rows of the table beside a flame graph: the server's exact ones where it has them, and otherwise those of the tree.
+// Chooses the rows of the table beside a flame graph: the server's exact ones where it has them, and otherwise those of
+// the tree.
 
 import { useMemo } from 'react';
 import { functions, restOf, type FunctionRow } from '../flame/functions';
@@ -14,7 +15,7 @@ export interface Rows {
   rows: FunctionRow[];
   /** What the rows leave out, as a sentence; '' if they are complete. */
   missing: string;
-  /** Better rows are on their way. */
+  /** Whether more exact rows are loading. */
   stale: boolean;
 }
 
@@ -34,13 +35,15 @@ interface Inputs {
 export function useRows({ tree, root, isCut, source, table: whole, search }: Inputs): Rows {
   const { state } = usePage();
   const path = useMemo(() => (root > 0 ? callSite(tree, root) : []), [tree, root]);
-  // Below a block, only a cut tree lacks functions. The server finds the block by its call path, which collapsing changes.
+  // Below a block, only a cut tree lacks functions. The server finds the block by its call path, which collapsing
+  // changes.
   const isExact =
     source !== null && (root === 0 || (isCut && !source.sides && !state.collapse && path.at(-1) !== OTHER));
   const table = root === 0 ? whole : null;
   const wanted = asRegex(search);
   const isValid = !wanted || !('regex' in wanted) || !regexProblem(wanted.regex);
-  // The table that came with the tree holds the highest own costs. If that is not all, a search or another order needs its own.
+  // The table that came with the tree holds the highest own costs. If that is not all, a search or another order needs
+  // its own.
   const options = {
     by: state.sort === 'total' ? ('total' as const) : ('self' as const),
     ...(isValid ? wanted : null),

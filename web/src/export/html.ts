@@ -1,4 +1,5 @@
-// Fills the page that shows a profile without a server. The command line fills the same one (`crates/clients/cli/src/output/html.rs`).
+// Fills the page that shows a profile without a server. The command line fills the same one
+// (`crates/clients/cli/src/output/html.rs`).
 
 import { formatSigned, formatValue } from '../data/units';
 import type { FunctionRow } from '../flame/functions';
@@ -27,7 +28,9 @@ interface PageFunction {
   change: number;
 }
 
-/** Returns the factor for the baseline's costs. If shares are compared, it brings them to the size of the other side. */
+/**
+ * Returns the factor for the baseline's costs. If shares are compared, it brings them to the size of the other side.
+ */
 function baselineFactor({ sides }: FlameTree): number {
   const [left, right] = sides ? wholes(sides) : [1, 1];
   return right / (left || 1);
@@ -75,7 +78,10 @@ function drawTable(functions: PageFunction[], unit: string, compares: boolean): 
   ].join('\n');
 }
 
-/** Draws the page as plain HTML and SVG, for hosts such as Jenkins that forbid scripts and styles in the files they serve. */
+/**
+ * Draws the page as plain HTML and SVG, for hosts such as Jenkins that forbid scripts and styles in the files they
+ * serve.
+ */
 function drawWithoutScripts({ title, notes, tree, unit }: ExportedPage, functions: PageFunction[]): string {
   const graph = svg(tree, {
     title: '',

@@ -1,6 +1,7 @@
 // Trees made of other trees: sandwiches, collapsed recursion, one function's callers and callees.
 //
-// `Builder` takes nodes in any order and lays them out at the end, so each transformation says only which node goes where.
+// `Builder` takes nodes in any order and lays them out at the end, so each transformation says only which node goes
+// where.
 
 import { allocate, placeChildren, placeShares, sumUp, type FlameTree } from './tree';
 
@@ -11,7 +12,7 @@ export class Builder {
   private readonly left: number[] = [0];
   private readonly right: number[] = [0];
   private readonly confirmed: number[] = [0];
-  /** Children by `parent * names + name`. */
+  /** The child nodes, by the key `parent * names.length + name`. */
   private readonly children = new Map<number, number>();
 
   constructor(
@@ -55,7 +56,7 @@ export class Builder {
     (side === 0 ? this.left : this.right)[node] += value;
   }
 
-  /** Siblings stand by name, or the heaviest first. */
+  /** Lays out the tree. Siblings are sorted by name, or with the heaviest first. */
   finish(heaviestFirst = false): FlameTree {
     const count = this.parent.length;
     // A node is always made after its parent, so one pass each way is enough.
@@ -121,8 +122,9 @@ export class Builder {
   }
 }
 
-// Callers and callees follow the server's rule for recursion. Direct repeats of a function are one frame, and each stack is split at its innermost
-// call of the function. So every stack counts once, and both trees have the function's total.
+// Callers and callees follow the server's rule for recursion. Direct repeats of a function are one frame, and each
+// stack is split at its innermost call of the function. So every stack counts once, and both trees have the function's
+// total.
 
 /** What `name` calls, all places where it is called put together. */
 export function callees(tree: FlameTree, name: number): FlameTree {
@@ -145,7 +147,10 @@ export function callees(tree: FlameTree, name: number): FlameTree {
   return builder.finish();
 }
 
-/** Who calls `name`, upside down: the root is the function, its children are its callers. The virtual root is left out. */
+/**
+ * Returns the tree of a function's callers. Its root is the function, and its children call it. The virtual root is
+ * left out.
+ */
 export function callers(tree: FlameTree, name: number): FlameTree {
   const builder = new Builder(tree.names, tree, name);
   const owners = innermostCalls(tree, name);
@@ -185,7 +190,7 @@ export function leftHeavy(tree: FlameTree): FlameTree {
   return builder.finish(true);
 }
 
-/** Functions that call themselves directly become one node. */
+/** Merges the direct recursive calls of a function into one node. */
 export function collapseRecursion(tree: FlameTree): FlameTree {
   const builder = new Builder(tree.names, tree, tree.name[0] ?? 0);
   const map = new Int32Array(tree.x.length);

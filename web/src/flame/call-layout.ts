@@ -10,7 +10,9 @@ const FONT_MAX = 17;
 export const LETTER_WIDTH = 0.62;
 export const LINE_HEIGHT = 1.2;
 export const PADDING = 5;
-/** A name is broken into lines of at most this many letters, and loses its beginning if it needs more lines than that. */
+/**
+ * A name is broken into lines of at most this many letters, and loses its beginning if it needs more lines than that.
+ */
 const LINE_LETTERS_MAX = 18;
 const NAME_LINES_MAX = 3;
 /** Arrows with a smaller share of the total show their cost only in a tooltip, which keeps the graph narrow. */
@@ -55,7 +57,9 @@ export interface CallLayout {
   height: number;
 }
 
-/** Breaks a name after its package and its type, and within a long part before a capital letter or after an underscore. */
+/**
+ * Breaks a name after its package and its type, and within a long part before a capital letter or after an underscore.
+ */
 export function breakName(full: string): string[] {
   const name = withoutArguments(shortName(full));
   const fits = (text: string) => text.length <= LINE_LETTERS_MAX;

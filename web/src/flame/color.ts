@@ -1,6 +1,5 @@
-// Colours of bars: calm, of one lightness, so that no bar shouts and text is readable on all of them.
-//
-// Hues come from the package of a function; in a diff, from the change of its share.
+// The colours of bars. They have a similar lightness, so that none stands out and text is readable on all. The hue
+// shows the package of a function, or in a diff its change.
 
 import { isFold } from './fold';
 import { packageOf, type Files } from './package';
@@ -9,20 +8,26 @@ import { hashText, wholes, type FlameTree } from './tree';
 export type Theme = 'light' | 'dark';
 export type ColorBy = 'package' | 'function' | 'diff';
 
-/** `Cart$$Lambda$12/0x0000000800c8d440.apply` → `Cart$$Lambda….apply`: the number and the address of a class that Java made up differ in each process. */
+/**
+ * Shortens `Cart$$Lambda$12/0x0000000800c8d440.apply` to `Cart$$Lambda….apply`. The number and address of a class that
+ * Java generates differ in each process.
+ */
 export const withoutAddress = (name: string): string => name.replace(/(?:\$\d+)?[/.+]0x[0-9a-f]{8,}(?=\.)/, '…');
 
-/** Buckets of hues; bars of a bucket are drawn in one go. */
+/** The number of hues. Each hue is a bucket, whose bars are drawn together. */
 export const HUES = 36;
 
 export interface Palette {
-  /** By bucket: fill and the same faded towards the background. */
+  /** The colour of each bucket. The next field has the same colours, faded towards the background. */
   fill: string[];
   faded: string[];
-  /** What has no package: kernels, unknown addresses, the root. */
+  /** The colour of frames without a package, such as the kernel, unknown addresses and the root. */
   plain: string;
   plainFaded: string;
-  /** Bars too narrow to tell apart, and such with a match among them. */
+  /**
+   * The colour of bars that are too narrow to tell apart. The next field is for such bars that contain a match of the
+   * search.
+   */
   run: string;
   runMatch: string;
   text: string;
@@ -33,7 +38,7 @@ export interface Palette {
   background: string;
 }
 
-/** Neighbours differ in lightness too, for eyes that hardly tell their hues apart. */
+/** Neighbouring hues also differ in lightness, for users with colour blindness. */
 const LIGHT = { lightness: [0.87, 0.8], chroma: 0.068, faded: 0.955, fadedChroma: 0.016 };
 const DARK = { lightness: [0.47, 0.385], chroma: 0.072, faded: 0.265, fadedChroma: 0.014 };
 
@@ -58,11 +63,11 @@ export function palette(theme: Theme): Palette {
   };
 }
 
-/** Less is blue and more is red, which eyes without red or green tell apart too. */
+/** Less is blue and more is red, which users with red-green blindness can tell apart. */
 const LESS = 250;
 const MORE = 28;
 
-/** Buckets of a diff: from much less (0) over the same (6) to much more (12). */
+/** The number of buckets of a diff. Bucket 0 means much less, 6 the same, and 12 much more. */
 export const CHANGES = 13;
 
 export function diffPalette(theme: Theme): string[] {
@@ -79,7 +84,7 @@ export function diffPalette(theme: Theme): string[] {
 /** Changes below this part of a doubling have no colour. */
 const NOISE = 0.15;
 
-/** The bucket of a node's change: the share on the right over that on the left, on a scale of doublings. */
+/** Returns the bucket of a node's change. It depends on the logarithm of the ratio of its shares on the two sides. */
 export function changeBucket(left: number, leftTicks: number, right: number, rightTicks: number): number {
   const before = leftTicks > 0 ? left / leftTicks : 0;
   const after = rightTicks > 0 ? right / rightTicks : 0;
@@ -105,7 +110,7 @@ export function nameBuckets(names: string[], by: ColorBy, files?: Files): Int8Ar
   });
 }
 
-/** What packages cost by themselves, the largest first. */
+/** Returns the self cost of each package, the largest first. */
 export function packages(tree: FlameTree, files?: Files): { name: string; cost: number }[] {
   const byName = new Float64Array(tree.names.length);
   for (let node = 1; node < tree.x.length; node++) byName[tree.name[node]] += tree.self[node];
@@ -115,7 +120,7 @@ export function packages(tree: FlameTree, files?: Files): { name: string; cost: 
   );
 }
 
-/** What packages cost by themselves, according to a table of functions. */
+/** Returns the self cost of each package, from a table of functions. */
 export function packagesOfRows(
   rows: readonly { label: string; self: number }[],
   files?: Files,
@@ -130,7 +135,7 @@ export function packagesOfRows(
     .sort((a, b) => b.cost - a.cost || (a.name < b.name ? -1 : 1));
 }
 
-/** Packages in the legend. */
+/** The maximum number of packages in the legend. */
 export const LEGEND_MAX = 8;
 
 /** A confirmed change is not noise, so it has a colour from this part of a node's cost on. */
@@ -163,7 +168,7 @@ export function confirmedChanges(tree: FlameTree): Map<string, number> | null {
   return changes;
 }
 
-/** OKLCH as `#rrggbb`, cut to what sRGB has. */
+/** Converts an OKLCH colour to `#rrggbb`, clipped to the range of sRGB. */
 export function oklch(lightness: number, chroma: number, hue: number): string {
   const angle = (hue * Math.PI) / 180;
   const a = chroma * Math.cos(angle);

@@ -3,7 +3,10 @@
 import { Builder } from './build';
 import { allocate, OTHER, sumUp, type FlameTree } from './tree';
 
-/** A node may have been cut from the opposite graph, unless it is this many times the size of that graph's smallest node. */
+/**
+ * A node may have been cut from the opposite graph, unless it is this many times the size of that graph's smallest
+ * node.
+ */
 const CLEARLY_LARGER = 4;
 
 /** The share of a graph's smallest node. Everything that the server cut is smaller. */
@@ -19,7 +22,8 @@ function smallestShare({ names, name, total }: FlameTree): number {
 /**
  * The diff of two graphs, each in its own values.
  *
- * The server cuts each graph by itself. A small node that was cut from only one of them would look new or gone, so it goes to `other` on both sides.
+ * The server cuts each graph by itself. A small node that was cut from only one of them would look new or gone, so it
+ * goes to `other` on both sides.
  */
 export function joinTrees(left: FlameTree, right: FlameTree): FlameTree {
   const trees = [left, right];
@@ -81,8 +85,9 @@ export function growthOf(diff: FlameTree): FlameTree {
 /**
  * The same diff, in which only these functions and their callers have a colour.
  *
- * `changes` maps a function to the relative change of its own cost, or to null if it is new. The nodes of a function together change by exactly that
- * much, and the graph only says at which call sites. `regression` is a function that the service's history has found to cost more, with its callees.
+ * `changes` maps a function to the relative change of its own cost, or to null if it is new. The nodes of a function
+ * together change by exactly that much, and the graph only says at which call sites. `regression` is a function that
+ * the service's history has found to cost more, with its callees.
  */
 export function confirmChanges(
   tree: FlameTree,

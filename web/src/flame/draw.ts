@@ -1,4 +1,5 @@
-// Draws rectangles of `layout` to a canvas. Bars of one colour are filled together; texts come last, only where they fit.
+// Draws the rectangles of `layout` on a canvas. Bars of one colour are filled together. Names are drawn last, where
+// they fit.
 
 import { CHANGES, HUES, withoutAddress, type Palette } from './color';
 import type { Rectangles } from './layout';
@@ -9,14 +10,14 @@ export const FONT =
 /** Bars narrower than this carry no text. */
 const TEXT_NARROWEST = 28;
 const PADDING = 5;
-/** From so many characters on a name is cut in the middle. */
+/** If at least this many characters fit, a name is shortened in the middle rather than at the end. */
 const MIDDLE_FROM = 14;
 
 export interface Look {
   palette: Palette;
-  /** Bucket of each name, or of each node in a diff. */
+  /** The colour bucket of each name, or of each node in a diff. */
   buckets: Int8Array;
-  /** Colours by bucket where they are not the palette's. */
+  /** The colour of each bucket in a diff, which replaces the palette. */
   diff: string[] | null;
   /** 1 for each name that a search found. */
   found: Uint8Array | null;
@@ -25,10 +26,10 @@ export interface Look {
   rowHeight: number;
 }
 
-/** Widths of names, measured once. */
+/** The width of each name, which is measured only once. */
 export type Widths = Float32Array;
 
-/** The graph itself. What follows the pointer lies on a canvas of its own: see `drawOver`. */
+/** Draws the bars and their names. `drawOver` draws the outlines, on a canvas of their own. */
 export function draw(
   context: CanvasRenderingContext2D,
   tree: FlameTree,
@@ -45,7 +46,7 @@ export function draw(
   texts(context, tree, shapes, look, widths);
 }
 
-/** Outlines of the block below the pointer and of the selected one. */
+/** Draws the outlines of the block under the pointer and of the selected block. */
 export function drawOver(
   context: CanvasRenderingContext2D,
   places: { x: number; y: number; width: number; color: string; line: number }[],
@@ -57,7 +58,7 @@ export function drawOver(
   for (const place of places) outline(context, place.x, place.y, place.width, rowHeight, place.color, place.line);
 }
 
-/** Colours are numbers while they are sorted: the hues, the same faded, then these. */
+/** Colours are numbered for sorting. The hues come first, then the faded hues, and then the following ones. */
 const PLAIN = 2 * HUES;
 const PLAIN_FADED = PLAIN + 1;
 const MATCH = PLAIN + 2;
@@ -97,7 +98,7 @@ export function fillOf(tree: FlameTree, shapes: Rectangles, i: number, look: Loo
 
 const starts = new Int32Array(COLORS_MAX + 1);
 
-/** Bars of one colour one after the other (sorted by counting): changing the colour costs more than a bar. */
+/** Fills the bars in order of colour, with a counting sort. Changing the colour takes longer than filling a bar. */
 function fillBars(context: CanvasRenderingContext2D, tree: FlameTree, shapes: Rectangles, look: Look): void {
   starts.fill(0);
   for (let i = 0; i < shapes.count; i++) {
@@ -108,7 +109,8 @@ function fillBars(context: CanvasRenderingContext2D, tree: FlameTree, shapes: Re
   for (let color = 0; color < COLORS_MAX; color++) starts[color + 1] += starts[color];
   const next = starts.slice();
   for (let i = 0; i < shapes.count; i++) shapes.order[next[shapes.color[i]]++] = i;
-  // Whole pixels and single rectangles: one path of thousands of them takes a browser ten times as long.
+  // Each bar is filled on its own, at whole pixels. One path of thousands of rectangles takes a browser ten times as
+  // long.
   const barHeight = look.rowHeight - 1;
   const colors = colorsOf(look);
   for (let color = 0; color < colors.length; color++) {
@@ -118,7 +120,7 @@ function fillBars(context: CanvasRenderingContext2D, tree: FlameTree, shapes: Re
       const i = shapes.order[at];
       const left = Math.round(shapes.x[i]);
       const width = Math.round(shapes.x[i] + shapes.width[i]) - left;
-      // A gap of one pixel where there is room for it; runs go into each other, for they are no blocks.
+      // Wide bars get a gap of one pixel. Runs of narrow bars get none, because they are not separate blocks.
       context.fillRect(left, shapes.y[i], width > 2 && shapes.node[i] >= 0 ? width - 1 : Math.max(width, 1), barHeight);
     }
   }
@@ -172,24 +174,30 @@ function texts(
   }
 }
 
-/** A name cut to a width, by the mean width of its characters: first the path goes, then type arguments, then the middle, for the end says most. */
+/**
+ * Shortens a name to a width, estimated from the mean width of its characters. It drops the path first, then type
+ * arguments, and then the middle, because the end says most.
+ */
 export function fit(name: string, full: number, room: number): string {
   if (full <= room) return name;
   const short = shortName(name);
   const each = full / name.length;
-  // The mean is of the whole name: what is kept of it may be wider.
+  // The part that is kept can have wider characters than the mean of the whole name.
   const characters = Math.floor(room / (each * 1.1));
   if (short.length <= characters) return short;
   const bare = withoutArguments(short);
   if (bare.length <= characters) return bare;
   if (characters < 4) return '';
-  // Of a few letters the first ones are a word.
+  // If only a few letters fit, the first ones are easier to recognise.
   if (characters < MIDDLE_FROM) return `${bare.slice(0, characters - 1)}…`;
   const tail = Math.floor((characters - 1) / 2);
   return `${bare.slice(0, characters - 1 - tail)}…${bare.slice(bare.length - tail)}`;
 }
 
-/** `github.com/acme/shop/cart.(*Cart).Add` → `cart.(*Cart).Add`, `org.acme.shop.Cart.add` → `Cart.add`. */
+/**
+ * Drops the path of a name. `github.com/acme/shop/cart.(*Cart).Add` becomes `cart.(*Cart).Add`, and
+ * `org.acme.shop.Cart.add` becomes `Cart.add`.
+ */
 export function shortName(full: string): string {
   const name = withoutAddress(full);
   const stop = name.search(/[(<[\s]/);
@@ -200,7 +208,7 @@ export function shortName(full: string): string {
   return name.slice(javaPackage);
 }
 
-/** `Vec<T, A>::push` → `Vec<…>::push`; what is no list of types stays. */
+/** Drops type arguments, so that `Vec<T, A>::push` becomes `Vec<…>::push`. Other angle brackets stay. */
 export function withoutArguments(name: string): string {
   let out = '';
   for (let at = 0; at < name.length; at++) {

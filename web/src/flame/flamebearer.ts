@@ -1,4 +1,4 @@
-// Flamebearer documents (version 1), as the service for files answers them.
+// Reads Flamebearer documents of version 1, in which the server returns the graphs of uploaded files.
 
 import { fromDiffLevels, fromLevels, type FlameTree } from './tree';
 
@@ -11,7 +11,7 @@ interface Document {
 
 const NANOSECONDS_A_SECOND = 1e9;
 
-/** The unit as profile types call it: the document says `samples` of nanoseconds where it means time. */
+/** Returns the unit as profile types name it. A document expresses time as `samples` with a sample rate. */
 function unitOf({ units = '', sampleRate = 0 }: NonNullable<Document['metadata']>): string {
   if (units === 'samples') return sampleRate === NANOSECONDS_A_SECOND ? 'nanoseconds' : 'count';
   return units === 'objects' || units === 'goroutines' || units === 'lock_samples'

@@ -1,4 +1,5 @@
-// Draws a chain of frames that only pass their cost on, such as middleware, as one bar. All other bars keep their place and their values.
+// Draws a chain of frames that only pass their cost on, such as middleware, as one bar. All other bars keep their place
+// and their values.
 
 import { allocate, childrenOf, type FlameTree } from './tree';
 
@@ -67,7 +68,7 @@ export function fold(whole: FlameTree, own?: ReadonlySet<string>): Folded | null
   };
 }
 
-/** What the frames of a chain call outside it, from left to right. */
+/** Lists the nodes that the frames of a chain call outside of the chain, from left to right. */
 function calleesOf(tree: FlameTree, chain: number[]): number[] {
   const callees: number[] = [];
   chain.forEach((node, i) => {
@@ -77,7 +78,7 @@ function calleesOf(tree: FlameTree, chain: number[]): number[] {
   return chain.length > 1 ? callees.sort((a, b) => tree.x[a] - tree.x[b]) : callees;
 }
 
-/** The frames of each fold, by the first of them. */
+/** Returns the frames of each fold, keyed by its first frame. */
 function findChains(tree: FlameTree, own?: ReadonlySet<string>): Map<number, number[]> {
   const count = tree.x.length;
   const isOwn = (node: number) => own?.has(tree.names[tree.name[node]]) ?? false;
@@ -93,7 +94,8 @@ function findChains(tree: FlameTree, own?: ReadonlySet<string>): Map<number, num
     if (!heir[start] || heir[tree.parent[start]] === start || (!own && tree.depth[start] > GUESSED_DEPTH_MAX)) continue;
     const path = [start];
     for (let node = heir[start]; node; node = heir[node]) path.push(node);
-    // What stays is the frame that divides its cost among own functions, or else the last run of own functions with all that it calls.
+    // The end of a chain stays visible. That is the frame that divides its cost among own functions, or else the last
+    // run of own functions with all that it calls.
     let kept = own
       ? callsOwn[path[path.length - 1]]
         ? path.length - 1

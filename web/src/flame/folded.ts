@@ -1,4 +1,4 @@
-// A flame graph as folded stacks, `a;b;c 3` a line.
+// Writes a flame graph as folded stacks, with lines such as `a;b;c 3`.
 
 import type { FlameTree } from './tree';
 

@@ -1,4 +1,4 @@
-// Self and total of each function: the table beside the flame graph, and its accessible twin.
+// Computes the self and total cost of each function, for the table beside the flame graph.
 
 import { OTHER, type FlameTree } from './tree';
 
@@ -15,8 +15,8 @@ export interface FunctionRow {
 }
 
 /**
- * The functions of a part of the tree, by the server's rules: a stack counts once in `total`, however often it contains the function. The virtual
- * root is not a function, and neither is `other` in a tree that was cut.
+ * The functions of a part of the tree, by the server's rules: a stack counts once in `total`, however often it contains
+ * the function. The virtual root is not a function, and neither is `other` in a tree that was cut.
  */
 export function functions(tree: FlameTree, root = 0, isCut = false): FunctionRow[] {
   const rest = isCut ? tree.names.indexOf(OTHER) : -1;
@@ -52,13 +52,13 @@ export function restOf(tree: FlameTree, root: number): number {
   return functions(tree, root).find(({ label }) => label === OTHER)?.self ?? 0;
 }
 
-/** 1 where a node of the same name stands above, within the part. */
+/** Marks with 1 each node that has an ancestor of the same name, at or below `root`. */
 function nestedNodes(tree: FlameTree, root: number): Uint8Array {
   const nested = new Uint8Array(tree.x.length);
   const counts = new Int32Array(tree.names.length);
   // The virtual root is not a call, although a function may have its name.
   if (root === 0) counts[tree.name[0]] = -1;
-  // Depth first without a stack of calls: children of a node are neighbours, `next` is where each node's walk goes on.
+  // The walk is depth-first without recursion. It follows the links to each node's first child and next sibling.
   const first = new Int32Array(tree.x.length).fill(-1);
   const sibling = new Int32Array(tree.x.length).fill(-1);
   for (let node = tree.x.length - 1; node > 0; node--) {

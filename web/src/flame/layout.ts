@@ -1,7 +1,6 @@
-// What of a flame graph is on the screen: rectangles of the visible rows, none narrower than a pixel.
-//
-// A level is entered by bisection, and bars too narrow to see are run together: what is drawn is bounded by the screen, not by
-// the tree, and what is looked at are the bars of the visible rows, once.
+// Finds the rectangles of a flame graph that are on the screen. Bisection finds the first visible bar of each level,
+// and neighbouring bars that are too narrow to see are joined into a run. So the number of rectangles depends on the
+// screen, not on the tree.
 
 import { bisect, type FlameTree } from './tree';
 import { spanOf, type Span } from './zoom';
@@ -20,7 +19,7 @@ export interface Viewport {
 /** Rectangles, reused from frame to frame. */
 export interface Rectangles {
   count: number;
-  /** -1 for a run of narrow bars. */
+  /** The node of each rectangle, or -1 for a run of narrow bars. */
   node: Int32Array;
   /** The first node, and how many there are: more than one in a run. */
   first: Int32Array;
@@ -28,16 +27,16 @@ export interface Rectangles {
   x: Float32Array;
   y: Float32Array;
   width: Float32Array;
-  /** 1 for what stands above the focused node: drawn faint. */
+  /** 1 for the bars above the focused node, which are drawn faded. */
   above: Uint8Array;
-  /** The order in which they are filled, and the colour of each: room for `draw`. */
+  /** Working memory for `draw`: the order in which the rectangles are filled, and the colour of each. */
   order: Int32Array;
   color: Uint8Array;
 }
 
 /** Bars narrower than this are run together. */
 export const NARROWEST = 1.5;
-/** So wide a run may become, in pixels. */
+/** The maximum width of a run, in pixels. */
 const RUN = 6;
 
 export function rectangles(capacity = 4096): Rectangles {
@@ -59,15 +58,15 @@ export function rows(tree: FlameTree): number {
   return tree.levelStart.length - 1;
 }
 
-/** Height of the whole graph. */
+/** Returns the height of the whole graph. */
 export function fullHeight(tree: FlameTree, rowHeight: number): number {
   return rows(tree) * rowHeight;
 }
 
-/** Top of a level in the viewport. */
+/** Returns the top edge of a level in the viewport. */
 export function levelTop(level: number, levels: number, view: Viewport): number {
   const row = view.orientation === 'icicle' ? level : levels - 1 - level;
-  // A flame graph that is lower than its canvas stands on the ground.
+  // If the root is at the bottom and the graph is lower than its canvas, the graph is aligned with the bottom edge.
   const ground = view.orientation === 'flame' ? Math.max(0, view.height - levels * view.rowHeight) : 0;
   return row * view.rowHeight - view.scroll + ground;
 }
@@ -79,7 +78,10 @@ export function levelAt(y: number, levels: number, view: Viewport): number {
   return view.orientation === 'icicle' ? row : levels - 1 - row;
 }
 
-/** Fills `out` with what is visible of `tree` when `span` is as wide as the viewport: that of `focus`, unless told otherwise. */
+/**
+ * Fills `out` with the visible rectangles. `span` is the part that fills the width, which by default is the node
+ * `focus`.
+ */
 export function layout(
   tree: FlameTree,
   focus: number,
@@ -124,7 +126,7 @@ function layoutLevel(
       node++;
       continue;
     }
-    // Run together the narrow ones beside it, up to a few pixels; a gap of less than a pixel is none.
+    // The narrow bars that follow are joined into a run of a few pixels. Gaps of less than a pixel do not end the run.
     let next = node + 1;
     let reach = right;
     while (
@@ -197,7 +199,7 @@ export function nodeAt(tree: FlameTree, { from, to }: Span, view: Viewport, px: 
   return at < tree.x[node] + tree.total[node] ? node : -1;
 }
 
-/** Where a node lies in the viewport; null if it is not to be seen. */
+/** Returns the position of a node in the viewport, or null if it is not visible. */
 export function placeOf(
   tree: FlameTree,
   node: number,

@@ -4,7 +4,7 @@ import { childrenOf, type FlameTree } from './tree';
 
 export type Direction = 'in' | 'out' | 'left' | 'right';
 
-/** The node that lies in a direction; the same node where there is none. */
+/** Returns the neighbour of a node in a direction, or the node itself if it has none there. */
 export function move(tree: FlameTree, node: number, direction: Direction): number {
   const level = tree.depth[node];
   switch (direction) {

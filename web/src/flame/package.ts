@@ -1,4 +1,5 @@
-// Derives the package of a function from its name, by the server's rules. Both are tested with `crates/values/model/testdata/packages.json`.
+// Derives the package of a function from its name, by the server's rules. Both are tested with
+// `crates/values/model/testdata/packages.json`.
 
 /** What the server calls the package of names that show none. */
 export const NO_PACKAGE = '(no package)';
@@ -35,7 +36,9 @@ function filePackage(file = ''): string | undefined {
   );
 }
 
-/** Python, JavaScript, Ruby and PHP, whose names contain a file: `lib/json/decoder.py decode`, `run (app/main.py:7)`. */
+/**
+ * Python, JavaScript, Ruby and PHP, whose names contain a file: `lib/json/decoder.py decode`, `run (app/main.py:7)`.
+ */
 function scriptPackage(name: string): string | undefined {
   if (name.startsWith('node:')) return name.match(/^node:[^:/ ]*/)![0];
   const file = name.split(/[ :()]/).find((word) => SCRIPT.test(word));
@@ -51,7 +54,10 @@ function scriptPackage(name: string): string | undefined {
   return standard ?? (path.slice(0, Math.max(0, path.lastIndexOf('/'))) || path);
 }
 
-/** Frames that are named after their binary: `libc.so.6+0x2a1ca`, `[vdso]`, `System.Private.CoreLib!System.String.Concat`. */
+/**
+ * Frames that are named after their binary: `libc.so.6+0x2a1ca`, `[vdso]`,
+ * `System.Private.CoreLib!System.String.Concat`.
+ */
 function library(name: string): string | undefined {
   const [first] = name.split(/[ +!]/, 1);
   const isLibrary = first.endsWith('.so') || /^\d/.test(first.split('.so.')[1] ?? '');
@@ -59,7 +65,10 @@ function library(name: string): string | undefined {
   return isLibrary || isModule || /^\[.*\]$/.test(first) ? first.slice(first.lastIndexOf('/') + 1) : undefined;
 }
 
-/** Rust and C++, whose package is the first part of the path: `<alloc::vec::Vec<T> as Drop>::drop`, `void std::sort<int*>(…)`. */
+/**
+ * Rust and C++, whose package is the first part of the path: `<alloc::vec::Vec<T> as Drop>::drop`, `void
+ * std::sort<int*>(…)`.
+ */
 function namespace(full: string): string | undefined {
   if (!full.includes('::')) return undefined;
   const name = full.replace(/^_</, '');

@@ -8,13 +8,16 @@ export interface Found {
   names: Uint8Array;
   /** How many nodes match. */
   nodes: number;
-  /** Value of all that match; a match below a match counts once. */
+  /** The total value of the matches. A match below another match counts once. */
   value: number;
 }
 
 const PACKAGE = 'package:';
 
-/** Text is looked for in any case; `/…/` is a regular expression, `"…"` a whole name, and `package:…` all of a package. */
+/**
+ * Returns the test for a search. Plain text matches any part of a name, ignoring case. `/…/` is a regular expression,
+ * `"…"` is a whole name, and `package:…` matches all functions of a package.
+ */
 export function matcher(query: string, files?: Files): ((name: string) => boolean) | null {
   const text = query.trim();
   if (!text) return null;
@@ -38,17 +41,17 @@ export function matcher(query: string, files?: Files): ((name: string) => boolea
   return (name) => name.toLowerCase().includes(lower);
 }
 
-/** A text that matches itself alone. */
+/** Escapes a text, so that as a regular expression it matches only itself. */
 export function quoteRegex(text: string): string {
   return text.replace(/[\\.+*?()|[\]{}^$]/g, '\\$&');
 }
 
-/** The same search as the server takes it (RE2, whole names); null where there is none. */
+/** Translates a search for the server, which matches whole names with RE2. Returns null for an empty search. */
 export function asRegex(query: string): { function: string } | { regex: string } | null {
   const text = query.trim();
   if (!text) return null;
   if (text.length > 2 && text.startsWith('"') && text.endsWith('"')) return { function: text.slice(1, -1) };
-  // Behind a package come a dot, a slash or colons, and the rest of the name.
+  // The name of a package is followed by a dot, a slash or colons, and then by the rest of the function's name.
   if (text.startsWith(PACKAGE)) return { regex: `${quoteRegex(text.slice(PACKAGE.length))}[./:].*` };
   const inner =
     text.length > 2 && text.startsWith('/') && text.endsWith('/') ? `(?:${text.slice(1, -1)})` : quoteRegex(text);
@@ -62,7 +65,7 @@ export function search(tree: FlameTree, query: string, files?: Files): Found | n
   const inside = new Uint8Array(tree.x.length);
   let nodes = 0;
   let value = 0;
-  // Parents come before their children. The virtual root is no function.
+  // Parents come before their children. The virtual root is not a function.
   for (let node = 1; node < tree.x.length; node++) {
     const hit = names[tree.name[node]];
     nodes += hit;

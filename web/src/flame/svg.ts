@@ -16,7 +16,7 @@ export interface SvgOptions {
   orientation: Orientation;
   theme: Theme;
   colorBy: ColorBy;
-  /** Of packages that have one of their own. */
+  /** The source file of each function, from which some languages derive the package. */
   files?: Files;
   found: Uint8Array | null;
   describe: (node: number) => string;
@@ -24,7 +24,7 @@ export interface SvgOptions {
 
 const ROW = 18;
 const TOP = 34;
-/** The mean width of a character at 11 px; a file cannot measure. */
+/** The mean width of a character at 11 px. Text cannot be measured without knowing the reader's font. */
 const CHARACTER = 6.1;
 
 export function svg(tree: FlameTree, options: SvgOptions): string {

@@ -1,8 +1,9 @@
 // A flame graph in typed arrays.
 //
-// Nodes are numbered level by level, and within a level from left to right. So a parent's number is below its children's, the children of a
-// node are neighbours, and within a level `x` ascends: a level can be searched by bisection, a pass over all nodes is one loop, and
-// nothing is allocated per node. A diff holds both sides; `x`, `total` and `self` are then shares (see `fromDiffLevels`).
+// Nodes are numbered level by level, and within a level from left to right. So a parent's number is below its
+// children's, the children of a node are neighbours, and within a level `x` ascends: a level can be searched by
+// bisection, a pass over all nodes is one loop, and nothing is allocated per node. A diff holds both sides; `x`,
+// `total` and `self` are then shares (see `fromDiffLevels`).
 
 export interface Sides {
   leftTotal: Float64Array;
@@ -11,13 +12,16 @@ export interface Sides {
   rightSelf: Float64Array;
   leftTicks: number;
   rightTicks: number;
-  /** Whether each side is compared as shares of its own whole; else values are, of one scale. */
+  /** Whether each side is compared as shares of its own total. Otherwise the values themselves are compared. */
   byShare: boolean;
-  /** The part of each node's change that the server's test found to be beyond the noise. If it is present, only this part has a colour. */
+  /**
+   * The part of each node's change that the server's test found to be beyond the noise. If it is present, only this
+   * part has a colour.
+   */
   confirmed?: { self: Float64Array; total: Float64Array };
 }
 
-/** What values of the left and of the right side are parts of, where they are compared. */
+/** Returns the totals by which the values of the left and the right side are divided before they are compared. */
 export function wholes({
   leftTicks,
   rightTicks,
@@ -29,7 +33,7 @@ export function wholes({
 
 export interface FlameTree {
   names: string[];
-  /** First node of each level; one more entry at the end. */
+  /** The first node of each level, followed by the number of nodes. */
   levelStart: Int32Array;
   x: Float64Array;
   total: Float64Array;
@@ -42,7 +46,7 @@ export interface FlameTree {
   sides: Sides | null;
 }
 
-/** A level of an answer; int64 come as texts. */
+/** A level of a flame graph in an answer. JSON has 64-bit integers as strings. */
 export interface WireLevel {
   values?: (string | number)[];
 }
@@ -63,7 +67,10 @@ export function nodeCount(tree: FlameTree): number {
 /** The name of the nodes in which the server sums up what is too small for a graph. */
 export const OTHER = 'other';
 
-/** Whether the server has cut the tree. It keeps at least `maxNodes` nodes, so in a smaller tree `other` is a real function. */
+/**
+ * Whether the server has cut the tree. It keeps at least `maxNodes` nodes, so in a smaller tree `other` is a real
+ * function.
+ */
 export function isCut(tree: FlameTree, maxNodes: number): boolean {
   return nodeCount(tree) >= maxNodes && tree.names.includes(OTHER);
 }
@@ -104,7 +111,10 @@ export function allocate(names: string[], levelSizes: number[], diff: boolean): 
   };
 }
 
-/** Levels of four numbers a node: offset from the end of the bar before, total, self, name. */
+/**
+ * Reads a flame graph that has four numbers per node: the gap to the previous bar, the total, the self value and the
+ * name.
+ */
 export function fromLevels(graph: WireFlameGraph): FlameTree {
   const levels = graph.levels ?? [];
   const tree = allocate(
@@ -131,8 +141,8 @@ export function fromLevels(graph: WireFlameGraph): FlameTree {
 }
 
 /**
- * Levels of seven numbers a node. A node is as wide as the mean of its shares of either side, so two ranges of different length
- * compare fairly; `x`, `total` and `self` are such shares, scaled to a million.
+ * Levels of seven numbers a node. A node is as wide as the mean of its shares of either side, so two ranges of
+ * different length compare fairly; `x`, `total` and `self` are such shares, scaled to a million.
  */
 export function fromDiffLevels(graph: WireFlameGraph): FlameTree {
   const levels = graph.levels ?? [];
@@ -163,7 +173,7 @@ export function fromDiffLevels(graph: WireFlameGraph): FlameTree {
       rightEnd = rightX[node] + sides.rightTotal[node];
     }
   }
-  // The sum of both sides is exact in integers, so parents are found in it; shares come after.
+  // Parents are found from the sums of both sides, which are exact integers. The shares are computed afterwards.
   const sum = sides.leftTotal.map((value, i) => value + sides.rightTotal[i]);
   findParents(
     tree,
@@ -197,7 +207,10 @@ export function scaled(tree: FlameTree, factor: number): FlameTree {
   return factor === 1 ? tree : { ...tree, x: by(tree.x), total: by(tree.total), self: by(tree.self) };
 }
 
-/** A diff whose sides are multiplied each by its own: to amounts a second, or means of a profile. Widths are then shares, or values of one scale. */
+/**
+ * Multiplies each side of a diff by its own factor, for example to get rates. `byShare` says whether widths then follow
+ * shares or values.
+ */
 export function scaledSides(tree: FlameTree, left: number, right: number, byShare: boolean): FlameTree {
   const sides = tree.sides;
   if (!sides) return tree;
@@ -228,7 +241,9 @@ export function sumUp(tree: FlameTree, self: Float64Array): Float64Array {
   return totals;
 }
 
-/** Fills `x` from `total`, `self` and `parent`: children stand side by side behind their parent's own share. */
+/**
+ * Fills `x` from `total`, `self` and `parent`. Children are placed side by side, after the self value of their parent.
+ */
 export function placeChildren(tree: FlameTree): void {
   let end = 0;
   for (let node = 0; node < tree.x.length; node++) {
@@ -289,8 +304,8 @@ export function bisect(values: Int32Array | Float64Array, wanted: number, from: 
 }
 
 /**
- * A key of the way from the root, for links: FNV-1a over the names, with the depth. It outlives a reload and other data.
- * Names are joined by a byte that ends each.
+ * Computes a key for each node from the names on its path, with the hash FNV-1a. A link can use it, because it stays
+ * the same after a reload and in other data. A byte after each name separates it from the next.
  */
 export function pathKeys(tree: FlameTree): Uint32Array {
   const keys = new Uint32Array(tree.x.length);
@@ -315,12 +330,12 @@ export function hashText(text: string): number {
   return hash >>> 0;
 }
 
-/** `depth.key`, both in base 36. */
+/** Writes the key of a node as `depth.key`, with both numbers in base 36. */
 export function nodeKey(tree: FlameTree, node: number): string {
   return `${tree.depth[node].toString(36)}.${pathKeys(tree)[node].toString(36)}`;
 }
 
-/** The node of a key, -1 if these data have none. */
+/** Returns the node with a key, or -1 if the tree has none. */
 export function findKey(tree: FlameTree, key: string): number {
   const [depth, hash] = key.split('.').map((part) => Number.parseInt(part, 36));
   if (!(depth >= 0) || depth + 1 >= tree.levelStart.length) return -1;

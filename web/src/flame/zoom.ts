@@ -1,8 +1,9 @@
-// Which part of the x axis fills the width: a node's, or any that a person zoomed and dragged to.
+// Computes which part of the x axis fills the width. It is that of a node, or any part to which the user has zoomed and
+// dragged.
 
 import type { FlameTree } from './tree';
 
-/** From and to in the tree's own values. */
+/** A part of the x axis, in the tree's own values. */
 export interface Span {
   from: number;
   to: number;
@@ -10,14 +11,14 @@ export interface Span {
 
 /** A part is never narrower than this share of the whole: below it neighbours differ by rounding alone. */
 const NARROWEST_SHARE = 1e-9;
-/** Links name places by so many digits of the whole. */
+/** Links give positions with this many decimals, as fractions of the whole. */
 const DIGITS = 7;
 
 export function spanOf(tree: FlameTree, node: number): Span {
   return { from: tree.x[node] ?? 0, to: (tree.x[node] ?? 0) + (tree.total[node] ?? 0) };
 }
 
-/** Wider (factor above 1) or narrower around a place of the screen: 0 is its left edge, 1 its right. */
+/** Multiplies the width of a part by `factor`. The point at the fraction `at` of the screen's width stays in place. */
 export function zoomAt(span: Span, whole: Span, factor: number, at: number): Span {
   const all = whole.to - whole.from;
   const width = Math.max(all * NARROWEST_SHARE, Math.min(all, (span.to - span.from) * factor));
@@ -25,13 +26,13 @@ export function zoomAt(span: Span, whole: Span, factor: number, at: number): Spa
   return inside({ from, to: from + width }, whole);
 }
 
-/** Moved to the right by a share of its own width. */
+/** Moves a part to the right by a fraction of its own width. */
 export function pan(span: Span, whole: Span, by: number): Span {
   const shift = (span.to - span.from) * by;
   return inside({ from: span.from + shift, to: span.to + shift }, whole);
 }
 
-/** Moved, as little as need be, so that a node shows; wider if the node is. */
+/** Moves a part as little as possible so that a node is visible, and widens it if the node is wider. */
 export function showing(span: Span, node: Span, whole: Span): Span {
   if (node.to > span.from && node.from < span.to) return span;
   const width = Math.max(span.to - span.from, node.to - node.from);
@@ -45,29 +46,29 @@ function inside({ from, to }: Span, whole: Span): Span {
   return { from: start, to: start + width };
 }
 
-/** A step of the way from one part to another, `t` from 0 to 1. */
+/** Interpolates between two parts, for `t` from 0 to 1. */
 export function between(a: Span, b: Span, t: number): Span {
   const eased = 1 - (1 - t) ** 3;
   return { from: a.from + (b.from - a.from) * eased, to: a.to + (b.to - a.to) * eased };
 }
 
-/** Nearer than a screen can show. */
+/** Whether two parts differ by less than a screen can show. */
 export function same(a: Span, b: Span): boolean {
   const grain = (b.to - b.from) * 1e-4;
   return Math.abs(a.from - b.from) <= grain && Math.abs(a.to - b.to) <= grain;
 }
 
-/** `0.25-0.5`: shares of the whole, for links. Empty for the whole. */
+/** Writes a part for a link as fractions of the whole, such as `0.25-0.5`. The whole is ''. */
 export function formatSpan(span: Span, whole: Span): string {
   const all = whole.to - whole.from;
   if (!(all > 0) || same(span, whole)) return '';
-  // Narrow parts want more digits, or the link would show another place.
+  // A narrow part needs more digits, or the link would show another place.
   const digits = Math.min(14, DIGITS + Math.max(0, Math.ceil(-Math.log10((span.to - span.from) / all))));
   const share = (value: number) => String(Number(((value - whole.from) / all).toFixed(digits)));
   return `${share(span.from)}-${share(span.to)}`;
 }
 
-/** Null for what is no part. */
+/** Parses a part of a link, or returns null if it is invalid. */
 export function parseSpan(text: string, whole: Span): Span | null {
   const found = text.match(/^(\d(?:\.\d+)?(?:e-\d+)?)-(\d(?:\.\d+)?(?:e-\d+)?)$/);
   const all = whole.to - whole.from;

@@ -19,7 +19,10 @@ const STANDALONE_VIEWS: View[] = ['files', 'cardinality', 'usage', 'finding'];
 
 export type Scope = ReturnType<typeof useScope>;
 
-/** Returns the id of a request that was pasted into the search, or ''. A service or a function can have an id within its name. */
+/**
+ * Returns the id of a request that was pasted into the search, or ''. A service or a function can have an id within its
+ * name.
+ */
 function pastedRequest(find: string, serviceNames: string[] | undefined): string {
   const isService = serviceNames?.some((name) => name.includes(find.trim()));
   const isFunction = /[.:_]\w/.test(find.replace(/(trace|span)_id/gi, ''));

@@ -1,4 +1,4 @@
-// Who asks: the tenant, which stands in the address, and the request token, which does not.
+// The form for the tenant and the token. The tenant is part of the address, and the token is not.
 
 import { useState, type ReactNode } from 'react';
 import { refusalOf, SIGN_IN_NEEDED, TOKEN_NEEDED } from '../data/api';
@@ -151,7 +151,7 @@ function AccessForm({ close }: { close: () => void }) {
   );
 }
 
-/** What a server that lets nobody in says, and where to say who one is; null for other errors. */
+/** Returns the notice for a request that the server refused for lack of a token or tenant, or null for other errors. */
 export function barred(code: string, message: string): ReactNode {
   const action = { text: 'Tenant and token', run: () => document.getElementById('tenant')?.click() };
   switch (code) {

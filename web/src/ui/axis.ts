@@ -26,7 +26,10 @@ export function axisCaption(unit: string, typeId: string): string {
   return unit === 'count' ? name : `${name}/s`;
 }
 
-/** Times on an axis, with their date, and over days with their weekday, where it is not clear from what stands before. */
+/**
+ * Writes the times of an axis. Unless the range is within today, the first time of each day has its date. If the range
+ * is longer than a day, the date has its weekday.
+ */
 export function axisTimes(times: readonly number[], range: Instants, now = Date.now()): string[] {
   const several =
     range.end - range.start > DAY_MS ||

@@ -102,7 +102,10 @@ export function CallGraph({ graph, unit, search, marked, mark }: Props) {
   );
 }
 
-/** Returns the box on which the graph opens: the marked function, or else the middle of the heavy part of the costliest path. */
+/**
+ * Returns the box on which the graph opens: the marked function, or else the middle of the heavy part of the costliest
+ * path.
+ */
 function openingBox({ boxes, heavyPart }: CallLayout, marked: string): Box | undefined {
   return boxes.find((box) => box.function === marked) ?? heavyPart[Math.floor(heavyPart.length / 2)];
 }

@@ -1,4 +1,5 @@
-// Functions that changed: costs before and after for the same work, and on one scale where each change lies for sure. A dot is the change, the bar its interval.
+// The table of functions that changed, with their costs before and after for the same work. Each row plots its change
+// as a dot, and the confidence interval as a bar.
 
 import { useMemo, useRef, useState } from 'react';
 import type { FunctionChange } from '../data/comparison';
@@ -9,7 +10,7 @@ export type ChangeKey = 'name' | 'left' | 'right' | 'change' | 'p';
 
 interface Props {
   rows: FunctionChange[];
-  /** Percent; what the intervals hold. */
+  /** The confidence of the intervals, in percent. */
   sure: number;
   /** The baseline's total, of which the values of the rows are fractions. */
   baseline: number;
@@ -17,12 +18,12 @@ interface Props {
   sort: ChangeKey;
   ascending: boolean;
   setSort: (sort: ChangeKey, ascending: boolean) => void;
-  /** The function that is looked at. */
+  /** The name of the chosen function. */
   marked: string;
   choose: (name: string) => void;
 }
 
-/** Numbers on the axis. */
+/** About how many numbers the axis has. */
 const TICKS = 4;
 const EDGE = 0.04;
 
@@ -164,7 +165,7 @@ function Interval({ row, x }: { row: FunctionChange; x: (change: number) => numb
   );
 }
 
-/** `+117 %`, `×12`, `new`. */
+/** Writes a relative change, such as `+117 %`, `×12` or `new`. */
 export function formatRelative(relative: number | null): string {
   if (relative === null) return 'new';
   if (relative >= 9.995) return `×${Math.round(relative + 1)}`;
@@ -193,13 +194,16 @@ export function scaleOf(rows: FunctionChange[]): Scale {
   return { x: (change) => ((change - from) / width) * 100, ticks };
 }
 
-/** 1, 2 or 5 with a power of ten, at least as large. */
+/** Returns the smallest step of at least `least` that is 1, 2 or 5 times a power of ten. */
 function niceStep(least: number): number {
   const power = 10 ** Math.floor(Math.log10(least));
   return ([1, 2, 5, 10].find((each) => each * power >= least * 0.999) ?? 10) * power;
 }
 
-/** Changes by their size, whichever way they go, unless they are to ascend: then from the largest decrease to the largest increase. */
+/**
+ * Sorts the rows. In descending order, changes are sorted by size, ignoring their sign. In ascending order, they go
+ * from the largest decrease to the largest increase.
+ */
 export function sortChanges(rows: FunctionChange[], key: ChangeKey, ascending: boolean): FunctionChange[] {
   const size = (row: FunctionChange) => (ascending ? row.change : Math.abs(row.change));
   const value = {

@@ -1,4 +1,4 @@
-// A window over the page, by the browser's own dialog: it keeps the focus and closes by Escape.
+// A modal window. It uses the browser's `dialog`, which keeps the focus inside and closes on Escape.
 
 import { useEffect, useRef, type ReactNode } from 'react';
 import { Icon } from './icons';

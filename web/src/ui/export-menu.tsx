@@ -1,4 +1,4 @@
-// Export of what is shown.
+// The menu that exports what is shown.
 
 import { Icon } from './icons';
 import { Popover } from './popover';

@@ -1,4 +1,4 @@
-// One finding or release as a row: who, what, how much. All sentences come from the server, and stay text.
+// Shows one finding or release as a row. All sentences come from the server, and are never interpreted as markup.
 
 import type { MouseEvent, ReactNode } from 'react';
 import { evidenceState, setDismissed, type Finding } from '../data/findings';
@@ -10,7 +10,7 @@ import { shortName } from '../flame/draw';
 
 const KINDS = { regression: 'Regression', leak: 'Leak', outlier: 'Outlier', advice: 'Advice' };
 
-/** `20:45` today, and with its date on other days. */
+/** Writes a time as `20:45` if it is today, and otherwise with its date. */
 export const momentText = (time: number, now: number): string =>
   `${localDate(time) === localDate(now) ? '' : `${localDate(time)} `}${localTime(time, 1e12)}`;
 

@@ -1,4 +1,5 @@
-// The interactive flame graph. One canvas has the bars, and a second one above it has the outlines that follow the pointer.
+// The interactive flame graph. One canvas has the bars, and a second one above it has the outlines that follow the
+// pointer.
 //
 // React holds the data, the focus and the selection. Zooming and scrolling draw without a render.
 
@@ -35,7 +36,10 @@ interface Props extends Picture {
   unit: string;
   label: string;
   setZoom: (node: number) => void;
-  /** The part to which the user has zoomed or dragged, as a link names it. If it is empty, the focused node fills the width. */
+  /**
+   * The part to which the user has zoomed or dragged, as a link names it. If it is empty, the focused node fills the
+   * width.
+   */
   part?: string;
   setPart?: (part: string) => void;
   onSandwich?: (name: string) => void;
@@ -46,7 +50,10 @@ interface Props extends Picture {
 
 /** When a focused block is scrolled into sight, this fraction of the height stays between it and the edge. */
 const FOCUS_MARGIN = 0.4;
-/** After a click, the tooltip stays hidden until the pointer has moved this many pixels. It would cover the result of the click. */
+/**
+ * After a click, the tooltip stays hidden until the pointer has moved this many pixels. It would cover the result of
+ * the click.
+ */
 const QUIET_PX = 24;
 /** Shift with an arrow key moves by this fraction of the width. */
 const KEY_PAN = 0.2;

@@ -1,4 +1,5 @@
-// The table of functions with their self and total cost. Screen readers can use it, although only its visible rows are rendered.
+// The table of functions with their self and total cost. Screen readers can use it, although only its visible rows are
+// rendered.
 
 import { useLayoutEffect, useMemo, useRef, useState, type KeyboardEvent } from 'react';
 import type { Place } from '../data/readings';
@@ -298,7 +299,10 @@ interface ComparedProps {
   wholes: [number, number];
   /** Writes a cost. It is null if shares are compared. */
   format: ((value: number) => string) | null;
-  /** The change that the server's test confirmed, or null without a test. A difference within the noise has no colour, as in the graph. */
+  /**
+   * The change that the server's test confirmed, or null without a test. A difference within the noise has no colour,
+   * as in the graph.
+   */
   confirmed: number | null;
 }
 

@@ -3,7 +3,7 @@
 import type { QueryState } from '../data/use-query';
 import { Notice } from './notice';
 
-/** What a query shows: its data, and why they are not there or not new. */
+/** Shows the result of a query, and says why it is missing or outdated. */
 export function GraphState<T>({ query, children }: { query: QueryState<T>; children: React.ReactNode }) {
   const before = query.data !== undefined;
   const kept = before ? ' The previous result is still shown.' : '';

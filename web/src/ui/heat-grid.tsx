@@ -1,4 +1,5 @@
-// A heatmap on a canvas: columns of time, rows of values, colour for how many. Arrow keys move from cell to cell.
+// Draws a heatmap on a canvas. Columns are times, rows are values, and the colour shows the count. Arrow keys move from
+// cell to cell.
 
 import { useEffect, useRef, useState } from 'react';
 import type { Exemplar, HeatSlot } from '../data/api';
@@ -15,7 +16,7 @@ export interface Cell {
   row: number;
 }
 
-/** Exemplars of a cell; without one all, the largest first. */
+/** Returns the exemplars of a cell, or of all cells if none is given. The largest comes first. */
 export function exemplarsOf(slots: HeatSlot[], cell: Cell | null): Exemplar[] {
   const from = cell ? [slots[cell.slot]].filter(Boolean) : slots;
   const all = from.flatMap((slot) =>
@@ -29,14 +30,17 @@ export function exemplarsOf(slots: HeatSlot[], cell: Cell | null): Exemplar[] {
   return all.sort((a, b) => b.value - a.value);
 }
 
-/** The cell of a link, `time.row`; null where these data have none there. */
+/** Finds the cell that a link names as `time.row`. Returns null if the heatmap has no such cell. */
 export function findCell(slots: HeatSlot[], text: string): Cell | null {
   const [time, row] = text.split('.').map(Number);
   const slot = text ? slots.findIndex((each) => each.time === time) : -1;
   return slot >= 0 && slots[slot].counts[row] ? { slot, row } : null;
 }
 
-/** The cell with dots in it that lies in a direction; the same one where there is none. Without a cell, the largest dot's. */
+/**
+ * Returns the next cell with dots in a direction, or the same cell if there is none. Without a cell, it returns that of
+ * the largest dot.
+ */
 export function nextCell(slots: HeatSlot[], cell: Cell | null, key: string): Cell | null {
   const rows = slots[0]?.counts.length ?? 0;
   if (!cell) {
@@ -67,11 +71,11 @@ export function nextCell(slots: HeatSlot[], cell: Cell | null, key: string): Cel
 interface GridProps {
   slots: HeatSlot[];
   range: Instants;
-  /** Seconds a column. */
+  /** The seconds per column. */
   every: number;
   unit: string;
   theme: Theme;
-  /** Pixels. */
+  /** The height in pixels. */
   height: number;
   cell: Cell | null;
   choose: (cell: Cell | null) => void;

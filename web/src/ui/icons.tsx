@@ -1,4 +1,4 @@
-// The few icons, drawn in one weight on a grid of 16.
+// The icons, which all have one stroke width and a grid of 16 pixels.
 
 const PATHS = {
   chevron: 'M4 6l4 4 4-4',

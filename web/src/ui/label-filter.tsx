@@ -35,7 +35,7 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
   const prefix = wanted.kind === 'op' ? '' : wanted.prefix;
   const found = useMemo(() => filterNames(options, prefix).slice(0, 2000), [options, prefix]);
   const parsed = useMemo(() => parseMatchers(text), [text]);
-  /** The text that a person wanted to apply and could not. */
+  /** The text that the user tried to apply, but that is invalid. */
   const [refused, setRefused] = useState('');
   const error = 'error' in parsed && (!focused || refused === text) ? parsed.error : null;
 
@@ -163,10 +163,10 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
 
 const NONE: string[] = [];
 
-/** What the server knows for the place of the cursor; a name's values are those of the service alone. */
+/** Loads the completions for the position of the cursor. The values of a label are only those of the chosen service. */
 function useOptions(wanted: Wanted | null, service: string, tenant: string, range: Instants): string[] {
   const matchers = service ? [selector(service, '')] : [];
-  // To the minute, so that typing does not ask again and again.
+  // The range is rounded to minutes, so that typing does not repeat the query.
   const span = `${Math.floor(range.start / 6e4)}-${Math.floor(range.end / 6e4)}`;
   const names = useQuery('labels', wanted?.kind === 'name' ? `names|${tenant}|${service}|${span}` : null, (signal) =>
     labelNames(matchers, range, { tenant, signal }),

@@ -1,4 +1,4 @@
-// Filters by clicking: the values of each label with what they cost. One may be asked for, left out, or compared with another.
+// Lists the values of each label with their costs. A click includes a value, excludes it, or compares it with another.
 
 import { useState } from 'react';
 import { labelNames, type Query } from '../data/api';
@@ -12,10 +12,10 @@ import { formatCount, formatShare, formatValue, partTimeText } from '../data/uni
 import { Icon } from './icons';
 import { Popover } from './popover';
 
-/** Values of a label before the rest is asked for, and at most. */
+/** How many values of a label are shown at first. The next constant is the maximum. */
 const FEW = 6;
 const MANY = 200;
-/** Labels that people filter by stand first. */
+/** The labels by which users usually filter, which are listed first. */
 const FIRST = ['service_name', ...meanings.filters];
 
 export function LabelValues() {
@@ -37,7 +37,7 @@ export function LabelValues() {
   );
 }
 
-/** Those that are known first, then by name. */
+/** Sorts the labels of `FIRST` to the top, and the others by name. */
 export function sortLabels(names: readonly string[]): string[] {
   const place = (name: string) => (FIRST.includes(name) ? FIRST.indexOf(name) : FIRST.length);
   return [...names].sort((a, b) => place(a) - place(b) || (a < b ? -1 : 1));
@@ -121,7 +121,7 @@ function Label({
 }) {
   const { state, update } = usePage();
   const [all, setAll] = useState(false);
-  // What the label itself is narrowed to must not hide its other values.
+  // The filter on this label is left out, because it would hide the label's other values.
   const others = { ...query, selector: selector(state.service, withoutLabel(state.filter, name)) };
   const answer = useQuery(
     'values of labels',

@@ -8,7 +8,7 @@ import { Notice } from './notice';
 /** How many ignored parameters the notice names. */
 const NAMED_MAX = 5;
 
-/** Stands in place of a view. */
+/** Replaces a view whose address cannot be used. */
 export function ObstacleNotice({ obstacle: { title, text, repair } }: { obstacle: Obstacle }) {
   const { update } = usePage();
   return (
@@ -18,7 +18,10 @@ export function ObstacleNotice({ obstacle: { title, text, repair } }: { obstacle
   );
 }
 
-/** Stands above a view until it is dismissed. It keeps the link that opened the page, because the first change of state rewrites the address. */
+/**
+ * Stands above a view until it is dismissed. It keeps the link that opened the page, because the first change of state
+ * rewrites the address.
+ */
 export function IgnoredNotice() {
   const [ignored, setIgnored] = useState(() => ignoredParameters(location.search));
   if (!ignored.length) return null;

@@ -1,11 +1,11 @@
-// The name of a function where there is little room: without its path, cut in the middle, whole when pointed at.
+// Shows the name of a function in little room, without its path and shortened in the middle.
 
 import { useContext, type ReactNode } from 'react';
 import { granularityOf } from '../data/stacks';
 import { PageContext } from '../data/state';
 import { shortName, withoutArguments } from '../flame/draw';
 
-/** So many letters at the end stay. */
+/** How many letters at the end of a name always stay visible. */
 const TAIL = 14;
 
 export function Name({ of, file, children }: { of: string; file?: string; children?: ReactNode }) {
@@ -25,7 +25,7 @@ export function Name({ of, file, children }: { of: string; file?: string; childr
   );
 }
 
-/** `cart.go:42`. */
+/** Writes a place in source code, such as `cart.go:42`. */
 export function fileLine({ file, line }: { file: string; line: number }): string {
   if (!file && line) return `line ${line}`;
   return `${file.split(/[/\\]/).pop()}${line ? `:${line}` : ''}`;

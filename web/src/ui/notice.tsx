@@ -1,4 +1,4 @@
-// What stands where data would: why there are none, and what to do. Above data that are still there it is one line.
+// A notice that says why there is no data, and what to do. Above data that is still shown, it takes a single line.
 
 import type { ReactNode } from 'react';
 

@@ -1,4 +1,4 @@
-// One of many: a button that opens a field and a list filtered by it.
+// A button that opens a list to choose from, with a field that filters the list.
 
 import { useId, useMemo, useState } from 'react';
 import { filterNames } from '../data/filter';
@@ -11,7 +11,7 @@ interface Props {
   value: string;
   options: readonly string[];
   text?: (option: string) => string;
-  /** Beside the text in the list, where it says more. */
+  /** Returns a remark that is shown beside an option in the list. */
   note?: (option: string) => string;
   placeholder: string;
   loading?: boolean;
@@ -24,7 +24,7 @@ interface Props {
 
 const ROW = 30;
 
-/** Of the id of a profile type, what tells it from others of its name. */
+/** Returns the part of a profile type's id that distinguishes it from other types of the same name. */
 const typeNote = (id: string) => id.split(':').slice(0, 2).join(':');
 
 export function Picker(props: Props) {

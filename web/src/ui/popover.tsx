@@ -1,16 +1,17 @@
-// A button with a panel below it, which takes the focus. Escape, a click outside, or leaving by Tab close it; focus goes back to the button.
+// A button that opens a panel, which takes the focus. Escape, a click outside, or leaving with Tab closes the panel and
+// returns the focus to the button.
 
 import { useEffect, useId, useRef, useState, type ReactNode } from 'react';
 
 interface Props {
   label: string;
-  /** False where what the button shows is its name already. */
+  /** Pass false if the button's content is already its accessible name. */
   named?: boolean;
   button: ReactNode;
   className?: string;
   align?: 'left' | 'right';
   disabled?: boolean;
-  /** Key that opens it, told to assistive technology. */
+  /** The key that opens the panel, for assistive technology. */
   shortcut?: string;
   id?: string;
   children: (close: () => void) => ReactNode;
@@ -37,7 +38,8 @@ export function Popover({
   };
   useEffect(() => {
     if (!open) return;
-    // A shortcut opens it from anywhere. A field that a panel begins with has the focus already.
+    // A shortcut can open the panel from anywhere, so the focus moves into it, unless one of its fields has taken the
+    // focus already.
     if (!content.current?.contains(document.activeElement)) content.current?.focus();
     const outside = (event: PointerEvent) => {
       if (!root.current?.contains(event.target as Node)) setOpen(false);

@@ -1,4 +1,5 @@
-// What is under way: a thin bar at once; after a while what it is, how long, how much has come, and a way to stop it.
+// Shows that queries are running. A thin bar appears at once. After a while, a box adds their names, the time, the
+// bytes received and a button to cancel.
 
 import { useEffect, useLayoutEffect, useState } from 'react';
 import { begin, cancelAll, useActivities } from '../data/activity';

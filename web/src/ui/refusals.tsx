@@ -1,4 +1,5 @@
-// The pushes that the server refused in the last hour: a mark in the header, their list, and a hint where a view finds no profiles.
+// The pushes that the server refused in the last hour: a mark in the header, their list, and a hint where a view finds
+// no profiles.
 
 import { createContext, use } from 'react';
 import { get } from '../data/api';
@@ -15,7 +16,10 @@ const OUTCOMES = { refused: 'Refused', dropped: 'Dropped', stored: 'Stored with 
 
 export const RefusalsContext = createContext({ recent: NONE, show: () => {} });
 
-/** They are loaded again whenever `now` moves. A process without a distributor does not serve them, so an error is not shown. */
+/**
+ * They are loaded again whenever `now` moves. A process without a distributor does not serve them, so an error is not
+ * shown.
+ */
 export function useRefusals(tenant: string, now: number, isWanted: boolean): Refusal[] {
   const query = useQuery('', isWanted ? `refusals|${tenant}|${now}` : null, async (signal) => {
     const { recent = NONE } = await get<RefusalList>('api/v1/discarded', {}, { tenant, signal });

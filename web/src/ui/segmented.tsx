@@ -1,4 +1,4 @@
-// A few choices side by side, one of them taken. Arrow keys move within.
+// A few choices side by side, of which one is selected. Arrow keys move between them.
 
 interface Props<T extends string> {
   label: string;

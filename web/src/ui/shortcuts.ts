@@ -1,4 +1,4 @@
-// Keys that work anywhere but in a field or below a dialog.
+// The keyboard shortcuts. They work everywhere except in a field or while a dialog is open.
 
 import { useEffect, useRef } from 'react';
 import type { View } from '../data/url';
@@ -48,7 +48,8 @@ export function useShortcuts(actions: Actions): void {
     const pressed = (event: KeyboardEvent) => {
       const target = event.target as HTMLElement;
       if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented) return;
-      // A dialog keeps the page below it as it is, also where the focus has left it: a button that was disabled loses it.
+      // The page below a dialog must not change. The focus can be outside of the dialog, because a button loses it when
+      // it is disabled.
       if (document.querySelector('dialog[open]')) return;
       if (/^(INPUT|TEXTAREA|SELECT)$/.test(target.tagName) && event.key !== 'Escape') return;
       const action = keys[event.key];

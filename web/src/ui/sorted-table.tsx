@@ -6,7 +6,10 @@ import { formatCount, formatValue } from '../data/units';
 
 export interface Column<Row> {
   title: string;
-  /** What it is sorted by, and shows unless it has `show`. Null is unknown. */
+  /**
+   * Returns the value by which the column is sorted, or null if it is unknown. It is also shown, unless the column has
+   * `show`.
+   */
   value: (row: Row) => string | number | null;
   /** Makes it a column of numbers, which is first sorted in descending order. */
   unit?: keyof typeof FORMATS;

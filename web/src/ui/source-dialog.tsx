@@ -1,4 +1,4 @@
-// Where a function stands, and the way there: an address that the person's code view or editor understands.
+// Shows the file and line of a function, and asks for the template of links to the user's code browser or editor.
 
 import { useState } from 'react';
 import type { Place } from '../data/readings';

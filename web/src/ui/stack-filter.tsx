@@ -139,7 +139,10 @@ export function StackTools() {
   );
 }
 
-/** The terms of the filter, each with a way back. They stay on the page if the server refuses one, or if no stack is left. */
+/**
+ * Lists the terms of the filter, each with a button that removes it. They stay on the page if the server refuses one,
+ * or if no stack is left.
+ */
 export function StackTerms() {
   const { state, update } = usePage();
   const terms = parseTerms(state.stacks);

@@ -1,4 +1,4 @@
-// Dark or light: what the system says, until a person says otherwise.
+// The dark or light theme. It follows the system until the user chooses one.
 
 import { useCallback, useEffect, useState } from 'react';
 import type { Theme } from '../flame/color';
@@ -38,7 +38,7 @@ export function useTheme(): [Theme, () => void] {
     try {
       localStorage.setItem(KEY, next);
     } catch {
-      // A browser that keeps nothing still switches.
+      // Without storage, the theme still changes until the page is closed.
     }
     setOwn(next);
   }, [theme]);

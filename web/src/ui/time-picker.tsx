@@ -1,4 +1,4 @@
-// The range of time: presets, or two fields; and in which time zone all times of the page are.
+// Chooses the time range, from presets or in two fields, and the time zone of the whole page.
 
 import { useState } from 'react';
 import { setSetting, useSetting } from '../data/settings';
@@ -13,7 +13,7 @@ interface Props {
   id?: string;
   label?: string;
   align?: 'left' | 'right';
-  /** The longest range that the server takes, in milliseconds. */
+  /** The longest range that the server accepts, in milliseconds. */
   longest?: number;
   apply: (range: Range) => void;
 }
@@ -28,7 +28,7 @@ export function TimePicker({
   apply,
 }: Props) {
   useSetting('zone');
-  // Whoever opens a shared link may live in another zone than its sender.
+  // The reader of a shared link may be in another time zone than its sender.
   const described = describeRange(value, now);
   const text = described.includes(' – ') ? `${described} ${zoneName(parseTime(value.until, now))}` : described;
   const presets = PRESETS.filter(({ from }) => now - parseTime(from, now) <= longest);
@@ -85,7 +85,7 @@ function Custom({ value, now, apply }: { value: Range; now: number; apply: (rang
   const [from, setFrom] = useState(readable(value.from));
   const [until, setUntil] = useState(readable(value.until));
   const problem = rangeProblem(from, until, now);
-  /** The same moments, written in the other zone. */
+  /** When the zone changes, the fields are rewritten so that they mean the same moments. */
   const change = (next: string) => {
     const moments = [from, until].map((text) => fixed(text, now));
     setSetting('zone', next === 'utc' ? 'utc' : '');
@@ -97,7 +97,7 @@ function Custom({ value, now, apply }: { value: Range; now: number; apply: (rang
       className="custom"
       onSubmit={(event) => {
         event.preventDefault();
-        // As moments: whoever opens the link may live elsewhere.
+        // Dates become absolute times, because the reader of the link may be in another time zone.
         if (!problem) apply({ from: fixed(from, now), until: fixed(until, now) });
       }}
     >

@@ -1,4 +1,4 @@
-// What a bar says when it is pointed at, and the same as a sentence.
+// The tooltip of a bar in a flame graph, and the same content as a sentence.
 
 import { useLayoutEffect, useRef } from 'react';
 import type { Place } from '../data/readings';

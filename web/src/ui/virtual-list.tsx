@@ -1,4 +1,4 @@
-// Rows of one height, of which only the visible ones exist: ten thousand services cost as much as twenty.
+// A list of equally high rows that renders only the visible ones, so that ten thousand rows are as fast as twenty.
 
 import { useLayoutEffect, useRef, useState, type ReactNode, type RefObject } from 'react';
 

@@ -1,4 +1,5 @@
-// The server's reason for an empty view, with its ways out. It stands inside the notice of that view, which is complete without it.
+// Shows the server's reason for an empty view, with links to queries that have results. It is an optional part of that
+// view's notice.
 
 import type { Query } from '../data/api';
 import { whyEmpty } from '../data/overview';

@@ -24,11 +24,11 @@ import { LinkedNames } from '../ui/linked-names';
 import { Notice } from '../ui/notice';
 import { Segmented } from '../ui/segmented';
 
-/** Functions of each list. */
+/** The maximum number of functions in each list. */
 const LIMIT = 200;
-/** Of those that are copied: a person reads them. */
+/** The maximum number of functions in the copied Markdown, which is meant to be read. */
 const COPIED = 20;
-/** Letters of a name within the sentence; the table has all of it. */
+/** The maximum length of a name within the sentence. The table has the full name. */
 const NAME_MAX = 60;
 const COLUMNS: ChangeKey[] = ['name', 'left', 'right', 'change', 'p'];
 
@@ -40,7 +40,10 @@ const optionsOf = ({ sure, least, load }: State, by: CompareOptions['by']): Comp
   sameLoad: load === 'same',
 });
 
-/** Runs the server's comparison with the settings of the address. `key` is the two queries as a text, or null to run nothing. */
+/**
+ * Runs the server's comparison with the settings of the address. `key` is the two queries as a text, or null to run
+ * nothing.
+ */
 export function useComparison(
   left: Query,
   right: Query,
@@ -220,7 +223,7 @@ export function verdict(found: Comparison): Words {
   };
 }
 
-/** Without the dust that multiplying leaves. */
+/** Converts a fraction to percent, and rounds away the error of the multiplication. */
 const percent = (part: number) => Number((part * 100).toFixed(3));
 const clipped = (name: string) => (name.length > NAME_MAX ? `${name.slice(0, NAME_MAX - 1)}…` : name);
 const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);

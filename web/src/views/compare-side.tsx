@@ -179,7 +179,8 @@ function SideChoices({ which, chosen: { query, kinds }, other, shared: { whole, 
   const title = TITLES[which];
   const set = useSetSide(which);
   const known = kinds ?? NO_KINDS;
-  // Another service can have another profiler, which calls the type differently. The page resolves this only for its own service.
+  // Another service can have another profiler, which calls the type differently. The page resolves this only for its
+  // own service.
   const storedTypes = known.flatMap(({ types }) => types);
   const ofKind = known.find(({ name }) => name === query.type)?.id;
   const closest = side.type || side.service ? (ofKind ?? closestType(storedTypes, query.type)) : '';
@@ -254,7 +255,8 @@ function SideChart({
     () => (chart?.lines ?? []).map(({ times, values }) => ({ label: title, times, values })),
     [chart, title],
   );
-  // A rate is that of all processes. The axis keeps it, but reaches so high that equal heights are equal costs per process.
+  // A rate is that of all processes. The axis keeps it, but reaches so high that equal heights are equal costs per
+  // process.
   const processes = perProcess && total && total.per_process > 0 ? total.value / total.per_process : 1;
   const earlier = backdrop.earlier?.unit === chart?.unit ? (backdrop.earlier?.values ?? []) : [];
   const highest = Math.max(0, ...lines.flatMap(({ values }) => values), ...earlier.map(Number)) / processes;

@@ -90,7 +90,7 @@ function Sides({ theme, services }: Props) {
   const title = titleOf(left, right);
   const lacking = both.data?.totals.map(({ profiles }) => profiles === 0) ?? [];
   const showsChanges = state.side === 'diff' && state.pane === 'changes';
-  // Where there is no diff, the controls are the way out.
+  // If no diff can be shown, the user needs the controls to change that.
   const needsControls = !alike || lacking.includes(true) || state.side === 'both';
   const isUnfolded = state.controls === 'all' || needsControls;
   return (
@@ -367,7 +367,7 @@ function ScaleLegend({ scaled: { scale, tree }, result }: { scaled: ScaledDiff; 
   );
 }
 
-/** One click to what most people come for: what the last release changed. */
+/** A button that compares the last release with the one before it. */
 function LastRelease({ whole }: { whole: Instants }) {
   const { state, update } = usePage();
   // The versions of different services do not follow each other.
@@ -405,7 +405,7 @@ function LastRelease({ whole }: { whole: Instants }) {
   );
 }
 
-/** What is compared in time. */
+/** Chooses which time ranges are compared. */
 function Ranges() {
   const { state, update, now } = usePage();
   const value = rangesOf(state, now);

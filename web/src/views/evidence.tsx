@@ -1,4 +1,5 @@
-// The evidence of a finding. Explore and Compare show most kinds, below the finding itself; a leak has a view of its own.
+// The evidence of a finding. Explore and Compare show most kinds, below the finding itself; a leak has a view of its
+// own.
 
 import { useEffect, useMemo, useState } from 'react';
 import type { Query } from '../data/api';

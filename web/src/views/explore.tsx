@@ -74,7 +74,7 @@ export function Explore({ theme }: { theme: Theme }) {
   const service = serviceLabel(state.service);
   const title = `${service} · ${label} · ${describeRange(state, now)}`;
   const name = fileName(service, label);
-  // That a single profile covers little of the range goes without saying.
+  // A single profile always covers little of the range, so that note is left out.
   const notes = [
     ...(series.data?.notes ?? []),
     ...(graph.data?.notes ?? []).filter(({ kind }) => !isNarrowed || kind !== 'partial_coverage'),
@@ -170,7 +170,7 @@ export async function savePprof(
   save(`${name}.pb.gz`, await zip(bytes), 'application/gzip');
 }
 
-/** What a link says of a single profile: `1766361600000 pod=a, version=2`. */
+/** Describes a single profile for a link, such as `1766361600000 pod=a, version=2`. */
 export function about(time: number, labels: Record<string, string>): string {
   const told = Object.entries(labels)
     .filter(([name]) => !name.startsWith('__') && name !== 'service_name')
@@ -178,7 +178,7 @@ export function about(time: number, labels: Record<string, string>): string {
   return [String(time), told.join(', ')].filter(Boolean).join(' ');
 }
 
-/** What the graph is narrowed to besides labels. */
+/** Shows the profiles, spans or traces to which the graph is narrowed. */
 export function Selection() {
   const { state, update, notify, now } = usePage();
   const { profileIds, spans, traces } = narrowedBy(state);

@@ -1,4 +1,4 @@
-// Files that people uploaded to look at: of no service, shared by their address, compared two by two.
+// The view of uploaded files. They belong to no service, can be shared by their link, and can be compared in pairs.
 
 import { useEffect, useMemo, type ReactNode } from 'react';
 import { allStacksOfFiles } from '../data/all-stacks';
@@ -38,7 +38,7 @@ type FileGraph = Awaited<ReturnType<typeof fileDiff>>;
 interface Props {
   theme: Theme;
   upload: () => void;
-  /** What stands instead when the server lets nobody in. */
+  /** Returns the notice that replaces the view if the server refuses the user. */
   barred: (code: string, message: string) => ReactNode;
 }
 
@@ -70,7 +70,10 @@ function useFileGraph() {
   return { shown, larger: larger.stale ? undefined : larger.data };
 }
 
-/** Reads the threads of a single file in order of time. The flame graph does not wait for this, because the file can be large. */
+/**
+ * Reads the threads of a single file in order of time. The flame graph does not wait for this, because the file can be
+ * large.
+ */
 function useThreads(isFileLoaded: boolean) {
   const { tenant, file: id, against, stacks, thread } = usePage().state;
   const order = useQuery('', isFileLoaded && !against ? `order|${tenant}|${id}` : null, async (signal) =>
@@ -291,7 +294,10 @@ function TotalChange({ sides: { leftTicks: before, rightTicks: after }, unit }: 
   );
 }
 
-/** The lines of a function in one file or both, from their stacks by line. A frame of these is called `function file:line`. */
+/**
+ * The lines of a function in one file or both, from their stacks by line. A frame of these is called `function
+ * file:line`.
+ */
 function FileLines({ func, kind }: { func: string; kind: string }) {
   const { tenant, file: first, against, stacks } = usePage().state;
   const answer = useQuery('the lines', `file lines|${tenant}|${first}|${against}|${kind}|${stacks}`, (signal) =>

@@ -17,14 +17,14 @@ import { shortName } from '../flame/draw';
 import { packageOf } from '../flame/package';
 import { Icon } from '../ui/icons';
 
-/** Services beside a function before the rest is a number. */
+/** How many services are named beside a function. The others are only counted. */
 const SERVICES_SHOWN = 12;
 /** Each service in the table is a query, so this many are added at a time. */
 const SERVICES_READ = 25;
 /** How many of these queries run at once. */
 const AT_ONCE = 4;
 
-/** `0.630 cores in 21 services`, with its share of all services. */
+/** Shows a cost, such as `0.630 cores in 21 services`, with its share of all services. */
 export function Cost({ amount, total, services = 0 }: { amount: Amount; total: Reading; services?: number }) {
   // An average over the processes of all services would include those that do not run the function.
   const value = total.measure === 'average' ? amount.share * total.together : amount.value;
@@ -50,7 +50,7 @@ interface Props {
   /** The services that ran it, if it was searched for. */
   places?: IndexedService[];
   by: 'self' | 'total';
-  /** Of all services. */
+  /** The total of all services. */
   total?: Reading;
   kind?: Kind;
   /** Selects the chosen kind in all services. */
@@ -61,7 +61,7 @@ export function FunctionItem({ name, row, places, by, total, kind, query }: Prop
   const { state, update } = usePage();
   const expanded = state.func === name;
   const item = useRef<HTMLLIElement>(null);
-  // A link leads to what it is about.
+  // If a link names this function, it is scrolled into view.
   useEffect(() => {
     if (expanded) item.current?.scrollIntoView({ block: 'nearest' });
   }, [expanded]);
@@ -249,7 +249,7 @@ function Shares({ name, query, types, label, open }: SharesProps) {
 /** The last point covers the whole range. */
 const shareOf = ({ total }: IndexedService): number | null => total?.at(-1) ?? null;
 
-/** The service that spends most in it first, then by name. */
+/** Sorts services by their cost in the function, the largest first, and then by name. */
 export function bySize(places: IndexedService[]): IndexedService[] {
   return [...places].sort(
     (a, b) => (shareOf(b) ?? -1) - (shareOf(a) ?? -1) || (a.service_name < b.service_name ? -1 : 1),

@@ -1,4 +1,5 @@
-// Functions across all services: the costliest ones, and the way from a name in a stack trace or a review to the services that run it.
+// Functions across all services: the costliest ones, and the way from a name in a stack trace or a review to the
+// services that run it.
 
 import { useDeferredValue, useMemo } from 'react';
 import { functionIndex, isUnsupported } from '../data/api';
@@ -22,10 +23,10 @@ import { Segmented } from '../ui/segmented';
 import { Cost, FunctionItem } from './function-item';
 
 const LIMIT = 200;
-/** Shorter questions match half of all code. */
+/** A shorter search would match half of all functions. */
 const LETTERS_MIN = 2;
 
-/** The field, which stands where other views choose a service. */
+/** The search field, which replaces the choice of a service in this view. */
 export function FunctionSearch() {
   const { state, update } = usePage();
   return (
@@ -54,7 +55,7 @@ export function FunctionSearch() {
   );
 }
 
-/** As the index takes it: a text anywhere in the name, `"whole name"` or `/regular expression/`. */
+/** Converts a search to the regular expression that the index of functions accepts. */
 function pattern(text: string): string {
   const asked = asRegex(text);
   return asked === null ? '' : 'regex' in asked ? asked.regex : quoteRegex(asked.function);

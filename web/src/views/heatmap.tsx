@@ -1,4 +1,4 @@
-// How values are spread: a heatmap of profiles, and the exemplars in it, each of which opens alone.
+// A heatmap that shows how the values of profiles are distributed. Each of its exemplars can be opened alone.
 
 import { useCallback, useMemo } from 'react';
 import { heatmap, type Exemplar, type HeatSlot, type Query } from '../data/api';
@@ -32,11 +32,11 @@ export interface Heat {
   slots: HeatSlot[];
   cell: Cell | null;
   setCell: (cell: Cell | null) => void;
-  /** Those of the cell, or of all; the largest first. */
+  /** The exemplars of the chosen cell, or of all cells. The largest comes first. */
   exemplars: Exemplar[];
 }
 
-/** The heatmap of what is looked at. */
+/** Loads the heatmap of the profiles or spans that the address selects. */
 export function useHeat(spans: boolean): Heat {
   const { state, update } = usePage();
   const { query, label } = useSelection();
@@ -155,7 +155,10 @@ export function Heatmap({ theme }: { theme: Theme }) {
 export const timeWithin = (time: number, { start, end }: Instants): string =>
   localDate(start) === localDate(end) ? localTime(time) : dateTime(time);
 
-/** What a heatmap leaves out. It shows the profiles of one stored type, because the values of others may have other buckets. */
+/**
+ * What a heatmap leaves out. It shows the profiles of one stored type, because the values of others may have other
+ * buckets.
+ */
 export function HeatNotes() {
   const { state, update, kinds } = usePage();
   const { query, key } = useSelection();

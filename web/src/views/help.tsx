@@ -1,4 +1,4 @@
-// The keys.
+// The dialog that lists the keyboard shortcuts.
 
 import licensesUrl from '../licenses.txt?url';
 import { Dialog } from '../ui/dialog';

@@ -25,10 +25,10 @@ import { narrowedBy, savePprof, Selection } from './explore';
 import { dots, HeatNotes, Labels, timeWithin, useHeat } from './heatmap';
 
 const SPANS = 200;
-/** So many may be chosen: their ids stand in the address. */
+/** The maximum number of chosen spans. Their ids must fit into the address. */
 const CHOSEN_MAX = 50;
 const HEIGHT = 230;
-/** Without a choice the costliest ones are shown together. */
+/** If no span is chosen, this many of the costliest ones are shown together. */
 const UNCHOSEN = 20;
 
 export function Spans({ theme }: { theme: Theme }) {
@@ -184,7 +184,7 @@ function SpanTable({ spans, range, unit }: { spans: ListedSpan[]; range: Instant
   );
 }
 
-/** Ids that come from elsewhere: a trace viewer, a log. */
+/** A field for ids that the user has copied from a trace viewer or a log. */
 function Ids() {
   const { update } = usePage();
   const [text, setText] = useState('');
@@ -269,7 +269,9 @@ function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
   );
 }
 
-/** A span once, by its largest dot; the largest first. */
+/**
+ * Keeps the first exemplar of each span. The exemplars are sorted with the largest first, so that is its largest one.
+ */
 export function distinct(exemplars: Exemplar[]): Exemplar[] {
   const seen = new Set<string>();
   return exemplars.filter(({ spanId }) => spanId && !seen.has(spanId) && seen.add(spanId));

@@ -1,4 +1,4 @@
-// Top functions over time, as the server counts them: areas one on the other, or lines; a function opens in the flame graph.
+// Charts the costliest functions over time, as stacked areas or as lines. A click opens a function in the flame graph.
 
 import { useDeferredValue, useMemo, useState } from 'react';
 import { isUnsupported } from '../data/api';
@@ -25,7 +25,7 @@ const REST = 'everything else';
 /** Functions over time. All lists of values are as long as `times`. */
 export interface FunctionSteps {
   times: number[];
-  /** Of all functions together. */
+  /** The cost of all functions together. */
   totals: number[];
   functions: { name: string; values: number[] }[];
 }
@@ -57,11 +57,11 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
   );
   const { report, steps, amounts = [] } = answer.data ?? {};
   const unit = report?.total.value_unit ?? '';
-  // Totals of functions that call each other lie within each other: a stack of them would count twice.
+  // The total of a function includes those of its callees, so stacking totals would count costs twice.
   const stacked = by === 'self' && state.shape === 'area';
   const lines = useMemo(() => (steps ? linesOf(steps, theme, stacked) : []), [steps, theme, stacked]);
   const lit = useMemo(() => (over < 0 ? null : new Set([over])), [over]);
-  // The top of a stack is the total.
+  // The upper edge of stacked areas is the total, so it can be compared with the total of a week earlier.
   const backdrop = useBackdrop(query, { step: report && report.step_ms / 1000, showsTotal: stacked });
   if (isUnsupported(answer.code))
     return (
@@ -164,7 +164,10 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
   );
 }
 
-/** The steps in which a profile starts. In the others, the server does not know the shares of functions, which is not the same as zero. */
+/**
+ * The steps in which a profile starts. In the others, the server does not know the shares of functions, which is not
+ * the same as zero.
+ */
 export function functionSteps(
   report: Pick<Report, 'timestamps' | 'step_ms' | 'series' | 'functions'>,
   by: 'self' | 'total',
@@ -182,7 +185,7 @@ export function functionSteps(
   };
 }
 
-/** A line for each function; in a stack, what is left of the whole lies on top. */
+/** Returns one line per function. With stacked areas, a last line has the cost of all other functions. */
 export function linesOf(found: FunctionSteps, theme: Theme, withRest: boolean): Line[] {
   const count = Math.max(2, found.functions.length);
   const lines: Line[] = found.functions.map((each, i) => ({

@@ -1,4 +1,5 @@
-// Upload of files: to look at (kept as files, shared by address), or into a service as if they were pushed.
+// The dialog that uploads files. They are either kept as files to look at, or stored in a service as if they were
+// pushed.
 
 import { useEffect, useState } from 'react';
 import { uploadFile } from '../data/api';
@@ -31,7 +32,10 @@ interface Batch {
   onProgress: (done: number) => void;
 }
 
-/** Sends the files one after the other. A refused file does not stop the others, and this only throws if all are refused. */
+/**
+ * Sends the files one after the other. A refused file does not stop the others, and this only throws if all are
+ * refused.
+ */
 async function sendEach<T>(
   { files, signal, onProgress }: Batch,
   sendOne: (file: ChosenFile) => Promise<T>,

@@ -42,7 +42,7 @@ const FIGURES: Column<Row>[] = [
   },
 ];
 
-/** Limits are texts, in which numbers have neither units nor groups of digits. */
+/** The server sends limits as plain text, so units and groups of digits are added here. */
 function limitText({ name, value }: Limit): string {
   if (!/^[1-9]\d*$/.test(value)) return value;
   return name.includes('bytes') ? formatValue(Number(value), 'bytes') : formatCount(Number(value));
@@ -64,7 +64,7 @@ function listMonths(): string[] {
 
 interface Props {
   tenant: string;
-  /** Empty for this month. */
+  /** The month that is shown, or '' for the current one. */
   month: string;
   chooseMonth: (month: string) => void;
   isOperator?: boolean;

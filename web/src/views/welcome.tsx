@@ -1,4 +1,4 @@
-// A server without profiles: how the first one is sent.
+// The page of a server without profiles, which explains how to send the first one.
 
 import { useEffect, useState } from 'react';
 import { stats } from '../data/api';
@@ -11,7 +11,7 @@ import { RefusedHint } from '../ui/refusals';
 
 const POLL_MS = 2000;
 
-/** Commands by way of sending. `URL` is where the page came from. */
+/** Returns the commands for each way of sending profiles. `url` is the address of the server. */
 export function commands(url: string, tenant: string): { name: string; text: string }[] {
   const header = tenant ? ` -H 'X-Scope-OrgID: ${tenant}'` : '';
   const server = `--url ${url}${tenant ? ` --tenant '${tenant}'` : ''}`;
@@ -62,7 +62,7 @@ export function commands(url: string, tenant: string): { name: string; text: str
 export function Welcome({ upload }: { upload: () => void }) {
   const { state, update, refresh, notify } = usePage();
   const others = recentTenants().filter((each) => each !== state.tenant);
-  // With the path below which a proxy shows the server.
+  // The address includes the path under which a proxy serves the server.
   const all = commands(
     new URL('.', location.href).href.slice(0, -1),
     /^[\w.-]*$/.test(state.tenant) ? state.tenant : 'TENANT',

@@ -26,7 +26,9 @@ export interface Picture {
   marked: number;
 }
 
-/** The part of a tree that fills the width at this moment. It changes without a render while the user zooms or drags. */
+/**
+ * The part of a tree that fills the width at this moment. It changes without a render while the user zooms or drags.
+ */
 export type ShownPart = RefObject<{ tree: FlameTree; span: Span }>;
 
 export type Canvases = ReturnType<typeof useCanvases>;

@@ -102,7 +102,10 @@ function sidewaysDistance({ shiftKey, deltaX, deltaY }: WheelEvent): number {
   return Math.abs(deltaX) > Math.abs(deltaY) ? deltaX : 0;
 }
 
-/** Zooms on a wheel with Ctrl, which a pinch on a touch pad also sends, and pans on a sideways wheel. Then calls `onMoved`. */
+/**
+ * Zooms on a wheel with Ctrl, which a pinch on a touch pad also sends, and pans on a sideways wheel. Then calls
+ * `onMoved`.
+ */
 export function useWheel(scroller: RefObject<HTMLElement | null>, zoom: Zoom, onMoved: () => void): void {
   const latest = useRef({ zoom, onMoved });
   latest.current = { zoom, onMoved };
@@ -128,7 +131,10 @@ export function useWheel(scroller: RefObject<HTMLElement | null>, zoom: Zoom, on
   }, [scroller]);
 }
 
-/** Scrolls to the level of a node if it is out of sight. The fraction `margin` of the height stays between it and the edge. */
+/**
+ * Scrolls to the level of a node if it is out of sight. The fraction `margin` of the height stays between it and the
+ * edge.
+ */
 export function scrollToLevel(
   element: HTMLElement | null,
   tree: FlameTree,

@@ -30,7 +30,8 @@ const HOLE = 2.5;
 /**
  * Puts all lines on one grid of times. The grid follows the points, so it need not begin at the start of the range.
  *
- * Where a line has no point, its value is null if the line is interrupted there, and undefined if its neighbours are joined.
+ * Where a line has no point, its value is null if the line is interrupted there, and undefined if its neighbours are
+ * joined.
  */
 export function table(lines: Line[], range: Instants, step: number): uPlot.AlignedData {
   const grid = new Map<number, number>();

@@ -9,7 +9,9 @@ import { paintOf } from './colors';
 
 /** The maximum number of lines that the tooltip lists. */
 const TIP_ROWS = 8;
-/** The tooltip names the releases of a mark that is this many pixels from the pointer, and at most this many of them. */
+/**
+ * The tooltip names the releases of a mark that is this many pixels from the pointer, and at most this many of them.
+ */
 const TIP_REACH = 6;
 const TIP_RELEASES = 4;
 

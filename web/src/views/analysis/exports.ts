@@ -88,7 +88,10 @@ async function savePng(parts: HTMLCanvasElement[], name: string): Promise<void> 
   if (blob) save(name, blob, 'image/png');
 }
 
-/** Tools that read folded stacks expect amounts, so a rate is exported as its sum. The average of a state stays as it is. */
+/**
+ * Tools that read folded stacks expect amounts, so a rate is exported as its sum. The average of a state stays as it
+ * is.
+ */
 function foldedCount({ tree, total }: Graph): (value: number) => number {
   return (value) =>
     total.measure === 'average' ? Number(value.toFixed(3)) : Math.round((value * total.sum) / tree.total[0]);

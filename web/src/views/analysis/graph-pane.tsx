@@ -92,7 +92,10 @@ export function GraphPane({ analysis, shown, isResizable, ref }: Props) {
   );
 }
 
-/** Returns the tree with its chains folded, or null if folding is off or would hide what the user has focused, marked or searched. */
+/**
+ * Returns the tree with its chains folded, or null if folding is off or would hide what the user has focused, marked or
+ * searched.
+ */
 function useFolds({ graph, isOrdered }: AnalysisProps, { tree, zoom, found }: ShownTree, marked: number) {
   const { state } = usePage();
   const ownNames = useMemo(

@@ -29,7 +29,10 @@ interface Options {
   second?: boolean;
   /** Whether only the main tools are shown. */
   isCompact?: boolean;
-  /** Whether blocks are in order of time. A stack can then occur twice, so the address names a block by its part of the time. */
+  /**
+   * Whether blocks are in order of time. A stack can then occur twice, so the address names a block by its part of the
+   * time.
+   */
   isOrdered?: boolean;
 
   /** The queries of a diff. If its tree was cut, they give the exact table. */
