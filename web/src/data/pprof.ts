@@ -136,21 +136,19 @@ export function treeOf({ samples, locations, functions, mappings }: Profile): Fl
     if (number === undefined) known.set(name, (number = names.push(name) - 1));
     return number;
   };
+  const framesAt = (id: number): string[] => {
+    const location = locations.get(id);
+    if (!location) return [];
+    const named = location.lines.map((line) => functions.get(line.function)?.name ?? '').filter(Boolean);
+    if (named.length > 0) return named;
+    const binary = mappings.get(location.mapping);
+    const base = binary && location.address >= binary.start ? binary.start - binary.offset : 0;
+    return [`${binary?.name || 'unknown'}!0x${Math.max(0, location.address - base).toString(16)}`];
+  };
+  // The locations of a stack begin with the leaf, and so do the inlined functions within a location.
   const stacks = samples.map(({ locations: stack, value }) => ({
     value,
-    // The locations of a stack begin with the leaf, and so do the inlined functions within a location.
-    frames: stack
-      .flatMap((id) => {
-        const at = locations.get(id);
-        const lines = at?.lines.map((line) => functions.get(line.function)?.name ?? '').filter(Boolean) ?? [];
-        if (lines.length || !at) return lines;
-        const binary = mappings.get(at.mapping);
-        return [
-          `${binary?.name || 'unknown'}!0x${Math.max(0, at.address - (binary && at.address >= binary.start ? binary.start - binary.offset : 0)).toString(16)}`,
-        ];
-      })
-      .map(nameOf)
-      .reverse(),
+    frames: stack.flatMap(framesAt).map(nameOf).reverse(),
   }));
   const source = allocate(names, [1], false);
   const builder = new Builder(names, source, 0);

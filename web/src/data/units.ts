@@ -51,7 +51,9 @@ export function readingText(reading: Reading): string {
 /** Describes the processes of a total, such as `4 processes, 0.420 cores each`. Returns '' for one process. */
 export function processesText({ measure, value_unit: unit, processes, per_process: each, together }: Reading): string {
   if (measure === 'sum' || processes < SEVERAL) return '';
-  return `${Number(processes.toFixed(processes < 10 ? 1 : 0))} processes, ${measure === 'average' ? `${formatValue(together, unit)} together` : `${formatValue(each, unit)} each`}`;
+  const count = Number(processes.toFixed(processes < 10 ? 1 : 0));
+  const cost = measure === 'average' ? `${formatValue(together, unit)} together` : `${formatValue(each, unit)} each`;
+  return `${count} processes, ${cost}`;
 }
 
 /** Below this part of the total's time, a group's rate is clearly less than what it cost while it ran. */

@@ -1,6 +1,6 @@
 // The label filter: a text such as `version="2.4.0", region=~"eu.*"`, with completion of names, operators and values.
 
-import { useEffect, useId, useMemo, useRef, useState } from 'react';
+import { useEffect, useId, useMemo, useRef, useState, type KeyboardEvent } from 'react';
 import { labelNames, labelValues } from '../data/api';
 import { filterNames } from '../data/filter';
 import { ALL, formatMatcher, parseMatchers, quote, selector, wantedAt, type Wanted } from '../data/selector';
@@ -19,6 +19,41 @@ interface Props {
 }
 
 const OPERATORS = ['=', '!=', '=~', '!~'];
+
+/** Returns the text that a chosen completion inserts. A name is followed by `=`, so that its values are offered next. */
+function completionText({ kind }: Wanted, chosen: string): string {
+  if (kind === 'op') return chosen;
+  if (kind === 'value') return quote(chosen);
+  const isPlainName = /^[a-zA-Z_]\w*$/.test(chosen);
+  return `${isPlainName ? chosen : quote(chosen)}=`;
+}
+
+interface SuggestionsProps {
+  id: string;
+  wanted: Wanted;
+  found: readonly string[];
+  active: number;
+  take: (index: number) => void;
+}
+
+function Suggestions({ id, wanted, found, active, take }: SuggestionsProps) {
+  const title = wanted.kind === 'value' ? `Values of ${wanted.name}` : { name: 'Labels', op: 'Operators' }[wanted.kind];
+  return (
+    <div className="panel left">
+      <p className="panel-title">{title}</p>
+      <ListBox
+        id={id}
+        label="Suggestions"
+        count={found.length}
+        rowHeight={28}
+        active={active}
+        choose={take}
+        isSelected={(index) => index === active}
+        row={(index) => <span className="option-text">{found[index]}</span>}
+      />
+    </div>
+  );
+}
 
 export function LabelFilter({ value, service, tenant, range, id, label = 'Label filter', apply }: Props) {
   const [text, setText] = useState(value);
@@ -52,12 +87,7 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
   const take = (index: number) => {
     const chosen = found[index];
     if (chosen === undefined) return;
-    const put =
-      wanted.kind === 'name'
-        ? (/^[a-zA-Z_]\w*$/.test(chosen) ? chosen : quote(chosen)) + '='
-        : wanted.kind === 'op'
-          ? chosen
-          : quote(chosen);
+    const put = completionText(wanted, chosen);
     const next = text.slice(0, wanted.from) + put + text.slice(wanted.to);
     const at = wanted.from + put.length;
     setText(next);
@@ -70,6 +100,22 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
     }
   };
   const shown = open && focused && found.length > 0;
+  const onKeyDown = (event: KeyboardEvent) => {
+    if (event.key === 'ArrowDown' || event.key === 'ArrowUp') {
+      event.preventDefault();
+      setOpen(true);
+      setActive(Math.max(-1, Math.min(found.length - 1, active + (event.key === 'ArrowDown' ? 1 : -1))));
+    } else if ((event.key === 'Enter' || event.key === 'Tab') && shown && active >= 0) {
+      event.preventDefault();
+      take(active);
+    } else if (event.key === 'Enter') {
+      setOpen(false);
+      commit(text);
+    } else if (event.key === 'Escape' && open) {
+      event.stopPropagation();
+      setOpen(false);
+    }
+  };
   return (
     <div className={`filter ${error ? 'wrong' : ''}`}>
       <input
@@ -105,22 +151,7 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
           setOpen(true);
           setActive(-1);
         }}
-        onKeyDown={(event) => {
-          if (event.key === 'ArrowDown' || event.key === 'ArrowUp') {
-            event.preventDefault();
-            setOpen(true);
-            setActive(Math.max(-1, Math.min(found.length - 1, active + (event.key === 'ArrowDown' ? 1 : -1))));
-          } else if ((event.key === 'Enter' || event.key === 'Tab') && shown && active >= 0) {
-            event.preventDefault();
-            take(active);
-          } else if (event.key === 'Enter') {
-            setOpen(false);
-            commit(text);
-          } else if (event.key === 'Escape' && open) {
-            event.stopPropagation();
-            setOpen(false);
-          }
-        }}
+        onKeyDown={onKeyDown}
       />
       {text && (
         <button
@@ -140,23 +171,7 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
           {error}
         </p>
       )}
-      {shown && (
-        <div className="panel left">
-          <p className="panel-title">
-            {wanted.kind === 'name' ? 'Labels' : wanted.kind === 'op' ? 'Operators' : `Values of ${wanted.name}`}
-          </p>
-          <ListBox
-            id={list}
-            label="Suggestions"
-            count={found.length}
-            rowHeight={28}
-            active={active}
-            choose={take}
-            isSelected={(index) => index === active}
-            row={(index) => <span className="option-text">{found[index]}</span>}
-          />
-        </div>
-      )}
+      {shown && <Suggestions id={list} wanted={wanted} found={found} active={active} take={take} />}
     </div>
   );
 }

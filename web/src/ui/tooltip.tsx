@@ -9,13 +9,17 @@ import { formatRelative } from './change-table';
 export function describeNode(tree: FlameTree, node: number, unit: string): string {
   const name = tree.names[tree.name[node]];
   const sides = tree.sides;
-  if (sides) {
-    const [left, right] = wholes(sides);
-    if (sides.byShare)
-      return `${name}: baseline ${formatShare(sides.leftTotal[node], left)}, comparison ${formatShare(sides.rightTotal[node], right)}, change ${formatChange(points(tree, node))} points`;
-    return `${name}: baseline ${formatValue(sides.leftTotal[node], unit)}, comparison ${formatValue(sides.rightTotal[node], unit)}, change ${relative(tree, node)}`;
+  if (!sides) {
+    const withShare = (value: number) => `${formatValue(value, unit)} (${formatShare(value, tree.total[0])})`;
+    return `${name}: total ${withShare(tree.total[node])}, self ${withShare(tree.self[node])}`;
   }
-  return `${name}: total ${formatValue(tree.total[node], unit)} (${formatShare(tree.total[node], tree.total[0])}), self ${formatValue(tree.self[node], unit)} (${formatShare(tree.self[node], tree.total[0])})`;
+  const [left, right] = wholes(sides);
+  const format = (value: number, whole: number) =>
+    sides.byShare ? formatShare(value, whole) : formatValue(value, unit);
+  const baseline = format(sides.leftTotal[node], left);
+  const comparison = format(sides.rightTotal[node], right);
+  const change = sides.byShare ? `${formatChange(points(tree, node))} points` : relative(tree, node);
+  return `${name}: baseline ${baseline}, comparison ${comparison}, change ${change}`;
 }
 
 /** The change of a node's share, in percentage points. */

@@ -18,11 +18,11 @@ import { messageOf, useQuery, type QueryState } from '../data/use-query';
 import { shortName } from '../flame/draw';
 import { matcher } from '../flame/search';
 import { ChangeTable, formatRelative, type ChangeKey } from '../ui/change-table';
+import { CostChoice } from '../ui/cost-choice';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { LinkedNames } from '../ui/linked-names';
 import { Notice } from '../ui/notice';
-import { Segmented } from '../ui/segmented';
 
 /** The maximum number of functions in each list. */
 const LIMIT = 200;
@@ -68,15 +68,8 @@ interface Props {
 }
 
 export function Changes({ left, right, result: answer, open }: Props) {
-  const { state, update, notify } = usePage();
-  const { by, sure, least, ascending } = state;
-  const copyMarkdown = () =>
-    compareMarkdown(left, right, { ...optionsOf(state, by), limit: COPIED }, { tenant: state.tenant })
-      .then(copy)
-      .then(
-        () => notify('Copied as Markdown'),
-        (error: unknown) => notify(messageOf(error)),
-      );
+  const { state, update } = usePage();
+  const { ascending } = state;
   const search = useDeferredValue(state.search);
   const found = answer.data;
   const rows = useMemo(() => {
@@ -94,53 +87,7 @@ export function Changes({ left, right, result: answer, open }: Props) {
     return <Notice title="This server does not support this view yet">The other panes compare shares instead.</Notice>;
   return (
     <div className={answer.stale ? 'change-pane stale' : 'change-pane'}>
-      <div className="change-tools card-head">
-        <Segmented
-          label="Value"
-          value={by}
-          options={[
-            { value: 'self', text: 'Self', title: 'In the function itself' },
-            { value: 'total', text: 'Total', title: 'Including the functions that it calls' },
-          ]}
-          choose={(value) => update({ by: value }, 'replace')}
-        />
-        <select
-          className="input small"
-          aria-label="Smallest change"
-          title="In percentage points of the baseline’s total"
-          value={least}
-          onChange={(event) => update({ least: Number(event.target.value) }, 'replace')}
-        >
-          {LEAST.map((each) => (
-            <option key={each} value={each}>
-              {each ? `≥ ${each} % of the total` : 'any change'}
-            </option>
-          ))}
-        </select>
-        <select
-          className="input small"
-          aria-label="Confidence"
-          value={sure}
-          onChange={(event) => update({ sure: Number(event.target.value) }, 'replace')}
-        >
-          {SURE.map((each) => (
-            <option key={each} value={each}>
-              {each} % sure
-            </option>
-          ))}
-        </select>
-        <span className="spacer" />
-        {found && found.changed.length > 0 && (
-          <button
-            type="button"
-            className="button quiet"
-            title="As a table in Markdown, for a pull request"
-            onClick={() => void copyMarkdown()}
-          >
-            <Icon name="copy" /> <span>Markdown</span>
-          </button>
-        )}
-      </div>
+      <Tools left={left} right={right} hasChanges={Boolean(found?.changed.length)} />
       <GraphState query={answer}>
         {found && (
           <div className="change-scroll">
@@ -165,6 +112,59 @@ export function Changes({ left, right, result: answer, open }: Props) {
           </div>
         )}
       </GraphState>
+    </div>
+  );
+}
+
+function Tools({ left, right, hasChanges }: { left: Query; right: Query; hasChanges: boolean }) {
+  const { state, update, notify } = usePage();
+  const { by, sure, least } = state;
+  const copyMarkdown = () =>
+    compareMarkdown(left, right, { ...optionsOf(state, by), limit: COPIED }, { tenant: state.tenant })
+      .then(copy)
+      .then(
+        () => notify('Copied as Markdown'),
+        (error: unknown) => notify(messageOf(error)),
+      );
+  return (
+    <div className="change-tools card-head">
+      <CostChoice />
+      <select
+        className="input small"
+        aria-label="Smallest change"
+        title="In percentage points of the baseline’s total"
+        value={least}
+        onChange={(event) => update({ least: Number(event.target.value) }, 'replace')}
+      >
+        {LEAST.map((each) => (
+          <option key={each} value={each}>
+            {each ? `≥ ${each} % of the total` : 'any change'}
+          </option>
+        ))}
+      </select>
+      <select
+        className="input small"
+        aria-label="Confidence"
+        value={sure}
+        onChange={(event) => update({ sure: Number(event.target.value) }, 'replace')}
+      >
+        {SURE.map((each) => (
+          <option key={each} value={each}>
+            {each} % sure
+          </option>
+        ))}
+      </select>
+      <span className="spacer" />
+      {hasChanges && (
+        <button
+          type="button"
+          className="button quiet"
+          title="As a table in Markdown, for a pull request"
+          onClick={() => void copyMarkdown()}
+        >
+          <Icon name="copy" /> <span>Markdown</span>
+        </button>
+      )}
     </div>
   );
 }
@@ -201,25 +201,30 @@ export function verdict(found: Comparison): Words {
   const counts = `${formatCount(sides[0].profiles)} and ${formatCount(sides[1].profiles)} profiles`;
   if (tested === 0 && found.unjudged_count === 0)
     return { title: 'No functions here', text: `There are ${counts}, and no samples with names in them.` };
-  if (tested === 0)
-    return {
-      title: 'Too few profiles for a result',
-      text: `${capital(found.unjudged[0]?.reason ?? `there are ${counts}`)}. Choose longer ranges or fewer labels; the differences below may be chance.`,
-    };
+  if (tested === 0) {
+    const reason = capital(found.unjudged[0]?.reason ?? `there are ${counts}`);
+    const advice = 'Choose longer ranges or fewer labels; the differences below may be chance.';
+    return { title: 'Too few profiles for a result', text: `${reason}. ${advice}` };
+  }
   const size = asked.least
     ? ` by ${percent(asked.least)} percentage ${asked.least === 0.01 ? 'point' : 'points'} or more`
     : '';
   const functions = tested === 1 ? '1 function' : `${formatCount(tested)} functions`;
   const isAsMeasured = found.work_change === null && !found.work;
   const basis = isAsMeasured ? 'as measured' : `for the same ${asked.sameLoad ? 'load' : 'work'}`;
-  if (changedCount === 0)
+  if (changedCount === 0) {
+    const subject = `the ${asked.by === 'self' ? 'own costs' : 'costs'} of ${functions} ${basis}`;
+    const result = `differ by no more than chance explains${asked.least ? ', or by less' : ''}`;
     return {
       title: `No function changed${size} beyond the noise`,
-      text: `Over ${counts}, the ${asked.by === 'self' ? 'own costs' : 'costs'} of ${functions} ${basis} differ by no more than chance explains${asked.least ? ', or by less' : ''}. More processes and longer ranges show smaller changes.`,
+      text: `Over ${counts}, ${subject} ${result}. More processes and longer ranges show smaller changes.`,
     };
+  }
+  const largest = `${clipped(shortName(changed[0].name))}, ${costs(changed[0], found)}${perWhat(found)} ${basis}`;
+  const risk = `the chance that any of them is a false alarm is at most ${percent(1 - asked.confidence)} %`;
   return {
     title: `${formatCount(changedCount)} of ${functions} changed${size} beyond the noise`,
-    text: `Most of all ${clipped(shortName(changed[0].name))}, ${costs(changed[0], found)}${perWhat(found)} ${basis}. Over ${counts}, the chance that any of them is a false alarm is at most ${percent(1 - asked.confidence)} %.`,
+    text: `Most of all ${largest}. Over ${counts}, ${risk}.`,
   };
 }
 

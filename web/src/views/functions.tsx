@@ -13,6 +13,7 @@ import { formatCount, formatValue } from '../data/units';
 import { OF_SERVICE } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { asRegex, quoteRegex } from '../flame/search';
+import { CostChoice } from '../ui/cost-choice';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { KindPicker } from '../ui/kind-picker';
@@ -168,20 +169,10 @@ export function Functions({ range }: { range: Instants }) {
 
 function RankingChoices() {
   const { state, update } = usePage();
-  const { rank, by } = state;
+  const { rank } = state;
   return (
     <>
-      {rank === 'functions' && (
-        <Segmented
-          label="Value"
-          value={by}
-          options={[
-            { value: 'self', text: 'Self', title: 'In the function itself' },
-            { value: 'total', text: 'Total', title: 'Including the functions that it calls' },
-          ]}
-          choose={(value) => update({ by: value }, 'replace')}
-        />
-      )}
+      {rank === 'functions' && <CostChoice />}
       <Segmented
         label="Rank"
         value={rank}

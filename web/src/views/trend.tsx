@@ -4,7 +4,7 @@ import { useDeferredValue, useMemo, useState } from 'react';
 import { isUnsupported } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
 import { stepsOf, unfinished } from '../data/lines';
-import { readings, type Report } from '../data/readings';
+import { readings, type Amount, type Report } from '../data/readings';
 import { useSelection } from '../data/selection';
 import { usePage } from '../data/state';
 import { fixedRange, step } from '../data/time';
@@ -14,6 +14,7 @@ import { useQuery } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { shortName } from '../flame/draw';
 import { asRegex } from '../flame/search';
+import { CostChoice } from '../ui/cost-choice';
 import { GraphState } from '../ui/graph-state';
 import { Notice } from '../ui/notice';
 import { Segmented } from '../ui/segmented';
@@ -80,38 +81,7 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
               `${formatCount(amounts.length)} of ${formatCount(report.functions_found)}`}
           </span>
           <span className="spacer" />
-          <Segmented
-            label="Value"
-            value={by}
-            options={[
-              { value: 'self', text: 'Self', title: 'In the function itself' },
-              { value: 'total', text: 'Total', title: 'Including the functions that it calls' },
-            ]}
-            choose={(value) => update({ by: value }, 'replace')}
-          />
-          {by === 'self' && (
-            <Segmented
-              label="Shape"
-              value={state.shape}
-              options={[
-                { value: 'area', text: 'Areas' },
-                { value: 'lines', text: 'Lines' },
-              ]}
-              choose={(shape) => update({ shape }, 'replace')}
-            />
-          )}
-          <select
-            className="input small"
-            aria-label="How many functions"
-            value={top}
-            onChange={(event) => update({ top: Number(event.target.value) }, 'replace')}
-          >
-            {TOPS.map((each) => (
-              <option key={each} value={each}>
-                Top {each}
-              </option>
-            ))}
-          </select>
+          <TrendOptions />
         </div>
         {answer.data && lines.length === 0 ? (
           <Notice title="No functions here">
@@ -136,31 +106,79 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
             brush={(range) => update(fixedRange(range))}
           />
         )}
-        <ol className="legend column" aria-label="Top functions">
-          {lines.map((line, i) =>
-            i >= amounts.length ? null : (
-              <li key={line.label}>
-                <button
-                  type="button"
-                  title={`${line.label}: open in the flame graph`}
-                  className={lit && !lit.has(i) ? 'dim' : undefined}
-                  onPointerEnter={() => setOver(i)}
-                  onPointerLeave={() => setOver(-1)}
-                  onFocus={() => setOver(i)}
-                  onBlur={() => setOver(-1)}
-                  onClick={() => open(line.label)}
-                >
-                  <i style={{ background: line.color }} />
-                  <span className="legend-text">{shortName(line.label)}</span>
-                  <span className="figure">{formatValue(amounts[i].value, unit)}</span>
-                  <span className="muted">{formatShare(amounts[i].share, 1)}</span>
-                </button>
-              </li>
-            ),
-          )}
-        </ol>
+        <Legend lines={lines} amounts={amounts} unit={unit} over={over} setOver={setOver} open={open} />
       </div>
     </GraphState>
+  );
+}
+
+function TrendOptions() {
+  const { state, update } = usePage();
+  const { by, top } = state;
+  return (
+    <>
+      <CostChoice />
+      {by === 'self' && (
+        <Segmented
+          label="Shape"
+          value={state.shape}
+          options={[
+            { value: 'area', text: 'Areas' },
+            { value: 'lines', text: 'Lines' },
+          ]}
+          choose={(shape) => update({ shape }, 'replace')}
+        />
+      )}
+      <select
+        className="input small"
+        aria-label="How many functions"
+        value={top}
+        onChange={(event) => update({ top: Number(event.target.value) }, 'replace')}
+      >
+        {TOPS.map((each) => (
+          <option key={each} value={each}>
+            Top {each}
+          </option>
+        ))}
+      </select>
+    </>
+  );
+}
+
+interface LegendProps {
+  lines: Line[];
+  /** The cost of each function over the whole range. The line of all other functions has none, and is not listed. */
+  amounts: Amount[];
+  unit: string;
+  /** The index of the line that the user points at, or -1. */
+  over: number;
+  setOver: (index: number) => void;
+  open: (name: string) => void;
+}
+
+function Legend({ lines, amounts, unit, over, setOver, open }: LegendProps) {
+  return (
+    <ol className="legend column" aria-label="Top functions">
+      {lines.slice(0, amounts.length).map((line, i) => (
+        <li key={line.label}>
+          <button
+            type="button"
+            title={`${line.label}: open in the flame graph`}
+            className={over >= 0 && over !== i ? 'dim' : undefined}
+            onPointerEnter={() => setOver(i)}
+            onPointerLeave={() => setOver(-1)}
+            onFocus={() => setOver(i)}
+            onBlur={() => setOver(-1)}
+            onClick={() => open(line.label)}
+          >
+            <i style={{ background: line.color }} />
+            <span className="legend-text">{shortName(line.label)}</span>
+            <span className="figure">{formatValue(amounts[i].value, unit)}</span>
+            <span className="muted">{formatShare(amounts[i].share, 1)}</span>
+          </button>
+        </li>
+      ))}
+    </ol>
   );
 }
 

@@ -78,6 +78,13 @@ async function storeAsFiles(batch: Batch, { state, update, notify }: Page): Prom
   update({ view: 'files', file: ids[0], against, kind: '', focus: '', func: '', search: '', pane: 'both' });
 }
 
+function describeWay(way: Way, tenant: string, fileCount: number): string {
+  if (way === 'store') return 'Stored like any pushed profile, with the current time.';
+  const owner = tenant ? `tenant ${tenant}` : 'your tenant';
+  const comparison = fileCount === 2 ? ' Two files are compared.' : '';
+  return `Stored as a file of ${owner}: share its link to show it to others.${comparison}`;
+}
+
 export function Upload({ dropped, close }: Props) {
   const page = usePage();
   const { state } = page;
@@ -166,11 +173,7 @@ export function Upload({ dropped, close }: Props) {
             {problem || obstacle}
           </p>
         )}
-        <p className="hint">
-          {way === 'look'
-            ? `Stored as a file of ${state.tenant ? `tenant ${state.tenant}` : 'your tenant'}: share its link to show it to others.${files.length === 2 ? ' Two files are compared.' : ''}`
-            : 'Stored like any pushed profile, with the current time.'}
-        </p>
+        <p className="hint">{describeWay(way, state.tenant, files.length)}</p>
         <div className="form-actions">
           {sending && (
             <button type="button" className="button" onClick={() => sending.abort.abort()}>

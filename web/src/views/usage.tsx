@@ -4,9 +4,9 @@ import { useState, type ReactNode } from 'react';
 import { get } from '../data/api';
 import { formatCount, formatValue } from '../data/units';
 import { useQuery } from '../data/use-query';
+import type { Limit, UsageReport, UsageRow as Row } from '../data/wire';
 import { Notice } from '../ui/notice';
 import { SortedTable, type Column } from '../ui/sorted-table';
-import type { Limit, UsageReport, UsageRow as Row } from '../data/wire';
 
 const SOURCES: Record<string, string> = { api: 'admin API', file: 'runtime-config.file', default: 'default' };
 const USUAL_LIMITS = [
@@ -95,8 +95,11 @@ export default function Usage({ tenant, month, chooseMonth, isOperator = false, 
   const named = (title: string, name: (row: Row) => string | undefined): Column<Row>[] => [
     {
       title,
-      value: (row) =>
-        `${total.limits ? '' : `${row.tenant}: `}${name(row)}${row.is_earlier_life ? ` (earlier tenant ${row.life + 1} of this name)` : ''}`,
+      value: (row) => {
+        const tenant = total.limits ? '' : `${row.tenant}: `;
+        const life = row.is_earlier_life ? ` (earlier tenant ${row.life + 1} of this name)` : '';
+        return `${tenant}${name(row)}${life}`;
+      },
     },
     ...FIGURES,
   ];
