@@ -15,12 +15,14 @@ import { useDefaultChoices, useScope } from './shell/use-scope';
 import { useTenantSettings } from './shell/use-settings';
 import { useToast } from './shell/use-toast';
 import { IgnoredNotice } from './ui/link-notice';
+import { loadedOnUse } from './ui/loaded-on-use';
 import { Progress } from './ui/progress';
 import { RefusalsContext, RefusalsDialog, useRefusals } from './ui/refusals';
 import { useShortcuts } from './ui/shortcuts';
 import { useTheme } from './ui/theme';
 import { Help } from './views/help';
-import { Upload } from './views/upload';
+
+const Upload = loadedOnUse(async () => (await import('./views/upload')).Upload);
 
 export function App() {
   const [state, update] = useUrlState();

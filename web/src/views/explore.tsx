@@ -17,6 +17,7 @@ import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
+import { loadedOnUse } from '../ui/loaded-on-use';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { RefusedHint } from '../ui/refusals';
@@ -26,7 +27,8 @@ import { UnnamedBinaries } from '../ui/unnamed-binaries';
 import { WhyEmpty } from '../ui/why-empty';
 import { Analysis } from './analysis';
 import { LINES_MAX, linesBy, SeriesCard } from './series-card';
-import { Trend } from './trend';
+
+const Trend = loadedOnUse(async () => (await import('./trend')).Trend);
 
 const POINTS = 240;
 
