@@ -68,12 +68,15 @@ async fn run(server: Option<Server>) -> anyhow::Result<()> {
     let status = server.client().post_status("/ingester/flush").await?;
     ensure!(status >= 400, "a flush to a full disk answers {status}");
     ensure!(server.metric("flamelake_ingester_flush_failures_total").await? > 0.0, "not counted");
+    let failing_tenants = async || server.metric("flamelake_ingester_flush_failing_tenants").await;
+    wait_until("a failing tenant", async || Ok(failing_tenants().await? > 0.0)).await?;
     tokio::time::sleep(Duration::from_secs(2)).await;
     ensure!(server.client().get_status("/ready").await? == 200, "not ready");
     pushers.ledger().verify(&server.client()).await?;
     fs::remove_file(&ballast)?;
     wait_for_pushes(&pushers).await?;
     server.flush().await?;
+    wait_until("no failing tenant", async || Ok(failing_tenants().await? == 0.0)).await?;
     pushers.ledger().verify(&server.client()).await?;
 
     let ballast = fill_disk(&server, "ballast")?;

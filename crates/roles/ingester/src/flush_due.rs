@@ -49,6 +49,8 @@ pub(crate) async fn flush_due(shared: &Arc<IngesterState>) -> bool {
     let oldest =
         backlogs.iter().filter(|backlog| !backlog.is_waiting).map(|backlog| backlog.age).max().unwrap_or_default();
     shared.metrics.oldest_unflushed_seconds.set(oldest.as_secs() as i64);
+    let failing = backlogs.iter().filter(|backlog| backlog.head.retry.lock().has_failed()).count();
+    shared.metrics.failing_tenants.set(failing as i64);
     backlogs.retain(|backlog| now >= backlog.head.retry.lock().not_before);
     let mut due = take_largest(&mut backlogs, excess);
     let for_memory: BTreeSet<TenantId> = due.iter().map(|head| head.tenant.clone()).collect();

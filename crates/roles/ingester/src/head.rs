@@ -151,6 +151,11 @@ pub(crate) struct FlushRetry {
 }
 
 impl FlushRetry {
+    /// Whether the last flush has failed.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failures > 0
+    }
+
     /// Records a failed flush and schedules the next attempt. The backoff is exponential, because each attempt encodes a whole block.
     pub(crate) fn record_failure(&mut self, now: Duration) {
         let pause = Backoff::new(RETRY_PAUSE, RETRY_PAUSE_MAX).pause_after_retries(self.failures);

@@ -71,6 +71,14 @@ pub(crate) enum LogOwner {
     Peer,
 }
 
+/// The result of [`recover`].
+#[derive(Debug)]
+pub(crate) struct ReplayedLogs {
+    pub(crate) logs: Vec<ReplayableLogHandle>,
+    /// The number of profiles that were not in blocks yet.
+    pub(crate) profiles: u64,
+}
+
 /// Closes (seals) and replays every earlier write-ahead log of an ingester, oldest first. Rows that are already in a committed block are
 /// skipped. A profile that is in two logs, because its first push was never acknowledged, is applied once. The returned logs can be deleted
 /// once their rows are in blocks.
@@ -79,7 +87,7 @@ pub(crate) async fn recover(
     logs: &Arc<dyn LogStore>,
     ingester: &str,
     owner: LogOwner,
-) -> Result<Vec<ReplayableLogHandle>, IngesterError> {
+) -> Result<ReplayedLogs, IngesterError> {
     let started = shared.clock.monotonic();
     let epochs = open_replayable_logs(logs, ingester, None).await?;
     if !epochs.is_empty() {
@@ -100,7 +108,7 @@ pub(crate) async fn recover(
         milliseconds = took.as_millis() as u64,
         "older logs replayed"
     );
-    Ok(epochs)
+    Ok(ReplayedLogs { logs: epochs, profiles: rows })
 }
 
 /// Closes (seals) a write-ahead log, and loads the rows of its segments after `after` into memory. Returns the number of profiles loaded.

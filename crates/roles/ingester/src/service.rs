@@ -1,7 +1,7 @@
 //! Runs an ingester from start to stop: replay old logs, open a new one, serve requests, flush, and stop.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
@@ -38,6 +38,8 @@ pub struct Ingester {
     /// The rows of unreachable ingesters, read from their logs.
     side_heads: Arc<SideHeads>,
     deps: IngesterDeps,
+    /// The name of the log that [`stop`](Self::stop) has closed.
+    closed_log: OnceLock<String>,
     has_deleted_logs: AtomicBool,
 }
 
@@ -55,7 +57,7 @@ impl Ingester {
         let max = if config.head_bytes_max.0 == 0 { default_bytes_max() } else { config.head_bytes_max.0 };
         metrics.head_bytes_max.set(max as i64);
         let shared = Arc::new(IngesterState::new(config, max, journal_config.bytes_max.0, &deps, metrics));
-        shared.add_old_logs(recovery::recover(&shared, &deps.logs, id, LogOwner::Own).await?);
+        shared.add_old_logs(recovery::recover(&shared, &deps.logs, id, LogOwner::Own).await?.logs);
         let keeper =
             open_and_maintain(&shared, Arc::clone(&deps.logs), id, journal_config, Arc::clone(&deps.registrar)).await?;
         if shared.needs_marks {
@@ -68,7 +70,7 @@ impl Ingester {
         shared.tasks.spawn("flush", &shared.stopping, maintenance);
         shared.tasks.spawn("log cleaner", &shared.stopping, cleaning);
         shared.tasks.spawn("log keeper", &shared.stopping, keeper);
-        Ok(Self { shared, side_heads, deps, has_deleted_logs: AtomicBool::new(false) })
+        Ok(Self { shared, side_heads, deps, closed_log: OnceLock::new(), has_deleted_logs: AtomicBool::new(false) })
     }
 
     /// Refuses new pushes, closes the log, and commits all rows to blocks. Use it for an ingester that will not come back. Queries still
@@ -87,10 +89,20 @@ impl Ingester {
     /// Afterwards, all data is in blocks.
     #[boxed]
     pub async fn flush_and_delete_write_ahead_logs(&self) -> Result<(), IngesterError> {
-        let open = self.shared.journal().ok().map(|journal| journal.log_name());
         self.stop_pushes_and_flush().await?;
+        self.delete_write_ahead_logs().await
+    }
+
+    /// Deletes the logs that this process has written or replayed. Call it after [`stop_pushes_and_flush`](Self::stop_pushes_and_flush) has
+    /// succeeded.
+    #[boxed]
+    pub async fn delete_write_ahead_logs(&self) -> Result<(), IngesterError> {
+        if self.is_wal_deleted() {
+            return Ok(());
+        }
         // Delete only the logs that this process has written, because a server that has taken over may use the same ingester name.
-        let written = self.shared.apply.epochs().into_iter().map(|epoch| epoch.log).chain(open);
+        let written =
+            self.shared.apply.epochs().into_iter().map(|epoch| epoch.log).chain(self.closed_log.get().cloned());
         for id in written.filter_map(|log| LogId::parse(&log)) {
             self.shared.add_old_logs(vec![ReplayableLogHandle::open(&self.deps.logs, id).await?]);
         }
@@ -120,7 +132,7 @@ impl Ingester {
     pub async fn recover_orphaned_wals(&self, own_ingester_id: &str) -> Result<(), IngesterError> {
         for name in self.ingester_ids_with_wal().await?.iter().filter(|name| *name != own_ingester_id) {
             if recovery::has_segments(&self.deps.logs, name).await? {
-                self.recover_dead_ingester(name).await?;
+                self.recover_orphaned_logs(name).await?;
                 info!(
                     ingester = name,
                     "recovered the write-ahead log that this server wrote under an earlier ring.instance-id"
@@ -137,15 +149,34 @@ impl Ingester {
     /// may come back meanwhile, because the catalog lets only one process commit each row.
     #[boxed]
     pub async fn recover_dead_ingester(&self, id: &str) -> Result<(), IngesterError> {
+        self.take_over_logs(id).await?;
+        self.shared.metrics.peers_recovered_total.inc();
+        Ok(())
+    }
+
+    /// Like [`recover_dead_ingester`](Self::recover_dead_ingester), for an ingester that is not a member. It may have left cleanly, because
+    /// the end marker of its log stays in the bucket for `log.tombstone-keep`. So it counts as lost only if it has left profiles behind.
+    /// Returns their number.
+    #[boxed]
+    pub async fn recover_orphaned_logs(&self, id: &str) -> Result<u64, IngesterError> {
+        let profiles = self.take_over_logs(id).await?;
+        if profiles > 0 {
+            self.shared.metrics.peers_recovered_total.inc();
+        }
+        Ok(profiles)
+    }
+
+    /// Returns the number of profiles that were not in blocks yet.
+    #[boxed]
+    async fn take_over_logs(&self, id: &str) -> Result<u64, IngesterError> {
         let own = &self.shared;
         let peer_state = self.peer_state();
-        let logs = recovery::recover(&peer_state, &self.deps.logs, id, LogOwner::Peer).await?;
+        let replayed = recovery::recover(&peer_state, &self.deps.logs, id, LogOwner::Peer).await?;
         flush_all(&peer_state).await?;
         keep_marks::close_all(&peer_state).await;
-        own.add_old_logs(logs);
+        own.add_old_logs(replayed.logs);
         own.adopt_damaged_logs(&peer_state);
-        own.metrics.peers_recovered_total.inc();
-        Ok(())
+        Ok(replayed.profiles)
     }
 
     /// Creates an empty in-memory store for the rows of another ingester, with a quarter of this ingester's memory limit.
@@ -179,6 +210,7 @@ impl Ingester {
         self.shared.stopping.cancel();
         self.shared.tasks.join().await;
         if let Some(journal) = self.shared.log.take() {
+            self.closed_log.get_or_init(|| journal.log_name());
             journal.close().await;
         }
     }

@@ -23,6 +23,8 @@ use crate::remote::MemberConnector;
 const RING_UPDATE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a member that has left the ring keeps answering queries that started before it left.
 const LINGER: Duration = Duration::from_secs(2);
+/// How long an ingester that has left may spend deleting its write-ahead log. Another ingester deletes what remains.
+const LOG_DELETION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How this process takes part in the cluster.
 #[derive(Clone, Debug)]
@@ -235,7 +237,7 @@ impl Cluster {
     }
 
     /// Writes the ingester's rows to blocks, closes its write-ahead log, and leaves the cluster. It then waits for `query_drain_time`, so
-    /// that running queries can finish.
+    /// that running queries can finish, and deletes the log.
     #[boxed]
     pub async fn try_leave_ring(
         &self,
@@ -262,6 +264,10 @@ impl Cluster {
             return LeaveRingOutcome::StillMember;
         }
         self.clock.sleep(query_drain_time).await;
+        if let Some(ingester) = ingester_to_flush {
+            let what = "delete the write-ahead log, whose rows are all in blocks";
+            run_with_timeout(&self.clock, what, LOG_DELETION_TIMEOUT, ingester.delete_write_ahead_logs()).await;
+        }
         LeaveRingOutcome::Left
     }
 

@@ -94,9 +94,13 @@ impl Recoverer {
             if !self.ingester.is_log_on_local_disk() && !self.is_chosen_to_recover(&name) {
                 continue;
             }
-            match self.ingester.recover_dead_ingester(&name).await {
-                Ok(()) => {
-                    info!(ingester = name, "recovered the write-ahead logs of an ingester that is not in the ring")
+            match self.ingester.recover_orphaned_logs(&name).await {
+                Ok(0) => {}
+                Ok(profiles) => {
+                    info!(
+                        ingester = name,
+                        profiles, "recovered the write-ahead logs of an ingester that is not in the ring"
+                    )
                 }
                 Err(error) => {
                     orphans.retry(&name);

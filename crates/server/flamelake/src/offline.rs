@@ -324,6 +324,9 @@ impl Offline {
         let mut text = format!("{:<30}  {:<26}  BYTES\n", "INGESTER", "EPOCH");
         for ingester in logs.ingesters().await?.iter().filter(|name| only.is_none_or(|only| only == *name)) {
             for epoch in open_replayable_logs(&logs, ingester, None).await? {
+                if is_deleted(&epoch).await {
+                    continue;
+                }
                 writeln!(text, "{ingester:<30}  {:<26}  {}", epoch.id().epoch, bytes_of(&epoch).await)?;
             }
         }
@@ -401,6 +404,14 @@ impl Offline {
 
 /// The last segment whose rows are stored in blocks, by tenant and write-ahead log.
 type Watermarks = BTreeMap<(TenantId, String), u64>;
+
+/// Whether nothing is left of a log but its end marker, which stays in a bucket for `log.tombstone-keep`.
+async fn is_deleted(epoch: &ReplayableLogHandle) -> bool {
+    match epoch.read_segments_after(0).await {
+        Ok(mut segments) => segments.next().await.is_none(),
+        Err(_) => false,
+    }
+}
 
 async fn bytes_of(epoch: &ReplayableLogHandle) -> String {
     epoch.size_bytes().await.map_or_else(|error| error.to_string(), |bytes| bytes.to_string())

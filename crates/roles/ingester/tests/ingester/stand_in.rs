@@ -23,6 +23,7 @@ use prometheus::Registry;
 struct Process {
     catalog: Arc<CatalogStore>,
     ingester: Arc<Ingester>,
+    registry: Registry,
 }
 
 fn tenant() -> TenantId {
@@ -44,11 +45,11 @@ impl Process {
             catalog: Arc::clone(&catalog),
             registrar: Arc::new(NoopRingRegistrar),
             clock,
-            registry,
+            registry: registry.clone(),
         };
         let config = IngesterConfig { head_bytes_max: ByteSize(head_bytes_max), ..IngesterConfig::default() };
         let ingester = Arc::new(Ingester::start(name, config, journal, deps).await.unwrap());
-        Self { catalog, ingester }
+        Self { catalog, ingester, registry }
     }
 
     async fn in_bucket(name: &str, bucket: &Bucket) -> Self {
@@ -204,5 +205,30 @@ async fn a_lost_commit_neither_hides_rows_nor_looks_like_a_damaged_log() {
         let error = two.query_for_peer("one", before).await.unwrap_err();
         assert_eq!(error.code, ErrorCode::FailedPrecondition, "{error}");
         assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "e");
+    }
+}
+
+#[tokio::test]
+async fn a_former_member_counts_as_lost_only_if_it_left_profiles_behind() {
+    let bucket = Bucket::in_memory();
+    let heir = Process::in_bucket("heir", &bucket).await;
+    let count_lost = || {
+        let families = heir.registry.gather();
+        let family = families.iter().find(|family| family.name() == "flamelake_ingester_peers_recovered_total");
+        family.unwrap().get_metric()[0].get_counter().get_value()
+    };
+
+    let clean = Process::in_bucket("clean", &bucket).await;
+    clean.push("a").await;
+    clean.ingester.flush_and_delete_write_ahead_logs().await.unwrap();
+    assert_eq!(heir.ingester.recover_orphaned_logs("clean").await.unwrap(), 0);
+    assert_eq!(count_lost(), 0.0);
+
+    let dead = Process::in_bucket("dead", &bucket).await;
+    dead.push("b").await;
+    drop(dead);
+    for profiles in [1, 0] {
+        assert_eq!(heir.ingester.recover_orphaned_logs("dead").await.unwrap(), profiles);
+        assert_eq!(count_lost(), 1.0, "the same death is counted once");
     }
 }
