@@ -352,6 +352,7 @@ impl Compactor {
             Ok(tenants) => tenants,
             Err(error) => {
                 self.metrics.merge_failures_total.inc();
+                self.metrics.failed_rounds.with_label_values(&["merge"]).inc();
                 warn!(
                     error = &error as &dyn std::error::Error,
                     "cannot list the tenants; merging will be retried in the next round"

@@ -33,6 +33,8 @@ flamelake_runtime::metrics! {
         blocks_excluded: IntGauge = "flamelake_compactor_blocks_aside", "Live blocks that cannot be merged. The server logs name them.";
         last_round: IntGaugeVec = "flamelake_compactor_last_round_timestamp_seconds",
             "When a round over all tenants (merge, cleanup) last ended without a failure, in Unix seconds.", &["work"];
+        failed_rounds: IntGaugeVec = "flamelake_compactor_failed_rounds",
+            "Consecutive rounds over all tenants (merge, cleanup) in which something failed. 0 after a round without a failure.", &["work"];
         deletes_total: IntCounterVec = "flamelake_compactor_deletes_total", "Deletes accepted and completed by this process.", &["event"];
         deletes_pending: IntGauge = "flamelake_compactor_deletes_pending",
             "Unfinished deletes of the tenants of this process, at the last check.";
@@ -44,11 +46,15 @@ flamelake_runtime::metrics! {
 }
 
 impl Metrics {
-    /// Sets the gauge that shows when the last successful round of `work` (`merge` or `cleanup`) ended. A round counts as successful if the
-    /// counter `failures` still equals `failures_before`, its value at the start of the round.
+    /// Records the end of a round of `work` (`merge` or `cleanup`). The round counts as successful if the counter `failures` still equals
+    /// `failures_before`.
     pub(crate) fn record_round_end(&self, work: &str, failures_before: u64, failures: &IntCounter, now_ns: i64) {
+        let failed_rounds = self.failed_rounds.with_label_values(&[work]);
         if failures.get() == failures_before {
             self.last_round.with_label_values(&[work]).set(now_ns / 1_000_000_000);
+            failed_rounds.set(0);
+        } else {
+            failed_rounds.inc();
         }
     }
 
@@ -61,6 +67,23 @@ impl Metrics {
         }
         for (direction, bytes) in [("in", bytes_in), ("out", bytes_out)] {
             self.merged_bytes_total.with_label_values(&[direction]).inc_by(bytes);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_good_round_resets_the_failed_rounds() {
+        let metrics = Metrics::register(&prometheus::Registry::new());
+        let failures = &metrics.merge_failures_total;
+        for (new_failures, expected) in [(2, 1), (1, 2), (0, 0)] {
+            let before = failures.get();
+            failures.inc_by(new_failures);
+            metrics.record_round_end("merge", before, failures, 0);
+            assert_eq!(metrics.failed_rounds.with_label_values(&["merge"]).get(), expected);
         }
     }
 }

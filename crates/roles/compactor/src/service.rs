@@ -73,6 +73,8 @@ pub struct Compactor {
     pub(crate) excluded: Mutex<BTreeMap<TenantId, BTreeSet<Ulid>>>,
     /// For each tenant, the blocks whose profiles are due to be replaced by one sum per hour, oldest first.
     pub(crate) summable: Mutex<BTreeMap<TenantId, Vec<Ulid>>>,
+    /// The number of failed cleanups at the end of the last round.
+    cleanup_failures_recorded: Mutex<u64>,
     /// The tenants for which this process has accepted a request to delete profiles since it last processed such requests.
     pub(crate) new_delete_tenants: Mutex<BTreeSet<TenantId>>,
     pub(crate) delete_accepted: Notify,
@@ -108,6 +110,7 @@ impl Compactor {
             shared: SharedTenants::default(),
             excluded: Mutex::default(),
             summable: Mutex::default(),
+            cleanup_failures_recorded: Mutex::default(),
             new_delete_tenants: Mutex::default(),
             delete_accepted: Notify::new(),
             active_merges: ActiveMerges::default(),
@@ -176,11 +179,11 @@ impl Compactor {
     /// in the next round.
     #[boxed]
     pub async fn clean_up_all_tenants(&self) {
-        let failures = self.metrics.cleanup_failures_total.get();
         let tenants = match self.owned_tenants().await {
             Ok(tenants) => tenants,
             Err(error) => {
                 self.metrics.cleanup_failures_total.inc();
+                self.record_cleanup_end();
                 warn!(
                     error = &error as &dyn std::error::Error,
                     "cannot list the tenants; the cleanup will be retried in the next round"
@@ -208,8 +211,14 @@ impl Compactor {
         // Update the block gauges after cleanup as well as after merging. When merging falls behind, its rounds take long, so the gauges
         // would be outdated just when they matter most.
         self.update_block_gauges();
-        let now_ns = self.deps.clock.unix_nanos();
-        self.metrics.record_round_end("cleanup", failures, &self.metrics.cleanup_failures_total, now_ns);
+        self.record_cleanup_end();
+    }
+
+    /// The failures of `compactor.retention-size` happen between the rounds, and count for the next one.
+    fn record_cleanup_end(&self) {
+        let failures = &self.metrics.cleanup_failures_total;
+        let before = std::mem::replace(&mut *self.cleanup_failures_recorded.lock(), failures.get());
+        self.metrics.record_round_end("cleanup", before, failures, self.deps.clock.unix_nanos());
     }
 
     /// Removes one tenant's expired blocks and unused files, if that is due.
