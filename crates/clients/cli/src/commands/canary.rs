@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::future::ready;
 use std::time::Duration;
 
-use anyhow::Context as _;
+use anyhow::{Context as _, anyhow};
 use axum::Router;
 use axum::routing::get;
 use bytes::Bytes;
@@ -33,6 +33,8 @@ const QUERY: &str = "querier.v1.QuerierService/SelectMergeStacktraces";
 const PROFILE_TYPE: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 /// Delay before a failed push or query is retried.
 const PAUSE: Duration = Duration::from_millis(250);
+/// The deadline if `--wait` is 0. It equals the default of that flag.
+const WAIT_DEFAULT: Duration = Duration::from_secs(30);
 /// Maximum number of test profiles that wait to be queried a second time (`--again-after`). Above it, the oldest are dropped from the
 /// queue. That happens only with unusual flag values.
 const WAITING_MAX: usize = 10_000;
@@ -45,8 +47,8 @@ pub(crate) struct Canary {
     /// Time between profiles.
     #[arg(long, default_value = "1m", value_parser = duration, value_name = "DURATION")]
     every: Duration,
-    /// How long to retry a failed push, and how long to repeat a query that does not find the profile. 0 = one attempt each.
-    #[arg(long, default_value = "10s", value_parser = duration_or_zero, value_name = "DURATION")]
+    /// Deadline for pushing a profile and finding it, including all retries. 0 = one attempt each, within the default.
+    #[arg(long, default_value = "30s", value_parser = duration_or_zero, value_name = "DURATION")]
     wait: Duration,
     /// Age at which each profile is queried a second time. 0 = never.
     #[arg(long, default_value = "1h", value_parser = duration_or_zero, value_name = "DURATION")]
@@ -96,7 +98,8 @@ impl Canary {
         };
         if let Some(url) = &self.then_post {
             // If the `--then-post` request fails, only print the error. The exit code must show whether the test profile was read back.
-            if let Err(error) = post(url).await {
+            let posted = prober.run_until(prober.deadline(), post(url)).await;
+            if let Err(error) = posted.unwrap_or_else(|| Err(prober.timeout_error().into())) {
                 print_error(&error.context(format!("--then-post {url}")));
             }
         }
@@ -105,16 +108,18 @@ impl Canary {
 
     async fn rounds(&self, prober: &Prober) -> anyhow::Result<()> {
         if self.once {
-            let pushed = prober.push().await?;
-            prober.read(&pushed, Age::New).await?;
+            let deadline = prober.deadline();
+            let pushed = prober.push(deadline).await?;
+            prober.read(&pushed, Age::New, deadline).await?;
             return print_to_stdout("pushed a profile and found it with a query\n");
         }
         let mut waiting: VecDeque<PushedProfile> = VecDeque::new();
         loop {
             let began = prober.clock.monotonic();
-            match prober.push().await {
+            let deadline = prober.deadline();
+            match prober.push(deadline).await {
                 Ok(pushed) => {
-                    report_failure(prober.read(&pushed, Age::New).await);
+                    report_failure(prober.read(&pushed, Age::New, deadline).await);
                     waiting.push_back(pushed);
                 }
                 Err(error) => report_failure(Err(error)),
@@ -123,7 +128,7 @@ impl Canary {
             let age_ms = i64::try_from(self.again_after.as_millis()).unwrap_or(i64::MAX);
             while let Some(old) = waiting.pop_front_if(|old| now_ms.saturating_sub(old.at_ms) >= age_ms) {
                 if age_ms > 0 {
-                    report_failure(prober.read(&old, Age::Old).await);
+                    report_failure(prober.read(&old, Age::Old, prober.deadline()).await);
                 }
             }
             if waiting.len() > WAITING_MAX {
@@ -179,6 +184,17 @@ enum Fault {
 }
 
 impl Fault {
+    /// Whether another attempt can succeed.
+    fn may_recover(&self) -> bool {
+        match self {
+            // A rejection by the server is final. But an unreachable server may come back, and a service mesh proxy may still be starting.
+            Self::Push(error) | Self::Query(error) => error.is_transient() || matches!(error, CallError::Other(_)),
+            Self::Missing { .. } => true,
+            // A wrong value will not correct itself. For example, the value is doubled if the profile was stored twice.
+            Self::Wrong { .. } => false,
+        }
+    }
+
     /// The value of the label `outcome` in `flamelake_canary_profiles_total`.
     fn outcome(&self) -> &'static str {
         match self {
@@ -201,7 +217,16 @@ struct Prober {
 }
 
 impl Prober {
-    async fn push(&self) -> Result<PushedProfile, Fault> {
+    /// Returns the time of the monotonic clock at which a check that begins now must have ended.
+    fn deadline(&self) -> Duration {
+        self.clock.monotonic().saturating_add(self.time_allowed())
+    }
+
+    fn time_allowed(&self) -> Duration {
+        if self.wait.is_zero() { WAIT_DEFAULT } else { self.wait }
+    }
+
+    async fn push(&self, deadline: Duration) -> Result<PushedProfile, Fault> {
         let began = self.clock.monotonic();
         let at_ms = self.clock.unix_nanos() / 1_000_000;
         let pushed = PushedProfile { at_ms, value: 10_000_000 + at_ms.rem_euclid(1_000_000) };
@@ -209,21 +234,14 @@ impl Prober {
         let id = uuid::Uuid::from_u128(self.clock.random());
         let request =
             PushRequest { series: vec![push::build_push_series(labels, profile(pushed).encode_to_vec(), id)] };
-        loop {
-            let error = match self.pushes.push(&request).await {
-                Ok(()) => break,
-                Err(error) => error,
-            };
-            if !may_recover(&error) || !self.has_time(began) {
-                return Err(self.count_failure(Age::New, Fault::Push(error)));
-            }
-            self.clock.sleep(PAUSE).await;
-        }
+        let attempt = async || self.pushes.push(&request).await.map_err(Fault::Push);
+        let outcome = self.retry_until(deadline, Fault::Push(self.timeout_error()), attempt).await;
+        outcome.map_err(|fault| self.count_failure(Age::New, fault))?;
         self.metrics.push_seconds.observe(self.since(began));
         Ok(pushed)
     }
 
-    async fn read(&self, pushed: &PushedProfile, age: Age) -> Result<(), Fault> {
+    async fn read(&self, pushed: &PushedProfile, age: Age, deadline: Duration) -> Result<(), Fault> {
         let PushedProfile { at_ms, value } = *pushed;
         let request = SelectMergeStacktracesRequest {
             profile_type_id: PROFILE_TYPE.to_owned(),
@@ -233,48 +251,67 @@ impl Prober {
             ..SelectMergeStacktracesRequest::default()
         };
         let began = self.clock.monotonic();
-        loop {
+        let attempt = async || {
             let answer = self.queries.call_connect_method::<SelectMergeStacktracesResponse>(QUERY, &request).await;
-            let (fault, may_recover) = match answer.map(|answer| answer.flamegraph.unwrap_or_default().total) {
-                Ok(found) if found == value => break,
-                Ok(0) => (Fault::Missing { age, at_ms }, true),
-                // Do not retry the query, because a wrong value will not correct itself. For example, the value is doubled if the profile
-                // was stored twice.
-                Ok(found) => (Fault::Wrong { age, at_ms, value, found }, false),
-                Err(error) => {
-                    let may_recover = may_recover(&error);
-                    (Fault::Query(error), may_recover)
-                }
-            };
-            if !may_recover || !self.has_time(began) {
-                return Err(self.count_failure(age, fault));
+            match answer.map_err(Fault::Query)?.flamegraph.unwrap_or_default().total {
+                found if found == value => Ok(()),
+                0 => Err(Fault::Missing { age, at_ms }),
+                found => Err(Fault::Wrong { age, at_ms, value, found }),
             }
-            self.clock.sleep(PAUSE).await;
-        }
+        };
+        let outcome = self.retry_until(deadline, Fault::Query(self.timeout_error()), attempt).await;
+        outcome.map_err(|fault| self.count_failure(age, fault))?;
         self.metrics.query_seconds.observe(self.since(began));
         self.metrics.profiles.with_label_values(&[age.word(), "found"]).inc();
+        self.metrics.failing.with_label_values(&[age.word()]).set(0);
         self.metrics.last_found.set(self.clock.unix_nanos() / 1_000_000_000);
         Ok(())
     }
 
+    /// Repeats `attempt` until it succeeds or fails for good. At the deadline, it returns the last fault, or `timeout` if no attempt has
+    /// ended.
+    async fn retry_until(
+        &self,
+        deadline: Duration,
+        timeout: Fault,
+        attempt: impl AsyncFn() -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
+        let mut last = timeout;
+        let attempts = async {
+            loop {
+                match attempt().await {
+                    Err(fault) if fault.may_recover() && !self.wait.is_zero() => last = fault,
+                    outcome => return outcome,
+                }
+                self.clock.sleep(PAUSE).await;
+            }
+        };
+        let outcome = self.run_until(deadline, attempts).await;
+        outcome.unwrap_or(Err(last))
+    }
+
+    /// Returns `None` if `work` has not ended at the deadline.
+    async fn run_until<T>(&self, deadline: Duration, work: impl Future<Output = T>) -> Option<T> {
+        tokio::select! {
+            biased;
+            outcome = work => Some(outcome),
+            () = self.clock.sleep(deadline.saturating_sub(self.clock.monotonic())) => None,
+        }
+    }
+
+    fn timeout_error(&self) -> CallError {
+        anyhow!("the server did not respond within {:?} (--wait)", self.time_allowed()).into()
+    }
+
     fn count_failure(&self, age: Age, fault: Fault) -> Fault {
         self.metrics.profiles.with_label_values(&[age.word(), fault.outcome()]).inc();
+        self.metrics.failing.with_label_values(&[age.word()]).set(1);
         fault
     }
 
     fn since(&self, began: Duration) -> f64 {
         self.clock.monotonic().saturating_sub(began).as_secs_f64()
     }
-
-    fn has_time(&self, began: Duration) -> bool {
-        self.clock.monotonic().saturating_sub(began) + PAUSE < self.wait
-    }
-}
-
-/// Whether a failed call is worth retrying. A rejection by the server is final, but an unreachable server may come
-/// back, and a service mesh proxy may still be starting.
-fn may_recover(error: &CallError) -> bool {
-    error.is_transient() || matches!(error, CallError::Other(_))
 }
 
 fn profile(pushed: PushedProfile) -> Profile {
@@ -300,6 +337,7 @@ flamelake_runtime::metrics! {
             &["age", "outcome"];
         push_seconds: Histogram = "flamelake_canary_push_duration_seconds", "Time until a push was acknowledged, repetitions included.";
         query_seconds: Histogram = "flamelake_canary_query_duration_seconds", "Time until a query found a profile, repetitions included.";
+        failing: IntGaugeVec = "flamelake_canary_failing", "1 if the last check of a profile of this age (new, old) has failed, else 0.", &["age"];
         last_found: IntGauge = "flamelake_canary_last_found_timestamp_seconds", "When a profile was last found.";
     }
 }
@@ -309,6 +347,7 @@ impl Metrics {
         let metrics = Self::register(registry);
         // Initialise the counter of every outcome to 0, so that Prometheus sees even the first failure as an increase.
         for age in [Age::New, Age::Old] {
+            metrics.failing.with_label_values(&[age.word()]);
             for outcome in ["found", "missing", "wrong", "query_failed"] {
                 metrics.profiles.with_label_values(&[age.word(), outcome]);
             }

@@ -89,8 +89,9 @@ impl Case {
 
     /// Runs one round, and returns its outcome and the non-zero counters.
     async fn round(&self) -> (Result<(), String>, Vec<String>) {
-        let outcome = match self.prober.push().await {
-            Ok(pushed) => self.prober.read(&pushed, Age::New).await,
+        let deadline = self.prober.deadline();
+        let outcome = match self.prober.push(deadline).await {
+            Ok(pushed) => self.prober.read(&pushed, Age::New, deadline).await,
             Err(fault) => Err(fault),
         };
         let text = encode_metrics_as_text(&self.registry).unwrap();
@@ -126,13 +127,45 @@ async fn what_passes_is_repeated_as_long_as_there_is_time() {
     let Case { prober, server, clock, .. } = Case::new(server()).await;
     let prober = Prober { wait: Duration::from_secs(1), ..prober };
     let time = async {
-        while clock.pending_sleep_count() == 0 {
+        // One sleep is the deadline, and the other is the pause.
+        while clock.pending_sleep_count() < 2 {
             tokio::task::yield_now().await;
         }
         clock.advance(PAUSE);
     };
-    let (pushed, ()) = tokio::join!(prober.push(), time);
+    let (pushed, ()) = tokio::join!(prober.push(prober.deadline()), time);
     assert_eq!(server.lock().unwrap().stored, [(pushed.unwrap().at_ms, 10_600_123)]);
+}
+
+#[tokio::test]
+async fn a_server_that_never_responds_fails_at_the_deadline() {
+    let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", silent.local_addr().unwrap());
+    let silent_client = || Client::new(&ClientOptions { url: url.clone(), ..ClientOptions::default() }).unwrap();
+    for outcome in ["push_failed", "query_failed"] {
+        let mut case = Case::new(Server { copies: 1, ..Server::default() }).await;
+        case.prober.queries = silent_client();
+        if outcome == "push_failed" {
+            case.prober.pushes = silent_client();
+        }
+        let time = async {
+            let connection = silent.accept().await.unwrap();
+            case.clock.advance(WAIT_DEFAULT);
+            connection
+        };
+        let ((_, counters), _connection) = tokio::join!(case.round(), time);
+        assert_eq!(counters, counted(outcome));
+        assert_eq!(case.prober.metrics.failing.with_label_values(&["new"]).get(), 1);
+    }
+}
+
+#[tokio::test]
+async fn a_success_ends_the_failing() {
+    let case = Case::new(Server { refusals: 1, copies: 1, ..Server::default() }).await;
+    for expected in [1, 0] {
+        let _ = case.round().await;
+        assert_eq!(case.prober.metrics.failing.with_label_values(&["new"]).get(), expected);
+    }
 }
 
 #[tokio::test]
