@@ -241,6 +241,11 @@ impl Cluster {
         self.options = self.options.clone().flag(&format!("storage.s3.endpoint={endpoint}"));
     }
 
+    /// The flags that all processes share, each written as `key=value`.
+    pub fn flags(&self) -> Vec<String> {
+        self.options.list_flags()
+    }
+
     /// The first etcd member, which is usually the only one.
     pub fn etcd(&mut self) -> &mut EtcdProcess {
         &mut self.etcds[0]

@@ -34,6 +34,11 @@ impl ServerOptions {
         self
     }
 
+    /// Returns the flags, each written without the leading dashes.
+    pub fn list_flags(&self) -> Vec<String> {
+        self.flags.iter().map(|flag| flag.trim_start_matches('-').to_owned()).collect()
+    }
+
     /// Adds a flag with the lowest precedence, so that any other flag for the same key overrides it.
     pub fn default_flag(mut self, flag: &str) -> Self {
         self.flags.insert(0, format!("--{flag}"));

@@ -5,6 +5,7 @@ mod counts;
 mod outcomes;
 mod damage;
 mod uploads;
+mod rehearsal;
 
 use std::fs;
 use std::path::Path;

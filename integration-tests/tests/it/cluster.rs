@@ -10,6 +10,8 @@ use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::server::binary_path;
 use flamelake_integration_tests::{Client, ServerOptions, now_ns, push_cpu};
 use flamelake_testkit::free_port;
+use flamelake_testkit::stores::{ObjectStoreKind, TestObjectStore};
+use serde_json::json;
 
 const ROLES: [(&str, &str); 7] = [
     ("ingester-0", "ingester"),
@@ -59,6 +61,53 @@ async fn roles_in_processes_of_their_own_answer_as_one() -> anyhow::Result<()> {
         pushed += push_some(&push, round + 2).await?;
         expect_sum(&query, pushed).await?;
     }
+    cluster.expect_no_errors()
+}
+
+#[tokio::test]
+async fn a_role_that_does_not_serve_a_route_names_the_one_that_does() -> anyhow::Result<()> {
+    let roles = [("distributor-0", "distributor"), ("querier-0", "querier")];
+    let Some(mut cluster) = Cluster::start("a_role_names_another", ServerOptions::new(), &roles).await? else {
+        return Ok(());
+    };
+    let (status, error) = cluster.client("querier-0").json("push.v1.PusherService/Push", &json!({})).await?;
+    ensure!(status == 501 && error.to_string().contains("by the role distributor"), "{status}: {error}");
+    for (process, path, role) in [
+        ("querier-0", "/api/v1/delete", "compactor"),
+        ("querier-0", "/ingest", "distributor"),
+        ("distributor-0", "/pyroscope/render", "querier"),
+    ] {
+        let text = cluster.client(process).get_text(path).await?;
+        ensure!(text.contains(&format!("by the role {role},")), "{path}: {text}");
+        ensure!(cluster.client(process).get_status(path).await? == 404);
+    }
+    ensure!(cluster.client("querier-0").get_text("/api/v1/nonsense").await? == "404 page not found\n");
+
+    cluster.add_with_flags("compactor-0", "compactor", &[&format!("server.admin-listen-port={}", free_port())]).await?;
+    let text = cluster.client("compactor-0").get_text("/api/v1/delete").await?;
+    ensure!(text.contains("send the request to the admin port"), "{text}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_ingester_that_stops_cleanly_leaves_no_log() -> anyhow::Result<()> {
+    let Some(store) = TestObjectStore::start("an_ingester_leaves_no_log", ObjectStoreKind::Minio) else {
+        return Ok(());
+    };
+    let Some(mut cluster) = Cluster::prepare("an_ingester_leaves_no_log", ServerOptions::new())? else { return Ok(()) };
+    let flags = Vec::from_iter(store.flamelake_storage_flags());
+    for name in ["stays", "leaves"] {
+        cluster.add_with_flags(name, "all", &flags).await?;
+    }
+    let storage = flags.iter().map(|flag| (*flag).to_owned()).collect();
+    let pushed = push_some(&cluster.client("stays"), 0).await?;
+    let listed = crate::backup::run("log list", &storage, &Vec::new()).await?;
+    ensure!(listed.contains("stays") && listed.contains("leaves"), "{listed}");
+
+    ensure!(cluster.server("leaves").stop().await?.success());
+    let listed = crate::backup::run("log list", &storage, &Vec::new()).await?;
+    ensure!(listed.contains("stays") && !listed.contains("leaves"), "{listed}");
+    expect_sum(&cluster.client("stays"), pushed).await?;
     cluster.expect_no_errors()
 }
 

@@ -20,6 +20,7 @@ pub(crate) fn member(name: &str, roles: &[ClusterRole]) -> ClusterMemberRecord {
         opens_marks: false,
         storage_format: None,
         reads_format: None,
+        storage: None,
         announcement: Default::default(),
         registered_at_ms: 0,
         read_only_since_ms: None,

@@ -164,6 +164,9 @@ pub struct ClusterMemberRecord {
     /// [`ClusterMemberRecord::newest_readable_format_version`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads_format: Option<u32>,
+    /// The name of the member's bucket or folder, such as `s3://profiles`. `None` for releases before 0.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage: Option<String>,
     /// The values that the member has published to the other members since it started, such as the newest catalog format that it has seen.
     #[serde(flatten)]
     pub announcement: PublishedMemberState,

@@ -56,6 +56,8 @@ pub struct MemberIdentity {
     pub storage_format: Option<u32>,
     /// The highest format version of catalogs and blocks that this release can read. See [`ClusterMemberRecord::reads_format`].
     pub reads_format: Option<u32>,
+    /// The name of this process's bucket or folder. A restore reads it to see whether its destination is in use.
+    pub storage: Option<String>,
 }
 
 /// This process's registration in the cluster. A background task renews its lease until [`leave`](Self::leave),
@@ -197,6 +199,7 @@ impl Registration {
             opens_marks,
             storage_format,
             reads_format,
+            storage,
         } = self.instance.clone();
         let tokens = self.tokens.clone();
         let state = self.state;
@@ -213,6 +216,7 @@ impl Registration {
             opens_marks,
             storage_format,
             reads_format,
+            storage,
             announcement: self.announcement.clone(),
             registered_at_ms,
             read_only_since_ms,

@@ -20,8 +20,26 @@ use crate::health::WATCH;
 use crate::layers::Layers;
 use crate::metrics::ServerMetrics;
 use crate::route_limits::RouteLimits;
-use crate::service::serve;
-use crate::{AllowedHosts, RpcRouter, ServerConfig, ServiceHealth, TenancyMode, reflection};
+use crate::service::{refuse, serve};
+use crate::{AllowedHosts, HttpError, RpcRouter, ServerConfig, ServiceHealth, TenancyMode, reflection};
+
+/// Explains to a client why a port does not serve a path. It returns `None` if there is nothing to add to "not found".
+#[derive(Clone)]
+struct MissingRouteAdvice(Arc<AdviceFn>);
+
+type AdviceFn = dyn Fn(&str) -> Option<String> + Send + Sync;
+
+impl Default for MissingRouteAdvice {
+    fn default() -> Self {
+        Self(Arc::new(|_| None))
+    }
+}
+
+impl std::fmt::Debug for MissingRouteAdvice {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("MissingRouteAdvice")
+    }
+}
 
 /// A builder for the routes of a port.
 #[derive(Debug, Default)]
@@ -32,6 +50,7 @@ pub struct RouterBuilder {
     guard: Option<AccessGuard>,
     limits: Option<RouteLimits>,
     hosts: AllowedHosts,
+    advice: MissingRouteAdvice,
 }
 
 impl RouterBuilder {
@@ -101,10 +120,19 @@ impl RouterBuilder {
         self
     }
 
+    /// Sets the message for a path that has no route or handler, such as the name of the role that serves it.
+    pub fn with_missing_route_advice(
+        mut self,
+        advise: impl Fn(&str) -> Option<String> + Send + Sync + 'static,
+    ) -> Self {
+        self.advice = MissingRouteAdvice(Arc::new(advise));
+        self
+    }
+
     /// Builds the router. Fails if a descriptor set cannot be parsed.
     pub fn build(self, config: &ServerConfig, tenancy: TenancyMode, metrics: &ServerMetrics) -> Result<Router, String> {
         let otlp_paths = self.rpc.otlp_paths.clone();
-        let rpc = rpc_routes(self.rpc, config, tenancy, metrics);
+        let rpc = rpc_routes(self.rpc.with_advice(&*self.advice.0), config, tenancy, metrics);
         let mut routes = self.plain.merge(rpc);
         if !self.descriptor_sets.is_empty() {
             routes = routes.merge(reflection::routes(&self.descriptor_sets)?);
@@ -118,8 +146,10 @@ impl RouterBuilder {
             otlp_paths,
         });
         let layers = middleware::from_fn_with_state(layers, Layers::handle);
+        let advice = self.advice;
+        let fallback = move |request: Request| not_found((advice.0)(request.uri().path()), request);
         // `with_state` makes axum apply the layers to the routes once, instead of for each request.
-        Ok(routes.fallback(not_found).layer(layers).with_state(()))
+        Ok(routes.fallback(fallback).layer(layers).with_state(()))
     }
 }
 
@@ -134,15 +164,17 @@ fn rpc_routes(router: RpcRouter, config: &ServerConfig, tenancy: TenancyMode, me
 }
 
 /// Answers an unknown path. Connect clients interpret a plain 404 as `unimplemented`, but gRPC clients need a gRPC status.
-async fn not_found(request: Request) -> Response {
-    match ContentType::parse(request.headers()).map(|content_type| content_type.protocol) {
-        Some(Protocol::Grpc | Protocol::GrpcWeb) => {
-            let error = StatusError::unimplemented(format!(
-                "unknown method {}: this server has no such gRPC method. Check its name and the server address",
-                request.uri().path()
-            ));
-            connect::error_response(&error, request.headers())
-        }
-        Some(Protocol::Connect) | None => (StatusCode::NOT_FOUND, "404 page not found\n").into_response(),
+async fn not_found(advice: Option<String>, request: Request) -> Response {
+    let protocol = ContentType::parse(request.headers()).map(|content_type| content_type.protocol);
+    let is_grpc = matches!(protocol, Some(Protocol::Grpc | Protocol::GrpcWeb));
+    if is_grpc {
+        let message = advice.unwrap_or_else(|| {
+            let path = request.uri().path();
+            format!("unknown method {path}: this server has no such gRPC method. Check its name and the server address")
+        });
+        return connect::error_response(&StatusError::unimplemented(message), request.headers());
     }
+    let Some(advice) = advice else { return (StatusCode::NOT_FOUND, "404 page not found\n").into_response() };
+    let error = HttpError { status: StatusCode::NOT_FOUND, error: StatusError::unimplemented(advice) };
+    refuse(request, error.into_response()).await
 }

@@ -88,6 +88,7 @@ impl Engine {
                 .map(|(path, bytes)| (strip_leading_slash(path), message_limit(bytes)))
                 .collect(),
             checks: router.header_checks.into_iter().map(|(path, check)| (strip_leading_slash(path), check)).collect(),
+            advice: router.advice.into_iter().map(|(path, advice)| (strip_leading_slash(path), advice)).collect(),
             tenancy,
             metrics,
         };
@@ -143,6 +144,7 @@ struct Methods {
     routes: HashMap<&'static str, Route>,
     limits: HashMap<&'static str, Limits>,
     checks: HashMap<&'static str, HeaderCheck>,
+    advice: HashMap<&'static str, String>,
     tenancy: TenancyMode,
     metrics: ServerMetrics,
 }
@@ -183,10 +185,9 @@ impl Dispatcher for Methods {
         let Some(route) = self.routes.get(path) else { return unimplemented_unary(path) };
         let outcome = context.extensions().get::<Outcome>().cloned();
         let Some(handler) = route.handler.clone() else {
-            return failed_call(
-                StatusError::unimplemented(format!("{path} is not implemented, or is disabled on this server")),
-                outcome,
-            );
+            let advice = self.advice.get(path).cloned();
+            let message = advice.unwrap_or_else(|| format!("{path} is not implemented, or is disabled on this server"));
+            return failed_call(StatusError::unimplemented(message), outcome);
         };
         let checked = self.checks.get(path).map_or(Ok(()), |check| check(context.headers()));
         let context = match checked.and_then(|()| self.context(route, context)) {

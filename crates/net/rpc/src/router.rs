@@ -67,6 +67,8 @@ pub struct RpcRouter {
     pub(crate) body_bytes_max: HashMap<&'static str, usize>,
     pub(crate) otlp_paths: HashSet<&'static str>,
     pub(crate) header_checks: HashMap<&'static str, HeaderCheck>,
+    /// For methods without a handler, the message that says where they are served.
+    pub(crate) advice: HashMap<&'static str, String>,
 }
 
 impl RpcRouter {
@@ -196,6 +198,13 @@ impl RpcRouter {
             Some(_) => router.add(path, route),
             None => router.with_unimplemented_fallbacks([MethodDeclaration { path, is_idempotent: route.idempotent }]),
         })
+    }
+
+    /// Gives each method without a handler the message that `advise` returns for its path.
+    pub(crate) fn with_advice(mut self, advise: &dyn Fn(&str) -> Option<String>) -> Self {
+        let unserved = self.routes.iter().filter(|(_, route)| route.handler.is_none());
+        self.advice = unserved.filter_map(|(path, _)| Some((*path, advise(path)?))).collect();
+        self
     }
 
     fn add(mut self, path: &'static str, route: Route) -> Self {

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{anyhow, ensure};
 use flamelake_backup::{
     BackupRequest, ProgressCounters, ProgressEvent, ProgressReporter, RestoreRequest, RestoredProfileCounts,
     SnapshotSummary, StorageOrBackup, format_timestamp, list_snapshots,
@@ -19,7 +19,7 @@ use flamelake_cli::terminal::{print_to_stderr, print_to_stdout};
 use flamelake_journal::{BucketLogStore, FileLogStore, JournalMetrics, LogLocation, LogStore};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, backup_status};
-use flamelake_ring::{MemberStoreKeyChange, open_member_store};
+use flamelake_ring::{ClusterMemberRecord, MemberStoreKeyChange, open_member_store};
 use flamelake_runtime::clock::SystemClock;
 use indicatif::{HumanBytes, ProgressBar};
 use prometheus::Registry;
@@ -30,6 +30,7 @@ use self::status::Job;
 use crate::arbiter::{open_bucket, open_existing_bucket};
 use crate::config::ServerSettings;
 use crate::single::recorded_disks;
+use crate::storage_name::name_storage;
 
 /// How often the progress is printed as a line if the output is not a terminal.
 const LINE_EVERY: Duration = Duration::from_secs(30);
@@ -46,7 +47,7 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
     let work = async {
         match action {
             Action::List { is_json } => {
-                let place = to_place(open_backup(backup)?, Vec::new(), backup);
+                let place = to_place(open_backup(backup).await?, Vec::new(), backup);
                 let report =
                     ProgressReporter { listener: &|event| print_to_stderr(describe(event).trim_end()), ..report };
                 let snapshots = list_snapshots(&place, &Vec::from_iter(tenants), report).await?;
@@ -62,7 +63,7 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
                 Ok(Some("backed up".to_owned()))
             }
             Action::Restore { at_ms, new_name, undo } => {
-                let source = open_backup(backup)?;
+                let source = open_backup(backup).await?;
                 let bucket = crate::retention_size::limit(open_target(server)?, server);
                 let exclusion = exclude_servers(server, &bucket).await?;
                 let evidence_of_use = exclusion.as_ref().err().cloned();
@@ -105,10 +106,10 @@ async fn back_up(
     report: ProgressReporter<'_>,
 ) -> anyhow::Result<()> {
     let BackupFlags { keep, force_replace, verify_all, is_watched } = flags;
-    let job = Job { place: name_place(backup), tenants: tenants.clone(), is_watched, began_ms: now_ms() };
+    let job = Job { place: name_storage(backup), tenants: tenants.clone(), is_watched, began_ms: now_ms() };
     let bucket = open_existing_bucket(server, &SystemClock::shared(), &Registry::new())?;
     let take_snapshot = async {
-        let target = to_place(open_target(backup)?, Vec::new(), backup);
+        let target = to_place(reach_backup(open_target(backup), backup).await?, Vec::new(), backup);
         let storage = to_place(bucket.clone(), open_logs(server, &bucket).await?, server);
         BackupRequest { storage: &storage, backup: &target, tenants, keep, force_replace, verify_all, report }
             .run()
@@ -133,11 +134,31 @@ fn now_ms() -> i64 {
     SystemClock::shared().unix_nanos() / 1_000_000
 }
 
-fn open_backup(settings: &ServerSettings) -> anyhow::Result<Bucket> {
+async fn open_backup(settings: &ServerSettings) -> anyhow::Result<Bucket> {
     let folder = &settings.storage.filesystem.dir;
     let is_missing = settings.storage.backend == "filesystem" && !Path::new(folder).is_dir();
     ensure!(!is_missing, "the folder {folder} does not exist: check --backup.filesystem.dir");
-    open_bucket(settings, &SystemClock::shared(), &Registry::new())
+    reach_backup(open_bucket(settings, &SystemClock::shared(), &Registry::new()), settings).await
+}
+
+/// Sends a first request to the backup's bucket. An error of any bucket advises keys that begin with `storage.`, and those would configure
+/// the wrong bucket here. So this function translates the advice.
+async fn reach_backup(opened: anyhow::Result<Bucket>, settings: &ServerSettings) -> anyhow::Result<Bucket> {
+    if settings.storage.backend == "filesystem" {
+        return opened;
+    }
+    let reach = async {
+        let bucket = opened?;
+        bucket.list_folders("").await?;
+        anyhow::Ok(bucket)
+    };
+    reach.await.map_err(|error| {
+        let mut text = format!("{error:#}");
+        for key in ["s3.", "gcs.", "azure.", "backend", "prefix"] {
+            text = text.replace(&format!("storage.{key}"), &format!("--backup.{key}"));
+        }
+        anyhow!("cannot use the backup {}: {text}", name_storage(settings))
+    })
 }
 
 fn open_target(settings: &ServerSettings) -> anyhow::Result<Bucket> {
@@ -149,25 +170,7 @@ fn open_target(settings: &ServerSettings) -> anyhow::Result<Bucket> {
 }
 
 fn to_place(bucket: Bucket, logs: Vec<Arc<dyn LogStore>>, settings: &ServerSettings) -> StorageOrBackup {
-    StorageOrBackup::new(name_place(settings), bucket, logs, settings.catalog.clone(), SystemClock::shared())
-}
-
-fn name_place(settings: &ServerSettings) -> String {
-    let storage = &settings.storage;
-    let root = match storage.backend.as_str() {
-        "s3" => format!("s3://{}", storage.s3.bucket_name),
-        "gcs" => format!("gs://{}", storage.gcs.bucket_name),
-        "azure" => format!("azure://{}/{}", storage.azure.account_name, storage.azure.container_name),
-        _ => resolve_folder(Path::new(&storage.filesystem.dir)).display().to_string(),
-    };
-    format!("{root}/{}", storage.prefix.trim_matches('/')).trim_end_matches('/').to_owned()
-}
-
-/// Resolves symbolic links in the part of the path that exists. The result is thus the same whether or not the backup volume is mounted.
-fn resolve_folder(folder: &Path) -> PathBuf {
-    let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
-    let resolve = |ancestor: &Path| Some(ancestor.canonicalize().ok()?.join(absolute.strip_prefix(ancestor).ok()?));
-    absolute.ancestors().find_map(resolve).unwrap_or_else(|| absolute.clone()).components().collect()
+    StorageOrBackup::new(name_storage(settings), bucket, logs, settings.catalog.clone(), SystemClock::shared())
 }
 
 fn tabulate(snapshots: &[SnapshotSummary]) -> String {
@@ -191,11 +194,9 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
         .into_iter()
         .map(|(folder, is_here)| ("the server".to_owned(), folder, is_here))
         .collect::<Vec<_>>();
-    for change in ring_keys(settings).await? {
-        if let MemberStoreKeyChange::Member(id, Some(member)) = change
-            && let LogLocation::Folder(folder) =
-                LogLocation::from_url(member.value.log_url.as_deref().unwrap_or_default())?
-        {
+    for StorageUser { member, .. } in list_storage_users(settings).await? {
+        if let LogLocation::Folder(folder) = LogLocation::from_url(member.log_url.as_deref().unwrap_or_default())? {
+            let id = &member.id;
             disks.push((format!("ingester {id}"), folder.to_owned(), folder.join(id.as_str()).is_dir()));
         }
     }
@@ -221,6 +222,28 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
     Ok(logs)
 }
 
+/// A member of the cluster that uses a storage, or whose release does not report which storage it uses.
+struct StorageUser {
+    member: ClusterMemberRecord,
+    is_running: bool,
+}
+
+/// Lists the members that may use the storage of `settings`. The others belong to the running cluster beside which a restore is rehearsed.
+async fn list_storage_users(settings: &ServerSettings) -> anyhow::Result<Vec<StorageUser>> {
+    let name = name_storage(settings);
+    let mut members = Vec::new();
+    let mut running = BTreeSet::new();
+    for change in ring_keys(settings).await? {
+        if let MemberStoreKeyChange::Alive(id, Some(_)) = &change {
+            running.insert(id.clone());
+        } else if let MemberStoreKeyChange::Member(_, Some(member)) = &change {
+            members.push(ClusterMemberRecord::clone(&member.value));
+        }
+    }
+    members.retain(|member| member.storage.as_ref().is_none_or(|storage| *storage == name));
+    Ok(members.into_iter().map(|member| StorageUser { is_running: running.contains(&member.id), member }).collect())
+}
+
 /// Lists the ring's entries in etcd. If etcd is unreachable, prints a note and returns no entries, so that backups and restores still work.
 async fn ring_keys(settings: &ServerSettings) -> anyhow::Result<Vec<MemberStoreKeyChange>> {
     match open_member_store(&settings.ring, &SystemClock::shared())?.list().await {
@@ -240,10 +263,15 @@ async fn exclude_servers(
     settings: &ServerSettings,
     bucket: &Bucket,
 ) -> anyhow::Result<Result<Option<FileLogStore>, String>> {
-    for change in ring_keys(settings).await? {
-        if let MemberStoreKeyChange::Alive(id, Some(_)) = change {
-            return Ok(Err(format!("the cluster member {id} is still running and uses this storage")));
-        }
+    let users = list_storage_users(settings).await?;
+    if let Some(StorageUser { member, .. }) = users.iter().find(|user| user.is_running) {
+        let id = &member.id;
+        return Ok(Err(match member.storage {
+            Some(_) => format!("the cluster member {id} is still running and uses this storage"),
+            None => format!(
+                "the cluster member {id} is still running, and its release does not report which storage it uses"
+            ),
+        }));
     }
     if !recorded_disks(bucket).await?.is_empty() {
         return Ok(Err("a server that uses this storage still has its write-ahead log on a local disk".to_owned()));

@@ -116,10 +116,14 @@ fn run_admin(words: &[&str], mut flags: CommandLineFlags) -> anyhow::Result<()> 
     let Some(command) = backup::Command::take(words, &mut flags)? else {
         return runtime(1)?.block_on(offline::run(words, &load(flags)?.0));
     };
-    let (place, _) = load(backup::take_place(&mut flags)?)
+    let (mut place, _) = load(backup::take_place(&mut flags)?)
         .context("invalid --backup.* flag (an error about storage.X here refers to your flag --backup.X)")?;
     let (mut server, values) = load(flags)?;
     crate::retention_size::derive(&mut server, &values);
+    // A company's object stores usually share one private CA. Its certificates are added to those of the machine, so a public endpoint works too.
+    if place.storage.s3.tls_ca_path.is_empty() {
+        place.storage.s3.tls_ca_path.clone_from(&server.storage.s3.tls_ca_path);
+    }
     runtime(1)?.block_on(backup::run(command, &server, &place))
 }
 

@@ -38,6 +38,7 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
         opens_marks: roles.has(ClusterRole::Ingester) && settings.has_peers() && !log_url.starts_with("file:"),
         storage_format: Some(settings.catalog.format_max),
         reads_format: Some(flamelake_catalog::CATALOG_FORMAT_MAX),
+        storage: Some(crate::storage_name::name_storage(settings)),
         log_url: roles.has(ClusterRole::Ingester).then_some(log_url),
     };
     let deps = RingDeps { clock: SharedClock::clone(clock), registry: registry.clone() };

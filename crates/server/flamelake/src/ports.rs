@@ -18,9 +18,9 @@ use flamelake_rpc::{
 use flamelake_runtime::clock::SharedClock;
 
 use crate::admin::{self, StatusState, starting_routes};
-use crate::config::ServerSettings;
 use crate::contribution::Contribution;
 use crate::process::Process;
+use crate::route_roles::{explain_missing_role, explain_wrong_port};
 use crate::starting::DeferredRoutes;
 use crate::{memory, open_files};
 
@@ -103,12 +103,13 @@ impl Ports {
     pub(crate) fn serve(
         self,
         lifecycle: &mut ProcessLifecycle,
-        settings: &ServerSettings,
+        process: &Process,
         guard: AccessGuard,
         health: &ServiceHealth,
         admin: &StatusState,
         parts: Contribution,
     ) -> anyhow::Result<()> {
+        let settings = &process.settings;
         let hosts = AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
         let build =
             |app: RouterBuilder| app.build(&self.config, settings.tenancy(), &self.metrics).map_err(anyhow::Error::msg);
@@ -154,6 +155,14 @@ impl Ports {
             )
         };
         let members = members.with_health_service(health).with_grpc_reflection(FILE_DESCRIPTOR_SET);
+
+        let has_public_deletes = settings.admin_listen_port == 0 || !settings.auth_tokens_file.is_empty();
+        let roles = process.roles.clone();
+        let public = public.with_missing_route_advice(move |path| {
+            explain_missing_role(&roles, path).or_else(|| explain_wrong_port(path).filter(|_| !has_public_deletes))
+        });
+        let roles = process.roles.clone();
+        let operators = operators.with_missing_route_advice(move |path| explain_missing_role(&roles, path));
 
         let operators = build(operators.with_auth_guard(Some(guard.clone().for_admin_port())))?;
         self.public.set(build(public.with_auth_guard(Some(guard)))?);

@@ -81,7 +81,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     let admin = StatusState { ingester: ingester.clone().map(|ingester| ingester as _), ..admin };
     let (guard, mut parts) = parts(&process, &cluster, &admin, system)?;
     let tasks = std::mem::take(&mut parts.tasks);
-    ports.serve(&mut lifecycle, settings, guard, &state.health, &admin, parts)?;
+    ports.serve(&mut lifecycle, &process, guard, &state.health, &admin, parts)?;
     tasks.into_iter().for_each(|begin| begin(&mut lifecycle));
     state.report_shutdown(&mut lifecycle);
     if let Some(ownership) = &ownership {

@@ -94,6 +94,7 @@ mod tests {
                 opens_marks: false,
                 storage_format: None,
                 reads_format: None,
+                storage: None,
                 announcement: Default::default(),
                 registered_at_ms: 0,
                 read_only_since_ms: None,

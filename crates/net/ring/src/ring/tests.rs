@@ -30,6 +30,7 @@ pub(crate) fn instance(id: &str, log_url: Option<&str>) -> MemberIdentity {
         opens_marks: false,
         storage_format: None,
         reads_format: None,
+        storage: None,
     }
 }
 
