@@ -1,4 +1,5 @@
 # Alerts on requests. Each has a section of the same name in docs/runbooks, and test cases in tests/cases.yaml (scripts/check/alerts-check.py).
+# An `unless` over two minutes stops an alert as soon as requests go well again. Without requests, the longer range decides.
 groups:
   - name: flamelake-requests
     rules:
@@ -9,17 +10,28 @@ groups:
         annotations:
           summary: 'A Flamelake process does not answer when Prometheus scrapes it.'
           runbook_url: docs/runbooks/processes.md#flamelakedown
+      - alert: FlamelakeCanaryFailing
+        expr: max by (namespace, age) (flamelake_canary_failing) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: 'The canary cannot push its test profiles, or does not find them again.'
+          runbook_url: docs/runbooks/processes.md#flamelakecanaryfailing
       - alert: FlamelakePushErrors
         expr: |-
           sum by (namespace) (rate(flamelake_request_duration_seconds_count{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*", status_code=~"5.."}[5m]))
             / sum by (namespace) (rate(flamelake_request_duration_seconds_count{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*"}[5m])) > 0.01
+            unless sum by (namespace) (rate(flamelake_request_duration_seconds_count{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*", status_code=~"5.."}[2m]))
+            / sum by (namespace) (rate(flamelake_request_duration_seconds_count{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*"}[2m])) <= 0.01
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: 'More than 1 % of pushes fail with a server error. Profiles are lost when agents stop retrying.'
           runbook_url: docs/runbooks/pushes.md#flamelakepusherrors
       - alert: FlamelakePushSlow
-        expr: histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_request_duration_seconds_bucket{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*"}[5m]))) > 2.5
+        expr: |-
+          histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_request_duration_seconds_bucket{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*"}[5m]))) > 2.5
+            unless histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_request_duration_seconds_bucket{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*"}[2m]))) <= 2.5
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -38,20 +50,27 @@ groups:
         expr: |-
           sum by (namespace) (rate(flamelake_querier_query_seconds_count{outcome=~"internal|unavailable|unknown|deadline_exceeded|data_loss"}[5m]))
             / sum by (namespace) (rate(flamelake_querier_query_seconds_count[5m])) > 0.01
+            unless sum by (namespace) (rate(flamelake_querier_query_seconds_count{outcome=~"internal|unavailable|unknown|deadline_exceeded|data_loss"}[2m]))
+            / sum by (namespace) (rate(flamelake_querier_query_seconds_count[2m])) <= 0.01
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: 'More than 1 % of queries fail with a server error.'
           runbook_url: docs/runbooks/queries.md#flamelakequeryerrors
       - alert: FlamelakeQuerySlow
-        expr: histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_querier_query_seconds_bucket[5m]))) > 30
+        expr: |-
+          histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_querier_query_seconds_bucket[5m]))) > 30
+            unless histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_querier_query_seconds_bucket[2m]))) <= 30
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: 'One query in a hundred takes longer than 30 s.'
           runbook_url: docs/runbooks/queries.md#flamelakequeryslow
       - alert: FlamelakeQueriesRefused
-        expr: sum by (namespace) (rate(flamelake_querier_query_seconds_count{outcome="resource_exhausted"}[5m])) > 0
+        expr: |-
+          sum by (namespace) (rate(flamelake_querier_query_seconds_count{outcome="resource_exhausted"}[5m])) > 0
+            unless sum by (namespace) (rate(flamelake_querier_query_seconds_count{outcome="resource_exhausted"}[2m]))
+            / sum by (namespace) (rate(flamelake_querier_query_seconds_count[2m])) == 0
         for: 7m
         labels: {severity: warning}
         annotations:
@@ -59,7 +78,6 @@ groups:
           runbook_url: docs/runbooks/queries.md#flamelakequeriesrefused
       - alert: FlamelakePartialAnswers
         expr: sum by (namespace) (increase(flamelake_querier_partial_answers_total[15m])) > 0
-        for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'Query results leave out data that is damaged or cannot be reached.'
@@ -68,6 +86,8 @@ groups:
         expr: |-
           sum by (namespace, tenant, reason) (rate(flamelake_discarded_profiles_total[15m]))
             / ignoring (reason) group_left sum by (namespace, tenant) (rate(flamelake_distributor_received_profiles_total[15m])) > 0.1
+            unless sum by (namespace, tenant, reason) (rate(flamelake_discarded_profiles_total[2m]))
+            / ignoring (reason) group_left sum by (namespace, tenant) (rate(flamelake_distributor_received_profiles_total[2m])) <= 0.1
         for: 30m
         labels: {severity: info}
         annotations:
@@ -85,7 +105,6 @@ groups:
         expr: |-
           sum by (namespace) (increase(flamelake_rules_samples_total{outcome="refused"}[15m])) > 0
             or sum by (namespace) (increase(flamelake_rules_skipped_windows_total[15m])) > 0
-        for: 5m
         labels: {severity: warning}
         annotations:
           summary: 'Samples of recording rules are lost: the receiver refuses them, or they became too old.'

@@ -1,4 +1,5 @@
 # Alerts on storage. Each has a section of the same name in docs/runbooks, and test cases in tests/cases.yaml (scripts/check/alerts-check.py).
+# An `unless` over two minutes stops an alert as soon as requests go well again. Without requests, the longer range decides.
 groups:
   - name: flamelake-storage
     rules:
@@ -6,6 +7,8 @@ groups:
         expr: |-
           sum by (namespace, operation) (rate(flamelake_object_storage_request_seconds_count{outcome=~"error|timed_out|out_of_space"}[5m]))
             / sum by (namespace, operation) (rate(flamelake_object_storage_request_seconds_count[5m])) > 0.01
+            unless sum by (namespace, operation) (rate(flamelake_object_storage_request_seconds_count{outcome=~"error|timed_out|out_of_space"}[2m]))
+            / sum by (namespace, operation) (rate(flamelake_object_storage_request_seconds_count[2m])) <= 0.01
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -26,7 +29,9 @@ groups:
           summary: 'The bucket does not work: pushes are refused and queries fail.'
           runbook_url: docs/runbooks/storage.md#flamelakebucketdown
       - alert: FlamelakeBucketSlow
-        expr: histogram_quantile(0.99, sum by (namespace, operation, le) (rate(flamelake_object_storage_request_seconds_bucket{operation!~"list.*"}[5m]))) > 2.5
+        expr: |-
+          histogram_quantile(0.99, sum by (namespace, operation, le) (rate(flamelake_object_storage_request_seconds_bucket{operation!~"list.*"}[5m]))) > 2.5
+            unless histogram_quantile(0.99, sum by (namespace, operation, le) (rate(flamelake_object_storage_request_seconds_bucket{operation!~"list.*"}[2m]))) <= 2.5
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -39,8 +44,11 @@ groups:
           summary: 'A block is damaged, and query results leave it out.'
           runbook_url: docs/runbooks/storage.md#flamelakeblockdamaged
       - alert: FlamelakeBlocksMissing
-        expr: sum by (namespace) (increase(flamelake_store_gateway_blocks_missing_total[15m])) > 5
-        for: 10m
+        # Blocks are missed only while they are queried. So this asks for misses now and ten minutes ago, and not for misses all the time.
+        expr: |-
+          sum by (namespace) (increase(flamelake_store_gateway_blocks_missing_total[2m])) > 0
+            and sum by (namespace) (increase(flamelake_store_gateway_blocks_missing_total[15m])) > 5
+            and sum by (namespace) (increase(flamelake_store_gateway_blocks_missing_total[15m] offset 10m)) > 0
         labels: {severity: warning}
         annotations:
           summary: 'Blocks that the catalog lists do not exist.'

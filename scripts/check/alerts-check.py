@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Checks the rules in deploy/alerts. promtool must accept them, and every metric that they use must exist on a real server. Every alert needs a
-severity, a runbook, a test case that fires it and a test case that does not (deploy/alerts/tests/cases.yaml).
+severity, a runbook, a test case that fires it and a test case that does not (deploy/alerts/tests/cases.yaml). It must obey the law of alert_law.py.
 
 Requires promtool and PyYAML."""
 import json
@@ -13,6 +13,7 @@ from collections.abc import Iterator
 from typing import Any
 
 import yaml
+from alert_law import law_test
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
@@ -72,6 +73,7 @@ def promtool_tests(rule: dict[str, Any], case: dict[str, Any], folder: pathlib.P
     tests = [{"interval": "1m", "name": name, "input_series": [{"series": each, "values": values} for each, values in series.items()],
               "alert_rule_test": [{"eval_time": case["at"], "alertname": name, "exp_alerts": fired}]}
              for series, fired in runs]
+    tests += [law_test(cause, case) for cause in [case["fires"], *case.get("also_fires", [])]]
     test = folder / f"{name}.test.yaml"
     test.write_text(json.dumps({"rule_files": [str(rules)], "evaluation_interval": "1m", "tests": tests}))
     return str(test)
@@ -83,7 +85,7 @@ def main() -> None:
     cases = yaml.safe_load((FOLDER / "tests/cases.yaml").read_text())
     found = list(faults(rules, cases))
     scrape = exercised.exercised_scrape()
-    found += unknown_metrics(rules, exercised.series_names(scrape))
+    found += unknown_metrics(rules, exercised.series_names(scrape + exercised.canary_scrape()))
     subprocess.run(["promtool", "check", "rules", "--lint-fatal", *map(str, files)], check=True, stdout=subprocess.DEVNULL)
     lint = subprocess.run(["promtool", "check", "metrics"], input=scrape, capture_output=True, text=True)
     found += [f"promtool check metrics: {line}" for line in (lint.stdout + lint.stderr).splitlines()]

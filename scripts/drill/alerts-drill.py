@@ -196,6 +196,21 @@ def querier_dies(cluster: Cluster, _: drills.Users) -> Undo:
     return lambda: (cluster.role("front-1"), cluster.ready("front-1"))
 
 
+@Cause({"FlamelakeCanaryFailing": "could not push"}, may_fail=["FlamelakeCanaryFailing"])
+def canary_cannot_push(cluster: Cluster, _: drills.Users) -> Undo:
+    address = f"127.0.0.1:{cluster.port('canary')}"
+    cluster.start("canary", cluster.binary, "canary", f"--url={cluster.url('front-0')}", f"--listen={address}", "--every=2s", "--wait=5s")
+    targets = cluster.folder / "canary.targets.json"
+    targets.write_text(json.dumps([{"targets": [address], "labels": {"job": "flamelake-canary"}}]))
+    cluster.stop("front-0", signal.SIGKILL)
+
+    def undo() -> Undo:
+        cluster.role("front-0")
+        cluster.ready("front-0")
+        return lambda: (targets.unlink(), cluster.stop("canary"))
+    return undo
+
+
 @Cause({"FlamelakeRestarting": "process_start_time_seconds"}, where="store-gateway-1")
 def process_restarts(cluster: Cluster, _: drills.Users) -> Undo:
     for _round in range(3):

@@ -153,6 +153,20 @@ def exercised_scrape() -> str:
         return text
 
 
+def canary_scrape() -> str:
+    """The metrics of a canary, which is a process of its own."""
+    address = f"127.0.0.1:{free_port()}"
+    with server() as url, subprocess.Popen([binary(), "canary", f"--url={url}", f"--listen={address}"]) as canary:
+        try:
+            for _ in range(300):
+                with contextlib.suppress(OSError):
+                    return scrape(f"http://{address}")
+                time.sleep(0.1)
+            sys.exit("the canary does not serve its metrics")
+        finally:
+            canary.terminate()
+
+
 def names(text: str) -> dict[str, str]:
     """{metric: type} of a scrape."""
     return dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.M))

@@ -1,5 +1,9 @@
 # For each alert: series that must fire it at the time given, and series that must not. One sample a minute, written as promtool has them.
 # scripts/check/alerts-check.py makes promtool tests of them and fails if an alert has no case.
+#
+# scripts/check/alert_law.py also ends each cause at many different times. The series then go on as in `healthy`, by default the first of `silent`.
+# `event` marks an alert that reports something which has happened, and says how long it may keep firing.
+# `ends_by_restart` marks an alert whose counters stay up until the process restarts.
 FlamelakeDown:
   at: 10m
   fires: {'up{job="flamelake", instance="a"}': '0x30'}
@@ -8,6 +12,7 @@ FlamelakeDown:
     - {'up{job="flamelake", instance="a"}': '1x30', 'up{job="node", instance="b"}': '0x30'}
     - {'up{job="flamelake", instance="a"}': '1 1 1 1 1 1 1 0 0 0 0 1x30'}
 FlamelakePushErrors:
+  healthy: {'flamelake_request_duration_seconds_count{namespace="p", route="/push.v1.PusherService/Push", status_code="200"}': '0+100x60'}
   at: 30m
   fires:
     'flamelake_request_duration_seconds_count{namespace="p", route="/push.v1.PusherService/Push", status_code="200"}': '0+95x60'
@@ -22,6 +27,10 @@ FlamelakePushErrors:
       'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="200"}': '0+999x60'
       'flamelake_request_duration_seconds_count{namespace="p", route="/ingest", status_code="500"}': '0+1x60'
 FlamelakePushSlow:
+  healthy:
+    'flamelake_request_duration_seconds_bucket{namespace="p", route="/push.v1.PusherService/Push", le="2.5"}': '0+100x60'
+    'flamelake_request_duration_seconds_bucket{namespace="p", route="/push.v1.PusherService/Push", le="5"}': '0+100x60'
+    'flamelake_request_duration_seconds_bucket{namespace="p", route="/push.v1.PusherService/Push", le="+Inf"}': '0+100x60'
   at: 40m
   fires:
     'flamelake_request_duration_seconds_bucket{namespace="p", route="/push.v1.PusherService/Push", le="2.5"}': '0+90x60'
@@ -49,6 +58,10 @@ FlamelakeQueryErrors:
       'flamelake_querier_query_seconds_count{namespace="p", method="Series", outcome="invalid_argument"}': '0+9x60'
       'flamelake_querier_query_seconds_count{namespace="p", method="Series", outcome="canceled"}': '0+9x60'
 FlamelakeQuerySlow:
+  healthy:
+    'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="30"}': '0+100x60'
+    'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="60"}': '0+100x60'
+    'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="+Inf"}': '0+100x60'
   at: 40m
   fires:
     'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="30"}': '0+9x60'
@@ -59,16 +72,19 @@ FlamelakeQuerySlow:
     - 'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="30"}': '0+10x60'
       'flamelake_querier_query_seconds_bucket{namespace="p", method="Series", outcome="ok", le="+Inf"}': '0+10x60'
 FlamelakeQueriesRefused:
+  healthy: {'flamelake_querier_query_seconds_count{namespace="p", method="Series", outcome="ok"}': '0+9x60'}
   at: 30m
   fires: {'flamelake_querier_query_seconds_count{namespace="p", method="Series", outcome="resource_exhausted"}': '0+1x60'}
   labels: {namespace: p}
   silent: [{'flamelake_querier_query_seconds_count{namespace="p", method="Series", outcome="resource_exhausted"}': '3x60'}]
 FlamelakePartialAnswers:
+  event: 15m
   at: 30m
   fires: {'flamelake_querier_partial_answers_total{namespace="p"}': '0+1x60'}
   labels: {namespace: p}
   silent: [{'flamelake_querier_partial_answers_total{namespace="p"}': '4x60'}]
 FlamelakeDiscarding:
+  healthy: {'flamelake_distributor_received_profiles_total{namespace="p", tenant="a"}': '0+100x90'}
   at: 1h
   fires:
     'flamelake_discarded_profiles_total{namespace="p", tenant="a", reason="rate_limited"}': '0+50x90'
@@ -78,11 +94,14 @@ FlamelakeDiscarding:
     - 'flamelake_discarded_profiles_total{namespace="p", tenant="a", reason="rate_limited"}': '0+5x90'
       'flamelake_distributor_received_profiles_total{namespace="p", tenant="a"}': '0+100x90'
 FlamelakePanics:
+  event: 10m
   at: 10m
   fires: {'flamelake_panics_total{instance="a"}': '0 0 0 0 0 1x30'}
   labels: {instance: a}
   silent: [{'flamelake_panics_total{instance="a"}': '2x30'}]
 FlamelakeRestarting:
+  healthy: {'process_start_time_seconds{job="flamelake", instance="a"}': '9x60'}
+  event: 30m
   at: 20m
   fires: {'process_start_time_seconds{job="flamelake", instance="a"}': '1 1 1 5 5 5 5 9x40'}
   labels: {job: flamelake, instance: a}
@@ -130,6 +149,7 @@ FlamelakeCertificateExpiring:
       'flamelake_certificate_expiry_timestamp_seconds{file="tls-http", use="certificate"}': '10800x5 86400x60'
       'flamelake_certificate_start_timestamp_seconds{file="tls-http", use="certificate"}': '-75600x5 0x60'
 FlamelakeCertificateExpired:
+  healthy: {'flamelake_certificate_expiry_timestamp_seconds{file="tls-peers", use="authorities"}': '86400x60'}
   at: 20m
   fires: {'flamelake_certificate_expiry_timestamp_seconds{file="tls-peers", use="authorities"}': '600x60'}
   labels: {file: tls-peers, use: authorities}
@@ -143,44 +163,61 @@ FlamelakeMemberUnhealthy:
     - # recovered within a minute
       {'flamelake_ring_members{namespace="p", instance="a"}': '9 9 9 9 9 9 9 9 8x30', 'flamelake_ring_members_healthy{namespace="p", instance="a"}': '9 9 9 9 9 9 9 8x30'}
 FlamelakeRingViewsDiffer:
+  healthy: {'flamelake_ring_members{namespace="p", instance="a"}': '9x30', 'flamelake_ring_members{namespace="p", instance="b"}': '9x30'}
   at: 20m
   fires: {'flamelake_ring_members{namespace="p", instance="a"}': '9x30', 'flamelake_ring_members{namespace="p", instance="b"}': '3x30'}
   labels: {namespace: p}
   silent: [{'flamelake_ring_members{namespace="p", instance="a"}': '9x30', 'flamelake_ring_members{namespace="p", instance="b"}': '9x30', 'flamelake_ring_members{namespace="q", instance="c"}': '3x30'}]
 FlamelakeRingDisconnected:
+  healthy: {'flamelake_ring_connected{instance="a"}': '1x30'}
   at: 10m
   fires: {'flamelake_ring_connected{instance="a"}': '0x30'}
   labels: {instance: a}
   silent: [{'flamelake_ring_connected{instance="a"}': '1 1 1 1 1 0 0 1x30'}]
 FlamelakeLeasesLost:
+  healthy: {'flamelake_ring_leases_lost_total{instance="a"}': '0x60'}
+  event: 30m
   at: 20m
   fires: {'flamelake_ring_leases_lost_total{instance="a"}': '0 0 0 1 2 3x30'}
   labels: {instance: a}
   silent: [{'flamelake_ring_leases_lost_total{instance="a"}': '0 0 0 1x40'}]
 FlamelakeRingWiped:
+  event: 10m
   at: 10m
   fires: {'flamelake_ring_snapshots_refused_total{namespace="p", instance="a"}': '0 0 0 0 0 1x30'}
   labels: {namespace: p}
   silent: [{'flamelake_ring_snapshots_refused_total{namespace="p", instance="a"}': '1x30'}]
 FlamelakeIngesterRecovered:
+  event: 15m
   at: 10m
   fires: {'flamelake_ingester_peers_recovered_total{namespace="p", instance="a"}': '0 0 0 0 0 1x30'}
   labels: {namespace: p}
   silent: [{'flamelake_ingester_peers_recovered_total{namespace="p", instance="a"}': '1x30'}]
 FlamelakeLogsSealed:
+  healthy: {'flamelake_ingester_logs_reopened_total{instance="a"}': '0x60'}
+  event: 1h
   at: 40m
   fires: {'flamelake_ingester_logs_reopened_total{instance="a"}': '0x10 1x10 2x40'}
   labels: {instance: a}
   silent: [{'flamelake_ingester_logs_reopened_total{instance="a"}': '0x10 1x50'}]
 FlamelakeFlushFailing:
   at: 40m
-  fires: {'flamelake_ingester_flush_failures_total{instance="a"}': '0+1x60'}
+  fires: {'flamelake_ingester_flush_failing_tenants{instance="a"}': '1x60'}
   labels: {instance: a}
   silent:
-    - {'flamelake_ingester_flush_failures_total{instance="a"}': '5x60'}
-    - # one failure, then it worked
-      {'flamelake_ingester_flush_failures_total{instance="a"}': '0x25 1x35'}
+    - {'flamelake_ingester_flush_failing_tenants{instance="a"}': '0x60'}
+    - # the bucket was away for three minutes, a quarter of an hour ago
+      {'flamelake_ingester_flush_failing_tenants{instance="a"}': '0x22 1 1 1 0x35', 'flamelake_ingester_flush_failures_total{instance="a"}': '0x22 1 2 3x36'}
+FlamelakeCanaryFailing:
+  at: 10m
+  fires: {'flamelake_canary_failing{namespace="p", age="new"}': '1x30'}
+  labels: {namespace: p, age: new}
+  silent:
+    - {'flamelake_canary_failing{namespace="p", age="new"}': '0x30'}
+    - # a restart of a single server
+      {'flamelake_canary_failing{namespace="p", age="new"}': '0x8 1 1 0x20'}
 FlamelakeRulesLate:
+  healthy: {'flamelake_rules_lag_seconds{namespace="p", instance="a"}': '0x60'}
   at: 30m
   fires: {'flamelake_rules_lag_seconds{namespace="p", instance="a"}': '0+60x60', 'flamelake_rules_lag_seconds{namespace="p", instance="b"}': '0x60'}
   labels: {namespace: p}
@@ -188,6 +225,7 @@ FlamelakeRulesLate:
     - # a receiver that was away for ten minutes
       {'flamelake_rules_lag_seconds{namespace="p", instance="a"}': '0x15 60 120 180 240 300 360 420 480 540 600 0x30'}
 FlamelakeRulesDropped:
+  event: 15m
   at: 30m
   fires: {'flamelake_rules_samples_total{namespace="p", instance="a", outcome="refused"}': '0+5x60'}
   also_fires:
@@ -218,8 +256,14 @@ FlamelakeLogUncovered:
   labels: {instance: a}
   silent: [{'flamelake_journal_uncovered_bytes{instance="a"}': '60x30', 'flamelake_journal_uncovered_bytes_max{instance="a"}': '100x30'}]
 FlamelakeLogSlow:
+  healthy:
+    'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="0.8"}': '0+100x60'
+    'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="1.6"}': '0+100x60'
+    'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="3.2"}': '0+100x60'
+    'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="+Inf"}': '0+100x60'
   at: 40m
   fires:
+    'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="0.8"}': '0+90x60'
     'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="1.6"}': '0+90x60'
     'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="3.2"}': '0+100x60'
     'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="+Inf"}': '0+100x60'
@@ -228,6 +272,7 @@ FlamelakeLogSlow:
     - 'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="0.8"}': '0+100x60'
       'flamelake_journal_append_seconds_bucket{namespace="p", instance="a", le="+Inf"}': '0+100x60'
 FlamelakeLogDamaged:
+  ends_by_restart: true
   at: 5m
   fires:
     'flamelake_journal_damaged_records_total{instance="a"}': '0x30'
@@ -248,6 +293,7 @@ FlamelakeBucketErrors:
     - 'flamelake_object_storage_request_seconds_count{namespace="p", operation="get", outcome="ok"}': '0+95x60'
       'flamelake_object_storage_request_seconds_count{namespace="p", operation="get", outcome="not_found"}': '0+95x60'
 FlamelakeBucketDown:
+  healthy: {'flamelake_object_storage_request_seconds_count{namespace="p", operation="put", outcome="ok"}': '0+10x60'}
   at: 20m
   fires:
     'flamelake_object_storage_request_seconds_count{namespace="p", operation="put", outcome="ok"}': '0+10x5 50x60'
@@ -264,6 +310,10 @@ FlamelakeBucketDown:
       'flamelake_object_storage_request_seconds_count{namespace="p", operation="put", outcome="ok"}': '50x60'
       'flamelake_object_storage_request_seconds_count{namespace="p", operation="put", outcome="error"}': '7x60'
 FlamelakeBucketSlow:
+  healthy:
+    'flamelake_object_storage_request_seconds_bucket{namespace="p", operation="put", outcome="ok", le="2.5"}': '0+100x60'
+    'flamelake_object_storage_request_seconds_bucket{namespace="p", operation="put", outcome="ok", le="10"}': '0+100x60'
+    'flamelake_object_storage_request_seconds_bucket{namespace="p", operation="put", outcome="ok", le="+Inf"}': '0+100x60'
   at: 40m
   fires:
     'flamelake_object_storage_request_seconds_bucket{namespace="p", operation="put", outcome="ok", le="2.5"}': '0+90x60'
@@ -274,11 +324,13 @@ FlamelakeBucketSlow:
     - 'flamelake_object_storage_request_seconds_bucket{namespace="p", operation="list_folders", outcome="ok", le="10"}': '0+100x60'
       'flamelake_object_storage_request_seconds_bucket{namespace="p", operation="list_folders", outcome="ok", le="+Inf"}': '0+100x60'
 FlamelakeBlockDamaged:
+  event: 15m
   at: 10m
   fires: {'flamelake_store_gateway_blocks_set_aside_total{namespace="p", instance="a"}': '0 0 0 0 0 1x30'}
   labels: {namespace: p}
   silent: [{'flamelake_store_gateway_blocks_set_aside_total{namespace="p", instance="a"}': '1x30'}]
 FlamelakeBlocksMissing:
+  healthy: {'flamelake_store_gateway_blocks_missing_total{namespace="p", instance="a"}': '0x60'}
   at: 30m
   fires: {'flamelake_store_gateway_blocks_missing_total{namespace="p", instance="a"}': '0+1x60'}
   labels: {namespace: p}
@@ -286,6 +338,7 @@ FlamelakeBlocksMissing:
     - # a query that raced the sweeper is planned again
       {'flamelake_store_gateway_blocks_missing_total{namespace="p", instance="a"}': '0x20 1x40'}
 FlamelakeCatalogDamaged:
+  ends_by_restart: true
   at: 5m
   fires: {'flamelake_catalog_damaged_objects_total{namespace="p", instance="a"}': '1x30'}
   labels: {namespace: p}
@@ -313,6 +366,9 @@ FlamelakeBackupFailed:
     - # the job's next attempt succeeds
       'flamelake_backup_last_failure_timestamp_seconds{namespace="p", instance="a"}': '0x45 2700x14 0x10'
 FlamelakeBackupMissing:
+  healthy:
+    'flamelake_backup_last_success_timestamp_seconds{namespace="p", instance="a"}': '0+60x2500'
+    'flamelake_backup_age_max_seconds{namespace="p", instance="a"}': '129600x2500'
   at: 40h
   fires:
     'flamelake_backup_last_success_timestamp_seconds{namespace="p", instance="a"}': '60x2400'
@@ -346,15 +402,21 @@ FlamelakeCompactorNotRunning:
     - {'flamelake_ingester_flushes_total{namespace="p", instance="a"}': '0x600'}
 FlamelakeMergesFailing:
   at: 2h
-  fires: {'flamelake_compactor_merge_failures_total{namespace="p", instance="a"}': '0+1x200'}
+  fires: {'flamelake_compactor_failed_rounds{namespace="p", instance="a", work="merge"}': '0+1x200'}
   labels: {namespace: p}
-  silent: [{'flamelake_compactor_merge_failures_total{namespace="p", instance="a"}': '0x90 1x110'}]
+  silent:
+    - {'flamelake_compactor_failed_rounds{namespace="p", instance="a", work="merge"}': '0x200'}
+    - # the bucket was away for five minutes
+      {'flamelake_compactor_failed_rounds{namespace="p", instance="a", work="merge"}': '0x80 1+1x5 0x110'}
 FlamelakeCleanupFailing:
   at: 2h
-  fires: {'flamelake_compactor_cleanup_failures_total{namespace="p", instance="a"}': '0+1x200'}
+  fires: {'flamelake_compactor_failed_rounds{namespace="p", instance="a", work="cleanup"}': '0x14 1x14 2x14 3x14 4x140'}
   labels: {namespace: p}
-  silent: [{'flamelake_compactor_cleanup_failures_total{namespace="p", instance="a"}': '0x90 1x110'}]
+  silent:
+    - {'flamelake_compactor_failed_rounds{namespace="p", instance="a", work="cleanup"}': '0x200'}
+    - {'flamelake_compactor_failed_rounds{namespace="p", instance="a", work="cleanup"}': '0x110 1x14 0x80'}
 FlamelakeCompactionBehind:
+  healthy: {'flamelake_compactor_blocks{namespace="p", instance="a", level="0"}': '10x700'}
   at: 10h
   fires: {'flamelake_compactor_blocks{namespace="p", instance="a", level="0"}': '1000+2x700'}
   labels: {namespace: p}
@@ -380,11 +442,15 @@ FlamelakeSuddenExpiry:
   labels: {namespace: p}
   silent: [{'flamelake_compactor_sudden_expiry_tenants{namespace="p", instance="a"}': '0x30'}]
 FlamelakeHistoryShortened:
+  event: 6h
   at: 15m
   fires: {'flamelake_compactor_blocks_evicted_total{namespace="p", instance="a"}': '0x10 3x20'}
   labels: {namespace: p}
   silent: [{'flamelake_compactor_blocks_evicted_total{namespace="p", instance="a"}': '3x30'}]
 FlamelakeDiskFilling:
+  healthy:
+    'flamelake_disk_available_bytes{namespace="p", instance="a", use="log"}': '400000x600'
+    'flamelake_disk_size_bytes{namespace="p", instance="a", use="log"}': '500000x600'
   at: 8h
   fires:
     'flamelake_disk_available_bytes{namespace="p", instance="a", use="log"}': '9x600'

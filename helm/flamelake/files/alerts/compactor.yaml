@@ -12,15 +12,15 @@ groups:
           summary: 'Blocks are being written, but no compactor has worked for two hours.'
           runbook_url: docs/runbooks/compactor.md#flamelakecompactornotrunning
       - alert: FlamelakeMergesFailing
-        expr: sum by (namespace) (increase(flamelake_compactor_merge_failures_total[1h])) > 2
+        expr: max by (namespace) (flamelake_compactor_failed_rounds{work="merge"}) > 2
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: 'Merges of blocks keep failing.'
           runbook_url: docs/runbooks/compactor.md#flamelakemergesfailing
       - alert: FlamelakeCleanupFailing
-        expr: sum by (namespace) (increase(flamelake_compactor_cleanup_failures_total[1h])) > 2
-        for: 30m
+        # Three rounds take half an hour. A `for` could end between two rounds, when the cause is already gone.
+        expr: max by (namespace) (flamelake_compactor_failed_rounds{work="cleanup"}) > 2
         labels: {severity: warning}
         annotations:
           summary: 'Deleting expired and unused data keeps failing.'
@@ -57,7 +57,6 @@ groups:
           runbook_url: docs/runbooks/compactor.md#flamelakesuddenexpiry
       - alert: FlamelakeHistoryShortened
         expr: sum by (namespace) (increase(flamelake_compactor_blocks_evicted_total[6h])) > 0
-        for: 1m
         labels: {severity: warning}
         annotations:
           summary: 'The data has reached compactor.retention-size, so profiles are destroyed before their retention ends.'

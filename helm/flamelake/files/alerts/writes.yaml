@@ -1,9 +1,10 @@
 # Alerts on writes. Each has a section of the same name in docs/runbooks, and test cases in tests/cases.yaml (scripts/check/alerts-check.py).
+# An `unless` over two minutes stops an alert as soon as requests go well again. Without requests, the longer range decides.
 groups:
   - name: flamelake-writes
     rules:
       - alert: FlamelakeFlushFailing
-        expr: increase(flamelake_ingester_flush_failures_total[15m]) > 0
+        expr: flamelake_ingester_flush_failing_tenants > 0
         for: 15m
         labels: {severity: critical}
         annotations:
@@ -24,7 +25,7 @@ groups:
           summary: 'The memory for recent rows of an ingester is more than 80 % full.'
           runbook_url: docs/runbooks/pushes.md#flamelakeheadfilling
       - alert: FlamelakeHeadFull
-        expr: increase(flamelake_ingester_head_full_total[5m]) > 0
+        expr: increase(flamelake_ingester_head_full_total[2m]) > 0
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -38,7 +39,9 @@ groups:
           summary: "The part of an ingester's log that is not in blocks yet is close to its limit (log.bytes-max)."
           runbook_url: docs/runbooks/pushes.md#flamelakeloguncovered
       - alert: FlamelakeLogSlow
-        expr: histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_journal_append_seconds_bucket[5m]))) > 1.5
+        expr: |-
+          histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_journal_append_seconds_bucket[5m]))) > 1.5
+            unless histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_journal_append_seconds_bucket[2m]))) <= 1.5
         for: 15m
         labels: {severity: warning}
         annotations:
