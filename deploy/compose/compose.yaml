@@ -12,7 +12,7 @@ x-flamelake: &flamelake
   depends_on: [etcd-0, etcd-1, etcd-2, s3]
 
 x-etcd: &etcd
-  image: quay.io/coreos/etcd:v3.5.16
+  image: quay.io/coreos/etcd:v3.5.26
   restart: unless-stopped
 
 services:

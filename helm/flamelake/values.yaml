@@ -1,9 +1,9 @@
 # Flamelake on Kubernetes. The defaults install one process with a disk, for tests and small teams. For clusters, see values-microservices.yaml,
-# values-zones.yaml and values-trial.yaml in this folder. README.md explains them all.
+# values-zones.yaml, values-trial.yaml, values-small.yaml and values-large.yaml in this folder. README.md explains them all.
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.4.0
+defaultsOf: 0.4.0-5c079409
 
 nameOverride: ""
 fullnameOverride: ""
@@ -12,6 +12,8 @@ architecture:
   microservices:
     # If false, every process does everything (`all`). If true, each of flamelake.components is a workload of its own.
     enabled: false
+  # If true, no server runs and no backup is taken. Use it to move to another bucket, or to skip a minor release.
+  stopped: false
   # Zones of the ingesters: [{name: a, topologyZone: eu-central-1a}, …]. Each zone gets its own StatefulSet. Only with microservices.
   zones: []
   # A job replaces the ingesters one by one, zone after zone, and `helm upgrade` and `helm rollback` wait for it. To install it, you need permission
@@ -20,6 +22,10 @@ architecture:
     enabled: true
     image: registry.k8s.io/kubectl:v1.33.4
     resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+
+# If enabled, Helm refuses an installation whose volumes or agents could never start. Its user must be allowed to list StorageClasses and nodes.
+clusterChecks:
+  enabled: false
 
 global:
   # A mirror of all images. It replaces the registry and keeps the path: MIRROR/flamelake/flamelake, MIRROR/coreos/etcd, MIRROR/kubectl.
@@ -210,7 +216,7 @@ storage:
 # own node. It needs no backup. Do not use it with `log.arbiter: etcd`: then etcd decides which writes count and must never be lost or restored.
 etcd:
   enabled: false
-  image: quay.io/coreos/etcd:v3.5.16
+  image: quay.io/coreos/etcd:v3.5.26
   # An image with a static /bin/busybox, which runs the script that brings back a member with a lost volume. Also used by trial.etcd.
   # Empty: busybox:1.37.0-musl.
   shellImage: ""
@@ -245,7 +251,7 @@ externalEtcd:
 trial:
   etcd:
     enabled: false
-    image: quay.io/coreos/etcd:v3.5.16
+    image: quay.io/coreos/etcd:v3.5.26
     replicaCount: 3
     persistence: {enabled: true, size: 2Gi, storageClassName: ""}
     resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
@@ -281,6 +287,13 @@ serviceAccount:
   annotations: {}
   labels: {}
 
+# One address for all roles of a cluster: the service NAME-gateway. With tls.public, the certificate must also have that name.
+gateway:
+  enabled: false
+  image: nginxinc/nginx-unprivileged:1.29-alpine
+  replicaCount: 2
+  resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 256Mi}}
+
 ingress:
   enabled: false
   className: ""
@@ -309,7 +322,7 @@ route:
   # If true, /metrics and all other paths of the public port are reachable too.
   exposeAll: false
 
-# A proxy in front of the public port that checks users against a password file and sets the tenant. You can use your own proxy instead.
+# A proxy in front of the public port that checks users against a password file and sets the tenant. It takes the place of the gateway.
 authProxy:
   enabled: false
   image: nginxinc/nginx-unprivileged:1.29-alpine
@@ -330,7 +343,7 @@ networkPolicy:
   # addresses. If the pods use an identity, they can also reach the addresses that issue it.
   storage: {ports: [], to: []}
   etcd: {ports: [], to: []}
-  # The same for the place of the backup, which only the backup's pod can reach. Set the ports if its endpoint is in backup.existingSecret.
+  # The same for the place of the backup, which only backups and restores can reach. Set the ports if its endpoint is in backup.existingSecret.
   backup: {ports: [], to: []}
   # Where DNS is. Empty: port 53 of any address, because GKE's Cloud DNS, EKS Auto Mode and caches on the node answer outside of any pod.
   dns: {to: []}
@@ -354,7 +367,7 @@ podMonitor:
 prometheusRule:
   enabled: false
   labels: {}
-  # Address of the runbooks, which is put before the name of the alert. Empty: each alert names its page of the manual.
+  # The address at which you have published the folder docs/runbooks. Empty: each alert names its page of the manual.
   runbookUrl: ""
 dashboards:
   enabled: false
@@ -431,7 +444,7 @@ alloy:
   podAnnotations: {}
   podLabels: {}
 
-# Runs `flamelake admin backup` on a schedule (docs/runbooks/backup.md).
+# Runs `flamelake admin backup` on a schedule, and installs the Job for restores (docs/runbooks/backup.md).
 backup:
   enabled: false
   schedule: "0 3 * * *"

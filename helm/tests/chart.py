@@ -129,8 +129,8 @@ def config_keys_exist(shipped, values=None):
     assert not unknown, f"not in docs/configuration.md: {unknown}"
 
 
-# Of the one who takes pushes, though it is no push: each process tells what it itself refused, and what that cost.
-OF_DISTRIBUTORS = ["/api/v1/discarded", "/api/v1/costs", "/api/v1/cardinality", "/debuginfo.v1alpha1.DebuginfoService/ListDebuginfo", "/debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo"]
+# Distributors serve these too, although they are no pushes.
+OF_DISTRIBUTORS = ["/debuginfo.v1alpha1.DebuginfoService/ListDebuginfo", "/debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo"]
 
 
 def of_distributors():
@@ -140,10 +140,10 @@ def of_distributors():
     return found + OF_DISTRIBUTORS
 
 
-def goes_to_push(path, rules):
+def goes_to(role, path, rules):
     """Whose prefix is the longest."""
     prefix, service = max(((prefix, service) for prefix, service in rules if path.startswith(prefix)), key=lambda each: len(each[0]))
-    assert service == "fl-flamelake-distributor", f"{path} goes to {service} by {prefix}"
+    assert service == f"fl-flamelake-{role}", f"{path} goes to {service} by {prefix}"
 
 
 def routes(**more):
@@ -160,10 +160,13 @@ def routes(**more):
     return ingress, gateway
 
 
-def routes_know_distributors():
-    for found in routes():
+def routes_know_the_roles():
+    for found in (*routes(), *routes(exposeAll=True)):
+        prefixes = [(prefix, service) for prefix, is_exact, service in found if not is_exact]
         for path in of_distributors():
-            goes_to_push(path, [(prefix, service) for prefix, is_exact, service in found if not is_exact])
+            goes_to("distributor", path, prefixes)
+        goes_to("compactor", "/api/v1/delete", prefixes)
+        goes_to("querier", "/api/v1/readings", prefixes)
 
 
 def routes_lead_to_all_that_users_call():
@@ -186,9 +189,9 @@ def proxies_know_distributors():
     objects = render("values-microservices.yaml", {"authProxy": ALL_ON["authProxy"], "flamelake": {"multitenancyEnabled": True}})
     proxy = next(each["data"]["nginx.conf"] for each in of(objects, "ConfigMap") if "nginx.conf" in each["data"])
     for name, text in (("auth proxy", proxy), ("compose", (ROOT / "deploy/compose/nginx.conf").read_text())):
-        locations = [part.split(maxsplit=2) for part in re.split(r"\blocation ", text)[1:]]
+        locations = [part.split(maxsplit=2) for part in re.split(r"^ *location ", text, flags=re.M)[1:]]
         for path in of_distributors():
-            taken = next((body for kind, pattern, body in locations if kind == "^~" and path.startswith(pattern)), None) or next(
+            taken = next((body for kind, pattern, body in locations if (kind, pattern) == ("=", path) or (kind == "^~" and path.startswith(pattern))), None) or next(
                 (body for kind, pattern, body in locations if kind == "~" and re.match(pattern, path)), "no location of its own")
             assert re.search("http://(push|fl-flamelake-distributor)", taken), f"{name}: {path}: {taken}"
     hidden = next(each.split()[1] for each in proxy.split("location ") if "return 404" in each)
@@ -458,6 +461,7 @@ def what_a_cluster_cannot_run_is_said():
     def install(values, ok, version="1.37.0", **listed):
         """Helm's `lookup` finds nothing without a cluster, so the copy of the chart has its answer."""
         answer = f"(get (fromJson {json.dumps(json.dumps(listed))}) .kind)"
+        values = values | {"clusterChecks": {"enabled": True}}
         with changed_chart("templates/_cluster.tpl", lambda text: text.replace('(lookup .apiVersion .kind "" "").items', answer)) as chart:
             return helm("template", "fl", chart, f"--kube-version={version}", values=values, ok=ok)
     gp2 = {"metadata": {"name": "gp2"}}
@@ -485,13 +489,87 @@ def what_a_cluster_cannot_run_is_said():
     assert affinity(affinity={"podAffinity": {}}) == {"podAffinity": {}}
 
 
+def rights_in_one_namespace_are_enough() -> None:
+    """Helm fails at any `lookup` that its user may not make, so the copy of the chart fails in its place."""
+    def forbid(text: str) -> str:
+        return text.replace('(lookup .apiVersion .kind "" "").items', '(fail "forbidden")')
+    with changed_chart("templates/_cluster.tpl", forbid) as chart:
+        command = ("template", "fl", chart, "--kube-version=v1.34.1-eks-113cf36")
+        helm(*command, values={"profiler": {"enabled": True}})
+        assert "forbidden" in helm(*command, values={"clusterChecks": {"enabled": True}}, ok=False)
+
+
+def the_notes_give_advice_that_works() -> None:
+    closed = {"flamelake": {"multitenancyEnabled": True}, "tokens": SECURE["tokens"], "tests": SECURE["tests"]}
+    text = notes(closed)
+    assert "flamelake admin tenants create" in text and "tenants create" not in notes({})
+    [advice] = re.findall(r"`--set (profiler[^`]+)`", text)
+    helm("template", "fl", str(CHART), f"--set={advice}", values=closed)
+
+
+def the_tag_of_a_role_is_reported_and_can_be_removed() -> None:
+    values = yaml.safe_load((CHART / "values-trial.yaml").read_text())
+    values["flamelake"] |= {"image": {"tag": "patched"}, "components": {role: {"image": {"tag": "older"}} for role in ("querier", "ingester")}}
+    [advice] = re.findall(r"^  --set (.*)", notes(values), re.M)
+    objects = [each for each in yaml.load_all(helm("template", "fl", str(CHART), f"--set={advice}", values=values), LOADER) if each]
+    images = {pod["spec"]["containers"][0]["image"] for _, _, pod in pods(objects)}
+    assert {image.rpartition(":")[2] for image in images if "flamelake" in image} == {"patched"}, images
+    assert "tag of their own" not in notes({})
+
+
+def the_manual_gives_the_requests_of_each_size() -> None:
+    units = {"m": 0.001, "": 1, "Mi": 1 / 1024, "Gi": 1}
+
+    def amount(quantity: str) -> float:
+        number = quantity.rstrip("mMGi")
+        return float(number) * units[quantity.removeprefix(number)]
+
+    page = (ROOT / "docs/operations/kubernetes.md").read_text()
+    surroundings = {"storage": {"backend": "s3", "s3": {"bucketName": "b"}}, "externalEtcd": {"endpoints": ["e:2379"]},
+                    "architecture": {"microservices": {"enabled": True}}}
+    for name, row in (("values-small.yaml", "`values-small.yaml`"), ("values.yaml", "the defaults"), ("values-large.yaml", "`values-large.yaml`")):
+        valid(name, VERSIONS[-1], surroundings)
+        hardened(name, surroundings)
+        cores = gibibytes = 0.0
+        for each in render(name, surroundings):
+            if each["kind"] in ("Deployment", "StatefulSet"):
+                requests = each["spec"]["template"]["spec"]["containers"][0]["resources"]["requests"]
+                cores += each["spec"]["replicas"] * amount(requests["cpu"])
+                gibibytes += each["spec"]["replicas"] * amount(requests["memory"])
+        expected = f"| {round(cores, 1):g} | {round(gibibytes, 1):g} GiB |"
+        assert re.search(rf"^\| {row}.*{re.escape(expected)}$", page, re.M), f"{name}: {expected}"
+
+
+def a_restore_has_all_that_the_backup_has() -> None:
+    values = {"backup": {"enabled": True, "to": {"backend": "s3"}, "existingSecret": {"name": "keys"}}, "architecture": {"stopped": True}}
+    valid("values-zones.yaml", VERSIONS[-1], values)
+    objects = render("values-microservices.yaml", values)
+    backup, restore = (each["spec"] for each in of(objects, "CronJob"))
+    assert backup["suspend"] and restore["suspend"]
+    backup_pod, restore_pod = (each["jobTemplate"]["spec"]["template"] for each in (backup, restore))
+    backup_args = backup_pod["spec"]["containers"][0].pop("args")
+    container = restore_pod["spec"]["containers"][0]
+    assert container.pop("command") == ["flamelake", "admin", "snapshots"] and ["admin", "backup", "--keep=7d", *container.pop("args")] == backup_args
+    assert restore_pod == backup_pod
+    assert {each["spec"]["replicas"] for each in of(objects, "Deployment") + of(objects, "StatefulSet")} == {0} and not of(objects, "HorizontalPodAutoscaler")
+
+
+def services_keep_their_names() -> None:
+    """The names are those of release 0.4.0."""
+    roles = ("distributor", "ingester", "store-gateway", "querier", "compactor")
+    cluster = {f"-{role}{end}" for role in roles for end in ("", "-admin")} | {"-ingester-headless"}
+    for shipped, values, ends in (("values.yaml", {}, {"", "-admin", "-headless"}), ("values-microservices.yaml", ALL_ON, cluster | {"-auth-proxy"})):
+        names = {each["metadata"]["name"] for each in of(render(shipped, values), "Service")}
+        assert names >= {f"fl-flamelake{end}" for end in ends}, names
+
+
 def the_values_of_every_release_render():
     """`helm upgrade --reuse-values` puts the defaults of the installed release in the place of values.yaml."""
     backup = {"backup": {"enabled": True, "to": {"backend": "s3", "s3.bucket-name": "copy"}}}
     agents = {"profiler": {"enabled": True}, "alloy": {"enabled": True}}
     names = lambda objects: {(each["kind"], each["metadata"]["name"]) for each in objects}
     releases = sorted((ROOT / "helm/tests/previous/values").glob("*.yaml"))
-    assert len(releases) >= 5
+    assert len(releases) >= 6
     for shipped, values in (("values-trial.yaml", agents), ("values-zones.yaml", ALL_ON | agents | backup), (None, {"profiler": {"enabled": True}})):
         expected = render(shipped or "values.yaml", values)
         for release in releases:
@@ -663,12 +741,13 @@ def examples_are_in_the_documentation():
         assert f"(../../{(CHART / path).resolve().relative_to(ROOT)})" in page, f"docs/operations/kubernetes.md does not link to {path}"
 
 
-def runbooks_of_your_own_are_named_after_the_alerts():
+def links_lead_to_published_runbooks():
     objects = render(values={"prometheusRule": {"enabled": True, "runbookUrl": "https://wiki.example/flamelake/"}})
     alerts = [rule for group in of(objects, "PrometheusRule")[0]["spec"]["groups"] for rule in group["rules"] if "alert" in rule]
     assert alerts
     for rule in alerts:
-        assert rule["annotations"]["runbook_url"] == f"https://wiki.example/flamelake/{rule['alert']}.md"
+        page, anchor = rule["annotations"]["runbook_url"].removeprefix("https://wiki.example/flamelake/").split("#")
+        assert f"\n## {rule['alert']}\n" in (ROOT / "docs/runbooks" / page).read_text() and anchor == rule["alert"].lower(), rule["alert"]
 
 
 def the_default_image_is_never_pulled():
@@ -698,7 +777,7 @@ def groups():
     objects = render("values-microservices.yaml", {"flamelake": {"components": {**off, **on}}, "ingress": {"enabled": True, "hosts": ["h"]}})
     assert {name for name, kind, _ in pods(objects) if kind != "Job"} == {f"fl-flamelake-{name}" for name in on}
     backends = {path["backend"]["service"]["name"] for path in of(objects, "Ingress")[0]["spec"]["rules"][0]["http"]["paths"]}
-    assert backends == {"fl-flamelake-write", "fl-flamelake-read"}, backends
+    assert backends == {"fl-flamelake-write", "fl-flamelake-read", "fl-flamelake-backend"}, backends
 
 
 def selectors_find_pods():
@@ -755,10 +834,10 @@ def a_network_policy_stands_in_for_certificates_of_members():
 def the_backup_runs_with_the_configuration_of_the_servers() -> None:
     values = {"backup": {"enabled": True, "tenants": ["a"], "to": {"backend": "s3", "s3.bucket-name": "copy"}, "existingSecret": {"name": "keys"}}}
     valid("values-microservices.yaml", VERSIONS[-1], values)
-    [job] = of(render("values-microservices.yaml", values), "CronJob")
+    job, _ = of(render("values-microservices.yaml", values), "CronJob")
     pod = job["spec"]["jobTemplate"]["spec"]["template"]["spec"]
     [container] = pod["containers"]
-    assert container["args"] == ["admin", "backup", "a", "--config.file=/etc/flamelake/config/flamelake.yaml", "--keep=7d", "--backup.backend=s3",
+    assert container["args"] == ["admin", "backup", "a", "--keep=7d", "--config.file=/etc/flamelake/config/flamelake.yaml", "--backup.backend=s3",
                                  "--backup.s3.bucket-name=copy", "--backup.config.file=/etc/flamelake/backup/backup.yaml"], container["args"]
     assert {mount["name"] for mount in container["volumeMounts"]} == {volume["name"] for volume in pod["volumes"]} >= {"config", "tmp", "backup-config"}
     assert job["spec"]["concurrencyPolicy"] == "Forbid" and "readinessProbe" not in container and container["securityContext"]["readOnlyRootFilesystem"]
@@ -896,7 +975,7 @@ def secure_secrets(folder, server, addresses=("127.0.0.1",)):
     new = ("req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2")
     ca, ca_key = folder / "ca.crt", folder / "ca.key"
     openssl(*new, "-subj", "/CN=chart test", "-keyout", ca_key, "-out", ca, "-addext", "keyUsage=critical,keyCertSign")
-    names = ",".join(["DNS:localhost", "DNS:flamelake-internal", "DNS:fl-flamelake-ring-etcd", *(f"IP:{address}" for address in addresses)])
+    names = ",".join(["DNS:localhost", "DNS:flamelake-internal", "DNS:fl-flamelake-ring-etcd", "DNS:fl-flamelake-gateway", *(f"IP:{address}" for address in addresses)])
 
     def issued(name):
         openssl(*new, "-subj", f"/CN={name}", "-keyout", folder / f"{name}.key", "-out", folder / f"{name}.crt", "-CA", ca, "-CAkey", ca_key,
@@ -1026,7 +1105,7 @@ def main():
         check(f"{shipped} with TLS and tokens", lambda: valid(shipped, "1.37", SECURE))
         check(f"{shipped}: config keys", lambda: config_keys_exist(shipped, ALL_ON))
         check(f"{shipped}: hardened", lambda: hardened(shipped, ALL_ON))
-    check("routes know what distributors answer", routes_know_distributors)
+    check("routes know what each role answers", routes_know_the_roles)
     check("routes lead to all that users call", routes_lead_to_all_that_users_call)
     check("proxies know what distributors answer", proxies_know_distributors)
     check("old Kubernetes: no sleep before the stop", lambda: valid("values-microservices.yaml", "1.25", None))
@@ -1035,11 +1114,12 @@ def main():
                  zones_are_rolled_one_after_the_other, common_values_reach_every_pod, the_admin_port_stays_inside, both_spellings, the_bucket_of_structured_config_is_the_bucket,
                  roles_restart_for_their_own_keys, images_are_where_releases_are, a_network_policy_knows_what_is_configured, an_etcd_with_certificates,
                  values_of_pyroscope, ingesters_ask_for_what_they_may_use, examples_are_in_the_documentation,
-                 runbooks_of_your_own_are_named_after_the_alerts, the_default_image_is_never_pulled,
+                 links_lead_to_published_runbooks, the_default_image_is_never_pulled,
                  the_backup_runs_with_the_configuration_of_the_servers,
                  the_backup_ends_and_is_missed, only_the_backup_reaches_its_place, agents_reach_a_closed_server, alloy_scrapes_each_address_once,
                  both_agents_give_a_pod_the_same_service, a_configuration_of_the_user_runs_as_in_the_chart_of_alloy, what_a_cluster_cannot_run_is_said,
-                 the_values_of_every_release_render):
+                 the_values_of_every_release_render, services_keep_their_names, rights_in_one_namespace_are_enough, the_notes_give_advice_that_works,
+                 the_tag_of_a_role_is_reported_and_can_be_removed, the_manual_gives_the_requests_of_each_size, a_restore_has_all_that_the_backup_has):
         check(test.__name__, test)
 
     refused("additional ?propert.*flamelak", {"flamelak": {}})
@@ -1071,6 +1151,7 @@ def main():
     refused("helm test needs a token", {"tokens": {"existingSecret": {"name": "tokens"}}})
     refused("tls.internal.existingSecret", {"tokens": SECURE["tokens"], "tests": SECURE["tests"], "networkPolicy": {"enabled": False}}, "values-microservices.yaml")
     refused("helm test needs a certificate", {"tls": SECURE["tls"]})
+    refused("cannot forward client certificates", SECURE | {"gateway": {"enabled": True}}, "values-microservices.yaml")
     refused("authProxy needs", {"authProxy": {"enabled": True}})
     refused("ingress.hosts", {"ingress": {"enabled": True}})
     refused("route.parentRefs", {"route": {"enabled": True}})

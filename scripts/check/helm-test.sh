@@ -27,6 +27,11 @@ else
     bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
     if command -v helm >/dev/null && [ -x "$bin/etcd" ] && [ -x "$bin/versitygw" ]; then
       "$python" helm/tests/pods.py || failed=1
+      if [ -x "$bin/../conda/nginx/bin/nginx" ] && [ -x "$bin/grpcurl" ]; then
+        "$python" helm/tests/gateway.py || failed=1
+      else
+        echo "helm-test: nginx or grpcurl is missing (scripts/lib/install-tools.sh gateway, and test): the gateway is not tested"
+      fi
       [ "$(id -u)" != 0 ] || "$python" helm/tests/pods.py --ipv6 || failed=1
     else
       echo "helm-test: etcd or versitygw is missing (scripts/lib/install-tools.sh test, and s3): the chart is not started"

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Writes helm/flamelake/values.schema.json, the JSON schema of the chart's values. It includes the server's keys and limits from
 docs/configuration.md, so that Helm rejects an invalid key before it installs anything. With --check, it only compares."""
+import hashlib
 import json
 import pathlib
 import re
@@ -151,7 +152,7 @@ def schema() -> dict[str, Any]:
             })}} | obj({
         "defaultsOf": TEXT, "nameOverride": TEXT, "fullnameOverride": TEXT,
         "global": {"type": "object", "properties": {"imageRegistry": TEXT, "imagePullSecrets": OBJECTS}},
-        "architecture": obj({"microservices": obj({"enabled": BOOL}), "zones": {"type": "array", "items": ZONE},
+        "architecture": obj({"microservices": obj({"enabled": BOOL}), "stopped": BOOL, "zones": {"type": "array", "items": ZONE},
                              "zoneRollout": obj({"enabled": BOOL, "image": TEXT, "resources": RESOURCES})}),
         "flamelake": {"$ref": "#/definitions/flamelake"}, "pyroscope": {"$ref": "#/definitions/flamelake"},
         "profiler": obj(agent | {"image": TEXT, "config": ANY}), "alloy": {"if": off, "else": alloy}, "agent": off, "minio": off,
@@ -183,6 +184,8 @@ def schema() -> dict[str, Any]:
                         "bodySizeMax": TEXT, "timeoutSeconds": COUNT, "grpc": BOOL, "exposeAll": BOOL}),
         "route": obj({"enabled": BOOL, "annotations": TEXT_MAP, "labels": TEXT_MAP, "parentRefs": OBJECTS, "hostnames": TEXTS, "grpc": BOOL,
                       "exposeAll": BOOL}),
+        "gateway": obj({"enabled": BOOL, "image": TEXT, "replicaCount": COUNT, "resources": RESOURCES}),
+        "clusterChecks": obj({"enabled": BOOL}),
         "authProxy": obj({"enabled": BOOL, "image": TEXT, "replicaCount": COUNT, "existingSecret": secret("key"),
                           "bodySizeMax": TEXT, "resources": RESOURCES}),
         "networkPolicy": obj({
@@ -205,7 +208,10 @@ def main() -> None:
     chart = TARGET.with_name("Chart.yaml")
     secrets = {name for key, kind, short in keys() if kind == "secret" for name in (key, short and f"limits.{short.replace('_', '-')}") if name}
     values = TARGET.with_name("values.yaml")
-    defaults = re.sub(r"^defaultsOf: .*", f"defaultsOf: {version}", values.read_text(), flags=re.M)
+    # The checksum tells two charts of one version apart, such as a release and a later commit.
+    settings = re.sub(r"^( *(#.*)?|defaultsOf: .*)\n", "", values.read_text(), flags=re.M)
+    checksum = hashlib.sha256(settings.encode()).hexdigest()[:8]
+    defaults = re.sub(r"^defaultsOf: .*", f"defaultsOf: {version}-{checksum}", values.read_text(), flags=re.M)
     for path, text in {
         values: defaults,
         # Helm templates cannot read values.yaml as a file, so they get a copy of the defaults.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs what a step needs and says so. Steps: build (compile), check (lints), test (real components for integration tests),
-# runner (what runs the tests), chart (helm, promtool and what checks manifests), docs (mdBook), image (what builds and runs the image),
+# runner (what runs the tests), chart (helm, promtool, nginx and what checks manifests), docs (mdBook), image (what builds and runs the image),
 # recipes (the profilers of docs/agents.md), s3 (versitygw, for drills and benchmarks), collector, datadog, debuginfod, firefox, keycloak, lake, openapi and seaweedfs (for the tests of these names in scripts/real).
 #
 # If the step `test` cannot install a tool, it continues, and the tests that need the tool report a skip. With CI=true, such a skip is a failure.
@@ -265,6 +265,15 @@ chart() {
     rm -rf "$scratch"
   fi
   prometheus
+  gateway
+}
+# An nginx that can run the chart's gateway. Debian's is older than the directive `http2`.
+gateway() {
+  local prefix="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}/../conda/nginx"
+  [ ! -x "$prefix/bin/nginx" ] || return 0
+  say "getting nginx from conda-forge into $prefix"
+  micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge nginx=1.29 >/dev/null \
+    || say "could not get nginx: the gateway's test will skip, saying so"
 }
 image() {
   command -v buildah >/dev/null && command -v podman >/dev/null && command -v runc >/dev/null && command -v debootstrap >/dev/null && return

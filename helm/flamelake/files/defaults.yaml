@@ -1,15 +1,18 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.4.0
+defaultsOf: 0.4.0-5c079409
 nameOverride: ""
 fullnameOverride: ""
 architecture:
   microservices:
     enabled: false
+  stopped: false
   zones: []
   zoneRollout:
     enabled: true
     image: registry.k8s.io/kubectl:v1.33.4
     resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
+clusterChecks:
+  enabled: false
 global:
   imageRegistry: ""
   imagePullSecrets: []
@@ -161,7 +164,7 @@ storage:
     existingSecret: {name: "", key: account-key}
 etcd:
   enabled: false
-  image: quay.io/coreos/etcd:v3.5.16
+  image: quay.io/coreos/etcd:v3.5.26
   shellImage: ""
   replicaCount: 3
   tls:
@@ -185,7 +188,7 @@ externalEtcd:
 trial:
   etcd:
     enabled: false
-    image: quay.io/coreos/etcd:v3.5.16
+    image: quay.io/coreos/etcd:v3.5.26
     replicaCount: 3
     persistence: {enabled: true, size: 2Gi, storageClassName: ""}
     resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
@@ -206,6 +209,11 @@ serviceAccount:
   name: ""
   annotations: {}
   labels: {}
+gateway:
+  enabled: false
+  image: nginxinc/nginx-unprivileged:1.29-alpine
+  replicaCount: 2
+  resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 256Mi}}
 ingress:
   enabled: false
   className: ""

@@ -12,7 +12,7 @@ With `replicas`, it runs that number of pods instead of one on every node. */}}
 {{- $client := fromYaml (include "flamelake.client" (dict "root" $root "values" $own)) -}}
 {{- if and $root.Values.tokens.existingSecret.name (not $own.token.existingSecret.name) }}{{ fail (printf "the agent needs a token that may push: set %s.token.existingSecret.name" .agent) }}{{ end -}}
 {{- if and $root.Values.tls.public.existingSecret (eq $root.Values.tls.public.clientAuth "require") (not $own.clientCertificate.existingSecret.name) }}{{ fail (printf "the agent needs a certificate: set %s.clientCertificate.existingSecret.name" .agent) }}{{ end -}}
-{{- if not .replicas }}{{ include "flamelake.checkNodes" (dict "agent" .agent "usesEbpf" .usesEbpf "isPrivileged" (and .usesEbpf (not $own.securityContext))) }}{{ end -}}
+{{- if not .replicas }}{{ include "flamelake.checkNodes" (dict "root" .root "agent" .agent "usesEbpf" .usesEbpf "isPrivileged" (and .usesEbpf (not $own.securityContext))) }}{{ end -}}
 {{- $givenEnv := default list .env -}}
 {{- $givenNames := list -}}
 {{- range $givenEnv }}{{ $givenNames = append $givenNames .name }}{{ end -}}

@@ -4,7 +4,8 @@
 {{- $port := $root.Values.flamelake.service.port -}}
 {{- $scheme := include "flamelake.scheme" (dict "root" $root "port" "http") | lower -}}
 {{- $tls := $root.Values.tls.public -}}
-{{- $args := list (printf "--push-url=%s://%s:%v" $scheme (include "flamelake.pushService" $root) $port) (printf "--url=%s://%s:%v" $scheme (include "flamelake.queryService" $root) $port) -}}
+{{- $services := include "flamelake.entrances" $root | fromJson -}}
+{{- $args := list (printf "--push-url=%s://%s:%v" $scheme $services.push $port) (printf "--url=%s://%s:%v" $scheme $services.query $port) -}}
 {{- $env := list -}}{{- $mounts := list -}}{{- $volumes := list -}}
 {{- if include "flamelake.isMulti" $root }}{{ $env = append $env (dict "name" "FLAMELAKE_TENANT" "value" $own.tenant) }}{{ end -}}
 {{- with $own.token.existingSecret -}}

@@ -1,9 +1,11 @@
-{{/* What a cluster cannot run. Kubernetes would accept the objects, and their pods would wait or profile nothing. Helm sees the cluster only
-when it installs or upgrades, so NOTES.txt says the rest. */}}
+{{/* What a cluster cannot run. Kubernetes would accept the objects, and their pods would wait or profile nothing. A template cannot find out
+whether it may list a kind, and Helm fails if it may not. So these checks need clusterChecks.enabled, and NOTES.txt warns without them. */}}
 
-{{/* The objects of one kind in the cluster, as {items}. Helm fails if its user may not list them. Called with {apiVersion, kind}. */}}
+{{/* The objects of one kind in the cluster, as {items}. Called with {root, apiVersion, kind}. */}}
 {{- define "flamelake.listed" -}}
-{{- dict "items" (default list (lookup .apiVersion .kind "" "").items) | toJson -}}
+{{- $items := list -}}
+{{- if .root.Values.clusterChecks.enabled }}{{ $items = default list (lookup .apiVersion .kind "" "").items }}{{ end -}}
+{{- dict "items" $items | toJson -}}
 {{- end }}
 
 {{/* The values that leave the StorageClass of a volume to the cluster, with commas. */}}
@@ -22,12 +24,12 @@ when it installs or upgrades, so NOTES.txt says the rest. */}}
 {{- join ", " $keys -}}
 {{- end }}
 
-{{/* EKS has no default StorageClass since 1.30. Other clusters are not checked, because users of one namespace may not list the classes. */}}
+{{/* EKS has no default StorageClass since 1.30. */}}
 {{- define "flamelake.checkStorageClass" -}}
 {{- $keys := include "flamelake.classlessVolumes" . -}}
 {{- if and $keys .Release.IsInstall (contains "-eks-" .Capabilities.KubeVersion.Version) -}}
 {{- $names := list -}}{{- $hasDefault := false -}}
-{{- range (include "flamelake.listed" (dict "apiVersion" "storage.k8s.io/v1" "kind" "StorageClass") | fromJson).items -}}
+{{- range (include "flamelake.listed" (dict "root" . "apiVersion" "storage.k8s.io/v1" "kind" "StorageClass") | fromJson).items -}}
 {{- $names = append $names .metadata.name -}}
 {{- range $key, $value := .metadata.annotations }}{{ if and (hasSuffix "/is-default-class" $key) (eq $value "true") }}{{ $hasDefault = true }}{{ end }}{{ end -}}
 {{- end -}}
@@ -37,10 +39,10 @@ when it installs or upgrades, so NOTES.txt says the rest. */}}
 {{- end -}}
 {{- end }}
 
-{{/* Fails if no node can run an agent. Called with {agent, usesEbpf, isPrivileged}. */}}
+{{/* Fails if no node can run an agent. Called with {root, agent, usesEbpf, isPrivileged}. */}}
 {{- define "flamelake.checkNodes" -}}
 {{- $problems := list -}}{{- $hasGoodNode := false -}}
-{{- range (include "flamelake.listed" (dict "apiVersion" "v1" "kind" "Node") | fromJson).items -}}
+{{- range (include "flamelake.listed" (dict "root" .root "apiVersion" "v1" "kind" "Node") | fromJson).items -}}
 {{- if eq (dig "metadata" "labels" "eks.amazonaws.com/compute-type" "" .) "fargate" -}}
 {{- $problems = append $problems "Fargate runs no DaemonSets: use an SDK in your programs (docs/agents.md)" -}}
 {{- else if and $.isPrivileged (hasPrefix "gk3-" .metadata.name) -}}

@@ -5,9 +5,11 @@ template calls this first, and only the first call finds something to do. */}}
 {{- define "flamelake.adopt" -}}
 {{- $values := .Values -}}
 {{- /* With --reuse-values, Helm uses the defaults of the installed release in place of ours, and they lack every value that was added later. */ -}}
-{{- if ne (toString $values.defaultsOf) .Chart.AppVersion -}}
-{{- include "flamelake.addDefaults" (dict "from" (.Files.Get "files/defaults.yaml" | fromYaml) "into" $values) -}}
-{{- $_ := set $values "defaultsOf" .Chart.AppVersion -}}
+{{- $defaults := .Files.Get "files/defaults.yaml" -}}
+{{- if not (contains (printf "\ndefaultsOf: %v\n" $values.defaultsOf) $defaults) -}}
+{{- $defaults = fromYaml $defaults -}}
+{{- include "flamelake.addDefaults" (dict "from" $defaults "into" $values) -}}
+{{- $_ := set $values "defaultsOf" $defaults.defaultsOf -}}
 {{- end -}}
 {{- with $values.pyroscope }}{{ $_ := mergeOverwrite $values.flamelake (deepCopy .) }}{{ end -}}
 {{- $_ := unset $values "pyroscope" -}}

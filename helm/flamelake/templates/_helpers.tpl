@@ -114,6 +114,8 @@ unless `own` has its own. */}}
 {{- if $own.enabled -}}
 {{- $merged := mergeOverwrite (deepCopy $common) (deepCopy (omit $own "enabled")) -}}
 {{- $_ := set $merged "target" (default $name $own.target) -}}
+{{- /* An empty tag removes a role's own tag, which `--set` cannot do otherwise. */ -}}
+{{- if and (hasKey (default dict $own.image) "tag") (not $own.image.tag) }}{{ $_ := set $merged.image "tag" $common.image.tag }}{{ end -}}
 {{- /* A tag of its own counts, though all others have a digest. */ -}}
 {{- if and (dig "image" "tag" "" $own) (not (dig "image" "digest" "" $own)) }}{{ $_ := set $merged.image "digest" "" }}{{ end -}}
 {{- /* Heads grow up to what the limit allows: a node must have that much. */ -}}
@@ -138,6 +140,9 @@ unless `own` has its own. */}}
 {{- $_ := set $all "kind" (ternary "StatefulSet" "Deployment" .Values.flamelake.persistence.enabled) -}}
 {{- $_ := set $workloads "all" $all -}}
 {{- end -}}
+{{- if .Values.architecture.stopped -}}
+{{- range $workloads }}{{ $_ := set (set . "replicaCount" 0) "autoscaling" (dict "enabled" false) }}{{ end -}}
+{{- end -}}
 {{- toYaml $workloads -}}
 {{- end }}
 
@@ -150,14 +155,6 @@ unless `own` has its own. */}}
 {{- else -}}
 {{- toYaml . -}}
 {{- end -}}
-{{- end }}
-
-{{/* The service that takes pushes, and the one that answers queries. */}}
-{{- define "flamelake.pushService" -}}
-{{ include "flamelake.fullname" . }}{{ if .Values.architecture.microservices.enabled }}-{{ ternary "write" "distributor" .Values.flamelake.components.write.enabled }}{{ end }}
-{{- end }}
-{{- define "flamelake.queryService" -}}
-{{ include "flamelake.fullname" . }}{{ if .Values.architecture.microservices.enabled }}-{{ ternary "read" "querier" .Values.flamelake.components.read.enabled }}{{ end }}
 {{- end }}
 
 {{/* Name of a workload's objects: the bare name for `all`. */}}

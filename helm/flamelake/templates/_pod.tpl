@@ -8,6 +8,9 @@ metadata:
   labels:
     {{- include "flamelake.selector" $root | nindent 4 }}
     app.kubernetes.io/component: {{ $name }}
+    {{- if ne $name "backup" }}
+    flamelake/server: {{ $root.Release.Name | quote }}
+    {{- end }}
     {{- if $w.zone }}
     flamelake/group: ingester
     {{- end }}

@@ -1,4 +1,5 @@
-{{/* Runs `flamelake admin backup` on a schedule. The pod is that of a server, so it has the same configuration, identity and secrets. */}}
+{{/* Runs `flamelake admin backup` on a schedule, and provides the Job for restores. Their pod is that of a server, so it has the same
+configuration, identity and secrets. */}}
 {{- include "flamelake.adopt" . }}
 {{- if .Values.backup.enabled }}
 {{- $own := .Values.backup }}
@@ -9,8 +10,8 @@
 {{- if not (or $own.to $own.existingSecret.name) }}
 {{- fail "backup.enabled requires the place of the backup: set backup.to, or backup.existingSecret.name" }}
 {{- end }}
-{{- $args := concat (list "admin" "backup") $own.tenants (list "--config.file=/etc/flamelake/config/flamelake.yaml") }}
-{{- with $own.keep }}{{ $args = append $args (printf "--keep=%s" .) }}{{ end }}
+{{- /* These flags locate the storage and the backup, for both commands. */}}
+{{- $args := list "--config.file=/etc/flamelake/config/flamelake.yaml" }}
 {{- range $key, $value := .Values.flamelake.extraArgs }}{{ $args = append $args (printf "--%s=%v" $key $value) }}{{ end }}
 {{- range $key, $value := $own.to }}
 {{- if has (printf "storage.%s" $key | replace "_" "-") ($.Files.Lines "files/secret-keys.txt") }}
@@ -32,9 +33,14 @@
 {{- $volumes = append $volumes (dict "name" "backup-config" "secret" (dict "secretName" .)) }}
 {{- $mounts = append $mounts (dict "name" "backup-config" "mountPath" "/etc/flamelake/backup" "readOnly" true) }}
 {{- end }}
-{{- $_ := set (set $container "args" $args) "volumeMounts" $mounts }}
+{{- $_ := set $container "volumeMounts" $mounts }}
+{{- $words := concat (list "admin" "backup") $own.tenants }}
+{{- with $own.keep }}{{ $words = append $words (printf "--keep=%s" .) }}{{ end }}
+{{- $backup := merge (dict "args" (concat $words $args)) $container }}
+{{- /* The runbook replaces the command. This one changes nothing, in case the Job is started as it is. */}}
+{{- $restore := merge (dict "command" (list "flamelake" "admin" "snapshots") "args" $args) $container }}
 {{- $spec := omit $pod.spec "topologySpreadConstraints" "terminationGracePeriodSeconds" }}
-{{- $_ := set (set (set $spec "containers" (list $container)) "volumes" $volumes) "restartPolicy" "Never" }}
+{{- $_ := set (set $spec "volumes" $volumes) "restartPolicy" "Never" }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -43,6 +49,9 @@ metadata:
   labels: {{- include "flamelake.labels" . | nindent 4 }}
 spec:
   schedule: {{ quote $own.schedule }}
+  {{- if .Values.architecture.stopped }}
+  suspend: true
+  {{- end }}
   # Only one run at a time can write to a backup.
   concurrencyPolicy: Forbid
   jobTemplate:
@@ -51,5 +60,20 @@ spec:
       {{- with $own.activeDeadlineSeconds }}
       activeDeadlineSeconds: {{ int . }}
       {{- end }}
-      template: {{- toYaml (dict "metadata" $pod.metadata "spec" $spec) | nindent 8 }}
+      template: {{- toYaml (dict "metadata" $pod.metadata "spec" (set $spec "containers" (list $backup))) | nindent 8 }}
+---
+# This never runs by itself. docs/runbooks/backup.md creates a Job from it, which works even if no server runs.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ include "flamelake.fullname" . }}-restore
+  namespace: {{ .Release.Namespace }}
+  labels: {{- include "flamelake.labels" . | nindent 4 }}
+spec:
+  schedule: "@yearly"
+  suspend: true
+  jobTemplate:
+    spec:
+      backoffLimit: 0
+      template: {{- toYaml (dict "metadata" $pod.metadata "spec" (set $spec "containers" (list $restore))) | nindent 8 }}
 {{- end }}

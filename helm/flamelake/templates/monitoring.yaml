@@ -64,19 +64,11 @@ spec:
 {{- range $path, $_ := .Files.Glob "files/alerts/*.yaml" }}
 {{- $groups = concat $groups (fromYaml ($root.Files.Get $path)).groups }}
 {{- end }}
-{{- with $base := .Values.prometheusRule.runbookUrl }}
-{{- range $group := $groups }}
-{{- range $rule := $group.rules }}
-{{- if $rule.alert }}{{ $_ := set $rule.annotations "runbook_url" (printf "%s/%s.md" (trimSuffix "/" $base) $rule.alert) }}{{ end }}
-{{- end }}
-{{- end }}
-{{- end }}
 {{- $repository := (.Files.Get "files/addresses.json" | fromJson).repository }}
-{{- if and $repository (not .Values.prometheusRule.runbookUrl) }}
+{{- $runbooks := coalesce .Values.prometheusRule.runbookUrl (and $repository (printf "%s/blob/main/docs/runbooks" $repository)) "docs/runbooks" }}
 {{- range $group := $groups }}
 {{- range $rule := $group.rules }}
-{{- if $rule.alert }}{{ $_ := set $rule.annotations "runbook_url" (printf "%s/blob/main/%s" $repository $rule.annotations.runbook_url) }}{{ end }}
-{{- end }}
+{{- if $rule.alert }}{{ $_ := set $rule.annotations "runbook_url" (printf "%s/%s" (trimSuffix "/" $runbooks) (base $rule.annotations.runbook_url)) }}{{ end }}
 {{- end }}
 {{- end }}
 {{- $text := toYaml $groups }}

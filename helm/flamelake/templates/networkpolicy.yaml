@@ -81,7 +81,7 @@ spec:
 {{- $store := dict }}
 {{- range $key, $value := $to }}{{ $_ := set $store (trimPrefix (printf "%s." $backupBackend) $key) $value }}{{ end }}
 ---
-# Policies add up, so the backup's pod can also reach all that the servers can.
+# Policies add up, so the pods of backups and restores can also reach all that the servers can.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
