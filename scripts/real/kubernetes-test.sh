@@ -1,14 +1,20 @@
 #!/usr/bin/env bash
 # Installs the chart on a real Kubernetes node (scripts/lib/kube-node.sh), and runs the scenarios of kubernetes/installations.py.
-# Arguments select scenarios: single, trial, cluster, profiler. FLAMELAKE_BIN: the server, which goes into the image.
+# Arguments select scenarios: manual, upgrade, single, trial, cluster, profiler.
+# FLAMELAKE_BIN: the server, which goes into the image. FLAMELAKE_PREVIOUS: the server of the last release, which is otherwise built.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 node=scripts/lib/kube-node.sh
 if ! reason="$($node check)"; then
   exec python3 scripts/lib/skips.py report machine kubernetes-test "$reason"
 fi
+# The commit of the last release, and the image tag that its manual uses.
+previous_commit=25c27124 previous_tag=v0.4.0
 scripts/lib/install-tools.sh s3
-versitygw="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}/versitygw"
+scripts/lib/install-tools.sh prometheus
+scripts/lib/install-tools.sh gateway
+tools="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
+versitygw="$tools/versitygw"
 [ -x "$versitygw" ] || exec python3 scripts/lib/skips.py report tool kubernetes-test "versitygw is missing, and building it requires Go"
 server="$(PYTHONPATH=scripts/lib python3 -c 'import exercised; print(exercised.binary())')"
 if $node run true 2>/dev/null; then
@@ -24,24 +30,37 @@ $node up
 # Import the images under a made-up registry, so that a pod which ignores global.imageRegistry fails to start. The etcd image contains conda-forge's
 # etcd, regardless of its tag.
 registry=mirror.invalid
-for tag in old new; do
-  $node image "$registry/flamelake/flamelake:$tag" \
-    "\"User\": \"65532:65532\", \"Entrypoint\": [\"/usr/bin/flamelake\"], \"Labels\": {\"tag\": \"$tag\"}" "$named/flamelake"
-done
+import_server() {
+  $node image "$registry/flamelake/flamelake:$1" "\"User\": \"65532:65532\", \"Entrypoint\": [\"/usr/bin/flamelake\"], \"Labels\": {\"tag\": \"$1\"}" "$2"
+}
+import_server old "$named/flamelake"
+import_server new "$named/flamelake"
+previous="$named/previous"
+if [ $# = 0 ] || [[ " $* " = *" upgrade "* ]]; then
+  mkdir "$previous"
+  git archive $previous_commit helm docs | tar -x -C "$previous"
+  built="${FLAMELAKE_PREVIOUS:-$(PYTHONPATH=scripts/lib python3 -c "import releases; print(releases.build_release('$previous_commit'))")}"
+  ln -s "$(realpath "$built")" "$previous/flamelake"
+  import_server $previous_tag "$previous/flamelake"
+  old_etcd="$(sed -n 's|^  image: quay.io/\(coreos/etcd.*\)|\1|p' "$previous/helm/flamelake/values.yaml")"
+  $node image "$registry/$old_etcd" '"Cmd": ["etcd"]' etcd etcdctl
+fi
 others="$($node run helm template helm/flamelake --values helm/flamelake/values-trial.yaml --values helm/flamelake/values-zones.yaml \
-  --set-json 'externalEtcd.endpoints=[]' --set "global.imageRegistry=$registry,trial.etcd.replicaCount=3" | sed -n 's/^ *image: //p' | sort -u)"
+  --set-json 'externalEtcd.endpoints=[]' --set "global.imageRegistry=$registry,trial.etcd.replicaCount=3,gateway.enabled=true" | sed -n 's/^ *image: //p' | sort -u)"
 for image in $others; do
   case $image in
     */etcd:*) $node image "$image" '"Cmd": ["etcd"]' etcd etcdctl ;;
     */busybox:*) $node image "$image" '"Cmd": ["sh"]' busybox ;;
+    */nginx-unprivileged:*) $node image "$image" '"Cmd": ["nginx"], "StopSignal": "SIGQUIT"' "$tools/../conda/nginx/sbin/nginx" busybox ;;
     */kubectl:*) $node image "$image" '"Entrypoint": ["kubectl"]' kubectl ;;
     */versitygw:*) $node image "$image" '"Entrypoint": ["versitygw"]' "$versitygw" busybox ;;
   esac
 done
 if [ $# = 0 ] || [[ " $* " = *" profiler "* ]]; then
   scripts/lib/install-tools.sh collector
-  $node image "$registry/otel/opentelemetry-collector-ebpf-profiler:0.165.0" '"Entrypoint": ["otelcol"]' "${versitygw%/*}/otelcol"
+  $node image "$registry/otel/opentelemetry-collector-ebpf-profiler:0.165.0" '"Entrypoint": ["otelcol"]' "$tools/otelcol"
   $node image "$registry/acme/shop:1.4.2" '"User": "65532:65532", "Entrypoint": ["sleep", "3600"]' busybox
   CGO_ENABLED=0 go -C integration-tests/clients/collector build -buildvcs=false -o "$named/report" ./report
 fi
-$node run env "FLAMELAKE_BIN=$server" "REGISTRY=$registry" "REPORT=$named/report" PYTHONPATH=scripts/lib:scripts/drill python3 -u scripts/real/kubernetes/installations.py "$@"
+$node run env "FLAMELAKE_BIN=$server" "REGISTRY=$registry" "REPORT=$named/report" "PREVIOUS_CHECKOUT=$previous" PREVIOUS_TAG=$previous_tag \
+  PYTHONPATH=scripts/lib:scripts/drill python3 -u scripts/real/kubernetes/installations.py "$@"

@@ -18,6 +18,7 @@ from collections.abc import Callable, Sequence
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 from cluster.cluster import ROLES, Cluster
+from releases import build_release
 
 # The commits of 0.1.3, the last release with an older storage format, and of 0.2.0.
 RELEASES = ["42040e6f", "6f1a37d5"]
@@ -31,21 +32,6 @@ TENANTS = ["t0", "t1", "t2", "t3"]
 DAY = 86400
 # The CPU time of one sample that is pushed to /ingest, in nanoseconds.
 SAMPLE = 10_000_000
-
-
-def build_release(commit: str) -> str:
-    """Builds the server of an earlier commit without optimisation, which is quickest. The binary is cached."""
-    folder = pathlib.Path.home() / ".cache/flamelake/releases" / commit
-    if not (folder / "flamelake").exists():
-        print(f"upgrade: building release {commit} (minutes, once)", flush=True)
-        folder.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=folder) as source:
-            archive = subprocess.run(["git", "archive", commit], cwd=exercised.ROOT, stdout=subprocess.PIPE, check=True).stdout
-            subprocess.run(["tar", "-x", "-C", source], input=archive, check=True)
-            settings = {"CARGO_TARGET_DIR": f"{source}/target", "CARGO_PROFILE_DEV_DEBUG": "0", "CARGO_INCREMENTAL": "0"}
-            subprocess.run(["cargo", "build", "--quiet", "--locked", "-p", "flamelake"], cwd=source, env=os.environ | settings, check=True)
-            pathlib.Path(source, "target/debug/flamelake").rename(folder / "flamelake")
-    return str(folder / "flamelake")
 
 
 class Ledger(threading.Thread):

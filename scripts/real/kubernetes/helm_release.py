@@ -14,7 +14,7 @@ CHART = exercised.ROOT / "helm/flamelake"
 PATIENCE_SECONDS = 420
 POOL = {"pool": "profiling"}
 # The node is tainted, so a pod that ignores the tolerations does not start.
-COMMON = {
+COMMON: dict[str, Any] = {
     "global": {"imageRegistry": os.environ["REGISTRY"], "imagePullSecrets": [{"name": "pull"}]},
     "flamelake": {"image": {"tag": "old"}, "nodeSelector": POOL, "tolerations": [{"key": "pool", "operator": "Exists"}],
                   "probes": {"startup": {"periodSeconds": 1, "failureThreshold": 600}, "readiness": {"periodSeconds": 2, "failureThreshold": 5}}},

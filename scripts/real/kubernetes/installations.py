@@ -9,9 +9,11 @@ import traceback
 from collections.abc import Callable
 
 from chart_runbooks import RULES, environment, manual_block, run_runbooks
-from helm_release import CHART, COMMON, POOL, Object, Release, prepare_node, require, run, wait_until
+from helm_release import CHART, POOL, Release, prepare_node, require, run, wait_until
+from manual_stories import manual, upgrade
 from profiler import profiler
 from push_ledger import Ledger
+from surroundings import ETCD, STORAGE_AND_ETCD, create_bucket, create_etcd_certificate
 
 import exercised
 
@@ -19,7 +21,6 @@ SMALL = {"replicaCount": 1, "preStopSleepSeconds": 1, "autoscaling": {"enabled":
          "resources": {"requests": {"cpu": "20m", "memory": "64Mi"}, "limits": {"memory": "1Gi"}}}
 ROLES = ("distributor", "ingester", "store-gateway", "querier", "compactor")
 ZONES = [{"name": name, "topologyZone": "here"} for name in "abc"]
-ETCD = "flamelake-ring-etcd"
 
 
 def single(release: Release) -> None:
@@ -66,11 +67,7 @@ def cluster(release: Release) -> None:
     """Tests separate processes per role with an external bucket and the chart's etcd, and then adds zones."""
     create_bucket(release)
     create_etcd_certificate(release)
-    release.install("values-microservices.yaml", {
-        "storage": {"s3": {"bucketName": "profiles", "region": "us-east-1", "endpoint": "bucket-trial-s3:7070", "insecure": True, "forcePathStyle": True,
-                           "existingSecret": {"name": "bucket-trial-s3"}}},
-        "externalEtcd": {"endpoints": []}, "etcd": {"enabled": True, "tls": {"existingSecret": "etcd"}},
-        "flamelake": {"components": dict.fromkeys(ROLES, SMALL)}})
+    release.install("values-microservices.yaml", STORAGE_AND_ETCD | {"flamelake": {"components": dict.fromkeys(ROLES, SMALL)}})
     release.test()
     with Ledger(release.url("flamelake-distributor"), release.url("flamelake-querier")) as ledger:
         add_zones(release)
@@ -148,26 +145,8 @@ def lose_etcd_volumes(release: Release, ledger: Ledger) -> None:
     release.say(f"etcd came back without any volume: {ledger.check()}")
 
 
-def create_bucket(release: Release) -> None:
-    """Creates the trial installation's S3 server and its Secret as objects that do not belong to the release."""
-    values: Object = {"fullnameOverride": "bucket", "trial": {"s3": {"enabled": True}}}
-    release.kubectl("create", "--filename=-", stdin=run("helm", "template", "bucket", str(CHART), f"--namespace={release.namespace}",
-                                                        "--show-only=templates/trial.yaml", *release.values(COMMON, values)))
-
-
-def create_etcd_certificate(release: Release) -> None:
-    """Creates a certificate for etcd with the DNS names that docs/operations/kubernetes.md lists."""
-    ca, ca_key = exercised.certificate(release.folder, "ca")
-    names = ",".join([f"DNS:{ETCD}", *(f"DNS:{ETCD}-{number}.{ETCD}" for number in range(3))])
-    certificate, key = release.folder / "tls.crt", release.folder / "tls.key"
-    run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-days", "2", "-subj", f"/CN={ETCD}",
-        "-CA", str(ca), "-CAkey", str(ca_key), "-out", str(certificate), "-keyout", str(key), "-addext", "basicConstraints=critical,CA:FALSE",
-        "-addext", "extendedKeyUsage=serverAuth,clientAuth", "-addext", f"subjectAltName={names}")
-    release.kubectl("create", "secret", "generic", "etcd", f"--from-file=ca.crt={ca}", f"--from-file={certificate}", f"--from-file={key}")
-
-
 def main() -> int:
-    scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in (single, trial, cluster, profiler)}
+    scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in (manual, upgrade, single, trial, cluster, profiler)}
     names = sys.argv[1:] or list(scenarios)
     if unknown := set(names) - set(scenarios):
         sys.exit(f"unknown scenarios {sorted(unknown)}: use {', '.join(scenarios)}")
