@@ -1,9 +1,11 @@
 #!/usr/bin/env bash
 # Installs the chart on a real Kubernetes node (scripts/lib/kube-node.sh), and runs the scenarios of kubernetes/installations.py.
-# Arguments select scenarios: manual, upgrade, single, trial, cluster, profiler.
+# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler.
 # FLAMELAKE_BIN: the server, which goes into the image. FLAMELAKE_PREVIOUS: the server of the last release, which is otherwise built.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
+read -ra chosen <<< "${SCENARIOS:-}"
+[ $# -gt 0 ] || set -- "${chosen[@]}"
 node=scripts/lib/kube-node.sh
 if ! reason="$($node check)"; then
   exec python3 scripts/lib/skips.py report machine kubernetes-test "$reason"

@@ -14,7 +14,7 @@ from ports import free_port
 
 # The job of each port, by its number. The first is the admin port of a server.
 JOBS = {4041: "flamelake", 4043: "flamelake-canary"}
-REFRESH_SECONDS = 5
+REFRESH_SECONDS = 15
 
 
 class AlertWatch:

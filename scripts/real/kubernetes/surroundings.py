@@ -9,7 +9,7 @@ STORAGE_AND_ETCD: Object = {
     "storage": {"backend": "s3", "s3": {"bucketName": "profiles", "region": "us-east-1", "endpoint": "bucket-trial-s3:7070", "insecure": True,
                                         "forcePathStyle": True, "existingSecret": {"name": "bucket-trial-s3"}}},
     "externalEtcd": {"endpoints": []},
-    "etcd": {"enabled": True, "tls": {"existingSecret": "etcd"}, "resources": {"requests": {"cpu": "10m"}}},
+    "etcd": {"enabled": True, "tls": {"existingSecret": "etcd"}},
 }
 
 
