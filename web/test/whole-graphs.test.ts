@@ -18,12 +18,14 @@ test('a long name is broken between its parts, and keeps its end', () => {
   expect(breakName(`${'x'.repeat(90)}.end`)).toEqual([`…${'x'.repeat(18)}`, 'x'.repeat(18), '.end']);
 });
 
-test('the costliest path starts at the costliest entry point, and does not run in circles', () => {
+test('the costliest path starts at the costliest entry point, and leaves a circle of middleware', () => {
   const functions = [9, 10, 3, 6].map((total, index) => ({ function: `f${index}`, self: 0, total }));
   const call = (caller: number, callee: number, value: number) => ({ caller, callee, value, indirect: false });
-  const calls = [call(1, 0, 9), call(0, 2, 3), call(0, 3, 6), call(3, 0, 2)];
+  const calls = [call(1, 0, 9), call(0, 2, 3), call(0, 3, 6)];
   expect(costliestPath({ functions, calls, total: 10, functions_found: 4 })).toEqual([1, 0, 3]);
   expect(costliestPath({ functions: [], calls: [], total: 0, functions_found: 0 })).toEqual([]);
+  const withMiddleware = [call(1, 0, 9), call(0, 3, 8), call(3, 0, 8), call(0, 2, 3)];
+  expect(costliestPath({ functions, calls: withMiddleware, total: 10, functions_found: 4 })).toEqual([1, 0, 2]);
 });
 
 test('an inverted diff has the scale of the diff, and colours only the functions that changed', () => {

@@ -354,8 +354,8 @@ test('the call graph opens on its costliest path in text that can be read, and n
 }) => {
   const page = await open('service=catalog&pane=calls', { viewport });
   const region = page.getByRole('region', { name: 'Call graph' });
-  const handler = region.getByRole('button', { name: /^main\.handleSearch/ });
-  await expect(region.locator('.costliest').nth(1)).toBeAttached();
+  const handler = region.getByRole('button', { name: /^net\/http\.HandlerFunc\.ServeHTTP/ });
+  await expect(region.locator('.costliest', { hasText: '→ main.handleSearch' })).toBeAttached();
   await expect(handler).toBeInViewport({ ratio: 1 });
   expect((await handler.locator('text').first().boundingBox()).height).toBeGreaterThanOrEqual(12);
   await page.getByRole('button', { name: 'Fit' }).click();

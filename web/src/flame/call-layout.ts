@@ -78,21 +78,25 @@ export function breakName(full: string): string[] {
   return [`…${first}`, ...rest];
 }
 
-/** Returns the indexes of the functions that lead from the costliest entry point along the costliest call of each. */
+/** Returns the indexes of the functions that lead from the costliest entry point along the costliest calls. */
 export function costliestPath({ functions, calls }: CallGraph): number[] {
   const calledCosts = functions.map(() => 0);
   for (const { callee, value } of calls) calledCosts[callee] += value;
   // The cost that no arrow brings to a function is that of the stacks that begin with it.
   const entryCosts = functions.map(({ total }, index) => total - calledCosts[index]);
+  let path = functions.length > 0 ? [entryCosts.indexOf(Math.max(...entryCosts))] : [];
+  const visited = new Set(path);
   const costliestFirst = [...calls].sort((a, b) => b.value - a.value);
-  const path: number[] = [];
-  let next = entryCosts.indexOf(Math.max(...entryCosts));
-  while (next >= 0) {
-    const current = next;
-    path.push(current);
-    next = costliestFirst.find(({ caller, callee }) => caller === current && !path.includes(callee))?.callee ?? -1;
+  for (;;) {
+    // Middleware calls back into the function that called it. The path can leave such a circle from any of its members.
+    const costliest = costliestFirst.find(({ caller }) => caller === path.at(-1));
+    const circleStart = costliest ? path.indexOf(costliest.callee) : -1;
+    const callers = circleStart >= 0 ? path.slice(circleStart) : path.slice(-1);
+    const next = costliestFirst.find(({ caller, callee }) => callers.includes(caller) && !visited.has(callee));
+    if (!next) return path;
+    visited.add(next.callee);
+    path = [...path.slice(0, path.indexOf(next.caller) + 1), next.callee];
   }
-  return path;
 }
 
 /** How costs are written. */
