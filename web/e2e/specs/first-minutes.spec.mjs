@@ -3,7 +3,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { expect, test } from '../fixtures.mjs';
+import { expect, test, uiOf } from '../fixtures.mjs';
 import { settled } from '../page.mjs';
 import { binary, startDemo, startServer } from '../server.mjs';
 
@@ -38,7 +38,8 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
   mkdirSync(outputDir, { recursive: true });
   const demo = await startDemo(outputDir);
   try {
-    const page = await open('from=now-6h', { at: demo.url, realTime: true });
+    const ui = await uiOf(demo.url);
+    const page = await open('from=now-6h', { at: ui, realTime: true });
     await expect(page.getByRole('note')).toContainText('generated example data');
     await expect(page.locator('.finding .badge')).toHaveText(['Leak', 'Regression', 'Outlier', 'Advice']);
     await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();
@@ -55,12 +56,12 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     ]);
     await expect(page.locator('#tenant')).toHaveCount(0);
     const [trace] = (await page.getByRole('note').innerText()).match(/[0-9a-f]{32}/);
-    await page.goto(`${demo.url}/?service=checkout&view=overview`);
+    await page.goto(`${ui}/?service=checkout&view=overview`);
     await expect(page.getByRole('region', { name: 'What stands out' })).toContainText(/Mutex delay.*stock\.Reserve/);
-    await page.goto(`${demo.url}/?trace=${trace}`);
+    await page.goto(`${ui}/?trace=${trace}`);
     await expect(page.getByRole('region', { name: 'CPU in checkout' })).toContainText(/4\.20 s.*BestCoupons/);
     await page.close();
-    await followQuickStart(await open('from=now-6h', { at: demo.url, realTime: true }));
+    await followQuickStart(await open('from=now-6h', { at: ui, realTime: true }));
   } finally {
     await demo.stop();
   }
