@@ -7,8 +7,8 @@ import { callersWithSameCosts, functions } from '../src/flame/functions';
 import { splitAtNames } from '../src/ui/linked-names';
 import { treeOf } from './trees';
 
-test('callers that only pass their cost on are found by their innermost callee, but equal siblings are not', () => {
-  const side = (cost: number) => treeOf(`start;run;loop;a ${cost}\nstart;run;loop;b ${cost}\nx;y;x;y ${cost}`);
+test('entry functions are found by their innermost callee, but equal siblings and deeper chains are not', () => {
+  const side = (cost: number) => treeOf(`start;run;loop;a ${cost}\nstart;run;loop;b;library ${cost}\nx;y;x;y ${cost}`);
   const diff = joinTrees(side(5), side(9));
   expect(Object.fromEntries(callersWithSameCosts(diff, functions(diff)))).toEqual({ loop: ['start', 'run'], y: ['x'] });
 });

@@ -1,6 +1,6 @@
 // Computes the self and total cost of each function, for the table beside the flame graph.
 
-import { OTHER, type FlameTree } from './tree';
+import { childrenOf, OTHER, type FlameTree } from './tree';
 
 export interface FunctionRow {
   label: string;
@@ -134,34 +134,48 @@ export function heaviestNode(tree: FlameTree, label: string): number {
   return heaviest;
 }
 
-/** Costs that differ by a smaller fraction look the same in a table. */
-const SAME_COST_TOLERANCE = 0.002;
+/** A function continues the entry functions of a thread if its costs differ from theirs by at most this fraction. */
+const SAME_COST_TOLERANCE = 0.1;
+/** A function that spends more than this fraction of its cost in itself keeps its row. */
+const OWN_COST_MAX = 0.002;
 
 /**
- * Finds the functions of a diff that only pass their cost on to one callee, such as the entry functions of a thread.
+ * Finds the entry functions of a diff's threads, which only pass their cost on and so have nearly the same numbers.
  *
- * Returns them by the name of the innermost function that has the same costs on both sides.
+ * Returns them by the name of the innermost function with these numbers. Chains further from the root are not
+ * reported, because their outermost function is often the one that the user has changed.
  */
 export function callersWithSameCosts(tree: FlameTree, rows: FunctionRow[]): Map<string, string[]> {
   const rowsByName = new Map(rows.map((row) => [row.label, row]));
   const rowOf = (node: number) => rowsByName.get(tree.names[tree.name[node]]);
-  const isSame = (a: number, b: number) => Math.abs(a - b) <= SAME_COST_TOLERANCE * Math.max(a, b);
-  const callees = new Map<string, string>();
-  for (let node = 1; node < tree.x.length; node++) {
-    const caller = tree.parent[node] > 0 ? rowOf(tree.parent[node]) : undefined;
-    const callee = rowOf(node);
-    if (!caller || !callee || callees.has(caller.label) || callees.has(callee.label) || caller === callee) continue;
-    const passesOn = isSame(caller.leftTotal, callee.leftTotal) && isSame(caller.rightTotal, callee.rightTotal);
-    const hasOwnCost =
-      caller.leftSelf + caller.rightSelf > SAME_COST_TOLERANCE * (caller.leftTotal + caller.rightTotal);
-    if (passesOn && !hasOwnCost) callees.set(caller.label, callee.label);
-  }
+  const isNear = (a: number, b: number) => Math.abs(a - b) <= SAME_COST_TOLERANCE * Math.max(a, b);
+  const haveSameCosts = (a: FunctionRow, b?: FunctionRow) =>
+    b !== undefined && isNear(a.leftTotal, b.leftTotal) && isNear(a.rightTotal, b.rightTotal);
+  const passesOn = (row: FunctionRow) =>
+    row.leftSelf + row.rightSelf <= OWN_COST_MAX * (row.leftTotal + row.rightTotal);
+  const childrenAt = (node: number) => {
+    const [first, end] = childrenOf(tree, node);
+    return Array.from({ length: end - first }, (_, index) => first + index);
+  };
+
   const callers = new Map<string, string[]>();
-  for (const caller of callees.keys()) {
-    // This ends, because a function that already passes its cost on is never added as a callee.
-    let innermost = caller;
-    while (callees.has(innermost)) innermost = callees.get(innermost)!;
-    callers.set(innermost, [...(callers.get(innermost) ?? []), caller]);
+  const seen = new Set<string>();
+  for (const entry of childrenAt(0)) {
+    const first = rowOf(entry);
+    if (!first) continue;
+    const chain: FunctionRow[] = [];
+    let node: number | undefined = entry;
+    while (node !== undefined) {
+      chain.push(rowOf(node)!);
+      const total: number = tree.total[node];
+      node = childrenAt(node).find((child) => isNear(tree.total[child], total) && haveSameCosts(first, rowOf(child)));
+    }
+    const innermost = chain.at(-1)!.label;
+    if (seen.has(innermost)) continue;
+    seen.add(innermost);
+    const names = new Set(chain.filter((row) => passesOn(row) && !seen.has(row.label)).map(({ label }) => label));
+    names.forEach((name) => seen.add(name));
+    if (names.size > 0) callers.set(innermost, [...names]);
   }
   return callers;
 }

@@ -231,9 +231,8 @@ function NameCell({ name, place, sameCallers }: { name: string; place?: Place; s
   const line = place?.line ? `:${place.line}` : '';
   return (
     <div role="cell" className="cell name" title={place ? `${name}\n${place.file}${line}` : name}>
-      <Name of={name} file={place && fileLine(place)}>
-        <FoldedCallers names={sameCallers} />
-      </Name>
+      <FoldedCallers names={sameCallers} />
+      <Name of={name} file={place && fileLine(place)} />
     </div>
   );
 }
@@ -263,8 +262,11 @@ function Costs({ row, whole, format, yearly }: CostsProps) {
 function FoldedCallers({ names }: { names: string[] | undefined }) {
   if (!names) return null;
   return (
-    <span className="folded-callers" title={`The same numbers as:\n${names.join('\n')}`}>
-      +{names.length} {names.length === 1 ? 'caller' : 'callers'}
+    <span
+      className="folded-callers"
+      title={`Also stands for these callers, which have nearly the same numbers:\n${names.join('\n')}`}
+    >
+      +{names.length}
     </span>
   );
 }

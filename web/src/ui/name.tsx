@@ -1,6 +1,6 @@
 // Shows the name of a function in little room, without its path and shortened in the middle.
 
-import { useContext, type ReactNode } from 'react';
+import { useContext } from 'react';
 import { granularityOf } from '../data/stacks';
 import { PageContext } from '../data/state';
 import { shortName, withoutArguments } from '../flame/draw';
@@ -8,7 +8,7 @@ import { shortName, withoutArguments } from '../flame/draw';
 /** How many letters at the end of a name always stay visible. */
 const TAIL = 14;
 
-export function Name({ of, file, children }: { of: string; file?: string; children?: ReactNode }) {
+export function Name({ of, file }: { of: string; file?: string }) {
   // Packages and files often differ only in their folders.
   const text =
     granularityOf(useContext(PageContext)?.state.stacks) === 'function' ? withoutArguments(shortName(of)) : of;
@@ -20,7 +20,6 @@ export function Name({ of, file, children }: { of: string; file?: string; childr
         {cut < text.length && <span className="name-tail">{text.slice(cut)}</span>}
       </span>
       {file && <span className="name-file">{file}</span>}
-      {children}
     </span>
   );
 }
