@@ -33,7 +33,8 @@ test('the start page leads with findings by urgency, and one click opens each ki
     'version="1.41.0"',
     'version="1.42.0"',
   ]);
-  expect(page.url()).not.toContain('now');
+  // The evidence has fixed times. Only the range to which Services returns moves with the clock.
+  expect([...state(page)].filter(([, value]) => value.includes('now'))).toEqual([['home', 'now-1h~now']]);
   await expect(page.locator('.headline')).toHaveText(/^Regression.*regression.*applyDiscounts/);
   await expect(page.locator('.finding-banner')).toContainText(
     /for all pods[\s\S]*Measured per pod: .*applyDiscounts cost/,
