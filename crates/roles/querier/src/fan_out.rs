@@ -22,6 +22,7 @@ use crate::merge::{await_and_charge, gather, merge};
 use crate::metering::count_rows;
 use crate::metrics::Metrics;
 use crate::plan::{Catalog, Plan};
+use crate::request_catalogs;
 use crate::tenant_label::{CorrectionsByTenant, TenantQuery};
 
 /// The maximum number of times that a query is planned again.
@@ -140,7 +141,7 @@ impl FanOut {
                 let plan = Plan::new(tenant, state, query, missed == Some(state.version));
                 plan.complete(&*self.catalog, samples_max).boxed()
             };
-            let (state, answer) = self.query_newest_version(tenant, &ingesters, plan).await?;
+            let (state, answer) = self.query_newest_version(tenant, epoch, &ingesters, plan).await?;
             let (cause, message) = match answer {
                 Ok(answer) if answer.stats.ring_epoch > epoch => {
                     // The answer reports a newer version of the member list, so an ingester may have joined that was not queried. Update
@@ -157,6 +158,7 @@ impl FanOut {
                     None => return Err(error),
                 },
             };
+            request_catalogs::forget(tenant);
             self.metrics.replans.with_label_values(&[cause.label()]).inc();
             match cause {
                 ReplanCause::BlockMissing => missed = Some(state.version),
@@ -187,17 +189,19 @@ impl FanOut {
         }
     }
 
-    /// Runs the query on the newest version of the tenant's catalog, and returns that version with the result.
+    /// Runs the query on the newest version of the tenant's catalog that its request needs, and returns that version with the result.
     ///
     /// To save time, the query starts on the cached catalog while the newest one is loaded from the bucket. The two are usually the same.
     /// If they differ, the first result is discarded and the query runs again.
     async fn query_newest_version<'a>(
         &self,
         tenant: &TenantId,
+        ring_epoch: u64,
         ingesters: &AllIngesters,
         plan: impl Fn(&CatalogState) -> BoxFuture<'a, Result<Plan, StatusError>>,
     ) -> Result<(Arc<CatalogState>, Result<PartialResultWithStats, StatusError>), StatusError> {
-        let newest = self.catalog.load(tenant).instrument(span!("plan", %tenant));
+        let newest =
+            pin!(request_catalogs::load(&*self.catalog, tenant, ring_epoch).instrument(span!("plan", %tenant)));
         let newest = if let Some(known) = self.catalog.cached_state(tenant) {
             let early = pin!(self.run_plan(ingesters, plan(&known)));
             let (newest, early) = match select(newest, early).await {

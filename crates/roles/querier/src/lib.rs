@@ -13,6 +13,7 @@
 mod config;
 mod service;
 mod plan;
+mod request_catalogs;
 mod tenant_label;
 mod metering;
 mod fan_out;

@@ -211,6 +211,23 @@ async fn an_older_state_answers_nothing() {
 }
 
 #[tokio::test]
+async fn the_queries_of_a_request_share_a_catalog_until_data_moves() {
+    use crate::request_catalogs::{forget, load, share_catalogs};
+    let catalog = AdvancingCatalog { given: AtomicUsize::new(0), last: u64::MAX };
+    let tenant = TenantId::anonymous();
+    let version = async |ring_epoch| load(&catalog, &tenant, ring_epoch).await.unwrap().version;
+    share_catalogs(async {
+        assert_eq!(futures::join!(version(1), version(1)), (1, 1));
+        assert_eq!(version(2).await, 2, "an ingester may have left");
+        forget(&tenant);
+        assert_eq!([version(2).await, version(2).await], [3, 3]);
+    })
+    .await;
+    assert_eq!(share_catalogs(version(2)).await, 4, "the next request must see what was committed before it");
+    assert_eq!([version(2).await, version(2).await], [5, 6]);
+}
+
+#[tokio::test]
 async fn blocks_that_cannot_match_are_not_asked() {
     for (selector, start, end) in [("{}", 2000, 3000), ("{service_name=\"b\"}", 1, 1000)] {
         let ingesters = FakeSource::steady("head");

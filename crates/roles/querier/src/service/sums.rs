@@ -8,6 +8,7 @@ use flamelake_model::hourly::HourlySumsBlock;
 use flamelake_model::{HOUR_MS, StatusError, TenantId, TimestampNs};
 
 use super::Querier;
+use crate::request_catalogs;
 
 impl Querier {
     /// Returns a catalog that lists all hourly sums from `start_ms` on. It reloads the catalog only if that time is old enough to have such
@@ -29,7 +30,11 @@ impl Querier {
         let is_due = summed_after.is_some_and(|summed_after| age > summed_after);
         // Do not load the catalog if the range's start is 0, which means "not set". Such a request is either rejected, or covers only the
         // last hour.
-        if start_ms != 0 && (can_have_sums || is_due) { catalog.load(tenant).await.map(Some) } else { Ok(known) }
+        if start_ms == 0 || !(can_have_sums || is_due) {
+            return Ok(known);
+        }
+        let ring_epoch = self.shared.fan_out.ingesters.all().epoch;
+        request_catalogs::load(&**catalog, tenant, ring_epoch).await.map(Some)
     }
 }
 
