@@ -14,6 +14,7 @@ mod answer_cache;
 mod query;
 mod total;
 mod shares;
+mod turns;
 mod read_budget;
 mod warm_up;
 mod error;

@@ -25,6 +25,7 @@ use crate::read_budget::ReadReservation;
 use crate::shared::GatewayState;
 use crate::shares::split_by_work;
 use crate::total::{MergedAnswer, PartialAnswers};
+use crate::turns::QueryLane;
 
 /// A query that is short of memory reads a block in batches of about this many stacks. A service is never split, so one with more stacks
 /// makes a larger batch.
@@ -51,6 +52,7 @@ pub(crate) async fn query(
         tenant,
         query: Arc::new(query),
         exclude_missing,
+        lane: QueryLane::default(),
         sum: None,
     };
     let attempt = || async {
@@ -79,6 +81,7 @@ struct BlockRead {
     tenant: TenantId,
     query: Arc<PartialQuery>,
     exclude_missing: bool,
+    lane: QueryLane,
     /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
     /// Reading a block then returns a partial answer only for the rows that the builder could not take.
     sum: Option<Arc<MergedProfileBuilder>>,
@@ -173,7 +176,7 @@ async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
     let mut total = MergedAnswer::new(query);
     let _reservation = shared.budget.reserve();
     for &block in blocks {
-        let _turn = shared.turns.acquire(tenant).await;
+        let _turn = shared.turns.acquire(tenant, &read.lane).await;
         let mut next = Some(0);
         while let Some(first) = next.take() {
             let few = execute_block(read, block, |meta| next_partition_batch(meta, first)).await;
@@ -229,7 +232,7 @@ fn parse(shared: &GatewayState, request: &StoreGatewayQuery) -> Result<Vec<Ulid>
 impl BlockRead {
     async fn execute_all(self, block: Ulid) -> Result<BlockAnswer, StatusError> {
         let Self { shared, tenant, .. } = &self;
-        let _turn = shared.turns.acquire(tenant).await;
+        let _turn = shared.turns.acquire(tenant, &self.lane).await;
         match execute_block(&self, block, |meta| 0..meta.partitions.len()).await {
             Ok((parts, _)) => {
                 shared.metrics.blocks_read.inc();

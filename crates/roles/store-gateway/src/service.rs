@@ -23,6 +23,7 @@ use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
 use crate::read_budget::ReadBudget;
 use crate::shared::GatewayState;
+use crate::turns::BlockTurns;
 use crate::{query, warm_up};
 
 /// Up to this size, `store-gateway.cache-bytes-max` is used mostly for open blocks. See [`size_block_cache`].
@@ -69,7 +70,7 @@ impl StoreGateway {
         let result_bytes = config.cache_bytes_max.0 - block_bytes;
         let answers = AnswerCache::new(result_bytes);
         let cache = BlockCache::new(deps.bucket, block_bytes, metrics.clone());
-        let turns = FairSemaphore::new(config.blocks_concurrent_max);
+        let turns = BlockTurns::new(config.blocks_concurrent_max);
         let cores = FairSemaphore::one_per_core();
         let logged_damage = Mutex::default();
         let clock = deps.clock;

@@ -15,6 +15,7 @@ use crate::block_cache::BlockCache;
 use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
 use crate::read_budget::ReadBudget;
+use crate::turns::BlockTurns;
 
 /// Maximum number of damaged blocks that are remembered as logged. At this limit the set is cleared, so a block may be logged again.
 const LOGGED_DAMAGE_MAX: usize = 10_000;
@@ -26,8 +27,8 @@ pub(crate) struct GatewayState {
     pub(crate) cache: BlockCache,
     pub(crate) results: SharedQueryResultCache,
     pub(crate) answers: AnswerCache,
-    /// Limits the number of concurrent block reads. Waiting tenants take turns.
-    pub(crate) turns: FairSemaphore<TenantId>,
+    /// Limits the number of concurrent block reads.
+    pub(crate) turns: BlockTurns,
     /// Limits CPU-bound work to one task per core. Waiting tenants take turns.
     pub(crate) cores: FairSemaphore<TenantId>,
     pub(crate) symboliser: Option<Symboliser>,

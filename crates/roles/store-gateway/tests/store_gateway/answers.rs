@@ -336,6 +336,30 @@ async fn a_query_waits_for_the_turns_of_another() {
     assert_eq!(second.expect("the turn is free again").0, "main 2");
 }
 
+#[tokio::test]
+async fn a_query_over_many_blocks_leaves_turns_for_a_small_one() {
+    let world = World::new(StoreGatewayConfig::default());
+    let numbers: Vec<u64> = (1..=40).collect();
+    for number in &numbers {
+        world.block(*number, "main 1").await;
+        world.faults.inject_for_matching_keys(
+            StorageOperation::Get,
+            &ulid(*number).to_string(),
+            0,
+            1,
+            StorageFault::Hang,
+        );
+    }
+    world.block(41, "main 2").await;
+    world.block(42, "main 3").await;
+    let mut large = Box::pin(world.run_query("a", &numbers));
+    assert!((&mut large).now_or_never().is_none());
+    let_run().await;
+    assert_eq!(world.metric("blocks_opened_total"), 13.0, "its first block and 12 further ones");
+    let small = tokio::time::timeout(Duration::from_secs(60), world.folded(&[41, 42])).await;
+    assert_eq!(small.expect("it has a turn").0, "main 5");
+}
+
 const DAYS: u64 = 10;
 
 /// Stores one compacted block for each day. Each day has a different build of the service, in which one function has moved and another has
