@@ -40,6 +40,8 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const TRACES_MAX: usize = 8;
 /// Maximum delay between attempts to flush.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
+/// A symbol table with fewer stacks is too small to be worth replacing.
+const RENEWED_STACKS_MIN: u64 = 2048;
 
 /// The recent rows in memory of all tenants, and the limits that the tenants share.
 #[derive(Debug)]
@@ -193,6 +195,23 @@ struct LiveSymbols {
     used_at: Duration,
     /// If true, the next row of the service starts a new symbol table, so that this table is freed together with its rows.
     is_retired: bool,
+    /// How many stacks the table had when its first rows were flushed. `None` until then.
+    stacks_at_first_flush: Option<u64>,
+}
+
+impl LiveSymbols {
+    fn new(account: &Arc<SymbolAccount>, rollovers: u32, now: Duration) -> Self {
+        let symbols = PartitionSymbols::new(account);
+        Self { symbols, rollovers, used_at: now, is_retired: false, stacks_at_first_flush: None }
+    }
+
+    /// Retires the table at a flush if it has grown by half since its first one. Each deploy adds stacks that the version before never sends
+    /// again. They would take memory, and each query with a stack filter would go through them.
+    fn retire_if_outgrown(&mut self) {
+        let stacks = self.symbols.stack_count();
+        let first = *self.stacks_at_first_flush.get_or_insert(stacks);
+        self.is_retired |= stacks >= RENEWED_STACKS_MIN && stacks > first + first / 2;
+    }
 }
 
 /// A batch of rows (a generation) that is already in a block. It stays in memory for queries that were planned before the block was
@@ -252,6 +271,7 @@ impl TenantHead {
                 state.flushing.push(Arc::new(generation));
             }
         }
+        state.symbols.values_mut().for_each(LiveSymbols::retire_if_outgrown);
         state.flushing.clone()
     }
 
@@ -377,15 +397,9 @@ fn current_symbols(
     now: Duration,
     stacks_max: u64,
 ) -> (Arc<PartitionSymbols>, u32) {
-    let live = live.entry(Arc::clone(service)).or_insert_with(|| LiveSymbols {
-        symbols: PartitionSymbols::new(account),
-        rollovers: 0,
-        used_at: now,
-        is_retired: false,
-    });
-    if std::mem::take(&mut live.is_retired) || live.symbols.stack_count() >= stacks_max {
-        live.symbols = PartitionSymbols::new(account);
-        live.rollovers += 1;
+    let live = live.entry(Arc::clone(service)).or_insert_with(|| LiveSymbols::new(account, 0, now));
+    if live.is_retired || live.symbols.stack_count() >= stacks_max {
+        *live = LiveSymbols::new(account, live.rollovers + 1, now);
     }
     live.used_at = now;
     (Arc::clone(&live.symbols), live.rollovers)

@@ -59,6 +59,26 @@ fn a_first_segment_that_panics_keeps_its_log() {
     assert_eq!(tenant.first_uncovered_segment(LOG), Some(2));
 }
 
+#[test]
+fn the_symbols_of_earlier_versions_leave_memory() {
+    const STACKS: u64 = 3000;
+    // Returns the most stacks that the service's table has at one of twelve flushes, and how often it had been replaced by then.
+    let count_most_stacks = |version_at: fn(u64) -> u64| {
+        let (head, tenant) = head();
+        let flush = |seq: u64| {
+            let stacks = (0..STACKS).map(|stack| format!("v{}_{stack}", version_at(seq)));
+            let empty = ProfileFrameBuilder::cpu("api").id_from_number(seq.into()).time_ns(1).start_series(&[]);
+            apply(&head, &tenant, seq, &[stacks.fold(empty, |frame, stack| frame.add_sample(&stack, &[1])).build()]);
+            let generation = tenant.close_generations().pop().unwrap();
+            let ((_, rollovers), partition) = generation.partitions.first_key_value().unwrap();
+            (partition.symbols.stack_count(), *rollovers)
+        };
+        (1..=12).map(flush).max().unwrap()
+    };
+    assert_eq!(count_most_stacks(|_| 0), (STACKS + 1, 0), "a service without deploys keeps its table");
+    assert_eq!(count_most_stacks(|seq| seq).0, 2 * STACKS + 1);
+}
+
 /// Blocks number their partitions with 16 bits. A head may have more partitions, and each index must still find the right one.
 #[tokio::test]
 async fn more_partitions_than_a_block_can_number() {
