@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::type_name::{is_full_profile_type_id, is_gauge_profile_type, short_profile_type_name};
+use crate::type_name::{is_full_profile_type_id, is_gauge_profile_type, short_profile_type_name, spell_out_unit};
 
 /// A well-known kind of measurement, such as CPU time, that different agents store under different profile types.
 #[derive(Debug)]
@@ -60,9 +60,11 @@ const KNOWN: [Known; 9] = [
             "alloc_in_new_tlab_bytes",
             "alloc_outside_tlab_bytes",
             "alloc_sample_bytes",
+            "allocations",
+            "allocated_memory",
         ],
         is_named: false,
-        family: &[":alloc_space", ":alloc_bytes", ":malloc_bytes"],
+        family: &[":alloc_space", ":alloc_bytes", ":malloc_bytes", ":allocations"],
     },
     Known {
         names: &["goroutines", "goroutine"],
@@ -95,7 +97,7 @@ const KNOWN: [Known; 9] = [
     Known {
         names: &["alloc_objects"],
         usual: "memory:alloc_objects:count:space:bytes",
-        sample_types: &["alloc_objects", "alloc_samples"],
+        sample_types: &["alloc_objects", "alloc_samples", "allocations", "allocs"],
         is_named: false,
         family: &[":alloc_in_new_tlab_objects", ":alloc_outside_tlab_objects", ":alloc_sample_objects"],
     },
@@ -108,8 +110,16 @@ fn parts(id: &str) -> [&str; 3] {
         // The profiler fgprof marks wall-clock time only in the period type.
         [_, "time", unit, "wallclock"] => ["wall", "wallclock", unit],
         [_, "samples", unit, "wallclock"] => ["wall", "samples", unit],
-        [name, sample_type, unit, _] => [name, sample_type, unit],
+        // Julia's PProf.jl also says only in the period type what it has measured.
+        [_, "events", unit, "cpu"] => ["cpu", "samples", unit],
+        [name, "size", unit, "heap"] if name != "events" => [name, "alloc_size", unit],
+        [name, sample_type, unit, _] => [name, sample_type, spell_out_unit(unit)],
     }
+}
+
+/// Writes a sample type as [`KNOWN`] does: `cpu_time` for `CPU time` and `cpu-time`.
+fn normalise(sample_type: &str) -> String {
+    sample_type.replace(['-', '.', ' '], "_").to_ascii_lowercase()
 }
 
 impl Known {
@@ -125,7 +135,7 @@ impl Known {
     /// profile type is not of this kind.
     fn rank(&self, id: &str) -> Option<usize> {
         let [name, sample_type, unit] = parts(id);
-        let sample_type = sample_type.replace(['-', '.', ' '], "_").to_ascii_lowercase();
+        let sample_type = normalise(sample_type);
         let fits = unit == parts(self.usual)[2] && (!self.is_named || name == self.names[0]);
         // tcmalloc uses the same sample type for allocations and for memory in use, so the sample type alone cannot tell them apart. Only
         // memory in use is a snapshot. So also require that `id` is a snapshot type exactly if this kind's usual type is one.
@@ -138,7 +148,7 @@ impl Known {
     fn has_relative(&self, id: &str) -> bool {
         let [name, sample_type, _] = parts(id);
         let mut patterns = self.family.iter().filter_map(|pattern| pattern.split_once(':'));
-        patterns.any(|(names, samples)| name.starts_with(names) && sample_type.replace('-', "_").starts_with(samples))
+        patterns.any(|(names, samples)| name.starts_with(names) && normalise(sample_type).starts_with(samples))
     }
 }
 

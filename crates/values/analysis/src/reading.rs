@@ -539,7 +539,7 @@ pub struct RateUnit {
 
 /// Returns the unit in which a profile type's rate is shown, such as `cores`.
 pub fn rate_unit_of(profile_type: &ProfileType) -> RateUnit {
-    let seconds = match profile_type.sample_unit.as_str() {
+    let seconds = match crate::type_name::spell_out_unit(&profile_type.sample_unit) {
         "nanoseconds" => 1e-9,
         "microseconds" => 1e-6,
         "milliseconds" => 1e-3,
@@ -547,7 +547,7 @@ pub fn rate_unit_of(profile_type: &ProfileType) -> RateUnit {
         "" => return RateUnit { name: "count/s".to_owned(), scale: 1.0 },
         unit => return RateUnit { name: format!("{unit}/s"), scale: 1.0 },
     };
-    let is_cpu = |name: &str| name.contains("cpu") && !name.contains("off");
+    let is_cpu = |name: &str| name.to_ascii_lowercase().contains("cpu") && !name.to_ascii_lowercase().contains("off");
     // The sample types `samples` and `time` do not say whether CPU time was measured. In that case, decide by the profile's name, such as
     // `process_cpu`.
     let is_unnamed = matches!(profile_type.sample_type.as_str(), "samples" | "time")

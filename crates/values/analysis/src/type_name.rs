@@ -22,7 +22,18 @@ pub fn is_cpu_profile_type(profile_type: &str) -> bool {
 
 /// The sample unit, which is the third part of a type ID.
 pub fn sample_unit_of(profile_type: &str) -> String {
-    profile_type.split(':').nth(2).unwrap_or_default().to_owned()
+    spell_out_unit(profile_type.split(':').nth(2).unwrap_or_default()).to_owned()
+}
+
+/// Returns the usual name of a unit that some profilers abbreviate.
+pub fn spell_out_unit(unit: &str) -> &str {
+    match unit {
+        "ns" => "nanoseconds",
+        "us" | "\u{b5}s" | "\u{3bc}s" => "microseconds",
+        "ms" => "milliseconds",
+        "B" => "bytes",
+        _ => unit,
+    }
 }
 
 #[cfg(test)]

@@ -132,6 +132,15 @@ impl<'de> Visitor<'de> for SampledNodeVisitor {
     }
 }
 
+impl File<'_> {
+    /// Returns the start and the end in nanoseconds, if the file has a start. `second` is as in [`tables`].
+    fn find_span_ns(&self, second: f64) -> Option<(i64, i64)> {
+        let to_ns = |at: Number| (at.0 * second * NS_PER_US) as i64;
+        let start_ns = to_ns(self.start_time?);
+        Some((start_ns, self.end_time.map_or(start_ns, to_ns)))
+    }
+}
+
 impl Node<'_> {
     fn position(&self) -> SourcePosition<'_> {
         let (function, file, line) = match &self.call_frame {
@@ -182,17 +191,19 @@ pub(crate) fn series(
     // Old files give the start and end in seconds rather than microseconds.
     let second = if flat.is_some() { 1e6 } else { 1.0 };
     let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
-    let tables = tables(&file, second, body.len(), source, limits)?;
+    let tables = tables(&file, second, file.find_span_ns(second), body.len(), source, limits)?;
     Ok(tables.map(|(name, tables)| source.series_from_tables(service, name, &[], tables)).into_iter().collect())
 }
 
 /// Converts a parsed file into a profile. Returns the profile's name (the value of its `__name__` label) and the profile, or `None` if it
 /// is empty.
 ///
-/// Despite its name, `second` is the number of microseconds in one unit of the file's start and end times. `bytes` is the size of the file.
+/// Despite its name, `second` is the number of microseconds in one unit of the file's start and end times. `span_ns` is the time of the
+/// whole recording, and `bytes` is the size of the file.
 fn tables(
     file: &File<'_>,
     second: f64,
+    span_ns: Option<(i64, i64)>,
     bytes: usize,
     source: &IngestQueryParams,
     limits: DecodeLimits,
@@ -227,8 +238,7 @@ fn tables(
     }
     let kind = SuffixProfileType::from_suffix(kind)?;
     let (mut head, _) = kind.head(source, Some((INTERVAL_US * NS_PER_US) as i64));
-    if let Some(start_ns) = start.map(|start| (start * NS_PER_US) as i64) {
-        let end_ns = end.map_or(start_ns, |end| (end * NS_PER_US) as i64);
+    if let Some((start_ns, end_ns)) = span_ns {
         head.time_nanos = source.start_and_duration(start_ns, end_ns).0;
         head.duration_nanos = if end_ns > start_ns { end_ns.saturating_sub(start_ns) } else { head.duration_nanos };
     }

@@ -29,7 +29,7 @@ const NAMES_MAX: usize = 1000;
 const NS_PER_MS: f64 = 1e6;
 /// The [profile types](SuffixProfileType::from_suffix) that a thread in a Firefox profile can provide. They are named like the suffix of an
 /// application name, such as `cpu` in `app.cpu`.
-const KINDS: [&str; 4] = ["wall", "cpu", "bytes", "alloc_space"];
+const KINDS: [&str; 6] = ["wall", "cpu", "bytes", "inuse_space", "alloc_space", "alloc_objects"];
 
 /// One measured quantity of a thread, such as CPU time: a value and a stack for each sample.
 struct Measurement<'a> {
@@ -121,6 +121,8 @@ fn measurements<'a>(file: &File<'_>, thread: &'a Thread<'_>, kind: &str) -> Resu
     let (own_kind, factor) = match &*samples.weight_type.0 {
         "" | "samples" => ("wall", samples.measure_interval_ms(file.interval_ms()) * NS_PER_MS),
         "tracing-ms" => ("wall", NS_PER_MS),
+        // Vernier weighs by bytes only the objects that are still retained at the end.
+        "bytes" if file.is_of_vernier() => ("inuse_space", 1.0),
         "bytes" => ("bytes", 1.0),
         other => {
             return Err(not_firefox(format!(
@@ -129,6 +131,8 @@ fn measurements<'a>(file: &File<'_>, thread: &'a Thread<'_>, kind: &str) -> Resu
             )));
         }
     };
+    // Vernier gives each sampled object the weight 1, where the format expects its size.
+    let allocated_kind = if file.is_of_vernier() { "alloc_objects" } else { "alloc_space" };
     Ok(match kind {
         "cpu" => {
             let factor = file.cpu_unit_ns().filter(|_| !samples.cpu.0.is_empty());
@@ -137,7 +141,7 @@ fn measurements<'a>(file: &File<'_>, thread: &'a Thread<'_>, kind: &str) -> Resu
                 .into_iter()
                 .collect()
         }
-        "alloc_space" => {
+        _ if kind == allocated_kind => {
             thread.js_allocations.iter().chain(&thread.native_allocations).map(|table| weighted(table, 1.0)).collect()
         }
         _ if kind == own_kind => vec![weighted(samples, factor)],

@@ -117,6 +117,20 @@ pub struct IngestQueryParams {
     pub spy: String,
 }
 
+/// Returns the start and the end of a recording from those of its threads, in nanoseconds.
+///
+/// Each thread is stored with this span. With a duration of its own, a thread that lived briefly would get a higher rate and share than it
+/// has in the file.
+fn join_thread_spans(threads: &[(i64, i64)]) -> (i64, i64) {
+    // A thread that counts from 0 beside others that have Unix times tells only its length.
+    let has_unix_times = threads.iter().any(|(start, _)| *start >= YEAR_2001_NS);
+    let placed = || threads.iter().filter(|(start, end)| end > start && (!has_unix_times || *start >= YEAR_2001_NS));
+    let start = placed().map(|(start, _)| *start).min().or(threads.first().map(|(start, _)| *start)).unwrap_or(0);
+    let end = placed().map(|(_, end)| *end).max().unwrap_or(start);
+    let longest = threads.iter().map(|(start, end)| end.saturating_sub(*start)).max().unwrap_or(0);
+    (start, end.max(start.saturating_add(longest)))
+}
+
 impl IngestQueryParams {
     /// Returns the service name from the label `service_name`, or else from the application name. It identifies the service in the report
     /// about a body that could not be decoded.

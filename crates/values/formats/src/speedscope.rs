@@ -18,7 +18,7 @@ use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{NO_STACK, ROOT, Stacks};
 use crate::text_type::SuffixProfileType;
-use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams};
+use crate::{DecodeLimits, FormatError, IncomingSeries, IngestQueryParams, join_thread_spans};
 
 const SCHEMA: &str = "https://www.speedscope.app/file-format-schema.json";
 /// Maximum size of the JSON body, as a multiple of the size limit of one profile.
@@ -26,6 +26,8 @@ const BODY_PER_PROFILE_MAX: usize = 16;
 /// Maximum number of profiles that differ in name or type. Each becomes a separate series.
 const PROFILES_MAX: usize = 1000;
 const ALLOCATIONS: &str = "allocations";
+/// The start of `exporter` in the files of memray. They show the memory in use at the peak or, with `--leaks`, at the end.
+const MEMRAY: &str = "memray";
 /// Pseudo-frames that dotnet-trace and PerfView put at the leaf of every stack. They are omitted, because otherwise no real function would
 /// have a self value.
 const PSEUDO_FRAMES: [&str; 3] = ["CPU_TIME", "UNMANAGED_CODE_TIME", "BLOCKED_TIME"];
@@ -95,7 +97,7 @@ impl Profile<'_> {
     fn unit(&self, exporter: &str) -> &str {
         let unit = self.unit.0.trim();
         let is_count = unit.is_empty() || unit.eq_ignore_ascii_case("none");
-        let is_memory = exporter.starts_with("memray") || self.name.0.trim().eq_ignore_ascii_case(ALLOCATIONS);
+        let is_memory = exporter.starts_with(MEMRAY) || self.name.0.trim().eq_ignore_ascii_case(ALLOCATIONS);
         if is_count && is_memory { ALLOCATIONS } else { unit }
     }
 
@@ -120,14 +122,23 @@ struct Measure {
 impl Measure {
     /// Chooses the profile type from the unit in the file. The request can also name a type, as in `shop.cpu`, which is passed in `stated`.
     /// That type is used only if it has the same unit as the file, or if the file's unit is `none`.
-    fn of(unit: &str, stated: Option<SuffixProfileType>, source: &IngestQueryParams) -> Result<Self, FormatError> {
+    fn of(
+        profile: &Profile<'_>,
+        exporter: &str,
+        stated: Option<SuffixProfileType>,
+        source: &IngestQueryParams,
+    ) -> Result<Self, FormatError> {
+        let unit = profile.unit(exporter);
+        let is_snapshot = exporter.starts_with(MEMRAY);
         let measured_in = |unit: &str| stated.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
         let (unit, default, factor) = match &*unit.trim().to_ascii_lowercase() {
             "nanoseconds" => ("nanoseconds", "wall", 1.0),
             "microseconds" => ("nanoseconds", "wall", 1e3),
             "milliseconds" => ("nanoseconds", "wall", 1e6),
             "seconds" => ("nanoseconds", "wall", 1e9),
+            "bytes" if is_snapshot => ("bytes", "inuse_space", 1.0),
             "bytes" => ("bytes", "bytes", 1.0),
+            ALLOCATIONS if is_snapshot => ("count", "inuse_objects", 1.0),
             ALLOCATIONS => ("count", "alloc_objects", 1.0),
             "none" | "" => {
                 let kind = stated.map_or_else(|| SuffixProfileType::from_suffix("cpu"), Ok)?;
@@ -154,53 +165,31 @@ impl Measure {
         self.kind.exact_head(source)
     }
 
-    fn read(
-        &self,
-        profile: &Profile<'_>,
-        timing: &mut Timing,
-        frames: &mut Frames<'_>,
-        stacks: &mut Stacks,
-    ) -> Result<(), FormatError> {
-        let shortest = match &*profile.kind.0.trim().to_ascii_lowercase() {
-            "evented" => evented::read(profile, self.factor, frames, stacks).map(|()| 0)?,
-            "sampled" => sampled(profile, self.factor, frames, stacks)?,
-            _ => {
-                return Err(FormatError::malformed(
-                    "a speedscope profile has a type other than `evented` or `sampled`",
-                ));
-            }
-        };
-        if self.timed {
-            let ns = |at: f64| (at * self.factor) as i64;
-            timing.add(shortest, ns(profile.start()), ns(profile.end.map_or(profile.start(), |end| end.0)));
+    /// Adds the samples of a profile to `stacks`. Returns the shortest sample, or 0 if the profile has events instead.
+    fn read(&self, profile: &Profile<'_>, frames: &mut Frames<'_>, stacks: &mut Stacks) -> Result<i64, FormatError> {
+        match &*profile.kind.0.trim().to_ascii_lowercase() {
+            "evented" => evented::read(profile, self.factor, frames, stacks).map(|()| 0),
+            "sampled" => sampled(profile, self.factor, frames, stacks),
+            _ => Err(FormatError::malformed("a speedscope profile has a type other than `evented` or `sampled`")),
         }
-        Ok(())
     }
 }
 
-/// The sampling period and the time range of all speedscope profiles that share a name, in nanoseconds.
-#[derive(Clone, Copy, Debug, Default)]
-struct Timing {
-    period: i64,
-    start: i64,
-    end: i64,
-}
-
-impl Timing {
-    fn add(&mut self, period: i64, start: i64, end: i64) {
-        *self = match self.end {
-            0 => Self { period, start, end },
-            _ => Self { period: self.period.min(period), start: self.start.min(start), end: self.end.max(end) },
-        };
-    }
-
-    /// Overrides the header's period, time and duration wherever the file provides them.
-    fn apply_to(self, head: &mut ProfileHeader, source: &IngestQueryParams) {
-        let Self { period, start, end } = self;
-        head.period = period.max(head.period);
-        head.time_nanos = source.start_and_duration(start, end).0;
-        head.duration_nanos = if end > start { end - start } else { head.duration_nanos };
-    }
+/// Returns the start and the duration that all timed profiles of a file get, in nanoseconds.
+fn find_common_time(timed: &[(Measure, &Profile<'_>)], source: &IngestQueryParams) -> (i64, i64) {
+    let measured = timed.iter().filter(|(_, profile)| !profile.omits_idle_time());
+    let spans = Vec::from_iter(measured.map(|(measure, profile)| {
+        let end = profile.end.map_or(profile.start(), |end| end.0);
+        ((profile.start() * measure.factor) as i64, (end * measure.factor) as i64)
+    }));
+    let (start_ns, end_ns) = join_thread_spans(&spans);
+    let is_complete = spans.len() == timed.len();
+    let duration_ns = match end_ns.saturating_sub(start_ns) {
+        own_ns if !is_complete => own_ns.max(if source.has_time { source.duration_ns() } else { 0 }),
+        0 => source.head().duration_nanos,
+        own_ns => own_ns,
+    };
+    (source.start_and_duration(start_ns, end_ns).0, duration_ns)
 }
 
 /// Decodes one series per distinct profile name and type, which usually means one per thread.
@@ -223,12 +212,8 @@ pub(crate) fn series(
     let (service, stated) = SuffixProfileType::split_suffix(&source.app.app);
     let mut groups: Vec<Vec<(Measure, &Profile<'_>)>> = Vec::new();
     let mut known = HashMap::new();
-    let mut longest_ns = if source.has_time { source.duration_ns() } else { 0 };
     for profile in &file.profiles {
-        let measure = Measure::of(profile.unit(&file.exporter.0), stated, source)?;
-        if measure.timed && profile.start() == 0.0 && !profile.omits_idle_time() {
-            longest_ns = longest_ns.max((profile.end.unwrap_or_default().0 * measure.factor) as i64);
-        }
+        let measure = Measure::of(profile, &file.exporter.0, stated, source)?;
         let group = *known.entry((&*profile.name.0, measure.kind)).or_insert(groups.len());
         match groups.get_mut(group) {
             Some(group) => group.push((measure, profile)),
@@ -240,20 +225,21 @@ pub(crate) fn series(
             }
         }
     }
+    let timed = Vec::from_iter(groups.iter().flatten().copied().filter(|(measure, _)| measure.timed));
+    let (start_ns, duration_ns) = find_common_time(&timed, source);
     let mut frames = Frames { frames: &shared.frames, known: Vec::new() };
     let mut series = Vec::with_capacity(groups.len());
     for group in groups {
         let mut stacks = Stacks::new(limits, if series.is_empty() { body.len() } else { 0 });
         frames.reset();
         let (measure, first) = group[0];
-        let mut timing = Timing::default();
+        let mut period = i64::MAX;
         for (measure, profile) in group {
-            measure.read(profile, &mut timing, &mut frames, &mut stacks)?;
+            period = period.min(measure.read(profile, &mut frames, &mut stacks)?);
         }
         let mut head = measure.head(source);
-        timing.apply_to(&mut head, source);
-        if measure.timed && first.omits_idle_time() {
-            head.duration_nanos = longest_ns;
+        if measure.timed {
+            head = ProfileHeader { period, time_nanos: start_ns, duration_nanos: duration_ns, ..head };
         }
         if let Some(tables) = stacks.into_tables(&head, 1)? {
             let labels = [("profile_name", &*first.name.0)];

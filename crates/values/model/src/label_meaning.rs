@@ -77,7 +77,9 @@ impl WellKnownLabelKind {
             Profiler => &["pyroscope_spy", "otel.scope.name", "otel_scope_name", "telemetry.distro.name", "profiler"],
             ThreadId => &["thread.id", "thread_id", "thread id", "cpu.logical_number", "cpu_logical_number"],
             Detail => &["thread.name", "thread_name", "thread name", "exception message"],
-            Noise => &["object id", "object generation", "end_timestamp_ns", "profile_seq", "snapshot", "library_version"],
+            Noise => &[
+                "object id", "object generation", "object lifetime", "end_timestamp_ns", "profile_seq", "snapshot", "library_version",
+            ],
         }
     }
 

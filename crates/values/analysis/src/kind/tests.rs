@@ -146,3 +146,20 @@ fn time_in_another_unit_is_read_before_the_samples_beside_it() {
     let types = ["wall:samples:count:wall:microseconds", "wall:wall:microseconds:wall:microseconds"].map(str::to_owned);
     assert_eq!(resolve_profile_types("wall", &types), Ok(vec![types[1].clone()]));
 }
+
+#[test]
+fn the_types_of_jfrconv_austin_and_julia_are_found_by_their_kind() {
+    let other = "exceptions:samples:count::";
+    for (kind, id) in [
+        ("cpu", "process_cpu:cpu:count::"),
+        ("alloc", "allocations:allocations:bytes::"),
+        ("alloc", "allocations:allocations:count::"),
+        ("cpu", "CPU_time:CPU time:μs::"),
+        ("wall", "Wall_time:Wall time:μs::"),
+        ("alloc", "Allocated_memory:Allocated memory:B::"),
+        ("cpu", "events:events:count:cpu:nanoseconds"),
+        ("alloc", "allocs:size:bytes:heap:bytes"),
+    ] {
+        assert_eq!(resolve_profile_types(kind, &[other.to_owned(), id.to_owned()]), Ok(vec![id.to_owned()]));
+    }
+}

@@ -113,9 +113,11 @@ pub(crate) fn series(
     let mut series = SeriesList::new(limits);
     let mut names = HashMap::new();
     let files = Vec::from_iter(trace.profiles.into_values().map(|profile| (profile.thread, profile.into_file())));
+    let spans = Vec::from_iter(files.iter().filter_map(|(_, file)| file.find_span_ns(1.0)));
+    let span_ns = (!spans.is_empty()).then(|| crate::join_thread_spans(&spans));
     for (_, (thread, file)) in files.iter().enumerate().filter(|(at, _)| !is_repeated(&files, *at)) {
         let thread = trace.thread_names.get(thread).map_or("thread", |name| &name.0);
-        let Some((kind, tables)) = super::tables(file, 1.0, 0, source, limits)? else { continue };
+        let Some((kind, tables)) = super::tables(file, 1.0, span_ns, 0, source, limits)? else { continue };
         let number: &mut usize = names.entry(thread).or_default();
         *number += 1;
         let name = if *number == 1 { thread.to_owned() } else { format!("{thread} {number}") };

@@ -55,6 +55,9 @@ pub(super) struct File<'a> {
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 struct Meta<'a> {
+    /// The program that was profiled, or the profiler.
+    #[serde(borrow)]
+    product: Text<'a>,
     /// Milliseconds between samples.
     interval: Option<Number>,
     /// Start of the recording in milliseconds since the Unix epoch. Sample times are relative to
@@ -206,6 +209,11 @@ impl Samples<'_> {
 }
 
 impl File<'_> {
+    /// Whether Vernier, a profiler for Ruby, wrote the file.
+    pub(super) fn is_of_vernier(&self) -> bool {
+        self.meta.product.0.contains("Vernier")
+    }
+
     pub(super) fn interval_ms(&self) -> f64 {
         self.meta.interval.map(|interval| interval.0).filter(|interval| *interval > 0.0).unwrap_or(1.0)
     }

@@ -63,6 +63,19 @@ fn weights_have_the_unit_that_the_file_states() {
 }
 
 #[test]
+fn vernier_has_retained_bytes_and_counts_its_allocations() {
+    for (thread, expected) in [
+        (r#""samples":{"stack":[0],"weight":[64],"weightType":"bytes"}"#, "s memory:inuse_space:bytes\n  main 64\n"),
+        (r#""jsAllocations":{"stack":[0,0],"weight":[1,1]}"#, "s memory:alloc_objects:count\n  main 2\n"),
+    ] {
+        assert_eq!(
+            render_file(file(thread).replace(r#""interval""#, r#""product":"Ruby/Vernier","interval""#)),
+            expected
+        );
+    }
+}
+
+#[test]
 fn an_address_keeps_its_library_and_build_id() {
     let text = file(&format!(r#"{SAMPLES},"resourceTable":{{"lib":[0]}}"#))
         .replace("draw", "0x1a")

@@ -23,6 +23,8 @@ enum Event<'a> {
     /// A sample of a thread with its state. One wall-clock event may represent several samples.
     Sample(ReadPlan<'a>, IsWall),
     Measured(CostReader<'a>),
+    /// A `datadog.Endpoint` event, which names the endpoint of a request when its first span ends.
+    Endpoint(ReadPlan<'a>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +40,7 @@ impl<'a> Event<'a> {
             "jdk.ActiveSetting" => Self::Setting(plan(&["name", "value"]), plan(&["id"])),
             "jdk.ExecutionSample" => Self::Sample(plan(&SAMPLE), IsWall::No),
             "profiler.WallClockSample" => Self::Sample(plan(&SAMPLE), IsWall::Yes),
+            "datadog.Endpoint" => Self::Endpoint(plan(&["localRootSpanId", "endpoint"])),
             _ => Self::Measured(CostReader::new(class, &chunk.classes)?),
         })
     }
@@ -92,6 +95,11 @@ fn add(chunk: &Chunk<'_>, kind: &mut Event<'_>, event: &[u8], profiles: &mut Pro
                 Context { id, span, span_name, trace_id, thread, ..Context::default() },
                 [samples, 0],
             )
+        }
+        Event::Endpoint(plan) => {
+            let [root_span, name] = plan.numbers(&mut reader)?;
+            profiles.endpoints.insert(root_span, name);
+            Ok(())
         }
         Event::Measured(measure) => {
             let (trace, context, values) = measure.read(&mut reader, chunk.ticks_per_s)?;

@@ -78,6 +78,8 @@ pub(crate) struct Chunk {
     start_ns: i64,
     /// If true, class names get the prefixes of Oracle's JDK 9.
     is_oracle: bool,
+    /// If true, all stack traces are marked as cut off.
+    pub(crate) is_truncated: bool,
 }
 
 impl Default for Chunk {
@@ -92,6 +94,7 @@ impl Default for Chunk {
             ticks_per_s: 1_000_000_000,
             start_ns: START_NS,
             is_oracle: false,
+            is_truncated: false,
         }
     }
 }
@@ -229,7 +232,9 @@ impl Chunk {
         let mut traces = Vec::new();
         let all = std::mem::take(&mut self.traces);
         for (at, frames) in all.iter().enumerate() {
-            traces.extend([varint(at as u64 + 1), vec![0], varint(frames.len() as u64)].concat());
+            traces.extend(
+                [varint(at as u64 + 1), vec![u8::from(self.is_truncated)], varint(frames.len() as u64)].concat(),
+            );
             for (class, name) in frames {
                 let own = (number_of(&mut self.symbols, class.clone()), number_of(&mut self.symbols, name.clone()));
                 traces.extend(varint(number_of(&mut methods, own) as u64));

@@ -2,10 +2,13 @@
 
 use flamelake_model::java_name::{self, ALLOCATED_CLASS_PREFIX};
 
-use crate::jfr::pools::Pools;
+use crate::jfr::pools::{Pools, TRUNCATED};
 
 /// Writes `<class>.<method>`. The dot is written even if the class is empty.
 pub(crate) fn write_frame_name(pools: &Pools<'_>, method: i64, out: &mut String) {
+    if method == TRUNCATED.0 {
+        return out.push_str("[truncated]");
+    }
     let symbol = |at: &i64| pools.symbols.get(at).map_or("", |text| text);
     let method = pools.methods.get(&method);
     let class = method.and_then(|method| pools.classes.get(&method.class)).map_or("", symbol);

@@ -22,6 +22,9 @@ const CLASS_NAME_BYTES_MAX: usize = 512;
 /// A frame of a stack trace: method id and line number.
 pub(crate) type Frame = (i64, i64);
 
+/// The frame that stands for the callers that the profiler has cut off a deep stack. No real method has this id.
+pub(crate) const TRUNCATED: Frame = (i64::MIN, 0);
+
 /// A Java method: the id of its class, and the symbol id of its name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Method {
@@ -204,7 +207,13 @@ impl<'a> Pools<'a> {
             Constants::Traces(plan, frame) => {
                 let start = self.frames.len();
                 let frames = &mut self.frames;
-                plan.each(reader, |_, field, reader| {
+                let mut is_truncated = false;
+                plan.each(reader, |slot, field, reader| {
+                    if slot == 1 && !field.is_array && matches!(field.kind, Kind::Byte | Kind::Varint) {
+                        reader.step()?;
+                        is_truncated = reader.byte()? != 0;
+                        return Ok(());
+                    }
                     let Some(frame) = frame.as_ref().filter(|_| field.is_array) else {
                         return plan.skip(reader, field);
                     };
@@ -215,6 +224,7 @@ impl<'a> Pools<'a> {
                     }
                     Ok(())
                 })?;
+                self.frames.extend(is_truncated.then_some(TRUNCATED));
                 self.traces.insert(number, start..self.frames.len());
             }
             Constants::Others(plan) => {
@@ -255,7 +265,7 @@ impl<'a> Constants<'a> {
                     _ => None,
                 };
                 let frame = frame.map(|frame| ReadPlan::new(frame, classes, &["method", "lineNumber"]));
-                Self::Traces(plan(&["frames"]), frame)
+                Self::Traces(plan(&["frames", "truncated"]), frame)
             }
             _ => Self::Others(plan(&[])),
         }

@@ -22,6 +22,8 @@ const NAMES_RESERVED_MAX: usize = 1 << 14;
 /// Maximum number of empty profiles that are created per recording. Even a tiny chunk can produce one for each kind of profile, so a small
 /// file could otherwise produce very many.
 const IDLE_MAX: usize = 4096;
+/// Longer names of endpoints are left out, because a small recording can refer to one name many times.
+const ENDPOINT_BYTES_MAX: usize = 512;
 
 /// The profiles under construction, and the pending samples of the current chunk.
 #[derive(Debug)]
@@ -32,6 +34,8 @@ pub(crate) struct Profiles<'a> {
     pub(crate) settings: Settings,
     /// The summed values of the current chunk's events, keyed by event category, stack trace id and sample attributes.
     chunk: HashMap<(EventCategory, i64, Context), [i64; 2], foldhash::fast::RandomState>,
+    /// The endpoints of the current chunk's requests, as ids of pooled strings, by the ids of their first spans.
+    pub(crate) endpoints: HashMap<i64, i64>,
     present: PresentCategories,
     writers: BTreeMap<Kind, Writer>,
     /// Empty profiles for the kinds that were recorded but had no events.
@@ -58,6 +62,7 @@ impl<'a> Profiles<'a> {
             limits,
             settings: Settings::default(),
             chunk,
+            endpoints: HashMap::new(),
             present: PresentCategories::default(),
             writers,
             idle: Vec::new(),
@@ -130,6 +135,7 @@ impl<'a> Profiles<'a> {
         let mut locations = Vec::new();
         let mut bytes = Vec::new();
         let mut last = None;
+        let endpoints = std::mem::take(&mut self.endpoints);
         for ((kind, trace, context), values) in samples {
             let limits = self.limits;
             let writer = self.writers.entry(kind).or_insert_with(|| {
@@ -175,9 +181,13 @@ impl<'a> Profiles<'a> {
             }
             let mut labels = Vec::new();
             let thread = limits.add_thread_names.then(|| pools.thread_name(context.thread)).flatten().map(pool_name);
-            for (key, value) in
-                self.labels.labels_for(context).into_iter().chain(thread.map(|name| ("thread_name".to_owned(), name)))
-            {
+            let thread = thread.map(|name| ("thread_name".to_owned(), name));
+            let [_, root_span] = context.datadog_spans;
+            let endpoint = endpoints.get(&root_span).and_then(|name| pools.strings.get(name));
+            let endpoint = endpoint
+                .filter(|name| root_span != 0 && (1..=ENDPOINT_BYTES_MAX).contains(&name.len()))
+                .map(|name| ("trace endpoint".to_owned(), name.to_string()));
+            for (key, value) in self.labels.labels_for(context).into_iter().chain(thread).chain(endpoint) {
                 labels.push((writer.intern_string(key.as_bytes())?, writer.intern_string(value.as_bytes())?));
             }
             let values = &values[..kind.columns()];

@@ -67,6 +67,16 @@ fn equal_samples_of_two_recordings_are_no_retry() {
 }
 
 #[test]
+fn a_stack_that_was_cut_off_says_so() {
+    for is_truncated in [false, true] {
+        let mut chunk = Chunk::default().samples(1, "STATE_RUNNABLE");
+        chunk.is_truncated = is_truncated;
+        let stored = crate::shown::render(&series(&chunk.bytes(), None, &source("a"), limits()).unwrap());
+        assert_eq!(stored.contains("\n  [truncated];"), is_truncated, "{stored}");
+    }
+}
+
+#[test]
 fn the_recording_states_its_interval() {
     let samples = |chunk: Chunk| chunk.samples(100, "STATE_RUNNABLE");
     // These are OpenJDK's settings. The periods of other events must be ignored.

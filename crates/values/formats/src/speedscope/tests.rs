@@ -170,6 +170,31 @@ fn a_thread_that_was_mostly_idle_lasts_as_long_as_the_recording() {
 }
 
 #[test]
+fn threads_that_start_late_have_the_time_of_the_whole_recording() {
+    let thread = |name: &str, start: u32, end: u32| {
+        evented_of(&[('O', start.into(), 0), ('C', end.into(), 0)])
+            .replace(r#""startValue":0,"endValue":9"#, &format!(r#""startValue":{start},"endValue":{end}"#))
+            .replace(r#""name":"t""#, &format!(r#""name":"{name}""#))
+    };
+    let threads = [thread("late", 12, 26), thread("main", 2, 20), thread("brief", 18, 19)].join(",");
+    let series = series(file(&threads).as_bytes(), &source("s"), limits()).unwrap();
+    let heads = series.iter().map(|one| crate::tests::frames(one).remove(0));
+    assert_eq!(
+        Vec::from_iter(heads.map(|head| (head.time_ns, head.duration_ns))),
+        [(source("s").from_ns, 24_000_000); 3]
+    );
+}
+
+#[test]
+fn the_bytes_of_memray_are_in_use_unless_the_request_says_otherwise() {
+    let memray = file(&sampled_in("bytes", "[[0]]", "[64]")).replacen('{', r#"{"exporter":"memray@1.21.0","#, 1);
+    for (name, kind) in [("s", "inuse_space"), ("s.alloc_space", "alloc_space")] {
+        let stored = render(&series(memray.as_bytes(), &source(name), limits()).unwrap());
+        assert_eq!(stored, format!("s memory:{kind}:bytes t\n  a 64\n"));
+    }
+}
+
+#[test]
 fn the_file_says_when_and_how_often() {
     let now = 1_795_359_600.0;
     let profile = sampled_in("seconds", "[[0],[0]]", "[0.002,0.004]");
@@ -195,7 +220,7 @@ fn the_file_says_when_and_how_often() {
 fn allocations_are_counted_and_never_time() {
     let allocations = sampled_in("none", "[[0],[0,1]]", "[40,9]");
     let memray = file(&allocations).replacen('{', r#"{"exporter":"memray@1.21.0","#, 1);
-    let expected = "s memory:alloc_objects:count t\n  a 40\n  a;b 9\n";
+    let expected = "s memory:inuse_objects:count t\n  a 40\n  a;b 9\n";
     for name in ["s", "s.cpu"] {
         assert_eq!(render(&series(memray.as_bytes(), &source(name), limits()).unwrap()), expected);
     }

@@ -24,6 +24,7 @@ pub(super) const LIBRARIES: &[&str] = &[
     "io/micrometer/", "io/netty/", "io/opentelemetry/", "io/vertx/", "jakarta/", "okhttp3/", "org/apache/", "org/eclipse/",
     "org/hibernate/", "org/postgresql/", "org/slf4j/", "org/springframework/", "reactor/", "software/amazon/", "tokio/",
     "github.com/grafana/pyroscope-go", "github.com/pyroscope-io/", "github.com/DataDog/dd-trace-go", "akka/", "com/datadog/", "datadog/",
+    "com/datadoghq/", "com/timgroup/statsd/", "org/datadog/",
     "io/ktor/", "io/micronaut/", "io/pyroscope/", "io/quarkus/", "io/reactivex/", "io/undertow/", "one/profiler/", "org/jboss/",
     "org/jetbrains/", "org/mozilla/", "org/vertx/", "AutoMapper/", "Azure/", "Dapper/", "Google/", "Grpc/", "MediatR/", "Newtonsoft/",
     "Npgsql/", "OpenTelemetry/", "Polly/", "Pyroscope/", "Serilog/", "StackExchange/", "Swashbuckle/", "actix_", "anyhow/", "axum",

@@ -107,7 +107,9 @@ fn is_runtime_frame(name: &str) -> bool {
     let is_allocated = name
         .strip_prefix(ALLOCATED_CLASS_PREFIX)
         .is_some_and(|class| !class.contains(' ') && class.contains(['.', '[']));
-    is_classless || is_allocated || ["Node.js", "I2C/C2I adapters"].contains(&name)
+    // Where Datadog's profiler knows no function, it names the frame after the path of the native library.
+    let is_library_file = name.starts_with("./") && (name.ends_with(".so") || name.contains(".so."));
+    is_classless || is_library_file || is_allocated || ["Node.js", "I2C/C2I adapters"].contains(&name)
 }
 
 fn origin_of_script(path: &str) -> CodeOrigin {
@@ -195,6 +197,7 @@ mod tests {
             "com/sun/crypto/provider/AESCrypt.init", "byte[]", "java.lang.Object[]", ".libmLog", "libjvm.so.G1ParScanThreadState::trim",
             "libc.so.6.start_thread", "memcpy", "[truncated]", "other", "std::vector<int>::push_back", "<alloc::vec::Vec<T> as Drop>::drop",
             "io.discard.Write", ":Node.js:0", "oopDesc* PSPromotionManager::copy<false>",
+            "./usr/lib/x86_64-linux-gnu/libz.so.1", "./opt/java/lib/libnio.so",
             "System.String.Concat", "node:fs:readFile:7", "decode (/usr/lib/python3.11/json/decoder.py:337)",
         ]);
         #[rustfmt::skip]
