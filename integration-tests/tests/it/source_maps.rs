@@ -93,6 +93,28 @@ async fn a_map_names_the_functions_of_its_version_only() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn a_map_is_not_applied_to_another_script_of_the_same_name() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new()).await?;
+    let node = |id: u32, name: &str, folder: &str, column: u32, children: &[u32]| {
+        let url = format!("file:///repo/{folder}/shop.js");
+        let frame = json!({"functionName": name, "url": url, "lineNumber": 0, "columnNumber": column});
+        json!({"id": id, "callFrame": frame, "hitCount": 10, "children": children})
+    };
+    // The map has a name before the column 16, and none before the column 12. So in version 2, it fits both scripts.
+    for (version, column, expected) in [("1", 12, ["checkOut", "x"]), ("2", 16, ["c", "x"])] {
+        ensure!(upload(&server, &[BUNDLE, "--service", "shop", "--service-version", version])? == Ok(()));
+        let nodes = [node(1, "c", "apps/shop", 200, &[2]), node(2, "x", "packages/utils", column, &[])];
+        let file = json!({"nodes": nodes, "startTime": 0, "endTime": 40_000}).to_string().into_bytes();
+        ensure!(server.client().post(&format!("/ingest?name=shop{{version={version}}}"), &[], file).await?.0 == 200);
+        let path = format!("/api/v1/readings?query=wall{{version=\"{version}\"}}&include=places");
+        let report: Value = serde_json::from_str(&server.client().get_text(&path).await?)?;
+        ensure!(report["places"].as_object().is_some_and(|places| places.keys().eq(expected)), "{}", report["places"]);
+    }
+    ensure!(server.client().get_text("/api/v1/discarded").await?.contains("its name fits both"));
+    Ok(())
+}
+
+#[tokio::test]
 async fn a_corrected_map_replaces_the_wrong_one() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     let folder = tempfile::tempdir()?;

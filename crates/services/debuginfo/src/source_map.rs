@@ -42,6 +42,8 @@ const MINIFIED_LENGTH_MAX: usize = 3;
 const KEYWORD_LENGTH_MAX: u64 = 19;
 /// The texts that can appear between a function's name and the start position that V8 reports for the function.
 const GAPS: [&str; 6] = ["", "=", "=function", "=function*", "=async", "=async function"];
+/// The number of addresses that [`list_addresses`] returns.
+const PLACES_PER_FRAME: usize = 2 + GAPS.len();
 
 /// Whether a file looks like JSON. It may start with a byte order mark, or with the `)]}` line that prevents browsers from executing it.
 pub(crate) fn is_source_map(file: &[u8]) -> bool {
@@ -166,31 +168,45 @@ impl Symboliser {
         frames: &[JavaScriptStackFrame],
     ) -> Result<SourceMapLookupResult, StatusError> {
         let known = self.listing_cache().get(tenant).await?;
-        let mut by_file: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+        let mut by_path: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         for (at, frame) in frames.iter().enumerate().filter(|_| !known.is_empty()) {
-            by_file.entry(&frame.file).or_default().push(at);
+            by_path.entry(to_path(&frame.file)).or_default().extend((frame.start_column > 0).then_some(at));
+        }
+        let mut by_map: BTreeMap<BuildId, Vec<(String, Vec<usize>)>> = BTreeMap::new();
+        for (path, numbers) in by_path {
+            // A bundled script usually runs in a different folder than it was built in. So drop leading folders from its path until a
+            // source map is found for the remaining path.
+            let ends = std::iter::once(&*path).chain(path.match_indices('/').map(|(at, _)| &path[at + 1..]));
+            let ids = ends.filter_map(|end| BuildId::parse(&source_map_id(service, version, end)));
+            let Some(id) = ids.into_iter().find(|id| known.contains(id)) else { continue };
+            by_map.entry(id).or_default().push((path, numbers));
         }
         let mut originals = vec![None; frames.len()];
         let mut problems = Vec::new();
-        for (file, mut numbers) in by_file {
-            numbers.retain(|at| frames[*at].start_column > 0);
-            // A bundled script usually runs in a different folder than it was built in. So drop leading folders from its path until a
-            // source map is found for the remaining path.
-            let path = to_path(file);
-            let ends = std::iter::once(&*path).chain(path.match_indices('/').map(|(at, _)| &path[at + 1..]));
-            let mut ids = ends.filter_map(|end| BuildId::parse(&source_map_id(service, version, end)));
-            let Some(id) = ids.find(|id| known.contains(id)) else { continue };
+        let mut ambiguity = None;
+        for (id, scripts) in by_map {
             let Some(upload) = known.version_of(&id).await? else { continue };
             let Some(table) = self.table(tenant, &id, upload).await? else { continue };
-            let addresses = Vec::from_iter(numbers.iter().flat_map(|at| list_addresses(&frames[*at])));
-            let mut found = vec![None; addresses.len()];
-            let mut keep = |at: usize, frame: FrameView<'_>| {
-                let declared = (frame.system_name != frame.function).then(|| frame.system_name.to_owned());
-                let word = frame.function.to_owned();
-                found[at] = Some(Place { word, declared, file: frame.filename.to_owned(), line: frame.line });
+            let mut matches = Vec::new();
+            for (path, numbers) in scripts {
+                let addresses = Vec::from_iter(numbers.iter().flat_map(|at| list_addresses(&frames[*at])));
+                let mut places = vec![None; addresses.len()];
+                let mut keep = |at: usize, frame: FrameView<'_>| {
+                    let declared = (frame.system_name != frame.function).then(|| frame.system_name.to_owned());
+                    let word = frame.function.to_owned();
+                    places[at] = Some(Place { word, declared, file: frame.filename.to_owned(), line: frame.line });
+                };
+                self.frames(&table, &addresses, &mut keep).await?;
+                matches.push(ScriptMatch { path, numbers, places });
+            }
+            let ScriptMatch { path, numbers, places } = match choose_script(matches) {
+                Ok(script) => script,
+                Err(problem) => {
+                    ambiguity = Some(problem);
+                    continue;
+                }
             };
-            self.frames(&table, &addresses, &mut keep).await?;
-            for (at, found) in numbers.iter().zip(found.chunks(2 + GAPS.len())) {
+            for (at, found) in numbers.iter().zip(places.chunks(PLACES_PER_FRAME)) {
                 originals[*at] = to_original(&frames[*at], found);
             }
             let outcome = match numbers.iter().any(|at| originals[*at].is_some()) {
@@ -206,9 +222,44 @@ impl Symboliser {
         // problem if the source map of another script matches.
         let fits_build = originals.iter().any(Option::is_some);
         let problem = problems.into_iter().find(|(outcome, _)| *outcome == UseOutcome::NoColumns || !fits_build);
-        let problem = problem.map(|(_, text)| text);
+        let problem = ambiguity.or(problem.map(|(_, text)| text));
         Ok(SourceMapLookupResult { frames: originals, problem })
     }
+}
+
+/// A script whose path ends in the name of a source map, and what that map says about its frames.
+struct ScriptMatch {
+    path: String,
+    /// The positions of the script's frames among all frames.
+    numbers: Vec<usize>,
+    /// [`PLACES_PER_FRAME`] entries for each of these frames.
+    places: Vec<Option<Place>>,
+}
+
+impl ScriptMatch {
+    /// Returns the share of the frames for which the map has a function's name just where the profiler saw one.
+    fn measure_fit(&self) -> f64 {
+        let is_named = |found: &&[Option<Place>]| {
+            found[0].as_ref().is_some_and(|start| start.declared.is_some())
+                || found[2..].iter().flatten().any(|place| !place.word.is_empty())
+        };
+        self.places.chunks(PLACES_PER_FRAME).filter(is_named).count() as f64 / self.numbers.len().max(1) as f64
+    }
+}
+
+/// Chooses the one script that a map belongs to. In a workspace, several packages can have a script of the same name, such as `index.js`.
+/// If the map does not fit one of them clearly best, the error says so.
+fn choose_script(mut scripts: Vec<ScriptMatch>) -> Result<ScriptMatch, String> {
+    scripts.sort_by(|one, other| other.measure_fit().total_cmp(&one.measure_fit()));
+    if let [best, second, ..] = &scripts[..]
+        && best.measure_fit() <= 1.5 * second.measure_fit()
+    {
+        return Err(format!(
+            "a source map was not used, because its name fits both {} and {}: upload it from a folder further up, so that its path tells them apart",
+            best.path, second.path
+        ));
+    }
+    Ok(scripts.swap_remove(0))
 }
 
 /// Converts a script's name to a path. Node.js names modules by their URLs, which must be percent-decoded.
