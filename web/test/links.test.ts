@@ -15,7 +15,10 @@ const {
   now_ms: NOW,
   local,
   ...inUtc
-} = JSON.parse(moments) as { now_ms: number } & Record<'offsets' | 'numbers' | 'dates' | 'local' | 'invalid', Case[]>;
+} = JSON.parse(moments) as { now_ms: number } & Record<
+  'offsets' | 'numbers' | 'dates' | 'words' | 'local' | 'invalid',
+  Case[]
+>;
 const HOUR = 3.6e6;
 const DAY = 24 * HOUR;
 

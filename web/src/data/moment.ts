@@ -34,30 +34,48 @@ const UNIT_OF_DIGITS: Record<number, bigint> = { 13: MILLISECOND, 16: 1000n, 19:
 
 // Without separators, a field takes two digits if there are two.
 const DATES = [/^(\d{4})-(\d\d?)-(\d\d?)$/, /^(\d{4})\/(\d\d?)\/(\d\d?)$/, /^(\d{4})(\d\d)(\d\d?)$/];
-const CLOCKS = [/^(\d\d?):\s*(\d\d?)(?::\s*(\d\d?)(?:\.(\d+))?)?$/, /^(\d\d)(\d\d)(\d\d?)$/, /^(\d\d)(\d\d?)$/];
-const HTTP_DATE =
-  /^(?:([a-z]{3}),\s*)?(\d\d?)\s+([a-z]{3})\s+(\d{4})\s+(\d\d:\d\d(?::\d\d)?)\s+(?:([+-])(\d\d)([0-5]\d)|([a-z]+))$/;
-const WEEKDAYS = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
-const MONTHS = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
-/** The zones that such a date may name, in hours ahead of UTC. */
-const ZONES = new Map(
-  Object.entries({ gmt: 0, ut: 0, z: 0, edt: -4, est: -5, cdt: -5, cst: -6, mdt: -6, mst: -7, pdt: -7, pst: -8 }),
-);
+const CLOCKS = [
+  /^(\d\d?):\s*(\d\d?)(?::\s*(\d\d?)(?:\.(\d+))?)?$/,
+  /^(\d\d?)\.(\d\d?)$/,
+  /^(\d\d)(\d\d)(\d\d?)$/,
+  /^(\d\d)(\d\d?)$/,
+];
+/** 1 January 1970 was a Thursday. */
+const WEEKDAYS = 'thursday friday saturday sunday monday tuesday wednesday'.split(' ');
+const MONTHS = 'january february march april may june july august september october november december'.split(' ');
+/** The abbreviations of zones, by their hours ahead of UTC. */
+const ZONES: [bigint, string][] = [
+  [-8n, 'pst'],
+  [-7n, 'pdt mst'],
+  [-6n, 'mdt cst'],
+  [-5n, 'cdt est'],
+  [-4n, 'edt'],
+  [0n, 'utc gmt ut z wet'],
+  [1n, 'cet west bst'],
+  [2n, 'cest eet'],
+  [3n, 'eest msk'],
+  [8n, 'hkt sgt awst'],
+  [9n, 'jst kst'],
+  [10n, 'aest'],
+  [11n, 'aedt'],
+  [12n, 'nzst'],
+  [13n, 'nzdt'],
+];
 
 /**
  * Parses a time into Unix milliseconds, or returns null if it is invalid. `ahead` is the time zone for texts that do
  * not specify one.
  */
 export function parseMoment(given: string, nowMs: number, ahead: AheadOfUtc): number | null {
-  const text = given.trim();
+  // A person means a time of day by `0915` and `10.30`, and not seconds after 1970.
+  const text = given.trim().replace(/^(\d\d?)\.?(\d\d)$/, '$1:$2');
   const now = BigInt(Math.floor(nowMs)) * MILLISECOND;
   const at =
     parseNumber(text, ahead) ??
     parseRelative(text, now) ??
-    parseNamedDay(text, now, ahead) ??
-    parseRecentTime(text, now, ahead) ??
     add(now, parseSpan(text), -1n) ??
-    parseDate(text, ahead);
+    parseDate(text, ahead) ??
+    parseWords(text, now, ahead);
   return at === null ? null : toMilliseconds(at);
 }
 
@@ -65,8 +83,6 @@ const add = (at: bigint, span: bigint | null, sign = 1n): bigint | null => (span
 const roundDown = (value: bigint, unit: bigint): bigint => value - (((value % unit) + unit) % unit);
 const toMilliseconds = (at: bigint): number => Number(roundDown(at, MILLISECOND) / MILLISECOND);
 const offsetAt = (at: bigint, ahead: AheadOfUtc): bigint => BigInt(Math.round(ahead(toMilliseconds(at)))) * MILLISECOND;
-/** The start of the local day, counted as if the zone were UTC. */
-const wallMidnight = (at: bigint, ahead: AheadOfUtc): bigint => roundDown(at + offsetAt(at, ahead), DAY);
 /** Looks up the offset twice, because the first estimate can be on the wrong side of a daylight saving change. */
 const fromWallTime = (wall: bigint, ahead: AheadOfUtc): bigint => wall - offsetAt(wall - offsetAt(wall, ahead), ahead);
 const multiplyDecimal = (whole: string, fraction: string, unit: bigint): bigint =>
@@ -116,42 +132,105 @@ function parseSpan(text: string): bigint | null {
   return sum;
 }
 
-/** Parses `yesterday` or `today`, with an optional time of day such as `9:30`. */
-function parseNamedDay(text: string, now: bigint, ahead: AheadOfUtc): bigint | null {
-  const [, day, clock = '0:00'] = text.toLowerCase().match(/^(today|yesterday)(?: (.*))?$/) ?? [];
-  const wall = day ? add(wallMidnight(now, ahead) - (day === 'today' ? 0n : DAY), parseTimeOfDay(clock)) : null;
-  return wall === null ? null : fromWallTime(wall, ahead);
-}
-
-/** Parses a time of day as its most recent occurrence, today or yesterday. */
-function parseRecentTime(text: string, now: bigint, ahead: AheadOfUtc): bigint | null {
-  const wall = add(wallMidnight(now, ahead), parseTimeOfDay(text));
-  if (wall === null) return null;
-  const today = fromWallTime(wall, ahead);
-  return today > now ? fromWallTime(wall - DAY, ahead) : today;
-}
-
-/** Parses a date with an optional time of day and UTC offset, or a date in the format of HTTP headers. */
+/** Parses a date with an optional time of day and UTC offset. */
 function parseDate(text: string, ahead: AheadOfUtc): bigint | null {
   const [, date = text, time = ''] = text.match(/^([^Tt ]*)[Tt ](.*)$/) ?? [];
   const day = parseCalendarDay(date);
-  if (day === null) return parseHttpDate(text);
+  if (day === null) return null;
   const split = splitOffset(time.trim());
   const wall = split && add(day, split.clock ? parseTimeOfDay(split.clock) : 0n);
   if (!split || wall === null) return null;
   return split.offset === null ? fromWallTime(wall, ahead) : wall - split.offset;
 }
 
-/** Parses `Sun, 22 Nov 2026 15:00:00 GMT`. */
-function parseHttpDate(text: string): bigint | null {
-  const [found, weekday, date, month, year, clock, sign, hours, minutes, zone] =
-    text.toLowerCase().match(HTTP_DATE) ?? [];
-  const day = found ? parseCalendarDay(`${year}-${MONTHS.indexOf(month) + 1}-${date}`) : null;
-  if (day === null || (weekday && weekday !== WEEKDAYS[new Date(toMilliseconds(day)).getUTCDay()])) return null;
-  const ahead = zone
-    ? (ZONES.get(zone) ?? Number.NaN) * 60
-    : Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes));
-  return Math.abs(ahead) < 24 * 60 ? add(day - BigInt(ahead) * MINUTE, parseTimeOfDay(clock)) : null;
+/** The parts of a time that a text names. The meaning of its plain `numbers` depends on the other words. */
+interface Parts {
+  date?: bigint;
+  daysAgo?: bigint;
+  weekday?: bigint;
+  month?: bigint;
+  numbers: string[];
+  clock?: bigint;
+  /** 0 for AM, and 12 hours for PM. */
+  noon?: bigint;
+  offset?: bigint;
+}
+
+/** Parses a time whose parts are separate words: `yesterday 3pm`, `10:30 UTC`, `Sun Nov 22 15:00:00 CET 2026`. */
+function parseWords(text: string, now: bigint, ahead: AheadOfUtc): bigint | null {
+  const parts: Parts = { numbers: [] };
+  // Python's logging writes a comma before the milliseconds.
+  const words = text
+    .toLowerCase()
+    .split(/\s+/)
+    .map((word) => word.replace(/,+$/, '').replaceAll(',', '.'));
+  if (!words.every((word) => addWord(parts, word)) || !resolveDate(parts) || !resolveClock(parts)) return null;
+  const { date, daysAgo, weekday, clock, offset } = parts;
+  if (weekday !== undefined && (date === undefined || (date / DAY) % 7n !== weekday)) return null;
+  const toUnix = (wall: bigint) => (offset === undefined ? fromWallTime(wall, ahead) : wall - offset);
+  const today = roundDown(now + (offset ?? offsetAt(now, ahead)), DAY);
+  const day = date ?? (daysAgo === undefined ? undefined : today - daysAgo * DAY);
+  if (day !== undefined) return toUnix(day + (clock ?? 0n));
+  if (clock === undefined) return null;
+  // A time of day without a day is its most recent occurrence.
+  return toUnix(today + clock - (toUnix(today + clock) > now ? DAY : 0n));
+}
+
+/** Stores a part. Returns false if it is invalid, or if the text has named it before. */
+function setOnce(parts: Parts, name: Exclude<keyof Parts, 'numbers'>, value: bigint | number | null): boolean {
+  if (value === null || parts[name] !== undefined) return false;
+  parts[name] = BigInt(value);
+  return true;
+}
+
+/** Adds a word in lower case. Returns false if it is not a part of a time. */
+function addWord(parts: Parts, word: string): boolean {
+  const find = (names: string[]) => names.findIndex((name) => word.length >= 3 && name.startsWith(word));
+  // Go appends the reading of its monotonic clock.
+  if (!word || word.startsWith('m=')) return true;
+  if (word === 'today' || word === 'yesterday') return setOnce(parts, 'daysAgo', word === 'today' ? 0 : 1);
+  if (find(WEEKDAYS) >= 0) return setOnce(parts, 'weekday', find(WEEKDAYS));
+  if (find(MONTHS) >= 0) return setOnce(parts, 'month', find(MONTHS) + 1);
+  if (/[ap]m$/.test(word))
+    return setOnce(parts, 'noon', word.endsWith('pm') ? 12n * HOUR : 0n) && addWord(parts, word.slice(0, -2));
+  if (/^[a-z]+$/.test(word)) {
+    // Go writes the name of a zone after its offset, so that the name need not be known.
+    const zone = ZONES.find(([, names]) => names.split(' ').includes(word));
+    parts.offset ??= zone && zone[0] * HOUR;
+    return parts.offset !== undefined;
+  }
+  if (/^\d+$/.test(word)) {
+    parts.numbers.push(word);
+    return true;
+  }
+  const date = parseCalendarDay(word);
+  if (date !== null) return setOnce(parts, 'date', date);
+  const split = splitOffset(word);
+  // Without a separator in its clock, a word such as `2026-11` is not a time with an offset.
+  if (!split || /^[^:.]+$/.test(split.clock)) return false;
+  parts.offset = split.offset ?? parts.offset;
+  return !split.clock || setOnce(parts, 'clock', parseTimeOfDay(split.clock));
+}
+
+/** Makes a date of a month's name and the numbers beside it. Returns false if that date is invalid. */
+function resolveDate(parts: Parts): boolean {
+  if (parts.month === undefined) return true;
+  const take = (digits: RegExp) => {
+    const at = parts.numbers.findIndex((number) => digits.test(number));
+    return at < 0 ? '' : parts.numbers.splice(at, 1)[0];
+  };
+  return setOnce(parts, 'date', parseCalendarDay(`${take(/^\d{4}$/)}-${parts.month}-${take(/^\d\d?$/)}`));
+}
+
+/** Makes a time of day of the remaining number and of AM or PM. Returns false if that time is invalid. */
+function resolveClock(parts: Parts): boolean {
+  const toClock = (number: string) =>
+    parseTimeOfDay(number.length <= 2 && parts.noon !== undefined ? `${number}:00` : number);
+  if (!parts.numbers.every((number) => setOnce(parts, 'clock', toClock(number)))) return false;
+  if (parts.noon === undefined) return true;
+  if (parts.clock === undefined || parts.clock < HOUR || parts.clock >= 13n * HOUR) return false;
+  parts.clock = (parts.clock % (12n * HOUR)) + parts.noon;
+  return true;
 }
 
 /** Parses a date into nanoseconds since 1970. */

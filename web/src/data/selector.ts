@@ -8,6 +8,8 @@ export interface Matcher {
   value: string;
 }
 
+/** A value in the quotes that chat programs put in place of straight ones. An apostrophe within a word does not end it. */
+const CURLY_QUOTED = /^[“”„‘’‚«»](.*?)(?:[“”„‘’‚«»"](?![\p{L}\p{N}])|$)/u;
 const PLAIN = /^[a-zA-Z_][a-zA-Z0-9_]*$/;
 
 export function quote(text: string): string {
@@ -86,6 +88,8 @@ export function regexProblem(pattern: string): string | null {
 }
 
 function readQuoted(text: string, at: number): { text: string; end: number } | null {
+  const curly = CURLY_QUOTED.exec(text.slice(at));
+  if (curly) return { text: curly[1], end: at + curly[0].length };
   const mark = text[at];
   if (mark !== '"' && mark !== "'" && mark !== '`') return null;
   let out = '';

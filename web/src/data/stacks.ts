@@ -11,10 +11,12 @@ export type Granularity = 'function' | 'package' | 'file' | 'line';
 export const OWN: Term = { word: 'own', value: '' };
 export const NO_RUNTIME: Term = { word: 'hide', value: 'origin:runtime' };
 
-const TERM = /([^\s=]+)(?:=("(?:""|[^"])*"|'(?:''|[^'])*'|\S*))?/g;
+const TERM = /([^\s=]+)(?:=("(?:""|[^"])*"|'(?:''|[^'])*'|[“„‘«].*?[”“’»]|\S*))?/g;
 
 const unquote = (value: string): string =>
-  /^(["'])[\s\S]*\1$/.test(value) ? value.slice(1, -1).replaceAll(value[0].repeat(2), value[0]) : value;
+  /^(["'])[\s\S]*\1$/.test(value)
+    ? value.slice(1, -1).replaceAll(value[0].repeat(2), value[0])
+    : value.replace(/^[“„‘«](.*)[”“’»]$/, '$1');
 
 export const parseTerms = (text: string): Term[] =>
   [...text.matchAll(TERM)].map(([, word, value = '']) => ({ word: word.toLowerCase(), value: unquote(value) }));

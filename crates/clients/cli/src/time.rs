@@ -4,7 +4,7 @@
 
 use anyhow::bail;
 use chrono::{DateTime, TimeZone as _};
-use flamelake_analysis::moment::{UtcOffsetFn, parse_time_to_unix_ms};
+use flamelake_analysis::moment::{UtcOffsetFn, parse_typed_time};
 use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
 
@@ -73,7 +73,7 @@ impl Zone {
     }
 
     pub(crate) fn parse(self, text: &str, now_ms: i64) -> Result<i64, String> {
-        parse_time_to_unix_ms(text, now_ms, self.0).ok_or_else(|| {
+        parse_typed_time(text, now_ms, self.0).ok_or_else(|| {
             format!("{text:?} is not a time: write '2h ago', 10:30, yesterday, 2026-11-22T15:00:00Z or Unix seconds")
         })
     }

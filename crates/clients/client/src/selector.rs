@@ -2,6 +2,7 @@
 //! braces.
 
 use flamelake_model::label_name::{self, SERVICE_NAME};
+use flamelake_model::quotes::split_curly_quoted;
 use flamelake_model::selector::{MatchOp, Matcher, Selector, quote, unquote};
 
 /// The operators of matchers. Longer ones come first, so that `=~` is not read as `=`.
@@ -53,7 +54,8 @@ fn matchers(word: &str) -> Result<String, String> {
         return Err("an empty argument does not select series: write a service name, or LABEL=VALUE".to_owned());
     }
     if !word.contains(['=', '~']) {
-        return Ok(format!("{SERVICE_NAME}={}", quote(word)));
+        let service = split_curly_quoted(word).filter(|(_, rest)| rest.is_empty()).map_or(word, |(inside, _)| inside);
+        return Ok(format!("{SERVICE_NAME}={}", quote(service)));
     }
     let mut out = Vec::new();
     let mut rest = word;
@@ -84,6 +86,9 @@ fn name(text: &str) -> Option<(&str, &str)> {
 /// Parses the label value at the start of `text`, which may or may not be quoted. Returns the value rewritten in double quotes, and the
 /// remaining text without the separating comma.
 fn value(text: &str) -> Option<(String, &str)> {
+    if let Some((value, rest)) = split_curly_quoted(text) {
+        return Some((quote(value), rest.trim_start_matches([',', ' '])));
+    }
     if !text.starts_with(['"', '\'', '`']) {
         let (value, rest) = text.split_at(end_of_value(text));
         return Some((quote(value.trim_end()), rest.strip_prefix(',').unwrap_or(rest)));
@@ -148,6 +153,8 @@ mod tests {
             (&[r#"a="b,\"c", d = "e""#], r#"{a="b,\"c", d="e"}"#),
             (&[r#"a==b c='d' e=GET /f"#], r#"{a="b", c="d", e="GET /f"}"#),
             (&["{a=b}"], r#"{a="b"}"#),
+            (&["“shop”", "pod!=“shop-1”, a=‘b c’"], r#"{service_name="shop", pod!="shop-1", a="b c"}"#),
+            (&["{a=“b”}"], r#"{a="b"}"#),
             (&["a=b=c"], r#"{a="b=c"}"#),
             (&[r#"q"uote"#], r#"{service_name="q\"uote"}"#),
             (&["a="], r#"{a=""}"#),

@@ -1,7 +1,7 @@
 //! Parses and formats times for assistants, always in UTC.
 
 use chrono::DateTime;
-use flamelake_analysis::moment::parse_time_to_unix_ms;
+use flamelake_analysis::moment::parse_typed_time;
 
 use crate::error::ToolError;
 use crate::quote::quote;
@@ -10,7 +10,7 @@ use crate::quote::quote;
 pub(crate) fn range([from, until]: [&str; 2], default_from: &str, now_ms: i64) -> Result<[i64; 2], ToolError> {
     let at = |name: &str, text: &str, default: &str| {
         let text = if text.trim().is_empty() { default } else { text };
-        parse_time_to_unix_ms(text, now_ms, |_| 0).ok_or_else(|| {
+        parse_typed_time(text, now_ms, |_| 0).ok_or_else(|| {
             ToolError(format!("{name} {} is not a time: use now-1h or 2026-11-22T15:00:00Z", quote(text)))
         })
     };
@@ -61,10 +61,10 @@ mod tests {
             ("2026-11-22 14:00:00", 1),
             ("2026-11-22", 15),
         ] {
-            assert_eq!(parse_time_to_unix_ms(text, NOW, |_| 0), Some(NOW - hours_ago * HOUR), "{text}");
+            assert_eq!(parse_typed_time(text, NOW, |_| 0), Some(NOW - hours_ago * HOUR), "{text}");
         }
         for text in ["", "soon", "2026-13-01", "99999999999999999999"] {
-            assert_eq!(parse_time_to_unix_ms(text, NOW, |_| 0), None, "{text}");
+            assert_eq!(parse_typed_time(text, NOW, |_| 0), None, "{text}");
         }
         assert_eq!(range(["", ""], "now-1h", NOW), Ok([NOW - HOUR, NOW]));
         assert!(range(["now", "now-1h"], "now-1h", NOW).unwrap_err().0.contains("before"));

@@ -3,13 +3,15 @@
 //! HTTP requests, the command line and the MCP tools all use this grammar. The web UI has the same one in `web/src/data/moment.ts`, and the
 //! tests of both read the cases in `testdata/moments.json`.
 
-use chrono::{DateTime, Datelike as _, NaiveDate, NaiveTime, Timelike as _};
+mod words;
+
+use chrono::{Datelike as _, NaiveDate, NaiveTime, Timelike as _};
 use flamelake_model::multiply_decimal_floor;
 
 const SECOND: i128 = 1_000_000_000;
 const DAY: i128 = 86_400 * SECOND;
 const DATES: [&str; 3] = ["%Y-%m-%d", "%Y/%m/%d", "%Y%m%d"];
-const CLOCKS: [&str; 4] = ["%H:%M:%S%.f", "%H:%M", "%H%M%S", "%H%M"];
+const CLOCKS: [&str; 5] = ["%H:%M:%S%.f", "%H:%M", "%H.%M", "%H%M%S", "%H%M"];
 /// The number of digits of a Unix time in nanoseconds. Longer numbers are rejected.
 const DIGITS_MAX: usize = 19;
 
@@ -29,6 +31,22 @@ pub fn parse_time_to_unix_ms(text: &str, now_ms: i64, time_zone: UtcOffsetFn) ->
     parse(text.trim(), now, time_zone).map(|ns| saturate(ns.div_euclid(1_000_000)))
 }
 
+/// Like [`parse_time_to_unix_ms`], for a text that a person has typed. `0915` and `10.30` are then times of day, and not seconds after 1970.
+pub fn parse_typed_time(text: &str, now_ms: i64, time_zone: UtcOffsetFn) -> Option<i64> {
+    let text = text.trim();
+    let is_digits = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit());
+    let clock = match text.split_once('.') {
+        Some((hours, minutes)) => Some((hours, minutes)),
+        None => text.len().checked_sub(2).and_then(|at| text.split_at_checked(at)),
+    };
+    match clock.filter(|(hours, minutes)| matches!(hours.len(), 1 | 2) && minutes.len() == 2) {
+        Some((hours, minutes)) if is_digits(hours) && is_digits(minutes) => {
+            parse_time_to_unix_ms(&format!("{hours}:{minutes}"), now_ms, time_zone)
+        }
+        _ => parse_time_to_unix_ms(text, now_ms, time_zone),
+    }
+}
+
 /// Parses a time into Unix nanoseconds. Texts without a time zone are read as UTC.
 pub fn parse_time_to_unix_ns(text: &str, now_ns: i64) -> Option<i64> {
     parse(text.trim(), now_ns.into(), |_| 0).map(saturate)
@@ -46,10 +64,9 @@ fn saturate(number: i128) -> i64 {
 fn parse(text: &str, now: i128, time_zone: UtcOffsetFn) -> Option<i128> {
     parse_number(text, time_zone)
         .or_else(|| parse_relative(text, now))
-        .or_else(|| parse_named_day(text, now, time_zone))
-        .or_else(|| parse_recent_time(text, now, time_zone))
         .or_else(|| Some(now - parse_span(text)?))
         .or_else(|| parse_date(text, time_zone))
+        .or_else(|| words::parse(text, now, time_zone))
 }
 
 /// Converts Unix time to local wall-clock time, counted as if it were UTC.
@@ -141,32 +158,10 @@ fn unit_ns(unit: &str) -> Option<u64> {
     })
 }
 
-/// Parses `yesterday` or `today`, with an optional time of day such as `9:30`.
-fn parse_named_day(text: &str, now: i128, time_zone: UtcOffsetFn) -> Option<i128> {
-    let (day, clock) = text.split_once(' ').unwrap_or((text, "0:00"));
-    let days_ago = match day.to_ascii_lowercase().as_str() {
-        "today" => 0,
-        "yesterday" => 1,
-        _ => return None,
-    };
-    let midnight = to_wall_time(now, time_zone).div_euclid(DAY) * DAY;
-    Some(from_wall_time(midnight - days_ago * DAY + parse_time_of_day(clock)?, time_zone))
-}
-
-/// Parses a time of day as its most recent occurrence, today or yesterday.
-fn parse_recent_time(text: &str, now: i128, time_zone: UtcOffsetFn) -> Option<i128> {
-    let wall = to_wall_time(now, time_zone).div_euclid(DAY) * DAY + parse_time_of_day(text)?;
-    let today = from_wall_time(wall, time_zone);
-    Some(if today > now { from_wall_time(wall - DAY, time_zone) } else { today })
-}
-
-/// Parses a date with an optional time of day and UTC offset, or a date in the format of HTTP headers.
+/// Parses a date with an optional time of day and UTC offset.
 fn parse_date(text: &str, time_zone: UtcOffsetFn) -> Option<i128> {
     let (date, time) = text.split_once(['T', 't', ' ']).unwrap_or((text, ""));
-    let Some(days) = parse_calendar_day(date) else {
-        let sent = DateTime::parse_from_rfc2822(text).ok()?;
-        return Some(i128::from(sent.timestamp()) * SECOND);
-    };
+    let days = parse_calendar_day(date)?;
     let (clock, offset) = split_offset(time.trim())?;
     let wall = days + if clock.is_empty() { 0 } else { parse_time_of_day(clock)? };
     Some(offset.map_or_else(|| from_wall_time(wall, time_zone), |offset| wall - offset))
@@ -219,7 +214,7 @@ mod tests {
         assert!(!cases.is_empty());
         for case in cases {
             let text = case["text"].as_str().unwrap();
-            assert_eq!(parse_time_to_unix_ms(text, NOW, ahead), case["ms"].as_i64(), "{text:?}");
+            assert_eq!(parse_typed_time(text, NOW, ahead), case["ms"].as_i64(), "{text:?}");
         }
     }
 
@@ -242,6 +237,12 @@ mod tests {
     }
 
     #[test]
+    fn times_as_people_and_logs_write_them() {
+        check_cases("words", |_| 0);
+        assert_eq!(parse_time_to_unix_ms("1030", NOW, |_| 0), Some(1_030_000), "a program means seconds");
+    }
+
+    #[test]
     fn what_names_no_zone_is_local() {
         // The offset changes from two hours to one hour, as at the end of European summer time. `NOW` is 16:00 in that zone.
         check_cases("local", |ms| if ms < NOW - 10 * HOUR { 2 * HOUR } else { HOUR });
@@ -256,7 +257,7 @@ mod tests {
         #[test]
         fn any_text_is_read_or_refused(text in "(now|-|[0-9]{1,20}|[0-9:]{4,8}|[ +.TZ]|\\PC|[a-zA-Z]{1,3}){0,6}") {
             let _ = parse_time_to_unix_ns(&text, i64::MAX);
-            let _ = parse_time_to_unix_ms(&text, i64::MIN, |_| HOUR);
+            let _ = parse_typed_time(&text, i64::MIN, |_| HOUR);
         }
     }
 }

@@ -16,6 +16,7 @@ mod profile_type;
 pub mod empty_profile;
 mod profile_id;
 mod sorted;
+pub mod quotes;
 pub mod selector;
 pub mod sample_ids;
 pub mod relabel;

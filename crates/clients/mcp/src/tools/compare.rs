@@ -3,7 +3,7 @@
 use flamelake_analysis::compare::{
     Comparison, FunctionCostChange, FunctionWithTooFewProfiles, ProfileComparisonOptions, TrafficAdjustedCostChange,
 };
-use flamelake_analysis::moment::parse_time_to_unix_ms;
+use flamelake_analysis::moment::parse_typed_time;
 use flamelake_client::compare::ComparisonSide;
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::SelfOrTotal;
@@ -104,7 +104,7 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
     let start = match (text, span) {
         ("", _) => start - length,
         (_, Some(span)) => start - span,
-        _ => parse_time_to_unix_ms(text, now_ms, |_| 0).ok_or_else(|| {
+        _ => parse_typed_time(text, now_ms, |_| 0).ok_or_else(|| {
             let wrong = quote(text);
             ToolError(format!(
                 "against {wrong} is neither a time nor a label: use 1d, 2026-11-21T15:00:00Z or version=\"1.4.1\""

@@ -3,6 +3,7 @@
 //! A value with spaces is written in quotes, and a quote within it is doubled. A backslash is an ordinary character, so that a regular
 //! expression reads the same with and without quotes.
 
+use crate::quotes::split_curly_quoted;
 use std::fmt;
 
 use super::{FOCUS_RULES_MAX, FrameGranularity, FramePattern, StackFilter, StackRuleAction};
@@ -32,7 +33,7 @@ const GRANULARITIES: [(&str, FrameGranularity); 4] = [
 
 /// Formats one term of a stack filter as `keyword=value`, and quotes the value if necessary.
 pub fn format_filter_term(keyword: &str, value: &str) -> String {
-    if value.contains(char::is_whitespace) || value.starts_with(['"', '\'']) {
+    if value.contains(char::is_whitespace) || value.starts_with(['"', '\'']) || split_curly_quoted(value).is_some() {
         return format!("{keyword}=\"{}\"", value.replace('"', "\"\""));
     }
     format!("{keyword}={value}")
@@ -45,6 +46,9 @@ fn is_same_word(given: &str, word: &str) -> bool {
 
 /// Reads the quoted or unquoted value at the start of `text`, and returns it with the remaining text.
 fn split_value(text: &str) -> Result<(String, &str), String> {
+    if let Some((value, rest)) = split_curly_quoted(text) {
+        return Ok((value.to_owned(), rest));
+    }
     let Some(quote) = text.chars().next().filter(|char| matches!(char, '"' | '\'')) else {
         let (value, rest) = text.split_at(text.find(char::is_whitespace).unwrap_or(text.len()));
         return Ok((value.to_owned(), rest));
