@@ -13,7 +13,8 @@ use prost::Message as _;
 use uuid::Uuid;
 
 use super::fleet::{
-    COLLECTOR, HEAP, LEAK, LOCKS, OUTLIER, REGRESSION, SERVER, SERVICES, SLOW_REQUEST, SLOW_SPAN, SLOW_TRACE, Service,
+    COLLECTOR, HEAP, LEAK, LOCKS, Language, OUTLIER, PYTHON_SERVER, REGRESSION, SERVER, SERVICES, SLOW_REQUEST,
+    SLOW_SPAN, SLOW_TRACE, Service,
 };
 
 const SAMPLE_NS: i64 = 10_000_000;
@@ -56,10 +57,11 @@ impl Template {
                 let id = profile.location.len() as u64 + 1;
                 let at = profile.string_table.len() as i64;
                 let package = package_of(name);
-                profile.string_table.extend([
-                    name.to_owned(),
-                    format!("{package}/{}.go", package.rsplit('/').next().unwrap_or(package)),
-                ]);
+                let (file, name) = match name.split_once(' ') {
+                    Some((file, name)) => (file.to_owned(), name),
+                    None => (format!("{package}/{}.go", package.rsplit('/').next().unwrap_or(package)), name),
+                };
+                profile.string_table.extend([name.to_owned(), file]);
                 profile.function.push(Function { id, name: at, filename: at + 1, ..Function::default() });
                 let line = vec![Line { function_id: id, line: line.parse().unwrap_or(0) }];
                 profile.location.push(Location { id, line, ..Location::default() });
@@ -128,9 +130,11 @@ impl Generator {
     pub(super) fn new(began_ms: i64) -> Self {
         let in_request = |frames: &str, labels| (format!("{SERVER};{frames}"), labels);
         let cpu = |service: &Service| {
+            let is_go = service.language == Language::Go;
+            let server = if is_go { SERVER } else { PYTHON_SERVER };
             let usual = list_stacks(service)
-                .map(|(parts, endpoint, _)| in_request(&parts.join(";"), vec![("span_name", endpoint)]));
-            let mut stacks = Vec::from_iter(usual.chain([(COLLECTOR.to_owned(), Vec::new())]));
+                .map(|(parts, endpoint, _)| (format!("{server};{}", parts.join(";")), vec![("span_name", endpoint)]));
+            let mut stacks = Vec::from_iter(usual.chain(is_go.then(|| (COLLECTOR.to_owned(), Vec::new()))));
             if service.name == "checkout" {
                 let labels = vec![("span_name", "GET /cart"), ("trace_id", SLOW_TRACE), ("span_id", SLOW_SPAN)];
                 stacks.push(in_request(SLOW_REQUEST, labels));
@@ -165,9 +169,11 @@ impl Generator {
                     ("pod", &pod),
                     ("env", "demo"),
                 ];
+                let is_go = service.language == Language::Go;
+                let sdk = (!is_go).then_some(("pyroscope_spy", "pyspy"));
                 let mut add = |name, profile| {
                     all.push(push::build_push_series(
-                        labels.into_iter().chain([("__name__", name)]),
+                        labels.into_iter().chain(sdk).chain([("__name__", name)]),
                         profile,
                         Uuid::new_v4(),
                     ))
@@ -191,7 +197,7 @@ impl Generator {
                 }));
                 // Append the CPU time of the garbage collector as the next sample value. The values must be in the order of the template's
                 // stacks, where the garbage collector follows the request handlers.
-                values.push(values[0] / SAMPLE_NS / 7 * SAMPLE_NS);
+                values.extend(is_go.then(|| values[0] / SAMPLE_NS / 7 * SAMPLE_NS));
                 if service.name == "checkout" {
                     values.extend((number == 1 && age_ms == -SLOW_AGO_MS).then_some(SLOW_NS));
                     let most = if age_ms >= -CONTENDED_AGO_MS { f64::MAX } else { UNCONTENDED_SECONDS };
@@ -201,7 +207,7 @@ impl Generator {
                     add("mutex", self.locks.fill(waits.into(), at_ms, length_ms));
                 }
                 add("process_cpu", cpu.fill(values, at_ms, length_ms));
-                if age_ms % (10 * MINUTE_MS) == 0 {
+                if is_go && age_ms % (10 * MINUTE_MS) == 0 {
                     // Each leaking pod runs out of memory and restarts after 30 hours.
                     let leaked = if service.name == "sessions" {
                         60.0 * (hours + 16.0 + 5.0 * number as f64).rem_euclid(30.0)
