@@ -1,5 +1,5 @@
 //! The overview blames nothing in healthy services, and names planted faults within five minutes (docs/design/overview.md#leads). Each lead
-//! must agree with the comparison that it links to, and each mark of the start page with its overview.
+//! must agree with the comparison that it links to and with the findings, and each mark of the start page with its overview.
 
 mod services;
 
@@ -10,7 +10,7 @@ use flamelake_integration_tests::{Client, Server, now_ns};
 use flamelake_testkit::{seeded_rng, shared_test_data_path_or_skip, test_iteration_count};
 use serde_json::{Value, json};
 
-use self::services::{Moment, SERVE, Story, serve, story};
+use self::services::{Activity, Moment, SERVE, Story, serve, story};
 use crate::repetitions::options_for_old_profiles;
 
 const MIB: f64 = 1_048_576.0;
@@ -224,10 +224,12 @@ struct Fleet {
 
 impl Fleet {
     async fn start() -> anyhow::Result<Self> {
-        let server = Server::start(
-            options_for_old_profiles().flags(["findings.enabled=false", "compactor.compaction-interval=1h"]),
-        )
-        .await?;
+        Self::start_with("findings.enabled=false").await
+    }
+
+    async fn start_with(flag: &str) -> anyhow::Result<Self> {
+        let server =
+            Server::start(options_for_old_profiles().flags([flag, "compactor.compaction-interval=1h"])).await?;
         Ok(Self { server, end_s: now_ns() / 60_000_000_000 * 60 - 600 })
     }
 
@@ -253,13 +255,36 @@ impl Fleet {
         for lead in &leads {
             check_against_comparison(&self.server.client(), lead).await?;
         }
+        check_against_findings(&overview)?;
         let marks = self.ask("overview/marks", service).await?["marks"].clone();
         let has_lead = |text: &str| {
-            leads.iter().any(|lead| lead["kind"] == "release" || lead["text"].as_str().unwrap().starts_with(text))
+            overview["findings"] != json!([])
+                || leads
+                    .iter()
+                    .any(|lead| lead["kind"] == "release" || lead["text"].as_str().unwrap().starts_with(text))
         };
         ensure!(marks[0]["text"].as_str().is_none_or(has_lead), "{marks} disagrees with {leads:#?}");
         Ok(leads)
     }
+}
+
+/// Checks that no lead repeats or contradicts a finding or a verdict on the same page.
+fn check_against_findings(overview: &Value) -> anyhow::Result<()> {
+    let list = |name: &str| overview[name].as_array().unwrap();
+    for lead in list("leads") {
+        let text = lead["text"].as_str().unwrap();
+        for release in list("releases").iter().filter(|release| release["verdict"] == "pass") {
+            let blame = format!("{} costs more", release["version"].as_str().unwrap());
+            ensure!(!text.contains(&blame), "{lead} contradicts {release}");
+        }
+        for finding in list("findings").iter().filter(|finding| finding["kind"] != "advice") {
+            let is_repeated = lead["kind"] != "spike" && lead["to"]["function"] == finding["function"];
+            // In these stories, a service with a finding has no other trouble, and its traffic is steady.
+            let is_denied = lead["kind"] == "work" || lead["kind"] == "warm_up" || lead["kind"] == "release";
+            ensure!(!is_repeated && !is_denied, "{lead} repeats or contradicts {finding}");
+        }
+    }
+    Ok(())
 }
 
 /// Repeats the comparison to which a lead links. It must name the lead's function, and a lead about more work must have no large regression.
@@ -359,5 +384,69 @@ async fn planted_faults_get_the_right_lead_and_mark() -> anyhow::Result<()> {
     ensure!(kind_of("spike-0").is_none(), "a spike that has ended is marked");
     let leads = fleet.read_leads("loop-0").await?;
     ensure!(leads[0]["text"].as_str().unwrap().contains("It also grew in as-yesterday-0"), "{leads:#?}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn leads_agree_with_the_findings_on_their_page() -> anyhow::Result<()> {
+    let mut random = seeded_rng("leads_agree_with_the_findings_on_their_page");
+    let mut fleet = Fleet::start_with("findings.enabled=true").await?;
+    // The background check reads whole periods of ten minutes.
+    fleet.end_s = fleet.end_s / 600 * 600;
+    let rank = || format!("{SERVE};main.search;main.rank");
+    let release = |name, activity: fn(Moment) -> Activity| {
+        story(name, 6, 0, move |at| {
+            let is_new = at.pod >= 3;
+            (is_new == at.is_in_last(50.0)).then(|| if is_new { activity(at).in_version("1.1") } else { serve(0.5) })
+        })
+    };
+    // Each story has the kind of its finding, and the kinds of its leads.
+    let stories = [
+        (
+            release("regressed", |_| serve(0.5).with(&format!("{SERVE};main.search;main.rank"), 0.3)),
+            "regression",
+            vec![],
+        ),
+        (release("passed-with-more-work", |_| serve(1.1)), "", vec!["work"]),
+        (
+            release("passed-with-a-later-loop", |at| serve(0.5).with(LOOP, only(at.is_in_last(5.0), 1.0))),
+            "",
+            vec!["rise"],
+        ),
+        (story("odd-pod", 4, 0, move |at| Some(serve(0.5).with(&rank(), only(at.pod == 1, 1.0)))), "outlier", vec![]),
+    ];
+    for (story, ..) in &stories {
+        story.push(&fleet.server.client(), story.name, fleet.end_s, &mut random).await?;
+    }
+    let (status, answer) = fleet.server.client().json("api/v1/findings/refresh?from=now-2d", &json!({})).await?;
+    ensure!(status == 200, "{answer}");
+    for (story, finding, leads) in &stories {
+        let found = fleet.read_leads(story.name).await?;
+        let overview = fleet.ask("overview", story.name).await?;
+        ensure!(
+            overview["findings"][0]["kind"].as_str().unwrap_or_default() == *finding,
+            "{}: {overview:#}",
+            story.name
+        );
+        ensure!(found.iter().map(|lead| &lead["kind"]).eq(leads), "{}: {found:#?}", story.name);
+        let has_passed = overview["releases"][0]["verdict"] == "pass";
+        ensure!(has_passed == story.name.starts_with("passed"), "{}: {:#}", story.name, overview["releases"]);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn silent_services_do_not_hide_one_that_rose() -> anyhow::Result<()> {
+    let mut random = seeded_rng("silent_services_do_not_hide_one_that_rose");
+    let fleet = Fleet::start().await?;
+    let ended = story("ended", 1, 0, |at| (at.is_in_last(60.0) && at.minute < -59.0).then(|| serve(0.3)));
+    for number in 0..51 {
+        ended.push(&fleet.server.client(), &format!("job-{number}"), fleet.end_s, &mut random).await?;
+    }
+    let looping = story("loop", 1, 0, |at| Some(serve(0.3).with(LOOP, only(at.is_in_last(5.0), 1.0))));
+    looping.push(&fleet.server.client(), "shop", fleet.end_s, &mut random).await?;
+    let path = format!("/api/v1/overview/marks?from={}&until={}", fleet.end_s - 3600, fleet.end_s);
+    let marks: Value = serde_json::from_slice(&fleet.server.client().get_bytes(&path).await?)?;
+    ensure!(marks["marks"].as_array().unwrap().iter().any(|mark| mark["service"] == "shop"), "{marks}");
     Ok(())
 }

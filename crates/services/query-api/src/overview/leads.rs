@@ -32,6 +32,20 @@ struct Lead {
     pod: Option<String>,
 }
 
+impl Lead {
+    /// Whether an open finding replaces this lead. Until the search ends, the lead is kept, so that it hides what it explains.
+    fn is_told_by_finding(&self, overview: &ServiceOverviewResponse) -> bool {
+        let PerformanceHint { kind, to, .. } = &self.hint;
+        overview.findings.iter().any(|finding| match finding.kind {
+            FindingKind::Leak => kind == "growth" && (finding.function == to.function || finding.function.is_empty()),
+            FindingKind::Regression | FindingKind::Outlier => {
+                self.is_lasting && !to.function.is_empty() && finding.function == to.function
+            }
+            FindingKind::Advice => false,
+        })
+    }
+}
+
 /// The newest version of a service, and the one before it.
 struct NewVersion {
     label: &'static str,
@@ -70,7 +84,8 @@ pub(super) async fn find_leads(
         .into_iter()
         .find_map(Result::err)
         .map(|error| QueryResultCaveat::new("leads_left_out", describe(error)));
-    (search.leads.into_iter().map(|lead| lead.hint).collect(), Vec::from_iter(notes))
+    let leads = search.leads.into_iter().filter(|lead| !lead.is_told_by_finding(overview));
+    (leads.map(|lead| lead.hint).collect(), Vec::from_iter(notes))
 }
 
 impl<'a> LeadSearch<'a, '_> {
@@ -185,16 +200,9 @@ impl<'a> LeadSearch<'a, '_> {
         Ok(Some(PerformanceHint { kind: kind.to_owned(), since_ms, ..hint }))
     }
 
-    /// Adds a lead, unless a finding or another lead already tells of the same trouble.
+    /// Adds a lead, unless another lead already tells of the same trouble.
     fn add(&mut self, lead: Lead) {
         let PerformanceHint { kind, to, .. } = &lead.hint;
-        let is_found = self.overview.findings.iter().any(|finding| match finding.kind {
-            FindingKind::Leak => kind == "growth" && (finding.function == to.function || finding.function.is_empty()),
-            FindingKind::Regression | FindingKind::Outlier => {
-                lead.is_lasting && !to.function.is_empty() && finding.function == to.function
-            }
-            FindingKind::Advice => false,
-        });
         let is_told = |known: &&mut Lead| {
             let is_same_function = !to.function.is_empty() && known.hint.to.function == to.function;
             let is_same_wait = kind == "waiting" && known.hint.kind == "waiting" && known.hint.to.kind != to.kind;
@@ -214,7 +222,6 @@ impl<'a> LeadSearch<'a, '_> {
                     .filter(|pod| known.hint.to.kind == to.kind && known.pod.as_ref().is_some_and(|own| own != pod));
                 known.hint.text.extend(other_pod.map(|pod| format!(" The same happens on {pod}.")));
             }
-            None if is_found => {}
             None => self.leads.push(lead),
         }
     }

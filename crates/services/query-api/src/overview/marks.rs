@@ -98,8 +98,17 @@ async fn list_suspects(fleet: &KindProfiles<'_>) -> Result<Vec<String>, StatusEr
             }
         }
     }
+    // The two groups take turns, so that many jobs that have ended do not hide a service that rose.
+    let (silent, sending) = services.into_iter().partition(|(_, samples)| samples.pods.is_empty());
+    let mut ranked = Vec::from_iter([silent, sending].into_iter().flat_map(|group| rank(group).enumerate()));
+    ranked.sort_by_key(|(rank, _)| *rank);
+    Ok(ranked.into_iter().map(|(_, name)| name).collect())
+}
+
+/// Returns the names of the services that are suspect, the most suspicious first.
+fn rank(services: Vec<(String, ServiceSamples)>) -> impl Iterator<Item = String> {
     let mut suspects =
         Vec::from_iter(services.into_iter().filter_map(|(name, samples)| Some((samples.measure_suspicion()?, name))));
     suspects.sort_by(|left, right| right.0.total_cmp(&left.0));
-    Ok(suspects.into_iter().map(|(_, name)| name).collect())
+    suspects.into_iter().map(|(_, name)| name)
 }

@@ -21,6 +21,8 @@ pub(super) const JITTER_MS: i64 = 5 * MINUTE_MS;
 pub(super) const ALIKE: f64 = 0.6;
 /// An episode fades if its last third has less than this fraction of the excess of its first third.
 const FADED: f64 = 2.0 / 3.0;
+/// The excess of a warm-up halves within this time. A lasting rise can sink more slowly by chance, for example when neighbours get calmer.
+const HALVED_MS: i64 = 5 * MINUTE_MS;
 
 /// The levels of one kind of measurement in a service, in all and for each pod.
 #[derive(Clone, Debug, Default)]
@@ -192,7 +194,8 @@ impl LevelHistory {
             |from_ms| levels.mean(TimeSpan::new(from_ms, from_ms + third_ms)).map(|mean| mean - episode.calm.level);
         // The first step is left out, because the new processes ran for only a part of it.
         let thirds = excess_from(from_ms + levels.step_ms).zip(excess_from(until_ms - third_ms));
-        is_young && thirds.is_some_and(|(first, last)| last < FADED * first)
+        let halvings = (episode.span.length_ms() - third_ms) as f64 / HALVED_MS as f64;
+        is_young && thirds.is_some_and(|(first, last)| last < FADED.min(0.5_f64.powf(halvings)) * first)
     }
 
     /// Whether an episode still goes on at the end of the range. The newest steps may lack the profiles of some pods.

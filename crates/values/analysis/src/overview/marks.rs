@@ -30,12 +30,13 @@ pub fn choose_sample_times(range: TimeSpan) -> (TimeSpan, [TimeSpan; 4]) {
 }
 
 impl ServiceSamples {
-    /// Returns by how many times the service seems to exceed the nearest threshold. `None` if it is clearly calm.
+    /// Returns by how many times the service seems to exceed the nearest threshold. `None` if it is clearly calm. A silent service is
+    /// always suspect, and the more so the more it has used.
     pub fn measure_suspicion(&self) -> Option<f64> {
         let least = min_reportable_absolute_change("cores");
         let now: f64 = self.pods.iter().sum();
         if self.pods.is_empty() {
-            return Some(f64::MAX);
+            return Some(self.earlier.iter().sum::<f64>() / least);
         }
         let rises = self.earlier.iter().map(|earlier| (now - earlier) / (PART_MIN * earlier).max(least));
         let falls = self.earlier.iter().map(|earlier| earlier / (FALL_FACTOR * now).max(least));
