@@ -14,7 +14,7 @@ export const SPECS_BY_PROJECT = {
   findings: ['findings', 'stories'],
   operators: ['admin', 'cardinality', 'refusals'],
   tasks: ['tasks', 'numbers'],
-  fleet: ['fleet', 'rhythms'],
+  fleet: ['fleet', 'rhythms', 'marks'],
   'cross-site': ['cross-site'],
   'cross-site-password': ['cross-site'],
   'sign-on': ['sign-on'],

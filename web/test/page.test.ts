@@ -15,7 +15,6 @@ import type { Comparison } from '../src/data/comparison';
 import { rangesOf, sideRange, swapped, titleOf, withRanges } from '../src/data/sides';
 import { nameOf } from '../src/views/files';
 import { bySize } from '../src/views/function-item';
-import { idsIn } from '../src/data/requests';
 import { distinct } from '../src/views/spans';
 import { lastDay } from '../src/views/explore';
 import { linesOf } from '../src/views/trend';
@@ -155,17 +154,6 @@ describe('a heatmap', () => {
     ['x', null],
   ])('finds the cell of a link: %s', (text, wanted) => expect(findCell(slots, text)).toEqual(wanted));
   it('of nothing has no cell', () => expect(nextCell([], null, 'ArrowUp')).toBeNull());
-  it('is opened by ids from anywhere', () => {
-    expect(idsIn('trace=0AF7651916CD43DD8448EB211C80319C span b7ad6b7169203331, b7ad6b7169203331')).toEqual({
-      spans: ['b7ad6b7169203331'],
-      traces: ['0af7651916cd43dd8448eb211c80319c'],
-    });
-    expect(idsIn('00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01')).toEqual({
-      spans: [],
-      traces: ['0af7651916cd43dd8448eb211c80319c'],
-    });
-    expect(idsIn('deadbeef')).toEqual({ spans: [], traces: [] });
-  });
 });
 
 describe('functions over time', () => {

@@ -176,6 +176,7 @@ tags:
         parameters: {query: A selector. All services by default}}
       GET /api/v1/traces: {id: find_trace, summary: Finds the samples of a request, query: ReadingsParameters, only: [from, until], returns: TraceReport,
         parameters: {id: "A trace id, a span id or a `traceparent`", query: A selector. All services by default}}
+      GET /api/v1/traces/ids: {id: read_ids, summary: Lists the trace ids and span ids in a text, returns: RequestIds, parameters: {text: "Any text, such as a line of a log"}}
       GET /api/v1/readings/why-empty: {id: explain_empty, summary: Explains an empty result, query: ReadingsParameters, only: [query, from, until], returns: EmptyReason}
     description: |
       `/api/v1/overview` says what stands out in one service, in all kinds of measurement at once. Each part has a field `to`, which selects the profiles that show it.
@@ -195,6 +196,12 @@ tags:
 
       ```sh
       curl "$FLAMELAKE/api/v1/traces?id=4bf92f3577b34da6a3ce929d0e0e4736"
+      ```
+
+      `/api/v1/traces/ids` only reads the ids in a text, and writes them as selectors need them.
+
+      ```sh
+      curl "$FLAMELAKE/api/v1/traces/ids?text=0xb7ad6b7169203331"
       ```
 
       `/api/v1/readings/why-empty` takes a query that found nothing. It returns the reason, and what to ask for instead.

@@ -33,6 +33,7 @@ const ROUTES: &[(&str, &str)] = &[
     ("GET /api/v1/overview", "query"),
     ("GET /api/v1/overview/marks", "query"),
     ("GET /api/v1/traces", "query"),
+    ("GET /api/v1/traces/ids", "query"),
     ("GET /api/v1/readings/why-empty", "query"),
     ("GET /api/v1/readings", "query"),
     ("POST /api/v1/readings", "query"),

@@ -20,7 +20,7 @@ const PACKAGES = [
   'pyroscope-io',
   'pyroscope-otel',
 ];
-/** What the overview recommends for Python. A second service follows it. */
+/** The options with which the SDK for Python counts waiting as CPU time. A second service has them. */
 const ADVICE = JSON.stringify({ oncpu: false, gil_only: false });
 
 const folder = mkdtempSync(join(tmpdir(), 'flamelake-incidents-'));

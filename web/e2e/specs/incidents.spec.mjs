@@ -128,17 +128,20 @@ for (const { name, service, id, culprit, place, row } of INCIDENTS) {
   });
 }
 
-test('a Python service that records only CPU time gets the setting for its waiting', async ({ open, server }) => {
+test('a Python service that records only CPU time is told that its SDK cannot record waiting', async ({
+  open,
+  server,
+}) => {
   const page = await open('', { viewport });
   await openService(page, 'recs');
-  const advice = page.getByRole('list', { name: 'Not sent' }).getByText('oncpu=False');
+  const advice = page.getByRole('list', { name: 'Not sent' }).getByText("Python's SDK cannot record it");
   await expect(advice).toBeInViewport();
   for (const answer of [
     await run(server, 'overview', 'recs'),
     await callTool(server, 'service_overview', { service: 'recs' }),
     await run(server, 'top', 'recs', '-t', 'wall'),
   ])
-    expect(answer).toContain('oncpu=False');
+    expect(answer).toContain('SDK cannot record it');
 });
 
 test('a filter that a type cannot have is no dead end', async ({ open, server }) => {

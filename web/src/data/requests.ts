@@ -1,26 +1,22 @@
 // The ids of requests, and the links to their traces in the tenant's tracing system.
 
 import { createContext } from 'react';
+import { get, type Call } from './api';
 import endpointLabels from './endpoint-labels.json';
 import meanings from './label-meanings.json';
+import { useQuery } from './use-query';
+import type { RequestIds } from './wire';
 
-/** Ids of any text: those of 16 hex digits are spans, those of 32 traces. The span in a `traceparent` is the caller's, and has no samples here. */
-export function idsIn(text: string): { spans: string[]; traces: string[] } {
-  const words =
-    text
-      .toLowerCase()
-      .replace(/\b([0-9a-f]{32})-[0-9a-f]{16}\b/g, '$1')
-      .match(/\b[0-9a-f]+\b/g) ?? [];
-  return {
-    spans: [...new Set(words.filter((word) => word.length === 16))],
-    traces: [...new Set(words.filter((word) => word.length === 32))],
-  };
-}
+const ID_LENGTH_MIN = 14;
 
-/** The one request that a search means, or ''. */
-export function requestIn(text: string): string {
-  const { spans, traces } = idsIn(text);
-  return traces[0] ?? spans[0] ?? '';
+/** Asks the server for the trace ids and span ids in a text. */
+export const idsIn = (text: string, call: Call): Promise<RequestIds> => get('api/v1/traces/ids', { text }, call);
+
+/** Whether a search holds the id of a request. No text under `ID_LENGTH_MIN` characters does, so those need no request. */
+export function useHasRequestId(tenant: string, text: string): boolean {
+  const key = text.length < ID_LENGTH_MIN ? null : `ids|${tenant}|${text}`;
+  const { data, stale } = useQuery('', key, (signal) => idsIn(text, { tenant, signal }));
+  return key !== null && !stale && data !== undefined && data.traces.length + data.spans.length > 0;
 }
 
 const POD_LABELS = meanings.filters.filter((name) => /pod|instance|host/.test(name));

@@ -1247,7 +1247,7 @@ export interface components {
         };
         /** @description The response of `/api/v1/overview/marks`. */
         MarkList: {
-            /** @description The services whose CPU time is unusual at the end of the range, the largest change first. */
+            /** @description The services whose CPU time is unusual at the end of the range, large changes first. */
             marks: components["schemas"]["Mark"][];
             /** @description Caveats, such as services that were not examined. */
             notes: components["schemas"]["Note"][];
@@ -1353,6 +1353,8 @@ export interface components {
              * @description The start of the range that was read.
              */
             from_ms: number;
+            /** @description Whether anything could be compared. If so, a service without leads and findings is calm. */
+            is_compared: boolean;
             /** @description One entry for each kind of measurement that the service sends, such as CPU time or memory in use. */
             kinds: components["schemas"]["KindOverview"][];
             /** @description What differs from usual in the range, lasting changes first. A comparison has judged each, but unlike the entries of `findings`, they raise no alert. */
@@ -1801,6 +1803,13 @@ export interface components {
              * @description The end of the range that was read.
              */
             until_ms: number;
+        };
+        /** @description The response of `/api/v1/traces/ids`: the ids in a text, each in its most likely reading. */
+        RequestIds: {
+            /** @description The span ids, each with 16 hex digits. */
+            spans: string[];
+            /** @description The trace ids, each with 32 hex digits. */
+            traces: string[];
         };
         /** @description A restart of a process, inferred from a sudden drop in its memory or goroutines. */
         Restart: {
@@ -2973,6 +2982,7 @@ export type Remaining = components['schemas']['Remaining'];
 export type Removal = components['schemas']['Removal'];
 export type Repair = components['schemas']['Repair'];
 export type Report = components['schemas']['Report'];
+export type RequestIds = components['schemas']['RequestIds'];
 export type Restart = components['schemas']['Restart'];
 export type RevokeParameters = components['schemas']['RevokeParameters'];
 export type RingReport = components['schemas']['RingReport'];

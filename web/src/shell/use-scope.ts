@@ -5,7 +5,7 @@ import { longestRange, services } from '../data/api';
 import { useFindingsOf } from '../data/findings';
 import { kindsOf, NO_KINDS } from '../data/kinds';
 import { findObstacle } from '../data/link';
-import { requestIn } from '../data/requests';
+import { useHasRequestId } from '../data/requests';
 import { ALL, selector } from '../data/selector';
 import type { Update } from '../data/state';
 import { resolve, type Instants } from '../data/time';
@@ -19,14 +19,12 @@ const STANDALONE_VIEWS: View[] = ['files', 'cardinality', 'usage', 'finding'];
 
 export type Scope = ReturnType<typeof useScope>;
 
-/**
- * Returns the id of a request that was pasted into the search, or ''. A service or a function can have an id within its
- * name.
- */
-function pastedRequest(find: string, serviceNames: string[] | undefined): string {
-  const isService = serviceNames?.some((name) => name.includes(find.trim()));
-  const isFunction = /[.:_]\w/.test(find.replace(/(trace|span)_id/gi, ''));
-  return isService || isFunction ? '' : requestIn(find);
+/** Returns the search if it is not the name of a service or a function, which can have an id within it. Otherwise returns ''. */
+function searchWithoutNames({ find, view }: State, serviceNames: string[] | undefined): string {
+  const search = find.trim();
+  const isService = serviceNames?.some((name) => name.includes(search));
+  const isFunction = view === 'functions' && !search.includes('://') && /[.:_]\w/.test(search.replace(/(trace|span)_id/gi, ''));
+  return isService || isFunction ? '' : search;
 }
 
 /** Loads the kinds of measurement of the profiles that `kindsSelector` selects. A `rangeKey` of null loads nothing. */
@@ -69,7 +67,8 @@ export function useScope(state: State, now: number) {
   const listedFindings = state.findings === 'all' ? 'all' : 'open';
   const findings = useFindingsOf(tenant, isList && obstacle === null ? listedFindings : null);
 
-  const pasted = isFleet ? pastedRequest(state.find, known.data) : '';
+  const search = isFleet ? searchWithoutNames(state, known.data) : '';
+  const pasted = useHasRequestId(state.tenant, search) ? search : '';
   return {
     range,
     /** The tenant and the range as a text, for the keys of queries. */
@@ -100,7 +99,7 @@ export function useScope(state: State, now: number) {
     findings,
     pasted,
     /** The id of the request that is looked for in all services, or ''. */
-    request: pasted || (service ? '' : requestIn(state.span || state.trace)),
+    request: pasted || (service ? '' : state.span || state.trace),
   };
 }
 

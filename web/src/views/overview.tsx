@@ -56,7 +56,7 @@ export function Overview() {
 }
 
 function StandingOut({
-  overview: { service, findings, releases, leads, compared },
+  overview: { service, findings, releases, leads, compared, is_compared: isCompared },
   isEmpty,
 }: {
   overview: Answer;
@@ -85,9 +85,7 @@ function StandingOut({
       <div className="card-head findings-head">
         <h1>{service}</h1>
         {!isEmpty && urgent.length + leads.length === 0 && (
-          <span className="muted">
-            {compared?.startsWith('Compared') ? `Nothing stands out. ${compared}` : compared}
-          </span>
+          <span className="muted">{isCompared ? `Nothing stands out. ${compared}` : compared}</span>
         )}
       </div>
       {rows.length > 0 && <ul className="finding-list">{rows}</ul>}

@@ -8,13 +8,14 @@ import { stepsOf, unfinished, type Steps } from '../data/lines';
 import { marksOf, type Mark } from '../data/overview';
 import { readings, ROWS_MAX, yearlyText, type GroupRow, type Reading, type Report } from '../data/readings';
 import { queryKey } from '../data/selection';
-import { ALL } from '../data/selector';
+import { ALL, formatMatcher } from '../data/selector';
 import { usePage } from '../data/state';
 import { daysBefore, describeRange, resolve, step, type Instants } from '../data/time';
 import { preferredType, sortTypes } from '../data/types';
 import { OF_SERVICE, type State } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { formatCount, formatShare, formatValue, partTimeText } from '../data/units';
+import { quoteRegex } from '../flame/search';
 import { formatRelative } from '../ui/change-table';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
@@ -47,6 +48,8 @@ export interface ServiceRow {
   times: number[];
   values: number[];
   group?: GroupRow;
+  /** The wall clock in own code, which stands in for the CPU time of a service that does not send any. */
+  wall?: GroupRow;
   /** What is unusual about the service now. */
   mark?: Mark;
 }
@@ -66,6 +69,18 @@ export function sparkOf(
 
 const byService = (report: Report | undefined) =>
   new Map(report?.groups.map((group) => [group.labels.service_name, group]));
+
+/** Lists the services that send wall-clock time but no CPU time, as the SDK for Node.js does by default. */
+function listWallOnly(inventory: Map<string, string[]> | undefined, kinds: readonly Kind[]): string[] {
+  const sends = (types: string[], id: string) =>
+    kinds.some((kind) => kind.id === id && kind.types.some((type) => types.includes(type)));
+  return [...(inventory ?? [])].flatMap(([name, types]) =>
+    sends(types, 'wall') && !sends(types, 'cpu') ? [name] : [],
+  );
+}
+
+const selectServices = (names: string[]) =>
+  `{${formatMatcher({ name: 'service_name', op: '=~', value: names.map(quoteRegex).join('|') })}}`;
 
 const change = ({ cost, before }: ServiceRow) => (cost !== null && before ? cost / before - 1 : null);
 
@@ -148,13 +163,24 @@ export function Services() {
       signal,
     }),
   );
+  const wallOnly = kind?.id === 'cpu' ? listWallOnly(known.data, kinds) : [];
+  const wall = useQuery('', key && wallOnly.length ? `services|wall|${key}` : null, (signal) =>
+    readings(
+      { ...range, ...typeFields(kinds, 'wall'), selector: selectServices(wallOnly), stacks: 'own' },
+      { ...byName, include: ['series'], step: step(range, points) },
+      { tenant: state.tenant, signal },
+    ),
+  );
   const marks = useQuery('', key && current.data && !current.stale ? `services|marks|${span}` : null, (signal) =>
     marksOf(range, { tenant: state.tenant, signal }),
   );
   const costs = useMemo(() => {
-    const [today, yesterday] = [byService(current.data), byService(past.data)];
+    const [today, yesterday, walls] = [current.data, past.data, wall.data].map(byService);
     return [...(known.data ?? [])].map(([name, types]): ServiceRow => {
       const [group, before] = [today.get(name), yesterday.get(name)];
+      const wallGroup = wall.stale ? undefined : walls.get(name);
+      if (!group && wall.data && wallGroup)
+        return { name, types, cost: null, before: null, wall: wallGroup, ...sparkOf(wall.data, wallGroup, now) };
       if (!current.data || !group) return { name, types, cost: null, before: null, times: [], values: [] };
       // A sum grows with the number of profiles, so it does not compare with another day.
       const compares = before !== undefined && before.measure === group.measure && group.measure !== 'sum';
@@ -167,7 +193,7 @@ export function Services() {
         ...sparkOf(current.data, group, now),
       };
     });
-  }, [known.data, current.data, past.data, now]);
+  }, [known.data, current.data, past.data, wall.data, wall.stale, now]);
   const rows = useMemo(() => addMarks(costs, marks.data?.marks), [costs, marks.data]);
   const search = useDeferredValue(state.find.trim());
   const shown = useMemo(() => {
@@ -391,6 +417,14 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
                       {!isState && (
                         <span className="share">{group.measure === total?.measure && formatShare(group.share, 1)}</span>
                       )}
+                    </>
+                  )}
+                  {row.wall && (
+                    <>
+                      <span className="value">{formatValue(row.wall.value, row.wall.value_unit)}</span>
+                      <span className="share" title="Wall clock in own code. This service does not send CPU time">
+                        wall
+                      </span>
                     </>
                   )}
                 </div>

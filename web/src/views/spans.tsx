@@ -186,23 +186,26 @@ function SpanTable({ spans, range, unit }: { spans: ListedSpan[]; range: Instant
 
 /** A field for ids that the user has copied from a trace viewer or a log. */
 function Ids() {
-  const { update } = usePage();
+  const { state, update } = usePage();
   const [text, setText] = useState('');
-  const { spans, traces } = idsIn(text);
-  const problem = text.trim() !== '' && !spans.length && !traces.length;
+  const [problem, setProblem] = useState(false);
+  const choose = async () => {
+    const { spans, traces } = await idsIn(text, { tenant: state.tenant });
+    if (!spans.length && !traces.length) return setProblem(true);
+    update({
+      span: spans.slice(0, CHOSEN_MAX).join(','),
+      trace: spans.length ? '' : traces.slice(0, CHOSEN_MAX).join(','),
+      profile: '',
+      focus: '',
+    });
+    setText('');
+  };
   return (
     <form
       className="ids"
       onSubmit={(event) => {
         event.preventDefault();
-        if (!spans.length && !traces.length) return;
-        update({
-          span: spans.slice(0, CHOSEN_MAX).join(','),
-          trace: spans.length ? '' : traces.slice(0, CHOSEN_MAX).join(','),
-          profile: '',
-          focus: '',
-        });
-        setText('');
+        choose().catch(() => setProblem(true));
       }}
     >
       <input
@@ -212,9 +215,12 @@ function Ids() {
         placeholder="Span id (16 hex) or trace id (32 hex)"
         spellCheck={false}
         value={text}
-        onChange={(event) => setText(event.target.value)}
+        onChange={(event) => {
+          setText(event.target.value);
+          setProblem(false);
+        }}
       />
-      <button type="submit" className="button" disabled={!spans.length && !traces.length}>
+      <button type="submit" className="button" disabled={!text.trim()}>
         Open
       </button>
     </form>

@@ -39,6 +39,7 @@ const QUERIES: &[&str] = &[
     "/api/v1/readings/types",
     "/api/v1/readings/why-empty",
     "/api/v1/traces",
+    "/api/v1/traces/ids",
     "/pyroscope/label-names",
     "/pyroscope/label-values",
     "/pyroscope/render",

@@ -72,6 +72,7 @@ impl QueryApi {
             .route("/api/v1/tenant_limits", get(tenant_limits))
             .route("/api/v1/overview/marks", get(overview::marks))
             .route("/api/v1/traces", get(overview::trace))
+            .route("/api/v1/traces/ids", get(overview::ids))
             .layer(axum::middleware::from_fn(flamelake_rpc::large_answers::compress_large_responses))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
             .with_state(routes)

@@ -8,6 +8,7 @@ mod leads;
 mod waits;
 mod marks;
 mod trace;
+mod missing_ids;
 mod empty;
 
 use std::collections::BTreeMap;
@@ -109,6 +110,7 @@ impl QueryApi {
         overview.compared = describe_what_was_compared(&Vec::from_iter(
             sections.iter().map(|section| (section.source.title(), &section.history)),
         ));
+        overview.is_compared = sections.iter().any(|section| section.history.has_usual_level());
         overview.endpoints = rank_values(sections.iter().flat_map(|section| &section.endpoints));
         overview.pods = rank_values(sections.iter().flat_map(|section| &section.pods));
         for section in sections {

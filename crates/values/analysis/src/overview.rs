@@ -52,6 +52,9 @@ pub struct ServiceOverviewResponse {
     /// A sentence that says what was compared with what, or that nothing could be compared.
     #[serde(default)]
     pub compared: String,
+    /// Whether anything could be compared. If so, a service without leads and findings is calm.
+    #[serde(default)]
+    pub is_compared: bool,
     /// One entry for each kind of measurement that the service sends, such as CPU time or memory in use.
     pub kinds: Vec<ProfileTypeOverview>,
     /// The costliest endpoints.
@@ -198,7 +201,7 @@ pub struct ProfilingSetupHint {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MarkList")]
 pub struct ServiceMarkList {
-    /// The services whose CPU time is unusual at the end of the range, the largest change first.
+    /// The services whose CPU time is unusual at the end of the range, large changes first.
     pub marks: Vec<ServiceMark>,
     /// Caveats, such as services that were not examined.
     pub notes: Vec<QueryResultCaveat>,

@@ -33,7 +33,7 @@ def personal() -> str:
 
 
 def main() -> None:
-    # ADVICE holds further arguments in JSON, such as those that the overview recommends.
+    # ADVICE holds further arguments of the SDK in JSON.
     advice = json.loads(os.environ.get("ADVICE", "{}"))
     tags = {"pod": os.environ["POD"], "version": os.environ["VERSION"], "env": "prod"}
     pyroscope.configure(application_name=os.environ["SERVICE"], server_address=os.environ["SERVER"], tags=tags, **advice)

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use axum::routing::get;
-use flamelake_analysis::overview::request_id::TraceOrSpanId;
+use axum::{Json, Router};
+use flamelake_analysis::overview::request_id::{RequestIds, TraceOrSpanId};
 use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_rpc::{HttpError, TenancyMode};
 use http::HeaderMap;
@@ -78,6 +78,10 @@ pub(super) async fn trace(
     let find = Box::pin(routes.api.find_trace(&caller, &readings, &selector, range));
     let report = routes.api.run(&caller, "trace", find).await?;
     json(report.map(|report| move || Ok(report))).await
+}
+
+pub(super) async fn ids(RawQuery(query): RawQuery) -> Json<RequestIds> {
+    Json(RequestIds::find(Params::new(query).get("text")))
 }
 
 pub(super) async fn why_empty(

@@ -28,8 +28,8 @@ const SERVICES_MAX: usize = 8;
 /// Profiles within this many milliseconds before or after the profiles of a traced request count as concurrent with that request.
 const MOMENT_MS: i64 = 30 * SECOND_MS;
 
-const NOT_FOUND: &str = "No sample in the range has this id. Most profilers label a request only while it runs on a CPU, so it \
-    probably waited, or ran for less than 10 ms. It can also be outside the range, or come from an SDK without tracing.";
+const NOT_FOUND: &str = "No sample in the range has this id. A profile of CPU time has samples of a request only while it runs on a CPU, \
+    usually one per 10 ms.";
 
 impl QueryApi {
     /// Finds the samples of a trace or span in the services that match a selector, and what these services were waiting for. The first
@@ -55,6 +55,7 @@ impl QueryApi {
             }
             if places.is_empty() {
                 places = Box::pin(self.list_waiting_services(caller, &sources, &selection)).await?;
+                report.notes.extend(Box::pin(self.note_missing_ids(caller, &places)).await?);
             }
             for place in places.iter().take(SERVICES_MAX) {
                 Box::pin(self.add_waits(caller, place, &mut report)).await?;
@@ -76,12 +77,7 @@ impl QueryApi {
     ) -> Result<Vec<ProfileSelectionCriteria>, StatusError> {
         let (label, value) = id.label_name_and_value();
         let mut found = Vec::new();
-        for source in sources.iter().filter(|it| {
-            matches!(
-                ProfileCategory::from_profile_types(&it.kind),
-                ProfileCategory::Cpu | ProfileCategory::Waiting | ProfileCategory::Goroutines
-            )
-        }) {
+        for source in sources.iter().filter(|source| can_have_ids(source)) {
             let source = source.with_label(label, value);
             let mut by_service = BTreeMap::<String, Vec<HeatmapDot>>::new();
             for dot in self.read_dots(caller, &source, HeatmapDotKind::Profile).await? {
@@ -160,7 +156,7 @@ impl QueryApi {
         Ok(places.into_values().collect())
     }
 
-    async fn read_dots(
+    pub(super) async fn read_dots(
         &self,
         caller: &Caller,
         source: &KindProfiles<'_>,
@@ -229,6 +225,12 @@ impl QueryApi {
             .extend(find_waits(&Vec::from_iter(sources.iter().zip(&measured))).into_iter().map(|wait| wait.hint));
         Ok(())
     }
+}
+
+/// Whether any profiler gives the samples of this kind of measurement the id of their request.
+pub(super) fn can_have_ids(source: &KindProfiles<'_>) -> bool {
+    let topic = ProfileCategory::from_profile_types(&source.kind);
+    matches!(topic, ProfileCategory::Cpu | ProfileCategory::Waiting | ProfileCategory::Goroutines)
 }
 
 fn start_report(id: &TraceOrSpanId) -> TraceReport {

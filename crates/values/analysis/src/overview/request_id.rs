@@ -1,6 +1,8 @@
 //! Reads the id of a request as people paste it from a tracing system, a header, a log or an address.
 
 use flamelake_model::StatusError;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
 
 /// A shorter word is not taken for an id whose leading zeros were removed, because it is more likely a time or a count.
 const DIGITS_MIN: usize = 14;
@@ -14,6 +16,32 @@ pub enum TraceOrSpanId {
     Span(String),
 }
 
+/// The response of `/api/v1/traces/ids`: the ids in a text, each in its most likely reading.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct RequestIds {
+    /// The trace ids, each with 32 hex digits.
+    pub traces: Vec<String>,
+    /// The span ids, each with 16 hex digits.
+    pub spans: Vec<String>,
+}
+
+impl RequestIds {
+    /// Finds all ids in a text.
+    pub fn find(text: &str) -> Self {
+        let mut ids = Self::default();
+        for word in list_id_words(text) {
+            let (list, id) = match list_readings_of_word(&word).swap_remove(0) {
+                TraceOrSpanId::Trace(id) => (&mut ids.traces, id),
+                TraceOrSpanId::Span(id) => (&mut ids.spans, id),
+            };
+            if !list.contains(&id) {
+                list.push(id);
+            }
+        }
+        ids
+    }
+}
+
 impl TraceOrSpanId {
     /// Returns the most likely reading of a text.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
@@ -22,28 +50,15 @@ impl TraceOrSpanId {
 
     /// Lists the ids that a text can mean, the most likely first. The list is never empty.
     ///
-    /// Only the longest id in the text counts. The span id beside it in a `traceparent` belongs to the caller, and has no samples.
+    /// Only the longest id in the text counts.
     pub fn list_readings(text: &str) -> Result<Vec<Self>, StatusError> {
-        let words = list_words(text);
-        let is_id = |word: &&String| {
-            (DIGITS_MIN..=32).contains(&word.len())
-                && word.bytes().all(|byte| byte.is_ascii_hexdigit())
-                && word.contains(|char| char != '0')
-        };
-        let word = words.iter().rev().filter(is_id).max_by_key(|word| word.len()).ok_or_else(|| {
+        let word = list_id_words(text).into_iter().rev().max_by_key(String::len).ok_or_else(|| {
             StatusError::invalid_argument(
                 "invalid trace or span id: the id must be a trace id (32 hex digits), a span id (16 hex digits) or a W3C traceparent \
                  header, and must not be all zeros",
             )
         })?;
-        // Tempo and Jaeger remove leading zeros, and Zipkin's trace ids have only 64 bits. Datadog writes its ids in decimal.
-        let mut readings = Vec::from_iter((word.len() <= 16).then(|| Self::Span(format!("{word:0>16}"))));
-        readings.push(Self::Trace(format!("{word:0>32}")));
-        if let Some(number) = word.parse::<u64>().ok().filter(|_| !word.starts_with('0')) {
-            let at = if word.len() == 16 { readings.len() } else { 0 };
-            readings.splice(at..at, [Self::Trace(format!("{number:032x}")), Self::Span(format!("{number:016x}"))]);
-        }
-        Ok(readings)
+        Ok(list_readings_of_word(&word))
     }
 
     /// Returns the name and the value of the label that selects the samples of this request.
@@ -55,8 +70,29 @@ impl TraceOrSpanId {
     }
 }
 
-/// Splits a text into words in lower case. It removes `0x` and the escapes of addresses, and joins the parts of a UUID or an id of AWS X-Ray.
-fn list_words(text: &str) -> Vec<String> {
+/// Lists the ids that one word can mean, the most likely first.
+fn list_readings_of_word(word: &str) -> Vec<TraceOrSpanId> {
+    use TraceOrSpanId::{Span, Trace};
+    // Tempo and Jaeger remove leading zeros, and Zipkin's trace ids have only 64 bits.
+    let mut readings = Vec::from_iter((word.len() <= 16).then(|| Span(format!("{word:0>16}"))));
+    readings.push(Trace(format!("{word:0>32}")));
+    // Datadog writes its ids in decimal. Its profilers send no trace id, but most send the id of a request's first span, which is stored
+    // in its place. Its tracers for Go and Node.js use that id as the lower half of the trace id.
+    if let Some(number) = word.parse::<u64>().ok().filter(|_| !word.starts_with('0')) {
+        let at = if word.len() == 16 { readings.len() } else { 0 };
+        readings.splice(at..at, [Trace(format!("{number:032x}")), Span(format!("{number:016x}"))]);
+    } else if word.trim_start_matches('0').len() > 16 {
+        let lower_half = &word[word.len() - 16..];
+        if lower_half.contains(|char| char != '0') {
+            readings.extend([Trace(format!("{lower_half:0>32}")), Span(lower_half.to_owned())]);
+        }
+    }
+    readings
+}
+
+/// Lists the words of a text that can be an id, in lower case. It removes `0x` and the escapes of addresses, and joins the parts of a UUID or
+/// an id of AWS X-Ray.
+fn list_id_words(text: &str) -> Vec<String> {
     let text = text.to_ascii_lowercase();
     let unescaped =
         text.split('%').enumerate().map(|(at, piece)| if at == 0 { piece } else { piece.get(2..).unwrap_or_default() });
@@ -66,9 +102,17 @@ fn list_words(text: &str) -> Vec<String> {
         match Vec::from_iter(parts.iter().map(|part| part.len()))[..] {
             [8, 4, 4, 4, 12] => words.push(parts.concat()),
             [1, 8, 24] => words.push(parts[1..].concat()),
+            // The span in a `traceparent` or a `b3` header belongs to the caller, and has no samples.
+            [2, 32, 16, ..] => words.push(parts[1].to_owned()),
+            [32, 16, ..] => words.push(parts[0].to_owned()),
             _ => words.extend(parts.into_iter().map(str::to_owned)),
         }
     }
+    words.retain(|word| {
+        (DIGITS_MIN..=32).contains(&word.len())
+            && word.bytes().all(|byte| byte.is_ascii_hexdigit())
+            && word.contains(|char| char != '0')
+    });
     words
 }
 
@@ -96,6 +140,17 @@ mod tests {
         for text in ["", "checkout", "0000000000000000", "1795359600000"] {
             assert!(TraceOrSpanId::parse(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn all_ids_of_a_text_are_listed_once() {
+        let ids = RequestIds::find(&format!("trace={} span b7ad6b7169203331, b7ad6b7169203331", TRACE.to_uppercase()));
+        assert_eq!(ids, RequestIds { traces: vec![TRACE.to_owned()], spans: vec!["b7ad6b7169203331".to_owned()] });
+        assert_eq!(
+            RequestIds::find(&format!("00-{TRACE}-b7ad6b7169203331-01")),
+            RequestIds { spans: Vec::new(), ..ids }
+        );
+        assert_eq!(RequestIds::find("deadbeef"), RequestIds::default());
     }
 
     #[test]

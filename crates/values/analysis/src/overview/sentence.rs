@@ -34,12 +34,16 @@ impl Difference {
     }
 }
 
+impl LevelHistory {
+    /// Whether there are enough profiles to say what is usual.
+    pub fn has_usual_level(&self) -> bool {
+        !self.days.is_empty() || Episodes::find(&self.today.total, &self.value_unit).last_level.is_some()
+    }
+}
+
 /// Returns the sentence that says what an overview has compared with what. Each entry has the title of a kind of measurement.
 pub fn describe_what_was_compared(kinds: &[(String, &LevelHistory)]) -> String {
-    let has_level = |history: &LevelHistory| {
-        !history.days.is_empty() || Episodes::find(&history.today.total, &history.value_unit).last_level.is_some()
-    };
-    let compared = Vec::from_iter(kinds.iter().filter(|(_, history)| has_level(history)));
+    let compared = Vec::from_iter(kinds.iter().filter(|(_, history)| history.has_usual_level()));
     let Some((_, first)) = compared.first() else {
         return "Nothing could be compared yet, because that needs more than three minutes of profiles.".to_owned();
     };

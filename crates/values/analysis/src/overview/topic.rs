@@ -89,6 +89,7 @@ pub fn profile_kind_title(measurement_name: &str) -> &str {
         "block" => "Block delay",
         "alloc" => "Memory allocated",
         "memory" => "Memory in use",
+        "memory:live_bytes" => "Live objects",
         "goroutines" => "Goroutines",
         other => other,
     }
