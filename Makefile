@@ -63,13 +63,13 @@ run-tests: tools page
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
 	@echo "Step 2 of 2: testing the web UI, the Rust code, the HTTP API and the scripts. Each Rust test prints its number and the total."
-	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS)' scripts/check/api-test.py 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
+	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS)' scripts/check/api-test.py scripts/check/agents-check.py 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
 
 test-release: export FLAMELAKE_FULL_TESTS = 1
 test-release: SEED = $(shell date +%Y%m%d)
 test-release: run-tests ## Run all tests on the optimised build, with all rounds of the long ones; nightly.
 
-test-real: server ## Test beside real third-party software (scripts/real); nightly, half an hour. ONLY="NAME..." selects tests.
+test-real: server ## Test beside real third-party software (scripts/real); nightly, about an hour. ONLY="NAME..." selects tests.
 	@$(COLLECT_SKIPS) 'scripts/real/run.sh $(ONLY)'
 
 quick: PROFILE = local

@@ -23,7 +23,8 @@ export type Scope = ReturnType<typeof useScope>;
 function searchWithoutNames({ find, view }: State, serviceNames: string[] | undefined): string {
   const search = find.trim();
   const isService = serviceNames?.some((name) => name.includes(search));
-  const isFunction = view === 'functions' && !search.includes('://') && /[.:_]\w/.test(search.replace(/(trace|span)_id/gi, ''));
+  const isFunction =
+    view === 'functions' && !search.includes('://') && /[.:_]\w/.test(search.replace(/(trace|span)_id/gi, ''));
   return isService || isFunction ? '' : search;
 }
 
