@@ -394,8 +394,9 @@ async fn leads_agree_with_the_findings_on_their_page() -> anyhow::Result<()> {
     // The background check reads whole periods of ten minutes.
     fleet.end_s = fleet.end_s / 600 * 600;
     let rank = || format!("{SERVE};main.search;main.rank");
+    // A release passes only after an hour of the version before it, so that version also ran yesterday.
     let release = |name, activity: fn(Moment) -> Activity| {
-        story(name, 6, 0, move |at| {
+        story(name, 6, 1, move |at| {
             let is_new = at.pod >= 3;
             (is_new == at.is_in_last(50.0)).then(|| if is_new { activity(at).in_version("1.1") } else { serve(0.5) })
         })
