@@ -56,16 +56,21 @@ def running(world: World, component: str) -> Iterator[Pod]:
     text = config.read_text().replace(" /tmp/", f" {mounts['/tmp']}/").replace("    listen ", f"    listen {proxy.address}:")
     config.write_text(proxy.translate(text, mounts))
     port = proxy.spec["containers"][0]["ports"][0]["containerPort"]
+    errors = world.folder / "nginx.log"
     try:
         world.start()
         # A single process can be ended by its id, and keeps the user who may read the test's folder.
-        proxy.process = subprocess.Popen([NGINX, "-e", "stderr", "-g", "daemon off; master_process off; user root;", "-c", config])
+        with open(errors, "w") as file:
+            proxy.process = subprocess.Popen([NGINX, "-e", "stderr", "-g", "daemon off; master_process off; user root;", "-c", config], stderr=file)
         world.pods.append(proxy)
         while proxy.process.poll() is None:
             with contextlib.suppress(OSError), socket.create_connection((proxy.address, port)):
                 break
             time.sleep(0.1)
+        check(proxy.process.poll() is None, f"nginx has ended: {errors.read_text()}")
         yield proxy
+        # nginx hides some failures by trying another connection.
+        check("upstream" not in errors.read_text(), f"nginx had trouble with the servers: {errors.read_text()}")
     finally:
         world.end()
 

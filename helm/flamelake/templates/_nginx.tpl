@@ -18,9 +18,12 @@ http {
   proxy_http_version 1.1;
   proxy_set_header Connection "";
   map $content_type $is_grpc { "~^application/grpc($|\+proto)" 1; }
-  {{- range $services }}
-  # Kubernetes balances connections, not requests, so a connection is not used for long.
-  upstream {{ . }} { server {{ . }}:{{ $root.Values.flamelake.service.port }}; keepalive 32; keepalive_requests 100; keepalive_timeout 4s; }
+  # Kubernetes balances connections, not requests, so a connection is not used for long. gRPC has its own upstreams, because nginx would
+  # otherwise send HTTP/1.1 over an idle HTTP/2 connection.
+  {{- range $service := $services }}
+  {{- range list $service (printf "%s-grpc" $service) }}
+  upstream {{ . }} { server {{ $service }}:{{ $root.Values.flamelake.service.port }}; keepalive 32; keepalive_requests 100; keepalive_timeout 4s; }
+  {{- end }}
   {{- end }}
   {{- if .hasUsers }}
   client_max_body_size {{ $root.Values.authProxy.bodySizeMax }};
@@ -70,7 +73,7 @@ http {
     {{- end }}
     location / { error_page 418 = @{{ $query }}; if ($is_grpc) { return 418; } proxy_pass http{{ $secure }}://{{ $query }}; }
     {{- range $services }}
-    location @{{ . }} { grpc_pass grpc{{ $secure }}://{{ . }}; }
+    location @{{ . }} { grpc_pass grpc{{ $secure }}://{{ . }}-grpc; }
     {{- end }}
   }
 }
