@@ -32,7 +32,7 @@ export const traceOf = (id: string, range: Instants, call: Call): Promise<TraceR
 export const whyEmpty = (query: string, range: Instants, call: Call): Promise<EmptyReason> =>
   get('api/v1/readings/why-empty', { query, ...within(range) }, call);
 
-/** The ids of requests have places of their own in the address. */
+/** Moves matchers on span and trace ids out of a label filter, because the address has its own fields for them. */
 export function withoutIds(labels: string): Pick<State, 'filter' | 'span' | 'trace'> {
   const parsed = parseMatchers(labels);
   const matchers = 'matchers' in parsed ? parsed.matchers : [];
@@ -51,7 +51,10 @@ export function withoutIds(labels: string): Pick<State, 'filter' | 'span' | 'tra
   };
 }
 
-/** The address of a destination. If it has the `range` of the present address, a range such as "last hour" stays as it is. */
+/**
+ * The address of a destination. If it has the `range` of the present address, a range such as "last hour" stays as it
+ * is.
+ */
 export function destinationState(to: Destination, { tenant, from, until }: State, range: Instants): State {
   const times =
     to.from_ms === range.start && to.until_ms === range.end

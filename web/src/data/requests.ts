@@ -12,7 +12,9 @@ const ID_LENGTH_MIN = 14;
 /** Asks the server for the trace ids and span ids in a text. */
 export const idsIn = (text: string, call: Call): Promise<RequestIds> => get('api/v1/traces/ids', { text }, call);
 
-/** Whether a search holds the id of a request. No text under `ID_LENGTH_MIN` characters does, so those need no request. */
+/**
+ * Whether a search holds the id of a request. No text under `ID_LENGTH_MIN` characters does, so those need no request.
+ */
 export function useHasRequestId(tenant: string, text: string): boolean {
   const key = text.length < ID_LENGTH_MIN ? null : `ids|${tenant}|${text}`;
   const { data, stale } = useQuery('', key, (signal) => idsIn(text, { tenant, signal }));
@@ -36,13 +38,13 @@ export function splitLabels(labels: Record<string, string>): {
 }
 
 export const TRACE_URL_SETTING = 'trace-url';
-/** The tenant's template for the address of a trace, and the way to read it again. */
+/** The tenant's template for the address of a trace, and a function that loads it again. */
 export const TraceUrlContext = createContext({ template: '', reload: () => {} });
 
 export interface Request {
   traceId: string;
   spanId?: string;
-  /** When it ran, roughly. */
+  /** The approximate time of the request, in Unix milliseconds. */
   time: number;
 }
 

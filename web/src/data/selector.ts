@@ -8,7 +8,9 @@ export interface Matcher {
   value: string;
 }
 
-/** A value in the quotes that chat programs put in place of straight ones. An apostrophe within a word does not end it. */
+/**
+ * A value in the quotes that chat programs put in place of straight ones. An apostrophe within a word does not end it.
+ */
 const CURLY_QUOTED = /^[“”„‘’‚«»](.*?)(?:[“”„‘’‚«»"](?![\p{L}\p{N}])|$)/u;
 const PLAIN = /^[a-zA-Z_][a-zA-Z0-9_]*$/;
 

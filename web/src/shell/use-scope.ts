@@ -19,7 +19,10 @@ const STANDALONE_VIEWS: View[] = ['files', 'cardinality', 'usage', 'finding'];
 
 export type Scope = ReturnType<typeof useScope>;
 
-/** Returns the search if it is not the name of a service or a function, which can have an id within it. Otherwise returns ''. */
+/**
+ * Returns the search if it is not the name of a service or a function, which can have an id within it. Otherwise
+ * returns ''.
+ */
 function searchWithoutNames({ find, view }: State, serviceNames: string[] | undefined): string {
   const search = find.trim();
   const isService = serviceNames?.some((name) => name.includes(search));

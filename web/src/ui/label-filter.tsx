@@ -20,7 +20,9 @@ interface Props {
 
 const OPERATORS = ['=', '!=', '=~', '!~'];
 
-/** Returns the text that a chosen completion inserts. A name is followed by `=`, so that its values are offered next. */
+/**
+ * Returns the text that a chosen completion inserts. A name is followed by `=`, so that its values are offered next.
+ */
 function completionText({ kind }: Wanted, chosen: string): string {
   if (kind === 'op') return chosen;
   if (kind === 'value') return quote(chosen);

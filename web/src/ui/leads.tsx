@@ -1,4 +1,5 @@
-// What the server points to: links to destinations, leads, own functions, and advice on SDKs. All its sentences stay text.
+// Shows the parts of an overview: links to destinations, leads, own functions, and advice on SDKs. The server's
+// sentences are never interpreted as markup.
 
 import { useMemo, type ReactNode } from 'react';
 import { destinationState, type Destination, type Lead, type MissingKind, type PlacedFunction } from '../data/overview';
@@ -68,7 +69,7 @@ export function LeadRow({
   );
 }
 
-/** Each function leads to its lines. */
+/** Lists functions of the service's own code, each with a link to its lines. */
 export function OwnFunctions({ functions, to }: { functions: PlacedFunction[]; to: Destination }) {
   return (
     <ol className="ranking" aria-label="Own functions">

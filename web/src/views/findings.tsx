@@ -1,4 +1,5 @@
-// What the server has found by itself, at the top of the start page. If it has found nothing, one line says what it has checked.
+// What the server has found by itself, at the top of the start page. If it has found nothing, one line says what it has
+// checked.
 
 import { useState, type ReactNode } from 'react';
 import { filterNames } from '../data/filter';
@@ -17,7 +18,7 @@ import { FindingRow, momentText, Sentence, StateLink } from '../ui/finding-row';
 import { Notice } from '../ui/notice';
 import { Segmented } from '../ui/segmented';
 
-/** Rows at first, which leave room for the services, and further rows with each click. */
+/** How many rows are shown at first, which leaves room for the services. The next constant is how many a click adds. */
 const FIRST = 5;
 const MORE = 50;
 
@@ -81,7 +82,9 @@ export function Findings({ answer }: { answer: QueryState<FindingList> }) {
   );
 }
 
-/** Rewrites the times in a sentence of the server, which are in UTC, in the time zone of all other times on the page. */
+/**
+ * Rewrites the times in a sentence of the server, which are in UTC, in the time zone of all other times on the page.
+ */
 const inLocalTime = (text: string, now: number): string =>
   text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC/g, (_, day: string, time: string) =>
     momentText(Date.parse(`${day}T${time}Z`), now),

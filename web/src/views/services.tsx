@@ -1,4 +1,5 @@
-// All services: what each costs, how that went, and whether it is more than a day before. The way in for who does not know yet where to look.
+// Lists all services with their cost, its course over time, and its change since the day before. This is the start
+// page.
 
 import { useDeferredValue, useMemo, useRef } from 'react';
 import { inventory } from '../data/api';
@@ -24,12 +25,15 @@ import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { useWindow } from '../ui/virtual-list';
 
-/** Points of the small charts, of all of them together, and the fewest. */
+/**
+ * The number of points of each small chart. With many services, the next two constants limit their sum and set their
+ * minimum.
+ */
 const POINTS = 40;
 const POINTS_ALL = 60_000;
 const POINTS_FEW = 8;
 const ROW = 34;
-/** Changes below it are told in grey. */
+/** A change below this fraction is shown in grey. */
 const NOISE = 0.1;
 const MARKS: Partial<Record<string, string>> = {
   rise: 'above usual',
@@ -43,7 +47,7 @@ export interface ServiceRow {
   types: string[];
   /** The server's value; null where there are no profiles of the kind. */
   cost: number | null;
-  /** The same a day before. */
+  /** The cost in the same range a day earlier. */
   before: number | null;
   times: number[];
   values: number[];
@@ -88,12 +92,12 @@ export function sortServices(rows: readonly ServiceRow[], order: State['order'],
   const byName = (a: ServiceRow, b: ServiceRow) => (a.name < b.name ? -1 : a.name > b.name ? 1 : 0);
   const sign = ascending ? 1 : -1;
   if (order === 'name') return [...rows].sort((a, b) => -sign * byName(a, b));
-  // What a service costs more than yesterday, not how many times as much: a small one that doubled is no news.
+  // Changes are sorted by their absolute size, because a small service that has doubled matters little.
   const value = (row: ServiceRow) =>
     order === 'cost' ? row.cost : change(row) === null ? null : (row.cost ?? 0) - (row.before ?? 0);
   return [...rows].sort((a, b) => {
     const [one, two] = [value(a), value(b)];
-    // Those without a value come last, whichever way.
+    // Services without a value come last in both directions.
     if (one === null || two === null) return one === two ? byName(a, b) : one === null ? 1 : -1;
     return sign * (one - two) || byName(a, b);
   });
@@ -109,7 +113,7 @@ function addMarks(rows: ServiceRow[], marks: readonly Mark[] = []): ServiceRow[]
   return [...byName.values()];
 }
 
-/** The field, which stands where other views choose a service. */
+/** The search field, which replaces the choice of a service in this view. */
 export function ServiceSearch() {
   const { state, update } = usePage();
   return (
@@ -153,7 +157,7 @@ export function Services() {
   const key = kind && known.data ? queryKey(state.tenant, query) : null;
   const points = Math.max(POINTS_FEW, Math.min(POINTS, Math.floor(POINTS_ALL / Math.max(1, known.data?.size ?? 1))));
   const byName = { groupBy: ['service_name'], limit: ROWS_MAX };
-  // Names are there at once; of thousands of services the costs take the server a while, and nobody has to wait for them.
+  // The names are shown at once. With thousands of services the costs take a while, so they load in the background.
   const current = useQuery('', key && `services|now|${key}`, (signal) =>
     readings(query, { ...byName, include: ['series'], step: step(range, points) }, { tenant: state.tenant, signal }),
   );
@@ -330,7 +334,7 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
       ref={scroller}
       tabIndex={0}
       onKeyDown={(event) => {
-        // Arrows go from service to service.
+        // The arrow keys move from service to service.
         const by = { ArrowDown: 1, ArrowUp: -1 }[event.key];
         if (!by) return;
         const buttons = [...event.currentTarget.querySelectorAll<HTMLElement>('.service-row button')];
@@ -456,7 +460,7 @@ function Table({ rows, total, kinds, label, range, open }: TableProps) {
 
 const SPARK = { width: 120, height: 22 };
 
-/** A line that says how it went: each has a scale of its own, from zero. */
+/** A small chart of a service's cost over time. Each has its own scale, which starts at zero. */
 function Spark({ times, values, range }: { times: number[]; values: number[]; range: Instants }) {
   const most = Math.max(...values);
   if (!(most > 0)) return null;
