@@ -19,7 +19,7 @@ def encode_report(version: str, at_ms: int, samples: list[tuple[str, str, str]])
     strings = {text: at for at, text in enumerate(["", "samples", "count", "cpu", "nanoseconds", "shop/shop.go"])}
     intern = lambda text: strings.setdefault(text, len(strings))
     attributes: list[dict[str, Any]] = [{}]
-    rows = []
+    rows: list[dict[str, Any]] = []
     for function, endpoint, trace in samples:
         labels = {"span_name": endpoint, "trace_id": trace, "span_id": trace[:16]}
         indices = list(range(len(attributes), len(attributes) + len(labels)))

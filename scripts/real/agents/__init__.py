@@ -1,0 +1,1 @@
+"""The shops that real agents record (README.md)."""
