@@ -76,8 +76,8 @@ const byService = (report: Report | undefined) =>
 
 /** Lists the services that send wall-clock time but no CPU time, as the SDK for Node.js does by default. */
 function listWallOnly(inventory: Map<string, string[]> | undefined, kinds: readonly Kind[]): string[] {
-  const sends = (types: string[], id: string) =>
-    kinds.some((kind) => kind.id === id && kind.types.some((type) => types.includes(type)));
+  const sends = (types: string[], name: string) =>
+    kinds.some((kind) => kind.name === name && kind.types.some((type) => types.includes(type)));
   return [...(inventory ?? [])].flatMap(([name, types]) =>
     sends(types, 'wall') && !sends(types, 'cpu') ? [name] : [],
   );
@@ -167,10 +167,15 @@ export function Services() {
       signal,
     }),
   );
-  const wallOnly = kind?.id === 'cpu' ? listWallOnly(known.data, kinds) : [];
+  const wallOnly = kind?.name === 'cpu' ? listWallOnly(known.data, kinds) : [];
   const wall = useQuery('', key && wallOnly.length ? `services|wall|${key}` : null, (signal) =>
     readings(
-      { ...range, ...typeFields(kinds, 'wall'), selector: selectServices(wallOnly), stacks: 'own' },
+      {
+        ...range,
+        ...typeFields(kinds, chosenKind(kinds, 'wall')?.id ?? ''),
+        selector: selectServices(wallOnly),
+        stacks: 'own',
+      },
       { ...byName, include: ['series'], step: step(range, points) },
       { tenant: state.tenant, signal },
     ),
