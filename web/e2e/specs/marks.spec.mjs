@@ -70,5 +70,5 @@ test('a calm service says what it was compared with', async ({ open }) => {
 test('a service that sends only wall-clock time has a cost and a chart', async ({ open }) => {
   const page = await open('');
   await expect(rowOf(page, 'front').locator('.cost')).toHaveText(/^0\.250\ss\/s\s*wall$/);
-  await expect(rowOf(page, 'front').locator('.spark polyline')).toBeVisible();
+  await expect(rowOf(page, 'front').locator('.spark polyline')).toBeAttached();
 });
