@@ -11,7 +11,7 @@ const RELATIVE_IMPORT = /\b(?:from|import)\s*\(?\s*['"](\.{1,2}(?:\/[^'"]*)?)['"
 /** The modules that a module imports. An unresolved import is an error, because it could hide a circle. */
 function importsOf(path: string, sources: Sources): string[] {
   return [...sources[path].matchAll(RELATIVE_IMPORT)].flatMap(([, specifier]) => {
-    if (/\.(css|json|html\?raw)$/.test(specifier)) return [];
+    if (/\.(css|json|html\?raw|txt\?url)$/.test(specifier)) return [];
     const stem = new URL(specifier, `file://${path}`).pathname.replace(/\/$/, '');
     const found = ['', '.ts', '.tsx', '/index.ts', '/index.tsx']
       .map((ending) => stem + ending)
