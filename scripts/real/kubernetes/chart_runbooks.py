@@ -13,7 +13,8 @@ import runbooks
 
 # The role of the process against which each runbook runs. A section that is not listed uses the role of its page, or else an ingester.
 ROLES = {"compactor.md": "compactor", "delete.md": "compactor", "queries.md": "querier",
-         "FlamelakeBlockDamaged": "store-gateway", "FlamelakeBlocksMissing": "store-gateway"}
+         "FlamelakeBlockDamaged": "store-gateway", "FlamelakeBlocksMissing": "store-gateway",
+         "FlamelakeBackupFailed": "compactor", "FlamelakeBackupMissing": "compactor"}
 # The metrics of recording rules exist only if rules are enabled.
 RULES = {"flamelake": {"structuredConfig": {"tenant-settings": {"recording-rules": {"enabled": True}},
                                             "recording-rules": {"remote-write-url": "http://127.0.0.1:4040/unused"}}}}
