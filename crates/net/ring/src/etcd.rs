@@ -126,7 +126,7 @@ impl MemberStore for EtcdMemberStore {
         let grant = |mut client: Client| async move { client.lease_grant(seconds, None).await };
         let lease = self.call("grant a lease", grant).await?;
         self.granted_seconds.store(u64::try_from(lease.ttl()).unwrap_or_default(), Ordering::Relaxed);
-        Ok(lease.id())
+        Ok(LeaseId(lease.id()))
     }
 
     fn granted_ttl(&self, requested: Duration) -> Duration {
@@ -135,7 +135,7 @@ impl MemberStore for EtcdMemberStore {
 
     async fn renew(&self, lease: LeaseId) -> Result<bool, MemberStoreError> {
         let renew = |mut client: Client| async move {
-            match client.lease_keep_alive(lease).await {
+            match client.lease_keep_alive(lease.0).await {
                 // `lease_keep_alive` reads the first response before it returns, so the lease has been renewed.
                 Ok(_) => Ok(true),
                 Err(Error::LeaseKeepAliveError(_)) => Ok(false),
@@ -148,7 +148,7 @@ impl MemberStore for EtcdMemberStore {
 
     async fn revoke(&self, lease: LeaseId) -> Result<(), MemberStoreError> {
         let revoke = |mut client: Client| async move {
-            match client.lease_revoke(lease).await {
+            match client.lease_revoke(lease.0).await {
                 Err(error) if !is_not_found(&error) => Err(error),
                 _ => Ok(()),
             }
@@ -190,7 +190,7 @@ impl EtcdMemberStore {
             MemberStoreWrite::Member(member) => TxnOp::put(self.keys.member(&member.id), member.to_json(), None),
             MemberStoreWrite::DropMember(id) => TxnOp::delete(self.keys.member(&id), None),
             MemberStoreWrite::Alive(id, alive, lease) => {
-                TxnOp::put(self.keys.alive(&id), keys::json(&alive), Some(PutOptions::new().with_lease(lease)))
+                TxnOp::put(self.keys.alive(&id), keys::json(&alive), Some(PutOptions::new().with_lease(lease.0)))
             }
             MemberStoreWrite::DropAlive(id) => TxnOp::delete(self.keys.alive(&id), None),
             MemberStoreWrite::Forget(id) => TxnOp::put(self.keys.forget(&id), "{}", None),

@@ -38,7 +38,7 @@ struct Keys {
     epoch: Option<ValueWithRevision<u64>>,
     origin: Option<ValueWithRevision<Ulid>>,
     leases: BTreeSet<LeaseId>,
-    leases_granted: LeaseId,
+    leases_granted: i64,
     history: VecDeque<MemberStoreChangeBatch>,
     compacted: MemberStoreRevision,
     down: bool,
@@ -263,8 +263,9 @@ impl MemberStore for InMemoryMemberStore {
     async fn grant(&self, _ttl: Duration) -> Result<LeaseId, MemberStoreError> {
         self.edit_if_up("grant a lease", |keys| {
             keys.leases_granted += 1;
-            keys.leases.insert(keys.leases_granted);
-            keys.leases_granted
+            let lease = LeaseId(keys.leases_granted);
+            keys.leases.insert(lease);
+            lease
         })
     }
 

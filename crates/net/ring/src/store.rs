@@ -19,7 +19,8 @@ use crate::member::{ClusterMemberRecord, MemberId, MemberLeaseRecord};
 pub type MemberStoreRevision = i64;
 
 /// Identifies a lease.
-pub type LeaseId = i64;
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LeaseId(pub i64);
 
 /// A value and the revision of its last change.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -275,7 +275,7 @@ async fn users_may_be_switched_on_and_off_and_changed() {
     within("after a change of users", store.list()).await.unwrap();
     admin.auth_disable().await.unwrap();
     within("without users again", store.list()).await.unwrap();
-    assert!(store.grant(LEASE).await.unwrap() != 0 && store.granted_ttl(LEASE) >= LEASE);
+    assert!(store.grant(LEASE).await.unwrap().0 != 0 && store.granted_ttl(LEASE) >= LEASE);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -1,7 +1,8 @@
 //! Stores each stack frame of a profile once: by name, by position in the source code, or by address in a binary.
 
 use flamelake_pprof::{
-    DecodeError, FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags,
+    DecodeError, FunctionId, FunctionRow, MappingId, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder,
+    SymbolFlags,
 };
 use hashbrown::HashMap;
 
@@ -29,11 +30,11 @@ type FunctionKey = (u32, u32, i64, u32);
 pub(crate) struct FrameTable {
     pub(crate) tables: ProfileTablesBuilder,
     /// The id of each function that has a file or a start line. `lines` maps such a function id and a line number to a frame id.
-    functions: Map<FunctionKey, u64>,
-    lines: Map<(u64, i64), u32>,
+    functions: Map<FunctionKey, FunctionId>,
+    lines: Map<(FunctionId, i64), u32>,
     /// The id of each binary's pprof mapping, keyed by path and build id. `addresses` maps such an id and an address to a frame id.
-    binaries: Map<(u32, u32), u64>,
-    addresses: Map<(u64, u64), u32>,
+    binaries: Map<(u32, u32), MappingId>,
+    addresses: Map<(MappingId, u64), u32>,
     /// Caches the results of [`Self::intern_indexed_string`] by the string's index in the input file.
     listed: Map<usize, u32>,
 }
@@ -52,7 +53,7 @@ impl FrameTable {
 
     /// Interns a frame by name and returns its id.
     pub(crate) fn intern_name(&mut self, name: &[u8]) -> Result<u32, DecodeError> {
-        self.tables.intern_location_for_line(name, 0).map(|frame| frame as u32)
+        self.tables.intern_location_for_line(name, 0).map(|frame| frame.0)
     }
 
     /// Interns a frame with a source position. Functions with the same name in different files stay distinct.
@@ -103,7 +104,7 @@ impl FrameTable {
         line: i64,
     ) -> Result<u32, DecodeError> {
         if filename == 0 && start_line == 0 {
-            return self.tables.intern_location_by_string_index(name, line).map(|frame| frame as u32);
+            return self.tables.intern_location_by_string_index(name, line).map(|frame| frame.0);
         }
         self.of_function((name, filename, start_line, 0), line)
     }
@@ -122,7 +123,7 @@ impl FrameTable {
         if let Some(known) = self.lines.get(&(function, line)) {
             return Ok(*known);
         }
-        let new = self.tables.add_location(0, 0, std::iter::once((function, line)))? as u32;
+        let new = self.tables.add_location(MappingId::NONE, 0, std::iter::once((function, line)))?.0;
         if column > 0 {
             self.tables.set_last_location_column(column);
         }
@@ -146,7 +147,7 @@ impl FrameTable {
         if let Some(known) = self.addresses.get(&(mapping, address)) {
             return Ok(*known);
         }
-        let new = self.tables.add_location(mapping, address, std::iter::empty())? as u32;
+        let new = self.tables.add_location(mapping, address, std::iter::empty())?.0;
         self.addresses.insert((mapping, address), new);
         Ok(new)
     }

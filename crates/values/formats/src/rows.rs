@@ -3,7 +3,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_pprof::{DecodeError, ProfileHeader, ProfileTables};
+use flamelake_pprof::{DecodeError, LocationId, ProfileHeader, ProfileTables};
 
 use crate::DecodeLimits;
 use crate::frame_table::FrameTable;
@@ -47,7 +47,7 @@ impl Rows {
         if samples >= self.samples_max {
             return Err(DecodeError::TooManySamples { samples: samples + 1, limit: self.samples_max });
         }
-        self.frames.tables.add_sample(key.0.iter().copied().map(u64::from), values, key.1.iter().copied())?;
+        self.frames.tables.add_sample(key.0.iter().copied().map(LocationId), values, key.1.iter().copied())?;
         self.known.insert(key, samples);
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! A tree of stack frames with one value per stack. Equal stacks are merged as they are added.
 
-use flamelake_pprof::{DecodeError, ProfileHeader, ProfileTables};
+use flamelake_pprof::{DecodeError, LocationId, ProfileHeader, ProfileTables};
 use hashbrown::HashMap;
 
 use crate::frame_table::{FrameTable, SourcePosition};
@@ -187,7 +187,7 @@ impl Stacks {
             stack.clear();
             let mut at = *node;
             while at.depth > 0 {
-                stack.push(u64::from(at.frame));
+                stack.push(LocationId(at.frame));
                 at = self.nodes[at.parent as usize];
             }
             let value = if parts == 1 {

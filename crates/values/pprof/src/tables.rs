@@ -20,12 +20,33 @@ use crate::texts::StringBuffers;
 
 type Hash = foldhash::fast::RandomState;
 
-/// The pprof id of a location. Ids start at 1.
-pub type LocationId = u64;
+/// The pprof id of a location. Ids start at 1, and the size limit of a profile keeps them within 32 bits.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LocationId(pub u32);
+
 /// The pprof id of a function. Ids start at 1.
-pub type FunctionId = u64;
-/// The pprof id of a mapping. Ids start at 1, and 0 means no mapping.
-pub type MappingId = u64;
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
+pub struct FunctionId(u64);
+
+/// The pprof id of a mapping. Ids start at 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct MappingId(u64);
+
+impl LocationId {
+    /// Stands for a location that has not been added.
+    pub const NONE: Self = Self(0);
+}
+
+impl FunctionId {
+    /// Stands for a function that has not been added.
+    pub const NONE: Self = Self(0);
+}
+
+impl MappingId {
+    /// The mapping of a location that does not have one.
+    pub const NONE: Self = Self(0);
+}
+
 /// The index of a string, as returned by [`ProfileTablesBuilder::intern_string`]. The empty string has index 0.
 pub type StringIndex = u32;
 /// A line number in a source file. 0 = unknown.
@@ -242,15 +263,15 @@ pub struct ProfileTablesBuilder {
     /// string index.
     frames: Vec<NameIds>,
     /// Maps a function id and a line number to the id of their location. Locations without a line number are in the field `frames` instead.
-    locations: HashMap<(u64, i64), u64, Hash>,
+    locations: HashMap<(FunctionId, i64), LocationId, Hash>,
 }
 
-/// The ids that [`ProfileTablesBuilder::intern_location_for_line`] created for a function name. 0 = not created yet.
+/// The ids that [`ProfileTablesBuilder::intern_location_for_line`] created for a function name. `NONE` = not created yet.
 #[derive(Clone, Copy, Debug, Default)]
 struct NameIds {
-    function: u64,
+    function: FunctionId,
     /// The id of the function's location that has no line number.
-    location: u64,
+    location: LocationId,
 }
 
 impl ProfileTablesBuilder {
@@ -346,15 +367,15 @@ impl ProfileTablesBuilder {
         line: LineNumber,
     ) -> Result<LocationId, DecodeError> {
         let NameIds { function, location } = self.frames[function_name as usize];
-        if line == 0 && location != 0 {
+        if line == 0 && location != LocationId::NONE {
             return Ok(location);
         }
         let function = match function {
-            0 => self.add_function(FunctionRow { name: function_name, ..FunctionRow::default() })?,
+            FunctionId::NONE => self.add_function(FunctionRow { name: function_name, ..FunctionRow::default() })?,
             known => known,
         };
         if line == 0 {
-            let location = self.add_location(0, 0, std::iter::once((function, line)))?;
+            let location = self.add_location(MappingId::NONE, 0, std::iter::once((function, line)))?;
             self.frames[function_name as usize] = NameIds { function, location };
             return Ok(location);
         }
@@ -362,7 +383,7 @@ impl ProfileTablesBuilder {
         if let Some(location) = self.locations.get(&(function, line)) {
             return Ok(*location);
         }
-        let location = self.add_location(0, 0, std::iter::once((function, line)))?;
+        let location = self.add_location(MappingId::NONE, 0, std::iter::once((function, line)))?;
         self.locations.insert((function, line), location);
         Ok(location)
     }
@@ -381,7 +402,7 @@ impl ProfileTablesBuilder {
             filename: row.filename.into(),
             start_line: row.start_line,
         });
-        Ok(id)
+        Ok(FunctionId(id))
     }
 
     /// Adds a mapping and returns its id.
@@ -403,13 +424,13 @@ impl ProfileTablesBuilder {
             has_line_numbers: symbol_flags.line_numbers,
             has_inline_frames: symbol_flags.inline_frames,
         });
-        Ok(id)
+        Ok(MappingId(id))
     }
 
     /// Combines the symbol flags of a new location into the flags of its mapping. The mapping keeps a flag only if all its locations have
     /// it. The exception is `inline_frames`, which is set if any location has it.
     pub fn update_mapping_flags(&mut self, mapping: MappingId, symbol_flags: SymbolFlags) {
-        let at = usize::try_from(mapping).ok().and_then(|id| id.checked_sub(1));
+        let at = usize::try_from(mapping.0).ok().and_then(|id| id.checked_sub(1));
         if let Some(mapping) = at.and_then(|at| self.tables.profile.mappings.get_mut(at)) {
             mapping.has_functions &= symbol_flags.functions;
             mapping.has_filenames &= symbol_flags.filenames;
@@ -424,18 +445,18 @@ impl ProfileTablesBuilder {
     /// [`DecodeError::TooLarge`].
     pub fn add_location(
         &mut self,
-        mapping_id: MappingId,
+        MappingId(mapping_id): MappingId,
         address: u64,
         lines: impl Iterator<Item = (FunctionId, LineNumber)>,
     ) -> Result<LocationId, DecodeError> {
         let profile = &mut self.tables.profile;
         let id = profile.locations.len() as u64 + 1;
         let lines_start = profile.lines.len() as u32;
-        profile.lines.extend(lines.map(|(function_id, line)| RawLine { function_id, line }));
+        profile.lines.extend(lines.map(|(FunctionId(function_id), line)| RawLine { function_id, line }));
         let lines_end = profile.lines.len() as u32;
         profile.locations.push(RawLocation { id, mapping_id, address, is_folded: false, lines_start, lines_end });
         self.count_bytes(ROW_BYTES + (lines_end - lines_start) as usize * ROW_BYTES)?;
-        Ok(id)
+        Ok(LocationId(id as u32))
     }
 
     /// Sets the source column, counted from 1, of the most recently added location. Source maps need the column to resolve a JavaScript
@@ -462,7 +483,7 @@ impl ProfileTablesBuilder {
             labels_start: profile.labels.len() as u32,
             ..RawSample::default()
         };
-        profile.stack_locations.extend(locations.map(|id| (id as u32).wrapping_sub(1)));
+        profile.stack_locations.extend(locations.map(|id| id.0.wrapping_sub(1)));
         profile.values.extend_from_slice(values);
         profile.labels.extend(label_keys_and_values.map(|(key, str)| RawLabel { key, str }));
         sample.locations_end = profile.stack_locations.len() as u32;
@@ -500,7 +521,7 @@ impl ProfileTablesBuilder {
             let known = SymbolFlags { functions: true, ..SymbolFlags::default() };
             let mapping = self.add_mapping(MappingRow::default(), known)?;
             let nowhere = self.tables.profile.locations.iter_mut().filter(|location| location.mapping_id == 0);
-            nowhere.for_each(|location| location.mapping_id = mapping);
+            nowhere.for_each(|location| location.mapping_id = mapping.0);
         }
         let mut tables = self.tables;
         tables.profile.time_nanos = header.time_nanos;
@@ -543,7 +564,7 @@ mod tests {
         let mut builder = ProfileTablesBuilder::new(1 << 20);
         let main = builder.intern_location_for_line(b"main", 0).unwrap();
         let work = builder.intern_location_for_line(b"work", 7).unwrap();
-        assert_eq!((main, work, builder.intern_location_for_line(b"main", 0).unwrap()), (1, 2, 1));
+        assert_eq!((main.0, work.0, builder.intern_location_for_line(b"main", 0).unwrap().0), (1, 2, 1));
         let label = (builder.intern_string(b"thread").unwrap(), builder.intern_string(b"a").unwrap());
         builder.add_sample([work, main].into_iter(), &[3], std::iter::once(label)).unwrap();
         builder.add_sample([main].into_iter(), &[4], std::iter::empty()).unwrap();
@@ -578,7 +599,7 @@ mod tests {
             tables.encode().len()
         );
         for at in 0..1000_u64 {
-            let ids: Vec<u64> = (0..20)
+            let ids: Vec<LocationId> = (0..20)
                 .map(|depth| {
                     builder.intern_location_for_line(format!("function.{}", at * depth % 991).as_bytes(), 0).unwrap()
                 })

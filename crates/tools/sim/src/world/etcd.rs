@@ -76,7 +76,7 @@ impl World {
             return;
         }
         self.etcd.lock().leases.remove(&lease);
-        self.trace(ETCD, || format!("lease {lease} ends"));
+        self.trace(ETCD, || format!("lease {} ends", lease.0));
         self.wake_all();
     }
 

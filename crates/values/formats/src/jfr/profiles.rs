@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_pprof::{DecodeError, ProfileHeader, ProfileTablesBuilder};
+use flamelake_pprof::{DecodeError, LocationId, ProfileHeader, ProfileTablesBuilder};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use xxhash_rust::xxh3::xxh3_128;
@@ -127,7 +127,7 @@ impl<'a> Profiles<'a> {
         // Cache the interned name of each method and the location id of each frame, because formatting a long name for every frame would be
         // slow. Each kind of profile has its own ids, so the caches are cleared when the kind changes.
         let mut names: Map<u32> = Map::default();
-        let mut known: HashMap<Frame, u64, foldhash::fast::RandomState> = HashMap::default();
+        let mut known: HashMap<Frame, LocationId, foldhash::fast::RandomState> = HashMap::default();
         let room = pools.methods.len().min(NAMES_RESERVED_MAX);
         names.reserve(room);
         known.reserve(room);
@@ -194,9 +194,9 @@ impl<'a> Profiles<'a> {
             bytes.clear();
             // Build the bytes that identify the sample: its location ids, a 0, and its labels. The 0 is an unambiguous separator, because
             // location ids are never 0.
-            bytes.resize(8 * (locations.len() + 1), 0);
+            bytes.resize(4 * (locations.len() + 1), 0);
             let places = locations.iter().zip(bytes.as_chunks_mut().0);
-            places.for_each(|(location, place): (&u64, &mut [u8; 8])| *place = location.to_le_bytes());
+            places.for_each(|(location, place): (&LocationId, &mut [u8; 4])| *place = location.0.to_le_bytes());
             bytes.extend(labels.iter().flat_map(|(key, value)| [key.to_le_bytes(), value.to_le_bytes()]).flatten());
             match samples.entry(xxh3_128(&bytes)) {
                 Entry::Occupied(known) => writer.add_to_sample(*known.get(), values),

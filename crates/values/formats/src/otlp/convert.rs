@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 
 use flamelake_model::{is_gauge_profile_type, label_name};
 use flamelake_pprof::{
-    DecodeError, FunctionRow, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder, SymbolFlags,
+    DecodeError, FunctionId, FunctionRow, LocationId, MappingId, MappingRow, ProfileHeader, ProfileTables,
+    ProfileTablesBuilder, SymbolFlags,
 };
 
 use super::attributes::{self, Attributes, Label};
@@ -131,17 +132,17 @@ fn labels(name: &str, more: &[Label<'_>], service: &str, is_cumulative: bool) ->
 }
 
 /// Builds one profile by copying the entries that it uses from the request's dictionary. Each vector maps an index in the dictionary to the
-/// id of its copy in the new profile. 0 means that the entry has not been copied.
+/// id of its copy in the new profile. 0 or `NONE` means that the entry has not been copied.
 struct ProfileConverter<'a> {
     tables: &'a Dictionary,
     attributes: &'a Attributes<'a>,
     kind: &'a ProfileKind,
     out: ProfileTablesBuilder,
     strings: Vec<u32>,
-    functions: Vec<u64>,
-    mappings: Vec<u64>,
-    locations: Vec<u64>,
-    unknown: u64,
+    functions: Vec<FunctionId>,
+    mappings: Vec<MappingId>,
+    locations: Vec<LocationId>,
+    unknown: FunctionId,
 }
 
 impl<'a> ProfileConverter<'a> {
@@ -152,10 +153,10 @@ impl<'a> ProfileConverter<'a> {
             kind,
             out: ProfileTablesBuilder::new(BYTES_MAX),
             strings: vec![0; tables.string_table.len()],
-            functions: vec![0; tables.function_table.len()],
-            mappings: vec![0; tables.mapping_table.len()],
-            locations: vec![0; tables.location_table.len()],
-            unknown: 0,
+            functions: vec![FunctionId::NONE; tables.function_table.len()],
+            mappings: vec![MappingId::NONE; tables.mapping_table.len()],
+            locations: vec![LocationId::NONE; tables.location_table.len()],
+            unknown: FunctionId::NONE,
         }
     }
 
@@ -169,7 +170,8 @@ impl<'a> ProfileConverter<'a> {
                 self.location(*index).map_err(text_of)?;
             }
             let known = &self.locations;
-            let locations = stack.iter().filter_map(|index| at(known, *index)).copied().filter(|id| *id > 0);
+            let locations =
+                stack.iter().filter_map(|index| at(known, *index)).copied().filter(|id| *id != LocationId::NONE);
             self.out.add_sample(locations, &[value], labels.into_iter()).map_err(text_of)?;
         }
         let positive = |number: u64| i64::try_from(number).ok().filter(|number| *number > 0);
@@ -223,12 +225,14 @@ impl<'a> ProfileConverter<'a> {
     /// been copied.
     fn location(&mut self, index: i32) -> Result<(), DecodeError> {
         let tables = self.tables;
-        let Some(location) = at(&tables.location_table, index).filter(|_| self.locations[index as usize] == 0) else {
+        let Some(location) =
+            at(&tables.location_table, index).filter(|_| self.locations[index as usize] == LocationId::NONE)
+        else {
             return Ok(());
         };
         let is_named = |line: &&Line| line.function_index != 0 && self.name(line.function_index) != 0;
         let named: Vec<&Line> = location.lines.iter().filter(is_named).collect();
-        let mut mapping = 0;
+        let mut mapping = MappingId::NONE;
         let mut lines = Vec::with_capacity(named.len().max(1));
         if named.is_empty() && location.address == 0 {
             lines.push((self.unknown()?, 0));
@@ -251,9 +255,9 @@ impl<'a> ProfileConverter<'a> {
         [function.name_strindex, function.system_name_strindex].into_iter().find(has_text).unwrap_or_default()
     }
 
-    fn function(&mut self, index: i32) -> Result<Option<u64>, DecodeError> {
+    fn function(&mut self, index: i32) -> Result<Option<FunctionId>, DecodeError> {
         let Some(function) = at(&self.tables.function_table, index) else { return Ok(None) };
-        if self.functions[index as usize] == 0 {
+        if self.functions[index as usize] == FunctionId::NONE {
             let row = FunctionRow {
                 name: self.text(self.name(index))?,
                 system_name: self.text(function.system_name_strindex)?,
@@ -267,8 +271,8 @@ impl<'a> ProfileConverter<'a> {
 
     /// Returns the placeholder function for unknown stack frames. Such frames are kept, so that the
     /// stack keeps its depth and the sample still counts.
-    fn unknown(&mut self) -> Result<u64, DecodeError> {
-        if self.unknown == 0 {
+    fn unknown(&mut self) -> Result<FunctionId, DecodeError> {
+        if self.unknown == FunctionId::NONE {
             let name = self.out.intern_string(UNKNOWN.as_bytes())?;
             self.unknown =
                 self.out.add_function(FunctionRow { name, system_name: name, filename: 0, start_line: 0 })?;
@@ -276,11 +280,11 @@ impl<'a> ProfileConverter<'a> {
         Ok(self.unknown)
     }
 
-    /// Returns the id of the location's mapping in the new profile, or 0 if the location has no mapping. A mapping flag such as
+    /// Returns the id of the location's mapping in the new profile, or `NONE` if the location has no mapping. A mapping flag such as
     /// `has_functions` stays set only if it is true for every location in that mapping.
-    fn mapping(&mut self, location: &Location, lines: &[&Line]) -> Result<u64, DecodeError> {
+    fn mapping(&mut self, location: &Location, lines: &[&Line]) -> Result<MappingId, DecodeError> {
         let tables = self.tables;
-        let Some(source) = at(&tables.mapping_table, location.mapping_index) else { return Ok(0) };
+        let Some(source) = at(&tables.mapping_table, location.mapping_index) else { return Ok(MappingId::NONE) };
         let functions = !lines.is_empty() && lines.len() == location.lines.len();
         let has_file = |index| at(&tables.function_table, index).is_some_and(|function| function.filename_strindex > 0);
         let known = SymbolFlags {
@@ -290,7 +294,7 @@ impl<'a> ProfileConverter<'a> {
             inline_frames: lines.len() > 1,
         };
         let at = location.mapping_index as usize;
-        if self.mappings[at] > 0 {
+        if self.mappings[at] != MappingId::NONE {
             self.out.update_mapping_flags(self.mappings[at], known);
             return Ok(self.mappings[at]);
         }
