@@ -24,9 +24,6 @@ use crate::{SupervisorError, format_error_chain};
 /// concurrently.
 const STOP_TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
-/// The number of a group of components that stop concurrently. The highest stage stops first.
-pub type ShutdownStage = usize;
-
 type Stop = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 enum Work {
@@ -35,7 +32,7 @@ enum Work {
 }
 
 struct Part {
-    stage: ShutdownStage,
+    stage: usize,
     name: &'static str,
     within: Duration,
     work: Work,
@@ -47,7 +44,7 @@ pub struct Supervisor {
     parts: Vec<Part>,
     /// The shutdown stage of the components that are added next. Components of the same stage stop concurrently. With `None`, each
     /// component gets a stage of its own.
-    stage: Option<ShutdownStage>,
+    stage: Option<usize>,
     ended: mpsc::Receiver<SupervisorError>,
     report: mpsc::Sender<SupervisorError>,
 }
@@ -62,7 +59,7 @@ impl Supervisor {
 
     /// Sets the shutdown stage of the tasks and stop hooks that are added from now on. Those in one stage stop concurrently, and the
     /// highest stage stops first.
-    pub fn set_shutdown_stage_of_next_tasks(&mut self, stage: ShutdownStage) -> &mut Self {
+    pub fn set_shutdown_stage_of_next_tasks(&mut self, stage: usize) -> &mut Self {
         self.stage = Some(stage);
         self
     }

@@ -19,12 +19,12 @@ use futures::StreamExt as _;
 use crate::config::RingConfig;
 use crate::error::MemberStoreError;
 use crate::store::{
-    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreRevision, MemberStoreSnapshot,
-    MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition,
+    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreSnapshot, MemberStoreTransaction,
+    MemberStoreWrite, RevisionPrecondition,
 };
 use endpoints::Endpoints;
 use keys::Keys;
-pub use names::{EtcdUniqueNameRegistry, WinningClaimant};
+pub use names::EtcdUniqueNameRegistry;
 
 /// Maximum size of a response from etcd. It must fit a listing of thousands of members with a thousand hash-ring positions each.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -101,7 +101,7 @@ impl MemberStore for EtcdMemberStore {
         Ok(MemberStoreSnapshot { revision, keys: keys.collect() })
     }
 
-    async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError> {
+    async fn watch(&self, after: i64) -> Result<MemberStoreChangeStream, MemberStoreError> {
         let stream = self.call("watch members", |client| {
             let root = self.keys.root();
             async move {
@@ -204,7 +204,7 @@ impl EtcdMemberStore {
 async fn next_batch(
     stream: &mut WatchStream,
     keys: &Keys,
-    after: MemberStoreRevision,
+    after: i64,
 ) -> Result<MemberStoreChangeBatch, MemberStoreError> {
     let cut = |message: &str| MemberStoreError::Unavailable { action: "watch members", message: message.to_owned() };
     let answer = loop {

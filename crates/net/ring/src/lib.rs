@@ -40,7 +40,7 @@ mod fixtures;
 
 pub use config::{EtcdConfig, RingConfig};
 pub use error::{MemberStoreError, RingError};
-pub use etcd::{EtcdMemberStore, EtcdUniqueNameRegistry, WinningClaimant, open_member_store};
+pub use etcd::{EtcdMemberStore, EtcdUniqueNameRegistry, open_member_store};
 pub use key::HashRingPosition;
 pub use member::{
     ClusterMemberRecord, ClusterRole, MEMBER_FORMAT_VERSION, MemberId, MemberLeaseRecord, MemberLifecycleState,
@@ -53,8 +53,8 @@ pub use ring::{ForgetMemberOutcome, MemberRemovalOutcome, Ring, RingDeps, RingHa
 pub use snapshot::{MemberStatus, PositionAmongCompactors, RingSnapshot};
 pub use spread::IngesterShardingRule;
 pub use store::{
-    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreRevision,
-    MemberStoreSnapshot, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
+    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreSnapshot,
+    MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
 };
-pub use token_ring::{MemberIndex, TokenRing};
+pub use token_ring::TokenRing;
 pub use tokens::choose_ring_tokens;

@@ -13,8 +13,8 @@ use ulid::Ulid;
 use crate::error::MemberStoreError;
 use crate::member::{ClusterMemberRecord, MemberId, MemberLeaseRecord};
 use crate::store::{
-    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreRevision,
-    MemberStoreSnapshot, MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
+    LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreKeyChange, MemberStoreSnapshot,
+    MemberStoreTransaction, MemberStoreWrite, RevisionPrecondition, ValueWithRevision,
 };
 
 /// The number of transactions kept so that a watch can start at an earlier revision. Older ones are dropped, as in a compaction of etcd.
@@ -31,7 +31,7 @@ pub struct InMemoryMemberStore {
 
 #[derive(Debug, Default)]
 struct Keys {
-    revision: MemberStoreRevision,
+    revision: i64,
     members: BTreeMap<MemberId, ValueWithRevision<Arc<ClusterMemberRecord>>>,
     alive: BTreeMap<MemberId, (ValueWithRevision<MemberLeaseRecord>, LeaseId)>,
     forget: BTreeSet<MemberId>,
@@ -40,7 +40,7 @@ struct Keys {
     leases: BTreeSet<LeaseId>,
     leases_granted: i64,
     history: VecDeque<MemberStoreChangeBatch>,
-    compacted: MemberStoreRevision,
+    compacted: i64,
     down: bool,
     /// Incremented to end all current watches.
     generation: u64,
@@ -215,11 +215,7 @@ impl Keys {
     }
 
     /// Returns the changes of the first transaction after revision `after`, if there is one.
-    fn next(
-        &self,
-        after: MemberStoreRevision,
-        generation: u64,
-    ) -> Result<Option<MemberStoreChangeBatch>, MemberStoreError> {
+    fn next(&self, after: i64, generation: u64) -> Result<Option<MemberStoreChangeBatch>, MemberStoreError> {
         if self.down || self.generation != generation {
             return Err(MemberStoreError::Unavailable {
                 action: "watch",
@@ -239,7 +235,7 @@ impl MemberStore for InMemoryMemberStore {
         self.edit_if_up("list members", |keys| keys.listing())
     }
 
-    async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError> {
+    async fn watch(&self, after: i64) -> Result<MemberStoreChangeStream, MemberStoreError> {
         let generation = self.edit_if_up("watch", |keys| keys.generation)?;
         let keys = Arc::clone(&self.keys);
         let changed = self.changed.subscribe();

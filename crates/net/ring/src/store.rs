@@ -14,10 +14,6 @@ use ulid::Ulid;
 use crate::error::MemberStoreError;
 use crate::member::{ClusterMemberRecord, MemberId, MemberLeaseRecord};
 
-/// A counter that the store raises with each transaction. A key's revision is the counter's value at its last change, and 0 if the key is
-/// absent.
-pub type MemberStoreRevision = i64;
-
 /// Identifies a lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeaseId(pub i64);
@@ -28,7 +24,7 @@ pub struct ValueWithRevision<T> {
     /// The decoded value.
     pub value: T,
     /// The revision of the member store at which the value was last written.
-    pub revision: MemberStoreRevision,
+    pub revision: i64,
 }
 
 /// A change of one key. `None` means that the key was deleted.
@@ -50,8 +46,9 @@ pub enum MemberStoreKeyChange {
 /// All keys at one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberStoreSnapshot {
-    /// The revision of the store.
-    pub revision: MemberStoreRevision,
+    /// The revision of the store, a counter that each transaction raises. A key's revision is the counter's value at its last change, and
+    /// 0 if the key is absent.
+    pub revision: i64,
     /// All keys that exist in the member store. Each is given as the change that would create it, so that listings and watches can share
     /// code.
     pub keys: Vec<MemberStoreKeyChange>,
@@ -61,7 +58,7 @@ pub struct MemberStoreSnapshot {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemberStoreChangeBatch {
     /// The revision of the store after the transaction.
-    pub revision: MemberStoreRevision,
+    pub revision: i64,
     /// The changes, in order.
     pub changes: Vec<MemberStoreKeyChange>,
 }
@@ -70,11 +67,11 @@ pub struct MemberStoreChangeBatch {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RevisionPrecondition {
     /// The revision of a member's registration.
-    Member(MemberId, MemberStoreRevision),
+    Member(MemberId, i64),
     /// The revision of a member's liveness record.
-    Alive(MemberId, MemberStoreRevision),
+    Alive(MemberId, i64),
     /// The revision of the key that holds the version number of the member list (the epoch).
-    Epoch(MemberStoreRevision),
+    Epoch(i64),
 }
 
 /// One write of a transaction.
@@ -116,7 +113,7 @@ pub trait MemberStore: Send + Sync + fmt::Debug {
     /// Lists all keys at the newest revision.
     async fn list(&self) -> Result<MemberStoreSnapshot, MemberStoreError>;
     /// Streams the changes after a revision.
-    async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError>;
+    async fn watch(&self, after: i64) -> Result<MemberStoreChangeStream, MemberStoreError>;
     /// Creates a lease that expires unless it is renewed within `ttl`, rounded up to whole seconds.
     async fn grant(&self, ttl: Duration) -> Result<LeaseId, MemberStoreError>;
     /// The actual TTL of a lease for which the given TTL was requested. A store may enforce a minimum.

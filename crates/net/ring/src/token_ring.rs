@@ -4,9 +4,6 @@
 use crate::key::HashRingPosition;
 use crate::tokens::{RING_SIZE, range_len};
 
-/// The position of a member in the input of [`TokenRing::new`], from 0.
-pub type MemberIndex = usize;
-
 /// A consistent-hash ring. Members are identified by their position in the input of [`new`](Self::new).
 #[derive(Clone, Debug, Default)]
 pub struct TokenRing {
@@ -37,12 +34,9 @@ impl TokenRing {
         Self { tokens, zones, zone_count: names.len() }
     }
 
-    /// Returns the index of the first member, clockwise from the position `key`, for which `is_usable` returns true.
-    pub fn first_usable_member(
-        &self,
-        key: HashRingPosition,
-        is_usable: impl Fn(MemberIndex) -> bool,
-    ) -> Option<MemberIndex> {
+    /// Returns the index of the first member, clockwise from the position `key`, for which `is_usable` returns true. Members are
+    /// numbered from 0, in the order of the input of [`TokenRing::new`].
+    pub fn first_usable_member(&self, key: HashRingPosition, is_usable: impl Fn(usize) -> bool) -> Option<usize> {
         self.clockwise(key).find(|member| is_usable(*member))
     }
 
@@ -55,8 +49,8 @@ impl TokenRing {
         &self,
         key: HashRingPosition,
         count: usize,
-        is_usable: impl Fn(MemberIndex) -> bool,
-    ) -> Vec<MemberIndex> {
+        is_usable: impl Fn(usize) -> bool,
+    ) -> Vec<usize> {
         let one_zone = self.zone_count <= 1;
         // With several zones, the next member of a zone can be anywhere on the ring, so all members are collected first.
         let enough = if one_zone { count } else { usize::MAX };

@@ -8,7 +8,7 @@ use ulid::Ulid;
 
 use crate::member::{ClusterMemberRecord, MemberId, MemberLeaseRecord};
 use crate::snapshot::{MemberStatus, RingSnapshot};
-use crate::store::{MemberStoreKeyChange, MemberStoreRevision, MemberStoreSnapshot, ValueWithRevision};
+use crate::store::{MemberStoreKeyChange, MemberStoreSnapshot, ValueWithRevision};
 
 /// The keys of the store, grouped by kind.
 #[derive(Clone, Debug, Default)]
@@ -46,15 +46,15 @@ impl View {
         self.epoch.as_ref().map_or(0, |stored| stored.value)
     }
 
-    pub(crate) fn epoch_revision(&self) -> MemberStoreRevision {
+    pub(crate) fn epoch_revision(&self) -> i64 {
         self.epoch.as_ref().map_or(0, |stored| stored.revision)
     }
 
-    pub(crate) fn member_revision(&self, id: &MemberId) -> MemberStoreRevision {
+    pub(crate) fn member_revision(&self, id: &MemberId) -> i64 {
         self.members.get(id).map_or(0, |stored| stored.revision)
     }
 
-    pub(crate) fn alive_revision(&self, id: &MemberId) -> MemberStoreRevision {
+    pub(crate) fn alive_revision(&self, id: &MemberId) -> i64 {
         self.alive.get(id).map_or(0, |stored| stored.revision)
     }
 

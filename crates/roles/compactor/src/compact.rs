@@ -43,9 +43,6 @@ pub enum MergeOutcome {
     Conflict,
 }
 
-/// A number of merges whose results were committed to the catalog.
-pub type CommittedMergeCount = usize;
-
 /// The result of one tenant's turn at merging. Tenants take turns of limited length, so that one tenant cannot delay the others.
 #[derive(Clone, Copy, Debug, Default)]
 struct Turn {
@@ -59,7 +56,7 @@ impl Compactor {
     ///
     /// Returns the error of the first merge that fails for a possibly transient reason. Damaged blocks are excluded instead.
     #[boxed]
-    pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<CommittedMergeCount, MergeError> {
+    pub async fn compact_tenant(&self, tenant: &TenantId) -> Result<usize, MergeError> {
         Ok(self.take_turn(tenant, Duration::MAX).await?.merges)
     }
 

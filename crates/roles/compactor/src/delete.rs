@@ -34,9 +34,6 @@ use crate::config::TENANTS_AT_ONCE;
 use crate::error::ProfileDeletionError;
 use crate::service::DeleteRequestFilter;
 
-/// A number of delete requests that are not done yet.
-pub type PendingDeleteCount = usize;
-
 impl Compactor {
     /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. If all ingesters respond, it also sets the fence:
     /// the position in each write-ahead log up to which the delete applies.
@@ -107,7 +104,7 @@ impl Compactor {
 
     /// Advances each pending delete of a tenant as far as possible, and returns how many are still pending.
     #[boxed]
-    pub async fn process_tenant_deletes(&self, tenant: &TenantId) -> Result<PendingDeleteCount, ProfileDeletionError> {
+    pub async fn process_tenant_deletes(&self, tenant: &TenantId) -> Result<usize, ProfileDeletionError> {
         let mut pending = 0;
         let mut failed = None;
         for id in self.pending_deletes(tenant).await? {

@@ -38,9 +38,9 @@ mod status;
 mod error;
 mod metrics;
 
-pub use compact::{CommittedMergeCount, MergeOutcome};
+pub use compact::MergeOutcome;
 pub use config::{CompactorConfig, RetentionSize};
-pub use delete::{BlockAfterDelete, BlockRewrite, DeleteRequest, PendingDeleteCount, delete_api_routes};
+pub use delete::{BlockAfterDelete, BlockRewrite, DeleteRequest, delete_api_routes};
 pub use error::{MergeError, ProfileDeletionError};
 pub use merge::ProfileIdsBySeries;
 pub use ownership::{CompactorIndexAndCount, SingleCompactorOwnership, TenantOwnership};

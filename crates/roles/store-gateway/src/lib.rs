@@ -25,4 +25,4 @@ pub use config::StoreGatewayConfig;
 pub use error::StoreGatewayError;
 pub use read_budget::MEMORY_PER_BLOCK_READ_BYTES;
 pub use rpc::{RemoteStoreGateway, StoreGatewayRpc, store_gateway_service};
-pub use service::{LoadedIndexCount, StoreGateway, StoreGatewayDeps};
+pub use service::{StoreGateway, StoreGatewayDeps};

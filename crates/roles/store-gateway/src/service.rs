@@ -53,9 +53,6 @@ pub struct StoreGatewayDeps {
     pub registry: Registry,
 }
 
-/// A number of block indexes that were loaded into the cache.
-pub type LoadedIndexCount = usize;
-
 /// Runs queries on committed blocks. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct StoreGateway {
@@ -104,7 +101,7 @@ impl StoreGateway {
     /// `store-gateway.cache-bytes-max`. Returns the number loaded. Call it after startup, and after blocks have moved between
     /// store-gateways.
     #[boxed]
-    pub async fn preload_block_indexes(&self, blocks: Vec<(TenantId, Ulid)>) -> LoadedIndexCount {
+    pub async fn preload_block_indexes(&self, blocks: Vec<(TenantId, Ulid)>) -> usize {
         warm_up::warm_up(&self.shared, blocks).await
     }
 }

@@ -9,9 +9,6 @@ use crate::meta::{BlockMeta, FileMeta};
 use crate::reader::{BlockReader, ReadError};
 use crate::writer::block_folder;
 
-/// A message for an operator that names a damaged or unreadable file of a block, and says what is wrong with it.
-pub type FaultDescription = String;
-
 /// Returns a description of each fault in a block. The list is empty if the block is intact.
 ///
 /// # Errors
@@ -22,7 +19,7 @@ pub async fn verify_block(
     bucket: &Bucket,
     tenant: &TenantId,
     ulid: crate::meta::Ulid,
-) -> Result<Vec<FaultDescription>, ReadError> {
+) -> Result<Vec<String>, ReadError> {
     // Opening checks `block.json`, including the sizes of the footers that it embeds.
     let reader = BlockReader::open(bucket.clone(), tenant, ulid).await?;
     let mut faults = Vec::new();
@@ -32,12 +29,7 @@ pub async fn verify_block(
     Ok(faults)
 }
 
-async fn verify_file(
-    bucket: &Bucket,
-    tenant: &TenantId,
-    meta: &BlockMeta,
-    file: &FileMeta,
-) -> Option<FaultDescription> {
+async fn verify_file(bucket: &Bucket, tenant: &TenantId, meta: &BlockMeta, file: &FileMeta) -> Option<String> {
     let name = &file.name;
     let bytes = match bucket.get(&format!("{}{name}", block_folder(tenant, meta.ulid))).await {
         Ok(bytes) => bytes,
@@ -51,7 +43,7 @@ async fn verify_file(
 
 /// Verifies the checksums of a part of a file, and returns a description of the first mismatch. The part begins at
 /// `offset`, and must consist of whole checksum chunks.
-pub fn find_checksum_mismatch(file: &FileMeta, offset: u64, bytes: &[u8]) -> Option<FaultDescription> {
+pub fn find_checksum_mismatch(file: &FileMeta, offset: u64, bytes: &[u8]) -> Option<String> {
     let name = &file.name;
     let chunk = file.checksum_chunk_bytes;
     match checksum::verify(bytes, offset, chunk, &file.crc32c) {

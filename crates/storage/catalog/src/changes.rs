@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_model::TenantId;
 
-use crate::{CatalogError, CatalogState, CatalogStore, CatalogVersion, keys};
+use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
 impl CatalogStore {
     /// Like [`cached_state`](Self::cached_state), but does not count as a use. Background jobs that go through all tenants then do not keep
@@ -16,13 +16,13 @@ impl CatalogStore {
 
     /// Whether the catalog has a commit after `version`. This takes one small request, and does not need a cached
     /// state.
-    pub async fn has_version_after(&self, tenant: &TenantId, version: CatalogVersion) -> Result<bool, CatalogError> {
+    pub async fn has_version_after(&self, tenant: &TenantId, version: u64) -> Result<bool, CatalogError> {
         Ok(self.inner.bucket.get_object_metadata(&keys::commit(tenant, version.saturating_add(1))).await?.is_some())
     }
 
     /// Whether `version` is still stored. If the newest known version is missing, the catalog was lost or replaced with
     /// an older copy.
-    pub async fn is_version_stored(&self, tenant: &TenantId, version: CatalogVersion) -> Result<bool, CatalogError> {
+    pub async fn is_version_stored(&self, tenant: &TenantId, version: u64) -> Result<bool, CatalogError> {
         let bucket = &self.inner.bucket;
         // Also look for a checkpoint, because the version that a repair creates has a checkpoint but no commit.
         Ok(bucket.get_object_metadata(&keys::commit(tenant, version)).await?.is_some()

@@ -8,7 +8,7 @@ use flamelake_model::TenantId;
 use flamelake_runtime::boxed;
 
 use crate::load::ListingPolicy;
-use crate::{CatalogError, CatalogState, CatalogStore, CatalogVersion, keys};
+use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
 /// For a large catalog, the committing process still writes every 16th checkpoint, in case no compactor is running.
 const FALLBACK_EVERY: u64 = 16;
@@ -22,7 +22,7 @@ impl CatalogStore {
 
     /// Writes a checkpoint of the newest state, and returns its version.
     #[boxed]
-    pub async fn checkpoint_newest_state(&self, tenant: &TenantId) -> Result<CatalogVersion, CatalogError> {
+    pub async fn checkpoint_newest_state(&self, tenant: &TenantId) -> Result<u64, CatalogError> {
         // Check the state against a listing of the bucket, so that no checkpoint is written from cached commits that the bucket has lost.
         let confirmed = self.load_confirmed(tenant, &mut Vec::new(), ListingPolicy::Now).await?;
         if let Some(error) = confirmed.store_error {

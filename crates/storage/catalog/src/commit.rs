@@ -19,7 +19,7 @@ pub const CATALOG_FORMAT_WITH_SHARDS: u32 = BLOCK_VERSION_WITH_SHARDS;
 pub(crate) const FORMAT_WITH_ADMIN_RETENTION: u32 = flamelake_block::meta::BLOCK_VERSION_WITH_HOURLY_SUMS;
 /// The highest catalog format that this release can read. The format of a catalog is at least as high as the version of
 /// each of its blocks.
-pub const CATALOG_FORMAT_MAX: crate::CatalogFormatVersion = BLOCK_VERSION_MAX;
+pub const CATALOG_FORMAT_MAX: u32 = BLOCK_VERSION_MAX;
 
 /// A set of changes to a catalog, which are applied atomically.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,9 +9,9 @@ use flamelake_model::{StatusError, TenantId, TimestampMs};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::DeletePredicate;
 use crate::commit::check_format;
 use crate::ranges::is_non_final_block_of_flush;
-use crate::{CatalogVersion, DeletePredicate, LogName, SegmentNumber};
 
 /// The format version of the objects that record a delete.
 pub const DELETION_RECORD_FORMAT_VERSION: u32 = 1;
@@ -93,11 +93,7 @@ pub struct LogPositionsAtDeleteStart {
 impl LogPositionsAtDeleteStart {
     /// Records the log positions up to which a delete request applies. For each write-ahead log, `last_flushed_segments` has the last segment
     /// that is stored in blocks, according to the catalog at `catalog_version`.
-    pub fn new(
-        recorded_at_ms: i64,
-        catalog_version: CatalogVersion,
-        last_flushed_segments: BTreeMap<LogName, SegmentNumber>,
-    ) -> Self {
+    pub fn new(recorded_at_ms: i64, catalog_version: u64, last_flushed_segments: BTreeMap<String, u64>) -> Self {
         Self {
             format: DELETION_RECORD_FORMAT_VERSION,
             at_ms: recorded_at_ms,

@@ -72,8 +72,8 @@ pub use partition_list_cache::{PartitionList, PartitionSummary, ServiceWithProfi
 pub use predicate::{DeletePredicate, SeriesMatchOutcome};
 pub use ranges::is_non_final_block_of_flush;
 pub use repair::CatalogVerificationReport;
-pub use state::{CatalogState, CatalogVersion, InvalidCommitError, LogName, SegmentNumber};
-pub use store::{CatalogFormatVersion, CatalogStore};
+pub use state::{CatalogState, InvalidCommitError};
+pub use store::CatalogStore;
 pub use sweep::GarbageCollectionReport;
 pub use watermarks::BACKUP_RESTORE_LOG_NAME_PREFIX;
 pub use write::CatalogCommitOutcome;

@@ -15,15 +15,6 @@ use crate::ranges::subtract;
 /// one copy in memory.
 const RANGES_COMPARED: usize = 64;
 
-/// The name of a write-ahead log: `<ingester>/<epoch>`.
-pub type LogName = String;
-
-/// The version number of a catalog. It increases by one with each commit, and by much more when the catalog is repaired.
-pub type CatalogVersion = u64;
-
-/// The sequence number of a segment within its write-ahead log.
-pub type SegmentNumber = u64;
-
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogState {
@@ -145,7 +136,7 @@ impl CatalogState {
     }
 
     /// Returns the number of the last segment of a write-ahead log whose rows are in blocks (the watermark), or 0 for an unknown log.
-    pub fn last_flushed_segment(&self, log_name: &str) -> SegmentNumber {
+    pub fn last_flushed_segment(&self, log_name: &str) -> u64 {
         self.covered.get(log_name).copied().unwrap_or(0)
     }
 
@@ -200,7 +191,7 @@ impl CatalogState {
 
     /// Returns, for each write-ahead log, the last segment whose rows are in blocks. The catalog normally stores this number in `covered`.
     /// If a log has no entry there, the number is the log's highest segment in the log ranges of the live blocks.
-    pub fn last_flushed_segments(&self) -> BTreeMap<LogName, SegmentNumber> {
+    pub fn last_flushed_segments(&self) -> BTreeMap<String, u64> {
         let mut logs = self.covered.clone();
         for range in self.blocks.values().flat_map(|meta| &meta.log_ranges) {
             let through = logs.entry(range.log.clone()).or_default();

@@ -19,9 +19,6 @@ use crate::partition_list_cache::PartitionListCache;
 use crate::upgrade::{ClusterFormats, FormatUpgrade};
 use crate::{CatalogConfig, CatalogError, CatalogState, keys};
 
-/// The version of the format in which a catalog is stored. A release refuses to read versions that are newer than it knows.
-pub type CatalogFormatVersion = u32;
-
 /// Reads and writes the catalogs of all tenants in a bucket. It is cheap to clone, and clones share one cache.
 #[derive(Clone, Debug)]
 pub struct CatalogStore {
@@ -76,8 +73,8 @@ impl CatalogStore {
     #[must_use]
     pub fn with_automatic_format_upgrades(
         self,
-        newest_format_all_can_read: impl Fn() -> Option<CatalogFormatVersion> + Send + Sync + 'static,
-        announce_format_in_use: impl Fn(CatalogFormatVersion) + Send + Sync + 'static,
+        newest_format_all_can_read: impl Fn() -> Option<u32> + Send + Sync + 'static,
+        announce_format_in_use: impl Fn(u32) + Send + Sync + 'static,
     ) -> Self {
         self.inner.upgrade.set_members(ClusterFormats {
             common_format: Box::new(newest_format_all_can_read),
@@ -132,7 +129,7 @@ impl CatalogStore {
 
     /// Returns the highest storage format to which catalogs may be upgraded now. A format is allowed once all processes of the cluster have
     /// been able to read it for `catalog.upgrade-delay`. Call this regularly, because that delay is measured between calls.
-    pub fn max_writable_format_version(&self) -> CatalogFormatVersion {
+    pub fn max_writable_format_version(&self) -> u32 {
         self.inner.upgrade.check(&self.inner.config, self.inner.clock.monotonic())
     }
 

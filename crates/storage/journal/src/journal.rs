@@ -27,7 +27,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::log::{LogId, LogStore, WritableLog, is_ingester_name};
-use crate::segment::{BODY_BYTES_MAX, SegmentNumber};
+use crate::segment::BODY_BYTES_MAX;
 use crate::{JournalConfig, JournalEntry, JournalError, ReplayableLogHandle};
 use uncovered::UncoveredBytes;
 
@@ -38,16 +38,13 @@ const ENTRY_BYTES_MAX: usize = BODY_BYTES_MAX / 2;
 /// Maximum number of written segments that wait to be loaded into the ingester's memory.
 const APPLY_QUEUE: usize = 4;
 
-/// The name of a write-ahead log: `<ingester>/<epoch>`.
-pub type LogName = String;
-
 /// Identifies one segment of one write-ahead log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogPosition {
-    /// The log that contains the segment.
-    pub log_name: LogName,
+    /// The log that contains the segment, as `<ingester>/<epoch>`.
+    pub log_name: String,
     /// The segment's number in that log.
-    pub segment_number: SegmentNumber,
+    pub segment_number: u64,
 }
 
 /// A value that is passed to [`CommittedEntryListener::apply`] together with an entry. It stays in memory and is never written to the
@@ -66,7 +63,7 @@ pub trait CommittedEntryListener: Send + Sync + 'static {
 
     /// Receives the entries of the log segment with the number `seq`. It is called once per segment, in order, on a blocking thread. At
     /// that point the segment is durable, but its pushes are not yet acknowledged.
-    fn apply(&self, seq: SegmentNumber, entries: Vec<(JournalEntry, Option<DecodedEntryPayload>)>);
+    fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<DecodedEntryPayload>)>);
 }
 
 /// A push that is waiting until its segment is durable and has been loaded into the ingester's memory.
@@ -118,7 +115,7 @@ struct Shared {
 #[derive(Clone, Debug)]
 pub struct UnconfirmedSegment {
     /// Number of the segment.
-    pub seq: SegmentNumber,
+    pub seq: u64,
     /// The segment's entries, in order.
     pub entries: Vec<JournalEntry>,
 }
@@ -189,7 +186,7 @@ impl Journal {
     ///
     /// After an error, the entry is not acknowledged, but it may have been stored and reappear when the log is replayed. Only the error
     /// code `resource_exhausted` guarantees that it was not stored.
-    pub async fn append(&self, entry: JournalEntry) -> Result<SegmentNumber, JournalError> {
+    pub async fn append(&self, entry: JournalEntry) -> Result<u64, JournalError> {
         self.append_with_decoded_payload(entry, None).await
     }
 
@@ -199,7 +196,7 @@ impl Journal {
         &self,
         entry: JournalEntry,
         already_decoded: Option<DecodedEntryPayload>,
-    ) -> Result<SegmentNumber, JournalError> {
+    ) -> Result<u64, JournalError> {
         let clock = self.shared.store.clock();
         let started = clock.monotonic();
         let done = self.enqueue(entry, already_decoded)?;
@@ -257,7 +254,7 @@ impl Journal {
     }
 
     /// Returns the number of the last durable segment in the current log.
-    pub fn last_durable_segment_number(&self) -> SegmentNumber {
+    pub fn last_durable_segment_number(&self) -> u64 {
         self.shared.durable.load(Ordering::Acquire)
     }
 
@@ -270,13 +267,13 @@ impl Journal {
 
     /// Returns, for each log, the last segment that must be flushed to blocks so that at most `max_unflushed_bytes` of log data
     /// remain. The map is empty if no more than that remains already.
-    pub fn last_segment_to_flush_per_log(&self, max_unflushed_bytes: u64) -> BTreeMap<LogName, SegmentNumber> {
+    pub fn last_segment_to_flush_per_log(&self, max_unflushed_bytes: u64) -> BTreeMap<String, u64> {
         self.shared.uncovered.lock().oldest(max_unflushed_bytes)
     }
 
     /// Deletes the segments of the current log up to the number `up_to_inclusive`. Their rows must already be in blocks, for every
     /// tenant. Some segments may stay, as [`WritableLog::delete_through`] describes.
-    pub async fn delete_flushed_segments(&self, up_to_inclusive: SegmentNumber) -> Result<(), JournalError> {
+    pub async fn delete_flushed_segments(&self, up_to_inclusive: u64) -> Result<(), JournalError> {
         self.delete_flushed_segments_of_log(&self.log_name(), up_to_inclusive).await
     }
 
@@ -286,7 +283,7 @@ impl Journal {
     pub async fn delete_flushed_segments_of_log(
         &self,
         log_name: &str,
-        up_to_inclusive: SegmentNumber,
+        up_to_inclusive: u64,
     ) -> Result<(), JournalError> {
         self.shared.mark_covered(log_name, up_to_inclusive);
         let open = self.shared.open.lock().clone();

@@ -6,7 +6,7 @@ use futures::{StreamExt, stream};
 
 pub use crate::log::SegmentStream;
 use crate::log::{LogId, LogStore, ReplayableLog};
-use crate::{JournalError, JournalMetrics, SegmentNumber};
+use crate::{JournalError, JournalMetrics};
 use flamelake_runtime::clock::SharedClock;
 
 /// What is left of a write-ahead log after an attempt to delete it.
@@ -68,7 +68,7 @@ impl ReplayableLogHandle {
     }
 
     /// Prevents any further appends. Returns the number of the last segment, or 0 if the log has no segments. Idempotent.
-    pub async fn seal(&self) -> Result<SegmentNumber, JournalError> {
+    pub async fn seal(&self) -> Result<u64, JournalError> {
         self.log.seal().await
     }
 
@@ -79,10 +79,7 @@ impl ReplayableLogHandle {
     /// - [`JournalError::Missing`]: its number is absent from the log. That is harmless only if its rows are already in blocks. The stream
     ///   continues.
     /// - [`JournalError::Vanished`]: another process has meanwhile flushed its rows to blocks and deleted it.
-    pub async fn read_segments_after(
-        &self,
-        after_segment_number: SegmentNumber,
-    ) -> Result<SegmentStream, JournalError> {
+    pub async fn read_segments_after(&self, after_segment_number: u64) -> Result<SegmentStream, JournalError> {
         let segments = self.log.segments(after_segment_number).await?;
         let clock = Arc::clone(&self.clock);
         let metrics = self.metrics.clone();

@@ -9,9 +9,6 @@ use bytes::{BufMut, Bytes, BytesMut};
 use flamelake_model::TenantId;
 use ulid::Ulid;
 
-/// The sequence number of a segment within its write-ahead log.
-pub type SegmentNumber = u64;
-
 /// Size of a segment's header in bytes.
 pub(crate) const HEADER_BYTES: usize = 44;
 /// Size of the checksum at the end of a segment in bytes.
@@ -160,7 +157,7 @@ impl WriteAheadLogSegment {
     }
 
     /// Encodes a tombstone, which is an empty segment that marks the end of a log.
-    pub fn encode_end_of_log_marker(ingester_name: &str, log_epoch: Ulid, segment_number: SegmentNumber) -> Bytes {
+    pub fn encode_end_of_log_marker(ingester_name: &str, log_epoch: Ulid, segment_number: u64) -> Bytes {
         PackedBody::pack(ingester_name, &[]).stamp(KIND_TOMBSTONE, log_epoch, segment_number)
     }
 

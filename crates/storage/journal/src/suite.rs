@@ -12,8 +12,8 @@ use parking_lot::Mutex;
 use crate::log::SegmentPutError;
 use crate::segment::PackedBody;
 use crate::{
-    CommittedEntryListener, DecodedEntryPayload, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogName,
-    LogStore, ReplayableLogHandle, SegmentNumber, WriteAheadLogSegment, open_replayable_logs,
+    CommittedEntryListener, DecodedEntryPayload, Journal, JournalConfig, JournalEntry, JournalError, LogId, LogStore,
+    ReplayableLogHandle, WriteAheadLogSegment, open_replayable_logs,
 };
 
 /// Runs the whole suite on empty storage. Panics at the first failure.
@@ -39,7 +39,7 @@ impl RecordingEntrySink {
     }
 
     /// Returns the names (`<ingester>/<epoch>`) of the logs that have begun.
-    pub fn started_log_names(&self) -> Vec<LogName> {
+    pub fn started_log_names(&self) -> Vec<String> {
         self.epochs.lock().clone()
     }
 }
@@ -86,7 +86,7 @@ pub async fn start_test_journal(store: &Arc<dyn LogStore>) -> (Journal, Arc<Reco
 /// Ends a log with an end marker, and reads all its segments with a number above `after_segment_number`.
 pub async fn seal_log_and_read_segments(
     log: &ReplayableLogHandle,
-    after_segment_number: SegmentNumber,
+    after_segment_number: u64,
 ) -> Vec<Result<WriteAheadLogSegment, JournalError>> {
     log.seal().await.unwrap();
     log.read_segments_after(after_segment_number).await.unwrap().collect().await
@@ -96,8 +96,8 @@ pub async fn seal_log_and_read_segments(
 /// cannot be read.
 pub async fn seal_log_and_read_entries(
     log: &ReplayableLogHandle,
-    after_segment_number: SegmentNumber,
-) -> Vec<(SegmentNumber, JournalEntry)> {
+    after_segment_number: u64,
+) -> Vec<(u64, JournalEntry)> {
     let segments = seal_log_and_read_segments(log, after_segment_number).await;
     let entries = |segment: Result<WriteAheadLogSegment, JournalError>| {
         let segment = segment.unwrap();

@@ -28,9 +28,6 @@ use crate::{PartitionInfo, ProfileSource, ProfileSourceError};
 /// The cost of reading one series, profile or function row, relative to the cost of reading one sample.
 const ROW_WORK: u64 = 16;
 
-/// The number of a partition within a block.
-pub type BlockPartitionNumber = u16;
-
 /// Keeps the prefetched bytes of some partitions in memory until it is dropped.
 #[derive(Debug)]
 pub struct PrefetchedData {
@@ -86,7 +83,7 @@ impl BlockReadPlan {
     }
 
     /// Estimates the cost of running the query on one partition. The unit is the time that it takes to add up one sample.
-    pub fn estimate_partition_cost(&self, reader: &BlockReader, partition_number: BlockPartitionNumber) -> u64 {
+    pub fn estimate_partition_cost(&self, reader: &BlockReader, partition_number: u16) -> u64 {
         let Some(partition) = reader.meta().partitions.get(usize::from(partition_number)) else { return 0 };
         // If the query reads samples, estimate its cost by the number of samples alone. The estimate decides how many parallel tasks are
         // used. Each task fetches its samples with a separate request, so further tasks pay off only if there are many samples.
@@ -105,10 +102,7 @@ impl BlockReadPlan {
     ///
     /// # Errors
     /// Fails like [`execute_query`](crate::execute_query()).
-    pub fn split_into_prefetch_batches(
-        &self,
-        reader: &BlockReader,
-    ) -> Result<Vec<&[BlockPartitionNumber]>, ProfileSourceError> {
+    pub fn split_into_prefetch_batches(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, ProfileSourceError> {
         Ok(reader.group_partitions_for_read_ahead(&self.parts, self.needs)?)
     }
 
@@ -122,7 +116,7 @@ impl BlockReadPlan {
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
-        partition_numbers: &[BlockPartitionNumber],
+        partition_numbers: &[u16],
     ) -> Result<PrefetchedData, ProfileSourceError> {
         let tables =
             async { Ok::<_, ProfileSourceError>(reader.read_ahead(partition_numbers, self.needs).boxed().await?) };
@@ -160,7 +154,7 @@ impl BlockReadPlan {
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
-        partition_numbers: &[BlockPartitionNumber],
+        partition_numbers: &[u16],
     ) -> Result<SampleFetchPlan, ProfileSourceError> {
         let Some((samples, (_, filter))) = self.needs.samples.zip(needs(query)) else {
             return Ok(SampleFetchPlan::default());
@@ -292,7 +286,7 @@ impl std::fmt::Debug for PartitionSubsetView<'_> {
 
 impl<'a> PartitionSubsetView<'a> {
     /// Creates a view of the partitions `partition_numbers`, which must be in ascending order.
-    pub fn new(block: &'a BlockReader, partition_numbers: &'a [BlockPartitionNumber]) -> Self {
+    pub fn new(block: &'a BlockReader, partition_numbers: &'a [u16]) -> Self {
         Self { block, parts: partition_numbers }
     }
 

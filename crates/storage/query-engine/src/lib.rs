@@ -35,15 +35,14 @@ mod heatmap;
 mod merge;
 mod bounds;
 
-pub use block_plan::{BlockPartitionNumber, BlockReadPlan, PartitionSubsetView, PrefetchedData, query_needs_symbols};
+pub use block_plan::{BlockReadPlan, PartitionSubsetView, PrefetchedData, query_needs_symbols};
 pub use execute::{execute_query, execute_query_with_cache};
 pub use merge::PartialAnswerMerger;
 pub use partition_sum::partitions_with_cached_call_trees;
 pub use result_cache::{CacheKey, CacheLookupCounts, CacheableQueryResult, QueryCacheHandle, SharedQueryResultCache};
 pub use service_sum::{MergedProfile, MergedProfileBuilder, ProfileMergeOutcome};
 pub use source::{
-    BlockReader, PartitionContentId, PartitionInfo, PartitionNumberInSource, ProfileSource, ProfileSourceError,
-    for_each_function,
+    BlockReader, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, for_each_function,
 };
 
 #[cfg(test)]

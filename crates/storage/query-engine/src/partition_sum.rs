@@ -20,7 +20,6 @@ use crate::call_site::CallSite;
 use crate::leaves::LeafMap;
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
-use crate::source::PartitionNumberInSource;
 use crate::stack_filter::{describe_stack_filter, function_tree, older_stacks_with_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
@@ -195,7 +194,7 @@ pub async fn partitions_with_cached_call_trees(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     cache: &QueryCacheHandle,
-) -> Result<Vec<PartitionNumberInSource>, ProfileSourceError> {
+) -> Result<Vec<u32>, ProfileSourceError> {
     let mut summed = Vec::new();
     let Some(reader) = PartitionSumReader::new(source, query, cache) else { return Ok(summed) };
     for partition in reader.select_partitions().await? {

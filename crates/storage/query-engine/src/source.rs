@@ -14,9 +14,6 @@ use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 
 use crate::CacheKey;
 
-/// The number of a partition within a [`ProfileSource`].
-pub type PartitionNumberInSource = u32;
-
 /// Identifies the contents of a partition for use in cache keys. It is unique within one tenant and one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum PartitionContentId {
@@ -35,7 +32,7 @@ pub enum PartitionContentId {
 #[derive(Clone, Debug)]
 pub struct PartitionInfo {
     /// The partition's number, which the methods of [`ProfileSource`] take as their `part` argument.
-    pub part: PartitionNumberInSource,
+    pub part: u32,
     /// Identifies the partition's contents in cache keys. If it is `None`, sums of the partition are not cached.
     pub rows_id: Option<PartitionContentId>,
     /// Value of the label `service_name`.

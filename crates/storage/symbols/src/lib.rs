@@ -14,7 +14,6 @@ pub use filter::{FilteredCallTree, StackFilterLocationMatcher, StackFilterProgre
 pub use flamelake_pprof::unsymbolised_frame_name;
 pub use snapshot::SymbolTableSnapshot;
 pub use source::{
-    FunctionAndLineNumber, FunctionView, LocationId, LocationView, MappingView, StackId, SymbolDetailLevel,
-    SymbolSource, SymbolTableId,
+    FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolDetailLevel, SymbolSource, SymbolTableId,
 };
 pub use table::{SymbolTable, UNSYMBOLISED_BUILD_IDS_MAX};

@@ -5,12 +5,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use flamelake_model::top_k::CallTrie;
 
-/// The id of a call stack within one set of symbols. The empty stack has the id 0.
-pub type StackId = u32;
-
-/// The id of a location, which is a code address with its inlined functions, within one set of symbols.
-pub type LocationId = u32;
-
 /// A function, with its strings resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FunctionView<'a> {

@@ -16,7 +16,7 @@ use self::children::{ChildIndex, Edge};
 use self::fingerprint::{Fingerprint, FingerprintIndex};
 use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, FunctionRow, LocationRow, MappingRow, Rows, StackNode};
-use crate::{FunctionAndLineNumber, StackId, SymbolTableSnapshot};
+use crate::{FunctionAndLineNumber, SymbolTableSnapshot};
 
 /// The id of the empty stack, which is the root of both the location tree and the function tree.
 const ROOT: u32 = 0;
@@ -92,7 +92,7 @@ impl SymbolTable {
 
     /// Interns all symbols of `encoded_profile`, and sets `stack_ids_out[i]` to the table's id for the profile's stack `i`.
     /// The cost is linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
-    pub fn intern_profile_symbols(&mut self, encoded_profile: &ProfileFrame, stack_ids_out: &mut Vec<StackId>) {
+    pub fn intern_profile_symbols(&mut self, encoded_profile: &ProfileFrame, stack_ids_out: &mut Vec<u32>) {
         self.scratch.start(encoded_profile);
         self.intern_locations(encoded_profile);
         stack_ids_out.clear();

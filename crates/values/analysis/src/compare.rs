@@ -30,7 +30,7 @@ use flamelake_model::function_series::SelfOrTotal;
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
 pub use self::named_growth::NamedGrowth;
-pub use self::observations::{ComparisonParameters, ComparisonSideCosts, ProcessCost, ProcessFingerprint};
+pub use self::observations::{ComparisonParameters, ComparisonSideCosts, ProcessCost};
 pub use self::outcome::{ExcessiveCostGrowth, RegressionCheckOutcome};
 pub use self::result::{
     Comparison, ComparisonSideSummary, CostGrowthUpperBound, DismissedRegression, EstimatedTrafficChange,

@@ -9,7 +9,7 @@ use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::package::package_of;
 
 use crate::cost::{RawAndWeightedCost, SelfAndTotalCost};
-use crate::reading::{AggregatedProfileValue, ProfileWeight};
+use crate::reading::AggregatedProfileValue;
 use crate::report::{BinaryWithoutSymbolsRow, FunctionRow, PackageRow};
 use crate::shell::quote_for_shell;
 
@@ -36,7 +36,7 @@ pub struct TopRows<T> {
 impl FunctionCostTable {
     /// Adds the self and total cost of each function in `sums_by_function` to the table. `profile_weight` is the factor that converts
     /// these sums of stored values to a rate or an average, such as cores.
-    pub fn add_function_costs(&mut self, sums_by_function: &SelfAndTotalByFunction, profile_weight: ProfileWeight) {
+    pub fn add_function_costs(&mut self, sums_by_function: &SelfAndTotalByFunction, profile_weight: f64) {
         let weigh = |[own, total]: [i64; 2]| SelfAndTotalCost {
             own: RawAndWeightedCost::from_sample_sum_and_multiplier(own, profile_weight),
             total: RawAndWeightedCost::from_sample_sum_and_multiplier(total, profile_weight),

@@ -19,10 +19,7 @@ const DIGITS_MAX: usize = 19;
 pub const TIME_EXAMPLES: &str = "now-1h, 2026-11-22T15:00:00Z or Unix seconds";
 
 /// A time zone: maps Unix milliseconds to the zone's offset from UTC at that time, in milliseconds.
-pub type UtcOffsetFn = fn(unix_ms: i64) -> UtcOffsetMs;
-
-/// How many milliseconds a time zone is ahead of UTC.
-pub type UtcOffsetMs = i64;
+pub type UtcOffsetFn = fn(unix_ms: i64) -> i64;
 
 /// Parses a time into Unix milliseconds, or returns `None` if it is invalid. `time_zone` is the time zone for texts that do not specify
 /// one.

@@ -49,9 +49,6 @@ const COVERED_PART_MIN: f64 = 0.8;
 /// every five minutes is 10 %, and so gets no warning.
 const PROFILED_PART_MIN: f64 = 0.09;
 
-/// The factor that converts a sum of stored sample values to its contribution to a rate or an average, such as cores.
-pub type ProfileWeight = f64;
-
 /// How the value of an [`AggregatedProfileValue`] is aggregated: as a rate, an average or a sum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]

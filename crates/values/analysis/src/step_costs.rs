@@ -12,7 +12,7 @@ use flamelake_model::coverage::GroupByValues;
 use flamelake_model::function_series::FunctionSeriesResult;
 
 use crate::cost::{RawAndWeightedCost, SelfAndTotalCost};
-use crate::reading::{ProfileWeight, TimeSteps};
+use crate::reading::TimeSteps;
 use crate::report::FunctionRow;
 
 /// How the time series of a function is computed.
@@ -50,7 +50,7 @@ impl CostsByTimeStep {
 
     /// Adds a query result, `function_series`, after multiplying its values by `profile_weight`, the factor that converts them to a rate or
     /// an average. All profiles in `function_series` must have that same weight.
-    pub fn add_weighted_series(&mut self, function_series: FunctionSeriesResult, profile_weight: ProfileWeight) {
+    pub fn add_weighted_series(&mut self, function_series: FunctionSeriesResult, profile_weight: f64) {
         let steps = self.steps;
         let index = |at: TimestampMs| steps.map_or(0, |steps| steps.index(at.0));
         for totals in function_series.totals {

@@ -18,8 +18,8 @@ mod outlier;
 
 pub(crate) use self::fleet::WARM_UP_MS;
 pub use self::fleet::{
-    DeployedVersion, IntervalIndex, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn,
-    ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS, environment_name_from_labels,
+    DeployedVersion, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory,
+    TimeSpan, USAGE_HISTORY_STEP_MS, environment_name_from_labels,
 };
 pub use self::leak::{
     HeldAmountByInterval, InsufficientHistoryError, LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots,

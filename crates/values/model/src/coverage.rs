@@ -27,9 +27,6 @@ pub const POOL_WEIGHT_LABEL_MULTIPLIER: f64 = 1e6;
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
 pub type GroupByValues = Vec<Option<String>>;
 
-/// An index into the list `summaries` of a [`ProcessProfilingActivity`].
-pub type PushSummaryIndex = u32;
-
 /// A validated query that reports when each process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug)]
 pub struct ProfilingActivityQuery {
@@ -142,12 +139,12 @@ pub struct SampleSumsOfLabelGroup {
     pub group: GroupByValues,
     /// The group's sum of sample values for each run of consecutive pushes, as `(index, sum)` pairs sorted by index. The index refers to
     /// the process's list `summaries`. Sums wrap on overflow. A run has no pair if its pushes have no selected series in this group.
-    pub sums: Vec<(PushSummaryIndex, i64)>,
+    pub sums: Vec<(u32, i64)>,
 }
 
 impl SampleSumsOfLabelGroup {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
-    pub fn sort_and_sum_duplicates(indexes_and_sums: &mut Vec<(PushSummaryIndex, i64)>) {
+    pub fn sort_and_sum_duplicates(indexes_and_sums: &mut Vec<(u32, i64)>) {
         indexes_and_sums.sort_by_key(|(summary, _)| *summary);
         indexes_and_sums.dedup_by(|next, sum| {
             let is_same = next.0 == sum.0;
@@ -216,8 +213,7 @@ pub struct ProfilingActivity {
 
 impl ProfilingActivity {
     /// The bytes of memory for one data point of the result, which consists of one push summary and one sum.
-    pub const BYTES_PER_DATA_POINT: usize =
-        size_of::<ConsecutivePushesSummary>() + size_of::<(PushSummaryIndex, i64)>();
+    pub const BYTES_PER_DATA_POINT: usize = size_of::<ConsecutivePushesSummary>() + size_of::<(u32, i64)>();
 
     /// Creates an empty result.
     pub fn new(time_bucket_ms: i64) -> Self {

@@ -39,7 +39,7 @@ use std::sync::Arc;
 use crate::tree::Tree;
 
 pub use self::call_trie::{CallTrie, CallTrieHash};
-pub use self::common_paths::{CallPathId, CallPathInterner};
+pub use self::common_paths::CallPathInterner;
 pub use self::function_fold::{SelfAndTotal, SelfAndTotalByNameId, SelfAndTotalCalculator};
 pub use self::global::{
     HeaviestCallTreeNodes, HeaviestDiffNodes, HeaviestFlameGraphNodes, HeaviestNodesSearch, TopKSearchOutcome,

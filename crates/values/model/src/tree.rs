@@ -34,8 +34,6 @@ pub type NodeId = u32;
 pub type ParentId = NodeId;
 /// Identifies a function name within one call tree or call trie.
 pub type NameId = u32;
-/// The value of a node itself, excluding the values of its descendants.
-pub type SelfValue = i64;
 /// The id that each node of a merged tree has in the tree that it was merged into, indexed by the node's original id.
 pub type NewNodeIdsByOldId = Vec<NodeId>;
 
@@ -52,7 +50,7 @@ pub struct InputTreeNode<'a> {
     /// The name of the node's function.
     pub name: &'a str,
     /// The value of the node itself, excluding the values of its descendants.
-    pub self_value: SelfValue,
+    pub self_value: i64,
 }
 
 /// An exact (never truncated) tree of function names.
@@ -184,7 +182,7 @@ impl Tree {
     /// name.
     pub fn merge_nodes_with_name_ids<'a>(
         &mut self,
-        nodes: impl Iterator<Item = (NodeId, ParentId, NameId, SelfValue)>,
+        nodes: impl Iterator<Item = (NodeId, ParentId, NameId, i64)>,
         mut text_of_name_id: impl FnMut(NameId) -> &'a str,
     ) {
         let mut own = IdMap::default();
@@ -242,7 +240,7 @@ impl Tree {
     }
 
     /// Iterates over the nodes as `(parent, name, value)`, parents first. Nodes are numbered from 1, and parent 0 is the virtual root.
-    pub fn iter(&self) -> impl Iterator<Item = (ParentId, &str, SelfValue)> {
+    pub fn iter(&self) -> impl Iterator<Item = (ParentId, &str, i64)> {
         self.nodes.iter().skip(1).map(|node| (node.parent, self.names.get(node.name), node.value))
     }
 
@@ -250,7 +248,7 @@ impl Tree {
     /// once per node.
     pub fn iter_with_name_ids(
         &self,
-    ) -> impl ExactSizeIterator<Item = (ParentId, NameId, SelfValue)> + DoubleEndedIterator + Clone {
+    ) -> impl ExactSizeIterator<Item = (ParentId, NameId, i64)> + DoubleEndedIterator + Clone {
         self.nodes[1..].iter().map(|node| (node.parent, node.name, node.value))
     }
 

@@ -24,10 +24,6 @@ pub(crate) use unchecked::UncheckedStrings;
 
 /// Index into [`ProfileFrame::strings`]; 0 is the empty string.
 pub type StringRef = u32;
-/// Index of a call stack among the distinct stacks of a profile.
-pub type StackIndex = u32;
-/// Index into a profile's table of locations.
-pub type LocationIndex = u32;
 
 /// Strings stored in one contiguous buffer and addressed by index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -192,13 +188,13 @@ pub struct ProfileFrame {
     /// Lines of all locations.
     pub lines: Vec<Line>,
     /// Location indexes of all stacks, leaf first.
-    pub stack_locations: Vec<LocationIndex>,
+    pub stack_locations: Vec<u32>,
     /// End of each stack in `stack_locations`.
     pub stack_ends: Vec<u32>,
     /// The distinct label sets of the profile, each with the range of samples that have those labels.
     pub groups: Vec<SameLabelSampleRange>,
     /// The stack index of each sample.
-    pub sample_stacks: Vec<StackIndex>,
+    pub sample_stacks: Vec<u32>,
     /// The values in row-major order: `sample_types.len()` values per sample.
     pub sample_values: Vec<i64>,
     /// The span id of each sample, or 0 for a sample without one. Empty if no sample has a span id.
@@ -209,7 +205,7 @@ pub struct ProfileFrame {
 
 impl ProfileFrame {
     /// Location indexes of a stack, leaf first.
-    pub fn locations_of_stack(&self, stack: StackIndex) -> &[LocationIndex] {
+    pub fn locations_of_stack(&self, stack: u32) -> &[u32] {
         let stack = stack as usize;
         let start = if stack == 0 { 0 } else { self.stack_ends[stack - 1] as usize };
         &self.stack_locations[start..self.stack_ends[stack] as usize]

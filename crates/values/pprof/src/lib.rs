@@ -52,8 +52,8 @@ pub use series_labels::{sanitise_profile_type_part, series_fingerprint, series_l
 pub use split::{SameLabelSampleGroup, SamplesGroupedByLabels};
 pub use sum::PprofMerger;
 pub use tables::{
-    FunctionId, FunctionRow, LineNumber, LocationId, MappingId, MappingRow, ProfileHeader, ProfileTables,
-    ProfileTablesBuilder, StringIndex, SymbolFlags,
+    FunctionId, FunctionRow, LocationId, MappingId, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder,
+    SymbolFlags,
 };
 pub use truncate::{FlameGraphCutoff, SamplesDifferFromFlameGraph};
 pub use unnamed::unsymbolised_frame_name;

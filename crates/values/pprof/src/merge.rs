@@ -15,7 +15,7 @@ use hashbrown::{HashMap, HashTable};
 
 use crate::coverage::ProfileTimeMetadata;
 use crate::error::DecodeError;
-use crate::frame::{Function, Line, Location, LocationIndex, Mapping, StringRef, StringTable};
+use crate::frame::{Function, Line, Location, Mapping, StringRef, StringTable};
 use crate::id_map::{ABSENT, IdMap};
 use crate::scan::ScannedProfile;
 use crate::unnamed::unsymbolised_frame_name;
@@ -230,13 +230,7 @@ impl PprofBuilder {
     ///
     /// # Panics
     /// If a line refers to a function that is not from this builder.
-    pub fn intern_location(
-        &mut self,
-        mapping: MappingRef,
-        address: u64,
-        is_folded: bool,
-        lines: &[Line],
-    ) -> LocationIndex {
+    pub fn intern_location(&mut self, mapping: MappingRef, address: u64, is_folded: bool, lines: &[Line]) -> u32 {
         assert!(
             lines.iter().all(|line| (line.function as usize) < self.functions.len()),
             "functions come from this builder"
@@ -246,7 +240,7 @@ impl PprofBuilder {
     }
 
     /// Interns a location that has only a function, with no address, mapping or line.
-    pub fn intern_location_for_function(&mut self, function: FunctionToIntern<'_>) -> LocationIndex {
+    pub fn intern_location_for_function(&mut self, function: FunctionToIntern<'_>) -> u32 {
         let mapping = self.intern_mapping(MappingDescriptor::default());
         let function = self.intern_function(function);
         self.intern_location(mapping, 0, false, &[Line { function, line: 0 }])
@@ -256,7 +250,7 @@ impl PprofBuilder {
     ///
     /// Put it at the root of a stack to prevent samples with different labels from being merged. The final query result converts it to a
     /// real label.
-    pub fn intern_label_as_location(&mut self, label_name: &str, label_value: &str) -> LocationIndex {
+    pub fn intern_label_as_location(&mut self, label_name: &str, label_value: &str) -> u32 {
         self.intern_location_for_function(FunctionToIntern {
             name: LABEL_MARKER_FUNCTION_NAME,
             system_name: label_value,
@@ -270,7 +264,7 @@ impl PprofBuilder {
     ///
     /// # Panics
     /// If a location is not from this builder.
-    pub fn add_sample(&mut self, stack: &[LocationIndex], value: i64) {
+    pub fn add_sample(&mut self, stack: &[u32], value: i64) {
         if value == 0 {
             return;
         }

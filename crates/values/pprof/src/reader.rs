@@ -9,23 +9,19 @@ use flamelake_model::varint::{VarintError, read_varint};
 
 /// The error of a [`ProtobufReader`]: a message that describes why the input is invalid.
 pub type ProtobufErrorMessage = &'static str;
-/// The number of a field in a protobuf message.
-pub type FieldNumber = u32;
-/// Specifies how the value of a protobuf field is encoded. The `WIRE_TYPE_*` constants name the valid values.
-pub type WireType = u8;
 
 /// The protobuf wire type of varint-encoded integers.
-pub const WIRE_TYPE_VARINT: WireType = 0;
+pub const WIRE_TYPE_VARINT: u8 = 0;
 /// Wire type of 64-bit fixed-size values.
-pub const WIRE_TYPE_FIXED64: WireType = 1;
+pub const WIRE_TYPE_FIXED64: u8 = 1;
 /// Wire type of strings, messages and packed numbers.
-pub const WIRE_TYPE_LENGTH_DELIMITED: WireType = 2;
+pub const WIRE_TYPE_LENGTH_DELIMITED: u8 = 2;
 /// Wire type that starts a group.
-pub(crate) const WIRE_TYPE_GROUP_START: WireType = 3;
+pub(crate) const WIRE_TYPE_GROUP_START: u8 = 3;
 /// Wire type that ends a group.
-pub(crate) const WIRE_TYPE_GROUP_END: WireType = 4;
+pub(crate) const WIRE_TYPE_GROUP_END: u8 = 4;
 /// Wire type of 32-bit fixed-size values.
-pub const WIRE_TYPE_FIXED32: WireType = 5;
+pub const WIRE_TYPE_FIXED32: u8 = 5;
 
 /// Maximum nesting depth of unknown groups.
 const GROUPS_MAX: u32 = 100;
@@ -128,7 +124,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Reads a field number and wire type.
     #[inline(always)]
-    pub fn read_tag(&mut self) -> Result<(FieldNumber, WireType), ProtobufErrorMessage> {
+    pub fn read_tag(&mut self) -> Result<(u32, u8), ProtobufErrorMessage> {
         if let [tag @ 8..0x80, rest @ ..] = self.rest {
             self.rest = rest;
             return Ok(((tag >> 3).into(), tag & 7));
@@ -162,7 +158,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Reads the value of a varint field, and checks its wire type.
     #[inline(always)]
-    pub fn varint_field(&mut self, wire_type: WireType) -> Result<u64, ProtobufErrorMessage> {
+    pub fn varint_field(&mut self, wire_type: u8) -> Result<u64, ProtobufErrorMessage> {
         if wire_type == WIRE_TYPE_VARINT { self.varint() } else { Err(WRONG_TYPE) }
     }
 
@@ -191,7 +187,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Consumes the next byte if it is the tag for `number` and `wire`. Returns whether it matched.
     #[inline(always)]
-    fn take_tag(&mut self, number: u8, wire: WireType) -> bool {
+    fn take_tag(&mut self, number: u8, wire: u8) -> bool {
         match self.rest {
             [tag, rest @ ..] if *tag == number << 3 | wire => {
                 self.rest = rest;
@@ -203,17 +199,13 @@ impl<'a> ProtobufReader<'a> {
 
     /// Returns a reader for a nested message, and checks its wire type.
     #[inline(always)]
-    pub fn nested_message(&mut self, wire_type: WireType) -> Result<ProtobufReader<'a>, ProtobufErrorMessage> {
+    pub fn nested_message(&mut self, wire_type: u8) -> Result<ProtobufReader<'a>, ProtobufErrorMessage> {
         if wire_type == WIRE_TYPE_LENGTH_DELIMITED { self.bytes().map(ProtobufReader::new) } else { Err(WRONG_TYPE) }
     }
 
     /// Reads one occurrence of a repeated varint field, packed or not, and calls `each` for every value.
     #[inline(always)]
-    pub fn repeated_varints(
-        &mut self,
-        wire_type: WireType,
-        mut each: impl FnMut(u64),
-    ) -> Result<(), ProtobufErrorMessage> {
+    pub fn repeated_varints(&mut self, wire_type: u8, mut each: impl FnMut(u64)) -> Result<(), ProtobufErrorMessage> {
         match wire_type {
             WIRE_TYPE_VARINT => each(self.varint()?),
             WIRE_TYPE_LENGTH_DELIMITED => {
@@ -229,14 +221,14 @@ impl<'a> ProtobufReader<'a> {
 
     /// Skips the value of an unknown field.
     #[inline(always)]
-    pub fn skip(&mut self, number: FieldNumber, wire_type: WireType) -> Result<(), ProtobufErrorMessage> {
+    pub fn skip(&mut self, number: u32, wire_type: u8) -> Result<(), ProtobufErrorMessage> {
         let mut copy = *self;
         copy.skip_nested(number, wire_type, GROUPS_MAX)?;
         *self = copy;
         Ok(())
     }
 
-    fn skip_nested(&mut self, number: u32, wire: WireType, depth: u32) -> Result<(), ProtobufErrorMessage> {
+    fn skip_nested(&mut self, number: u32, wire: u8, depth: u32) -> Result<(), ProtobufErrorMessage> {
         match wire {
             WIRE_TYPE_VARINT => self.varint().map(drop),
             WIRE_TYPE_FIXED64 => self.fixed(8),

@@ -47,11 +47,6 @@ impl MappingId {
     pub const NONE: Self = Self(0);
 }
 
-/// The index of a string, as returned by [`ProfileTablesBuilder::intern_string`]. The empty string has index 0.
-pub type StringIndex = u32;
-/// A line number in a source file. 0 = unknown.
-pub type LineNumber = i64;
-
 /// Hard size limit, which keeps every index and offset within 32 bits.
 const BYTES_MAX: usize = 1 << 30;
 /// Estimated encoded size of a table row: tag, length, id and two references.
@@ -322,7 +317,7 @@ impl ProfileTablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn intern_string(&mut self, text: &[u8]) -> Result<StringIndex, DecodeError> {
+    pub fn intern_string(&mut self, text: &[u8]) -> Result<u32, DecodeError> {
         if text.is_empty() {
             return Ok(0);
         }
@@ -344,15 +339,12 @@ impl ProfileTablesBuilder {
         Ok(at)
     }
 
-    /// Interns the location of a function name and line, and returns its id for [`add_sample`](Self::add_sample).
+    /// Interns the location of a function name and line, and returns its id for [`add_sample`](Self::add_sample). Line 0 means
+    /// that the line is unknown.
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn intern_location_for_line(
-        &mut self,
-        function_name: &[u8],
-        line: LineNumber,
-    ) -> Result<LocationId, DecodeError> {
+    pub fn intern_location_for_line(&mut self, function_name: &[u8], line: i64) -> Result<LocationId, DecodeError> {
         let name = self.intern_string(function_name)?;
         self.intern_location_by_string_index(name, line)
     }
@@ -363,8 +355,8 @@ impl ProfileTablesBuilder {
     /// [`DecodeError::TooLarge`].
     pub fn intern_location_by_string_index(
         &mut self,
-        function_name: StringIndex,
-        line: LineNumber,
+        function_name: u32,
+        line: i64,
     ) -> Result<LocationId, DecodeError> {
         let NameIds { function, location } = self.frames[function_name as usize];
         if line == 0 && location != LocationId::NONE {
@@ -447,7 +439,7 @@ impl ProfileTablesBuilder {
         &mut self,
         MappingId(mapping_id): MappingId,
         address: u64,
-        lines: impl Iterator<Item = (FunctionId, LineNumber)>,
+        lines: impl Iterator<Item = (FunctionId, i64)>,
     ) -> Result<LocationId, DecodeError> {
         let profile = &mut self.tables.profile;
         let id = profile.locations.len() as u64 + 1;
@@ -474,7 +466,7 @@ impl ProfileTablesBuilder {
         &mut self,
         locations: impl Iterator<Item = LocationId>,
         values: &[i64],
-        label_keys_and_values: impl Iterator<Item = (StringIndex, StringIndex)>,
+        label_keys_and_values: impl Iterator<Item = (u32, u32)>,
     ) -> Result<(), DecodeError> {
         let profile = &mut self.tables.profile;
         let mut sample = RawSample {

@@ -23,8 +23,6 @@ const ENTRIES_MAX: usize = 50_000;
 const SERVICES_RESERVED: usize = 100;
 const NAME_BYTES_MAX: usize = 256;
 
-/// A day in UTC, as the number of days since 1 January 1970.
-pub type UnixDay = i64;
 /// The usage counters of one tenant, by service name.
 pub type UsageByService = BTreeMap<String, ServiceUsageCounters>;
 /// The usage counters of several tenants. Each key is a [`TenantLife`] as text.
@@ -54,8 +52,8 @@ impl DailyUsage {
 #[derive(Debug)]
 pub struct UsageMeter {
     lives: TenantLives,
-    /// The counts of each day, and how many pairs of tenant and service they contain.
-    days: Mutex<BTreeMap<UnixDay, (DailyUsage, usize)>>,
+    /// The counts of each day, and how many pairs of tenant and service they contain. Days are in UTC, counted from 1 January 1970.
+    days: Mutex<BTreeMap<i64, (DailyUsage, usize)>>,
     stored_bytes: Mutex<BTreeMap<TenantLife, u64>>,
 }
 
@@ -96,8 +94,9 @@ impl UsageMeter {
         &service[..service.floor_char_boundary(NAME_BYTES_MAX)]
     }
 
-    /// Adds these usage counters to `destination`, for one tenant or, if `only_tenant` is `None`, for all.
-    pub fn add_daily_usage_into(&self, destination: &mut BTreeMap<UnixDay, DailyUsage>, only_tenant: Option<&str>) {
+    /// Adds these usage counters to `destination`, for one tenant or, if `only_tenant` is `None`, for all. Its keys are days since
+    /// 1 January 1970.
+    pub fn add_daily_usage_into(&self, destination: &mut BTreeMap<i64, DailyUsage>, only_tenant: Option<&str>) {
         self.days
             .lock()
             .iter()

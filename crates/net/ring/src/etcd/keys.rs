@@ -7,7 +7,7 @@ use tracing::warn;
 use ulid::Ulid;
 
 use crate::member::{ClusterMemberRecord, MemberId};
-use crate::store::{MemberStoreKeyChange, MemberStoreRevision, ValueWithRevision};
+use crate::store::{MemberStoreKeyChange, ValueWithRevision};
 
 /// Builds and parses the keys below a prefix.
 #[derive(Clone, Debug)]
@@ -47,7 +47,7 @@ impl Keys {
     }
 
     /// Decodes a key with its value and revision; `None` means that the key was deleted. Unknown or invalid keys are logged and skipped.
-    pub(super) fn read(&self, key: &[u8], value: Option<(&[u8], MemberStoreRevision)>) -> Option<MemberStoreKeyChange> {
+    pub(super) fn read(&self, key: &[u8], value: Option<(&[u8], i64)>) -> Option<MemberStoreKeyChange> {
         let change = self.parse(key, value);
         if let Err(error) = &change {
             warn!(key = %String::from_utf8_lossy(key), %error, "ignoring an invalid etcd key in the cluster's member list");
@@ -55,7 +55,7 @@ impl Keys {
         change.ok()
     }
 
-    fn parse(&self, key: &[u8], value: Option<(&[u8], MemberStoreRevision)>) -> Result<MemberStoreKeyChange, String> {
+    fn parse(&self, key: &[u8], value: Option<(&[u8], i64)>) -> Result<MemberStoreKeyChange, String> {
         let key = std::str::from_utf8(key).map_err(|error| error.to_string())?;
         let name = key
             .strip_prefix(&self.root)
@@ -79,7 +79,7 @@ impl Keys {
 }
 
 fn stored<T>(
-    value: Option<(&[u8], MemberStoreRevision)>,
+    value: Option<(&[u8], i64)>,
     read: impl FnOnce(&[u8]) -> Result<T, String>,
 ) -> Result<Option<ValueWithRevision<T>>, String> {
     value.map(|(bytes, revision)| Ok(ValueWithRevision { value: read(bytes)?, revision })).transpose()

@@ -15,9 +15,6 @@ use crate::error::MemberStoreError;
 /// Maximum number of names in one listing. Names are normally released soon, and remain only after a crash.
 const LISTED_MAX: i64 = 10_000;
 
-/// The claimant that holds a name: the caller if its claim won, and otherwise the one that claimed the name first.
-pub type WinningClaimant = String;
-
 /// Lets processes claim unique names in etcd. The first claim of a name wins. Connects on the first call.
 #[derive(Debug)]
 pub struct EtcdUniqueNameRegistry {
@@ -37,7 +34,7 @@ impl EtcdUniqueNameRegistry {
     /// Claims `name` for `claimant`, unless the name is already claimed. Returns the claimant that won. After an error, the claim may or
     /// may not have been stored.
     #[boxed]
-    pub async fn claim_or_get_owner(&self, name: &str, claimant: &str) -> Result<WinningClaimant, MemberStoreError> {
+    pub async fn claim_or_get_owner(&self, name: &str, claimant: &str) -> Result<String, MemberStoreError> {
         let key = format!("{}{name}", self.root);
         let transaction = Txn::new()
             .when([Compare::create_revision(key.clone(), CompareOp::Equal, 0)])

@@ -7,7 +7,7 @@ use std::ops::Range;
 use flamelake_model::package::{CodeOrigin, FunctionSymbol};
 use flamelake_model::stack_filter::{FOCUS_RULES_MAX, StackFilter, StackRuleAction};
 
-use crate::{FunctionAndLineNumber, LocationId, SymbolSource, unsymbolised_frame_name};
+use crate::{FunctionAndLineNumber, SymbolSource, unsymbolised_frame_name};
 
 /// Flag: an `ignore` rule matches. The bits below this flag record which `focus` rules match.
 pub(super) const IGNORED: u32 = 1 << FOCUS_RULES_MAX;
@@ -196,7 +196,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
     }
 
     /// Returns the lines of a location that the filter keeps, innermost first.
-    pub fn lines_kept_by_filter(&self, location: LocationId) -> impl Iterator<Item = FunctionAndLineNumber> {
+    pub fn lines_kept_by_filter(&self, location: u32) -> impl Iterator<Item = FunctionAndLineNumber> {
         self.frames_of(location).iter().rev().copied().filter(|line| line.function != UNNAMED)
     }
 

@@ -4,7 +4,6 @@ use flamelake_model::stack_filter::StackRuleAction;
 
 use super::StackFilterLocationMatcher;
 use super::locations::{IGNORED, PRUNES, STARTS};
-use crate::{LocationId, StackId};
 
 /// The result of the filter for one stack.
 #[derive(Clone, Copy, Default)]
@@ -42,7 +41,7 @@ impl StackFilterLocationMatcher<'_> {
 
     /// Returns a function that takes a stack id, and appends the stack's locations that the filter keeps to a vector, leaf first. Call this
     /// only after [`match_more_locations`](Self::match_more_locations) has finished.
-    pub fn kept_locations_collector(&self) -> impl Fn(StackId, &mut Vec<LocationId>) {
+    pub fn kept_locations_collector(&self) -> impl Fn(u32, &mut Vec<u32>) {
         let stacks = self.match_stacks();
         move |stack, out| {
             let mut at = stacks[stack as usize].end as usize;

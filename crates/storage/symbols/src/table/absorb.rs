@@ -3,7 +3,7 @@
 
 use super::{Index, ROOT, SymbolTable, UNKNOWN};
 use crate::snapshot::{FunctionRow, MappingRow, Rows};
-use crate::{FunctionAndLineNumber, FunctionView, MappingView, StackId, SymbolSource};
+use crate::{FunctionAndLineNumber, FunctionView, MappingView, SymbolSource};
 
 /// Maps the ids in the symbols that are being copied to ids in this table. It is filled on demand.
 #[derive(Default)]
@@ -22,7 +22,7 @@ impl SymbolTable {
     ///
     /// `source` must have been read with its locations. The cost is linear in the stacks and symbols of `source`, regardless of this
     /// table's size.
-    pub fn import_stacks_and_map_ids(&mut self, source: &dyn SymbolSource) -> Vec<StackId> {
+    pub fn import_stacks_and_map_ids(&mut self, source: &dyn SymbolSource) -> Vec<u32> {
         let mut known = IdMap::default();
         let mut out: Vec<u32> = Vec::with_capacity(source.stack_count() as usize);
         out.push(ROOT);
@@ -44,7 +44,7 @@ impl SymbolTable {
     pub fn import_stacks_ignoring_build_ids(
         &mut self,
         source: &dyn SymbolSource,
-        stack_values_to_remap: &mut [(StackId, i64)],
+        stack_values_to_remap: &mut [(u32, i64)],
     ) {
         // Select the stacks to copy: those in `stack_values_to_remap`, and their ancestors. Their entries in `ids` are set to `UNKNOWN`, meaning
         // that they still need an id in this table.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_ring::{
     InMemoryMemberStore, LeaseId, MemberStore, MemberStoreChangeBatch, MemberStoreChangeStream, MemberStoreError,
-    MemberStoreRevision, MemberStoreSnapshot, MemberStoreTransaction,
+    MemberStoreSnapshot, MemberStoreTransaction,
 };
 use flamelake_runtime::clock::SharedClock;
 use futures::StreamExt;
@@ -159,7 +159,7 @@ impl MemberStore for SimEtcd {
         self.call("list members", |world| poll_to_completion(world.etcd.lock().keys.clone().list())).await
     }
 
-    async fn watch(&self, after: MemberStoreRevision) -> Result<MemberStoreChangeStream, MemberStoreError> {
+    async fn watch(&self, after: i64) -> Result<MemberStoreChangeStream, MemberStoreError> {
         let changes =
             self.call("watch", move |world| poll_to_completion(world.etcd.lock().keys.clone().watch(after))).await?;
         let link = Link { world: Arc::clone(&self.world), name: self.name.clone(), clock: Arc::clone(&self.clock) };

@@ -9,9 +9,6 @@ use crate::reading::AggregatedProfileValue;
 /// shows how much costs vary between processes that run the same code.
 const PROCESSES_MAX: usize = 8;
 
-/// A hash that identifies a profiled process.
-pub type ProcessFingerprint = u64;
-
 /// The properties of a comparison that follow from its request, before any profile is read.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ComparisonParameters {
@@ -58,7 +55,7 @@ pub struct ComparisonSideCosts {
 #[derive(Clone, Debug, Default)]
 pub struct ProcessCost {
     /// Identifies the process. A process that occurs in both the baseline and the candidate has the same fingerprint in both.
-    pub fingerprint: ProcessFingerprint,
+    pub fingerprint: u64,
     /// The cost of the process. Any unit will do, if it is the same for all processes in the list.
     pub cost: f64,
     /// The sum of the values stored in the profiles of the process.
@@ -83,7 +80,7 @@ impl ComparisonSideCosts {
     /// Chooses up to eight processes whose call stacks will be read separately, and returns their fingerprints (ids). The choice covers the
     /// range from the costliest process to the cheapest, and skips processes that also occur in `other_side`. The limit keeps a
     /// comparison fast even for a large fleet.
-    pub fn choose_representative_processes(&self, other_side: &Self) -> BTreeSet<ProcessFingerprint> {
+    pub fn choose_representative_processes(&self, other_side: &Self) -> BTreeSet<u64> {
         let mut own = self.own_processes(other_side);
         if own.len() < 2 {
             return BTreeSet::new();

@@ -16,7 +16,6 @@ use crate::judge::names::stable_name;
 use crate::judge::own_code::ApplicationFunctions;
 use crate::judge::replaced::Replacements;
 use crate::judge::runtime_work::COLLECTOR;
-use crate::reading::ProfileWeight;
 
 /// Maximum number of time slices into which the baseline's time range is divided. The same limit applies to the candidate's.
 pub const TIME_SLICES_MAX: usize = 32;
@@ -92,8 +91,8 @@ impl ComparisonTable {
     /// Creates a table without rows from the call trees of the baseline and of the candidate. The values of each tree are multiplied by the
     /// weight beside it. `typical_value_per_sample` is the value that most profilers record for one sample, such as 10 ms.
     pub fn new(
-        baseline_trees_and_weights: &[(CallTreeSet, ProfileWeight)],
-        candidate_trees_and_weights: &[(CallTreeSet, ProfileWeight)],
+        baseline_trees_and_weights: &[(CallTreeSet, f64)],
+        candidate_trees_and_weights: &[(CallTreeSet, f64)],
         typical_value_per_sample: f64,
     ) -> Self {
         let baseline_and_candidate = [baseline_trees_and_weights, candidate_trees_and_weights];

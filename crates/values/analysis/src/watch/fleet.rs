@@ -22,9 +22,6 @@ pub(crate) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
 /// The longest gap in a version's profiles that does not count as a pause. A period without such a pause is called a *run* of the version.
 pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 
-/// Identifies a ten-minute interval. It is the interval's start in Unix milliseconds, divided by [`USAGE_HISTORY_STEP_MS`].
-pub type IntervalIndex = i64;
-
 /// A time range in Unix milliseconds. The end is exclusive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TimeSpan {
@@ -119,7 +116,8 @@ pub struct ProcessCostInInterval {
 }
 
 impl ProcessCostInInterval {
-    pub(super) fn cell(&self) -> IntervalIndex {
+    /// The number of the ten-minute interval, counted from the Unix epoch.
+    pub(super) fn cell(&self) -> i64 {
         self.span.from_ms.div_euclid(USAGE_HISTORY_STEP_MS)
     }
 }

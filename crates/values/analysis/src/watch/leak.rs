@@ -15,8 +15,8 @@ use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
 use super::fleet::{
-    IntervalIndex, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ServiceUsageHistory, TimeSpan,
-    USAGE_HISTORY_STEP_MS, count_covered_ms, name_of,
+    ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS,
+    count_covered_ms, name_of,
 };
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
 use crate::amount::format_aggregated_value;
@@ -77,8 +77,9 @@ pub struct LeakCandidateSnapshots {
     pub end: Vec<LeakCandidate>,
 }
 
-/// The bytes or goroutines that one function holds in one process, added up over the pushes in each ten-minute interval.
-pub type HeldAmountByInterval = BTreeMap<IntervalIndex, f64>;
+/// The bytes or goroutines that one function holds in one process, added up over the pushes in each ten-minute interval. The key is
+/// the start of the interval in Unix milliseconds, divided by its length.
+pub type HeldAmountByInterval = BTreeMap<i64, f64>;
 
 /// Lists the functions that hold memory or goroutines, the largest first. Values are divided by `merged_profile_count`.
 ///

@@ -5,7 +5,7 @@
 use foldhash::HashMap;
 
 use super::{CallTreeSet, CallTrieHash, DataSourceCallTree};
-use crate::tree::{ROOT_NODE, SelfValue, Tree};
+use crate::tree::{ROOT_NODE, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
 /// A placeholder in a table that translates one tree's ids into the ids of the union of all trees' paths. It marks a node or name that is
@@ -18,9 +18,6 @@ const LISTED: u32 = u32::MAX - 1;
 /// memory of ingesters.
 const KEPT_FACTOR: usize = 8;
 const KEPT_NODES_MIN: usize = 1 << 20;
-
-/// The id of a call path in a [`CallPathInterner`]. It is also the id of the path's last node in [`CallPathInterner::as_tree`].
-pub type CallPathId = u32;
 
 /// The union of the call paths of all trees that were added so far, with one id per path. A path keeps its id when further paths are added.
 #[derive(Debug, Default)]
@@ -51,7 +48,8 @@ impl CallPathInterner {
     }
 
     /// Adds the paths of a set of complete trees, and returns their self values as `(path id, value)`. A path id can occur several times.
-    pub fn intern_trees(&mut self, trees: &CallTreeSet) -> Vec<(CallPathId, SelfValue)> {
+    /// It is also the id of the path's last node in [`Self::as_tree`].
+    pub fn intern_trees(&mut self, trees: &CallTreeSet) -> Vec<(u32, i64)> {
         let numbers = self.paths.merge_and_map_node_ids(&trees.merged);
         let merged =
             numbers[1..].iter().zip(trees.merged.iter_with_name_ids()).map(|(number, (.., value))| (*number, value));

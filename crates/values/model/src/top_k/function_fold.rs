@@ -4,7 +4,7 @@
 //! preorder. A subtree's total is therefore complete when its root is reached, and chains of single children are read sequentially.
 
 use super::CallTrie;
-use crate::tree::{NameId, NodeId, SelfValue};
+use crate::tree::{NameId, NodeId};
 
 /// The self value and the total of one function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ impl<'a> SelfAndTotalCalculator<'a> {
     }
 
     /// Computes the sums for `(node, self value)` pairs that are sorted by node. A node may occur several times.
-    pub fn compute_sums(&mut self, nodes_and_self_values: &[(NodeId, SelfValue)]) -> SelfAndTotalByNameId<'_> {
+    pub fn compute_sums(&mut self, nodes_and_self_values: &[(NodeId, i64)]) -> SelfAndTotalByNameId<'_> {
         let mut values = nodes_and_self_values;
         let Self { trie, sums, is_found, found } = self;
         for name in found.drain(..) {

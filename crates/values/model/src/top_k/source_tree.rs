@@ -12,7 +12,7 @@ use super::node_set::NodeSet;
 use super::{CallTrie, SelfAndTotalCalculator};
 use crate::function_series::FunctionSelector;
 use crate::function_sums::SelfAndTotalByFunction;
-use crate::tree::{NameId, NodeId, ParentId, ROOT_NODE, SelfValue, Tree};
+use crate::tree::{NameId, NodeId, ParentId, ROOT_NODE, Tree};
 
 /// Decides when a tree gets a private copy of its call paths, instead of sharing a larger set of paths (a call trie) with other trees. With
 /// 32, it does so if at most one in 32 nodes of the shared trie has a self value in this tree.
@@ -69,7 +69,7 @@ impl Branch {
 impl DataSourceCallTree {
     /// Builds a tree from `(node, self value)` pairs on a call trie. The pairs can be in any order, and values for the same node are added
     /// up.
-    pub fn from_self_values(trie: Arc<CallTrie>, nodes_with_self_values: Vec<(NodeId, SelfValue)>) -> Self {
+    pub fn from_self_values(trie: Arc<CallTrie>, nodes_with_self_values: Vec<(NodeId, i64)>) -> Self {
         let leaves = NodeSet::from_nodes(nodes_with_self_values.iter().map(|(node, _)| *node), trie.node_count());
         let mut sums: Arc<[i64]> = std::iter::repeat_n(0, 1 + leaves.len()).collect();
         let self_values = &mut Arc::make_mut(&mut sums)[1..];
@@ -82,7 +82,7 @@ impl DataSourceCallTree {
 
     /// Like [`from_self_values`](Self::from_self_values), but faster, for nodes that are distinct and in ascending order. `self_values` has one value
     /// per node.
-    pub fn from_sorted_nodes(trie: Arc<CallTrie>, ascending_nodes: &[NodeId], self_values: &[SelfValue]) -> Self {
+    pub fn from_sorted_nodes(trie: Arc<CallTrie>, ascending_nodes: &[NodeId], self_values: &[i64]) -> Self {
         let leaves = NodeSet::from_nodes(ascending_nodes.iter().copied(), trie.node_count());
         assert_eq!(leaves.len(), self_values.len(), "each node must have exactly one value");
         let sums = std::iter::once(0).chain(self_values.iter().copied()).collect();
@@ -129,7 +129,7 @@ impl DataSourceCallTree {
     /// Like [`from_self_values`](Self::from_self_values), but also builds the call trie from an input tree in another representation. The input tree
     /// has `input_node_count` nodes. Its root must be 0, and parents must come before their children.
     pub fn new<'a>(
-        mut nodes_with_self_values: Vec<(NodeId, SelfValue)>,
+        mut nodes_with_self_values: Vec<(NodeId, i64)>,
         input_node_count: usize,
         parent_and_name_id_of: impl Fn(NodeId) -> (ParentId, NameId),
         text_of_name_id: impl Fn(NameId) -> &'a str,
@@ -219,7 +219,7 @@ impl DataSourceCallTree {
 
     /// Lists `(node, self value)` for the nodes that have a self value, in ascending order. If the tree has only a server's heaviest nodes,
     /// each value includes the totals of the node's omitted children.
-    pub fn node_values(&self) -> impl Iterator<Item = (NodeId, SelfValue)> + '_ {
+    pub fn node_values(&self) -> impl Iterator<Item = (NodeId, i64)> + '_ {
         self.ids_of_nodes_with_values().zip(self.self_values())
     }
 
@@ -231,7 +231,7 @@ impl DataSourceCallTree {
 
     /// Like [`node_values`](Self::node_values), but yields only the self values, without their node ids.
     #[inline]
-    pub fn self_values(&self) -> impl Iterator<Item = SelfValue> + '_ {
+    pub fn self_values(&self) -> impl Iterator<Item = i64> + '_ {
         self.sums.windows(2).map(|sums| sums[1].wrapping_sub(sums[0]))
     }
 
