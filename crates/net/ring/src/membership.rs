@@ -280,10 +280,10 @@ impl Registrar {
             // one that this process has seen. Continue above both, so that the epoch never falls.
             let epoch = view.epoch().max(self.shared.snapshot().member_list_version()) + 1;
             let mut writes = vec![
-                MemberStoreWrite::Member(ClusterMemberRecord {
+                MemberStoreWrite::Member(Box::new(ClusterMemberRecord {
                     tokens: tokens.clone(),
                     ..own.member(registered_at_ms)
-                }),
+                })),
                 MemberStoreWrite::Alive(id.clone(), self.alive(own), lease),
                 MemberStoreWrite::DropForget(id.clone()),
                 MemberStoreWrite::Epoch(epoch),
@@ -468,7 +468,7 @@ impl Registrar {
             let guards = vec![RevisionPrecondition::Member(id, stored.revision)];
             if self
                 .store
-                .commit(MemberStoreTransaction { guards, writes: vec![MemberStoreWrite::Member(member)] })
+                .commit(MemberStoreTransaction { guards, writes: vec![MemberStoreWrite::Member(Box::new(member))] })
                 .await?
             {
                 return Ok(());
@@ -514,7 +514,7 @@ impl Registrar {
                 RevisionPrecondition::Member(member.id.clone(), 0),
             ],
             writes: vec![
-                MemberStoreWrite::Member(ClusterMemberRecord::clone(&member)),
+                MemberStoreWrite::Member(Box::new(ClusterMemberRecord::clone(&member))),
                 MemberStoreWrite::Epoch(view.epoch().max(self.shared.snapshot().member_list_version()) + 1),
             ],
         };

@@ -152,7 +152,7 @@ impl Keys {
         match write {
             MemberStoreWrite::Member(member) => {
                 let id = member.id.clone();
-                let stored = ValueWithRevision { value: Arc::new(member), revision };
+                let stored = ValueWithRevision { value: Arc::from(member), revision };
                 self.members.insert(id.clone(), stored.clone());
                 MemberStoreKeyChange::Member(id, Some(stored))
             }

@@ -78,7 +78,7 @@ pub enum RevisionPrecondition {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberStoreWrite {
     /// Writes a member's registration.
-    Member(ClusterMemberRecord),
+    Member(Box<ClusterMemberRecord>),
     /// Deletes a member's registration.
     DropMember(MemberId),
     /// Writes a liveness record that disappears with the lease.

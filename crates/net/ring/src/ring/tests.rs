@@ -260,7 +260,7 @@ async fn a_list_that_drops_most_is_held_back_for_the_grace() {
     let clock = FakeClock::default();
     let members = crate::fixtures::cluster(5, &[]);
     let writes = |members: &[ClusterMemberRecord]| -> Vec<MemberStoreWrite> {
-        members.iter().cloned().map(MemberStoreWrite::Member).collect()
+        members.iter().cloned().map(Box::new).map(MemberStoreWrite::Member).collect()
     };
     store.commit(MemberStoreTransaction { guards: Vec::new(), writes: writes(&members) }).await.unwrap();
     let ring = ring_over(&store, clock.to_shared_clock()).await;
