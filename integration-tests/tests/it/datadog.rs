@@ -61,7 +61,9 @@ async fn profiles_of_dotnet_and_node_have_their_names_series_and_times() -> anyh
     // The profile's timestamp is the end of the profiled minute, as in the profiles of Datadog's Node.js library.
     let profile = ProfileBuilder::cpu().time_ns(start_ns + MINUTE_NS).duration_ns(MINUTE_NS);
     let profile = (0..50).fold(profile, |all, object| {
-        all.add_sample_with_labels(frames, &[2], |one| _ = one.label("object id", &object.to_string()))
+        all.add_sample_with_labels(frames, &[2], |one| {
+            _ = one.label("object id", &object.to_string()).label("object lifetime", &object.to_string())
+        })
     });
     let profile = profile.add_sample_with_labels(frames, &[1], |one| _ = one.label("exception message", &message));
     let start = chrono::DateTime::from_timestamp_nanos(start_ns).to_rfc3339();

@@ -8,7 +8,7 @@ pub fn format_count_with_noun(number: impl std::fmt::Display, noun: &str) -> Str
 
 /// Formats a value with a suitable multiple of its unit: `1.25s`, `35.1 min`, `64.0MiB`, `12.3k`.
 pub fn format_value(value: f64, unit: &str) -> String {
-    let scale: &[(f64, &str)] = match unit {
+    let scale: &[(f64, &str)] = match crate::type_name::spell_out_unit(unit) {
         // Minutes are written `min`, because `35.1m` could be read as thousandths or as metres.
         "nanoseconds" => &[(3.6e12, " h"), (6e10, " min"), (1e9, "s"), (1e6, "ms"), (1e3, "µs"), (1.0, "ns")],
         "microseconds" => &[(3.6e9, " h"), (6e7, " min"), (1e6, "s"), (1e3, "ms"), (1.0, "µs")],

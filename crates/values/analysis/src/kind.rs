@@ -112,7 +112,7 @@ fn parts(id: &str) -> [&str; 3] {
         [_, "samples", unit, "wallclock"] => ["wall", "samples", unit],
         // Julia's PProf.jl also says only in the period type what it has measured.
         [_, "events", unit, "cpu"] => ["cpu", "samples", unit],
-        [name, "size", unit, "heap"] if name != "events" => [name, "alloc_size", unit],
+        [name, "size", unit, "heap"] => [name, "alloc_size", unit],
         [name, sample_type, unit, _] => [name, sample_type, spell_out_unit(unit)],
     }
 }

@@ -154,11 +154,11 @@ fn the_types_of_jfrconv_austin_and_julia_are_found_by_their_kind() {
         ("cpu", "process_cpu:cpu:count::"),
         ("alloc", "allocations:allocations:bytes::"),
         ("alloc", "allocations:allocations:count::"),
-        ("cpu", "CPU_time:CPU time:μs::"),
-        ("wall", "Wall_time:Wall time:μs::"),
-        ("alloc", "Allocated_memory:Allocated memory:B::"),
+        ("cpu", "Wall time:CPU time:μs::"),
+        ("wall", "Wall time:Wall time:μs::"),
+        ("alloc", "Deallocated memory:Allocated memory:B::"),
         ("cpu", "events:events:count:cpu:nanoseconds"),
-        ("alloc", "allocs:size:bytes:heap:bytes"),
+        ("alloc", "size:size:bytes:heap:bytes"),
     ] {
         assert_eq!(resolve_profile_types(kind, &[other.to_owned(), id.to_owned()]), Ok(vec![id.to_owned()]));
     }

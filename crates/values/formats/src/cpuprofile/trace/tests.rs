@@ -44,6 +44,13 @@ fn each_worker_is_a_series() {
 }
 
 #[test]
+fn all_workers_have_the_duration_of_the_whole_trace() {
+    let series = decode_any_format(format!("[{}]", events())).unwrap().series;
+    let durations = Vec::from_iter(series.iter().map(|one| crate::tests::frames(one)[0].duration_ns));
+    assert!(durations.len() == 2 && durations[0] == durations[1], "{durations:?}");
+}
+
+#[test]
 fn a_thread_that_is_profiled_twice_counts_once() {
     let events =
         [start(1, 7, "SelfProfiling"), chunk(1, 9, NODES, &[3]), start(2, 7, "Internal"), chunk(2, 9, NODES, &[5])];
