@@ -20,7 +20,7 @@ import { callees, callers } from '../src/flame/build';
 import { functions, restOf } from '../src/flame/functions';
 import { NO_PACKAGE, packageOf } from '../src/flame/package';
 import { isCut, pathOf, type FlameTree } from '../src/flame/tree';
-import { sortServices, sparkOf, type ServiceRow } from '../src/views/services';
+import { sortServices, sparkOf, type ServiceRow } from '../src/views/services/rows';
 import { functionSteps } from '../src/views/trend';
 import { axisTimes } from '../src/ui/axis';
 import { sortChanges } from '../src/ui/change-table';

@@ -4,7 +4,6 @@ import { useMemo, useState } from 'react';
 import { labelNames, type Query } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
 import type { Chart } from '../data/lines';
-import { yearlyText } from '../data/readings';
 import { ALL, selector, withMatcher, withoutLabel } from '../data/selector';
 import { usePage, zoomedIn, zoomedOut } from '../data/state';
 import { fixedRange, zoomRange, type Instants } from '../data/time';
@@ -15,6 +14,7 @@ import type { Theme } from '../flame/color';
 import { Icon } from '../ui/icons';
 import { Notice } from '../ui/notice';
 import { Picker } from '../ui/picker';
+import { PriceNote } from '../ui/price-note';
 import { lineColor, TimeChart, type Line } from '../ui/time-chart';
 
 /** The maximum number of lines when the chart is grouped by a label. */
@@ -59,7 +59,7 @@ export function SeriesCard({ theme, query, label, answer }: Props) {
     groupBy.length ? labels[groupBy[0]] || NO_VALUE : (callSite.at(-1) ?? label);
   const lines: Line[] = useMemo(
     () => (chart?.lines ?? []).map(({ labels, times, values }) => ({ times, values, label: nameOf(labels) })),
-    // eslint-disable-next-line react-hooks/exhaustive-deps -- an answer belongs to the group and type that were asked for
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- each answer has its own group and type
     [chart],
   );
   const zoomOut = () => update(zoomedOut(state) ?? zoomRange(query, 2, now));
@@ -69,11 +69,7 @@ export function SeriesCard({ theme, query, label, answer }: Props) {
       <div className="card-head">
         <h2>{label || 'Series'}</h2>
         <span className="muted">{chart && !answer.stale && summaryOf(chart)}</span>
-        {chart?.prices && !answer.stale && (
-          <span className="price-note" title={yearlyText(chart)}>
-            {yearlyText(chart)}
-          </span>
-        )}
+        {!answer.stale && <PriceNote report={chart} />}
         <span className="spacer" />
         {isZoomed && <ZoomButtons range={query} zoomOut={zoomOut} />}
         <Grouping query={query} callSite={callSite} />

@@ -1,0 +1,254 @@
+// The table of services. Only its visible rows are rendered.
+
+import { useRef, type KeyboardEvent } from 'react';
+import { kindLabel, NO_KINDS } from '../../data/kinds';
+import type { Reading } from '../../data/readings';
+import { usePage } from '../../data/state';
+import type { Instants } from '../../data/time';
+import { sortTypes } from '../../data/types';
+import { formatShare, formatValue, partTimeText } from '../../data/units';
+import type { State } from '../../data/url';
+import { formatRelative } from '../../ui/change-table';
+import { useWindow } from '../../ui/virtual-list';
+import { relativeChange, type ServiceRow } from './rows';
+
+const ROW_HEIGHT = 34;
+/** A change below this fraction is shown in grey. */
+const NOISE = 0.1;
+const MARKS: Partial<Record<string, string>> = {
+  rise: 'above usual',
+  fall: 'almost idle',
+  silence: 'silent',
+  pod: 'odd pod',
+};
+
+interface Props {
+  rows: ServiceRow[];
+  total: Reading | undefined;
+  /** The name of the kind whose costs are shown. */
+  label: string;
+  range: Instants;
+  open: (row: ServiceRow) => void;
+}
+
+export function ServiceTable({ rows, total, label, range, open }: Props) {
+  const scroller = useRef<HTMLDivElement>(null);
+  const { first, last, top, height } = useWindow(scroller, rows.length, ROW_HEIGHT);
+  const largestCost = rows.reduce((largest, { cost }) => Math.max(largest, cost ?? 0), Number.MIN_VALUE);
+  const isPriced = total?.cost_per_year !== undefined;
+  return (
+    <div
+      className={isPriced ? 'service-table priced' : 'service-table'}
+      role="table"
+      aria-label="Services"
+      aria-rowcount={rows.length + 1}
+      ref={scroller}
+      tabIndex={0}
+      onKeyDown={moveFocus}
+    >
+      <Head label={label} isPerProcess={total?.measure === 'average'} isPriced={isPriced} />
+      <div style={{ height, position: 'relative' }} role="rowgroup">
+        <div style={{ transform: `translateY(${top}px)` }} role="presentation">
+          {rows.slice(first, last).map((row, i) => (
+            <div
+              key={row.name}
+              role="row"
+              aria-rowindex={first + i + 2}
+              className="service-row"
+              onClick={() => open(row)}
+            >
+              <NameCell row={row} total={total} open={() => open(row)} />
+              <CostCell row={row} total={total} largestCost={largestCost} />
+              {isPriced && (
+                <div role="cell" className="cell yearly">
+                  {row.group?.cost_per_year_text}
+                </div>
+              )}
+              <div role="cell" className="cell line">
+                <Spark times={row.times} values={row.values} range={range} />
+              </div>
+              <ChangeCell row={row} />
+              <KindsCell types={row.types} />
+            </div>
+          ))}
+        </div>
+      </div>
+    </div>
+  );
+}
+
+/** Lets the arrow keys move from service to service. */
+function moveFocus(event: KeyboardEvent<HTMLElement>): void {
+  const by = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+  if (!by) return;
+  const buttons = [...event.currentTarget.querySelectorAll<HTMLElement>('.service-row button')];
+  const next = buttons[Math.max(0, buttons.indexOf(document.activeElement as HTMLElement) + by)];
+  next?.focus();
+  event.preventDefault();
+  event.stopPropagation();
+}
+
+function Head({ label, isPerProcess, isPriced }: { label: string; isPerProcess: boolean; isPriced: boolean }) {
+  return (
+    <div className="service-head" role="row" aria-rowindex={1}>
+      <SortingHeader order="name" text="Service" title="Sort by name" />
+      <SortingHeader
+        order="cost"
+        text={isPerProcess ? `${label} per process` : label}
+        title={isPerProcess ? 'Average over the profiles of a process' : 'Rate over the time that has profiles'}
+      />
+      {isPriced && (
+        <div role="columnheader" className="cell yearly" title="What all its processes cost if this goes on for a year">
+          Per year
+        </div>
+      )}
+      <div role="columnheader" className="cell line">
+        Over time
+      </div>
+      <SortingHeader
+        order="change"
+        text="vs. yesterday"
+        title="Compared with the same time yesterday. Sorts by the increase in cost"
+      />
+      <div role="columnheader" className="cell types">
+        Profiles
+      </div>
+    </div>
+  );
+}
+
+function SortingHeader({ order, text, title }: { order: State['order']; text: string; title: string }) {
+  const { state, update } = usePage();
+  const isSorted = state.order === order;
+  const direction = state.ascending ? 'ascending' : 'descending';
+  // Without `ascending`, numbers begin with the largest, but names begin at A.
+  const pointsUp = order === 'name' ? !state.ascending : state.ascending;
+  return (
+    <div role="columnheader" className={`cell ${order}`} aria-sort={isSorted ? direction : 'none'}>
+      <button
+        type="button"
+        title={title}
+        onClick={() => update({ order, ascending: isSorted && !state.ascending }, 'replace')}
+      >
+        {text}
+        <span className="sort" aria-hidden="true">
+          {isSorted && (pointsUp ? '↑' : '↓')}
+        </span>
+      </button>
+    </div>
+  );
+}
+
+interface CellProps {
+  row: ServiceRow;
+  /** The total of all services. */
+  total: Reading | undefined;
+}
+
+function NameCell({ row: { name, group, mark }, total, open }: CellProps & { open: () => void }) {
+  const partTime = group && total && partTimeText(group, total);
+  return (
+    <div role="cell" className="cell name">
+      <button
+        type="button"
+        className="link plain"
+        title={name}
+        onClick={(event) => {
+          event.stopPropagation();
+          open();
+        }}
+      >
+        {name}
+      </button>
+      {mark && (
+        <span className="mark" title={mark.text}>
+          {MARKS[mark.kind] ?? mark.kind}
+        </span>
+      )}
+      {partTime && !mark && (
+        <span className="part-time" title="The rate is spread over the time of all services, so that the rows add up">
+          {partTime}
+        </span>
+      )}
+    </div>
+  );
+}
+
+function CostCell({ row: { cost, group, wall }, total, largestCost }: CellProps & { largestCost: number }) {
+  return (
+    <div role="cell" className="cell cost">
+      {group && (
+        <>
+          <span
+            className="share-bar"
+            style={{ transform: `scaleX(${(cost ?? 0) / largestCost})` }}
+            aria-hidden="true"
+          />
+          <span className="value">{formatValue(group.value, group.value_unit)}</span>
+          {total?.measure !== 'average' && (
+            <span className="share">{group.measure === total?.measure && formatShare(group.share, 1)}</span>
+          )}
+        </>
+      )}
+      {wall && (
+        <>
+          <span className="value">{formatValue(wall.value, wall.value_unit)}</span>
+          <span className="share" title="Wall clock in own code. This service does not send CPU time">
+            wall
+          </span>
+        </>
+      )}
+    </div>
+  );
+}
+
+function ChangeCell({ row }: { row: ServiceRow }) {
+  const change = relativeChange(row);
+  if (change === null)
+    return (
+      <div role="cell" className="cell change muted">
+        {row.cost !== null && '–'}
+      </div>
+    );
+  const direction = change > 0 ? 'more' : 'less';
+  return (
+    <div role="cell" className={`cell change ${Math.abs(change) < NOISE ? 'muted' : direction}`}>
+      {formatRelative(change)}
+    </div>
+  );
+}
+
+/** Names the kinds of profiles that a service sends. */
+function KindsCell({ types }: { types: string[] }) {
+  const kinds = usePage().kinds ?? NO_KINDS;
+  const labels = new Set(sortTypes(types).map((id) => kindLabel(kinds, id)));
+  const text = [...labels].join(', ');
+  return (
+    <div role="cell" className="cell types muted" title={text}>
+      {text}
+    </div>
+  );
+}
+
+const SPARK = { width: 120, height: 22 };
+
+/** A small chart of a service's cost over time. Each has its own scale, which starts at zero. */
+function Spark({ times, values, range }: { times: number[]; values: number[]; range: Instants }) {
+  const most = Math.max(...values);
+  if (!(most > 0)) return null;
+  const x = (time: number) => (((time - range.start) / (range.end - range.start)) * SPARK.width).toFixed(1);
+  const points = values.map(
+    (value, i) => `${x(times[i])},${(SPARK.height - 1 - (value / most) * (SPARK.height - 3)).toFixed(1)}`,
+  );
+  return (
+    <svg
+      className="spark"
+      viewBox={`0 0 ${SPARK.width} ${SPARK.height}`}
+      preserveAspectRatio="none"
+      height={SPARK.height}
+      aria-hidden="true"
+    >
+      {points.length === 1 ? <circle cx={x(times[0])} cy="4" r="1.5" /> : <polyline points={points.join(' ')} />}
+    </svg>
+  );
+}
