@@ -18,7 +18,7 @@ import { bySize } from '../src/views/function-item';
 import { distinct } from '../src/views/spans';
 import { lastDay } from '../src/views/explore';
 import { linesOf } from '../src/views/trend';
-import { commands } from '../src/views/welcome';
+import { commands } from '../src/views/welcome/commands';
 
 describe('files', () => {
   it.each([
