@@ -43,7 +43,7 @@ export function Access({ isAsked }: { isAsked: boolean }) {
 }
 
 function AccessForm({ close }: { close: () => void }) {
-  const { state, update, refresh, notify } = usePage();
+  const { state, update, refresh } = usePage();
   const token = useToken();
   const [tenant, setTenant] = useState(state.tenant);
   const [entered, setEntered] = useState('');
@@ -67,26 +67,7 @@ function AccessForm({ close }: { close: () => void }) {
         go(tenant.trim());
       }}
     >
-      <label className="form-column">
-        Tenant
-        <input
-          className="input"
-          name="tenant"
-          value={tenant}
-          placeholder="none"
-          spellCheck={false}
-          autoFocus
-          autoCapitalize="off"
-          onChange={(event) => setTenant(event.target.value)}
-        />
-      </label>
-      {problem ? (
-        <p className="problem" role="alert">
-          {problem}
-        </p>
-      ) : (
-        <p className="hint">Sent as X-Scope-OrgID. a|b queries both tenants.</p>
-      )}
+      <TenantField value={tenant} problem={problem} change={setTenant} />
       {others.length > 0 && (
         <div className="choices" role="group" aria-label="Recent tenants">
           {others.map((each) => (
@@ -114,40 +95,79 @@ function AccessForm({ close }: { close: () => void }) {
       </label>
       {person() && <p className="hint">Signed in as {person()}.</p>}
       <div className="form-actions">
-        {person() && (
-          <button
-            type="button"
-            className="button"
-            onClick={() => {
-              void signOut().then(() => {
-                notify('You are signed out');
-                refresh();
-                close();
-              });
-            }}
-          >
-            Sign out
-          </button>
-        )}
-        {token && (
-          <button
-            type="button"
-            className="button"
-            onClick={() => {
-              setToken('', false);
-              notify('Token removed');
-              refresh();
-              close();
-            }}
-          >
-            Remove token
-          </button>
-        )}
+        <ForgetButtons close={close} />
         <button type="submit" className="button primary" disabled={problem !== null}>
           Switch
         </button>
       </div>
     </form>
+  );
+}
+
+interface TenantFieldProps {
+  value: string;
+  problem: string | null;
+  change: (value: string) => void;
+}
+
+function TenantField({ value, problem, change }: TenantFieldProps) {
+  return (
+    <>
+      {' '}
+      <label className="form-column">
+        Tenant
+        <input
+          className="input"
+          name="tenant"
+          value={value}
+          placeholder="none"
+          spellCheck={false}
+          autoFocus
+          autoCapitalize="off"
+          onChange={(event) => change(event.target.value)}
+        />
+      </label>
+      {problem ? (
+        <p className="problem" role="alert">
+          {problem}
+        </p>
+      ) : (
+        <p className="hint">Sent as X-Scope-OrgID. a|b queries both tenants.</p>
+      )}
+    </>
+  );
+}
+
+/** The buttons that sign the user out and remove the token, each if there is something to forget. */
+function ForgetButtons({ close }: { close: () => void }) {
+  const { refresh, notify } = usePage();
+  const token = useToken();
+  const finish = (message: string) => {
+    notify(message);
+    refresh();
+    close();
+  };
+  const removeToken = () => {
+    setToken('', false);
+    finish('Token removed');
+  };
+  return (
+    <>
+      {person() && (
+        <button
+          type="button"
+          className="button"
+          onClick={() => void signOut().then(() => finish('You are signed out'))}
+        >
+          Sign out
+        </button>
+      )}
+      {token && (
+        <button type="button" className="button" onClick={removeToken}>
+          Remove token
+        </button>
+      )}
+    </>
   );
 }
 

@@ -1,7 +1,7 @@
 // The table of functions that changed, with their costs before and after for the same work. Each row plots its change
 // as a dot, and the confidence interval as a bar.
 
-import { useMemo, useRef, useState } from 'react';
+import { useMemo, useRef, useState, type KeyboardEvent } from 'react';
 import type { FunctionChange } from '../data/comparison';
 import { columnFormat, columnName, formatChance, formatChange, formatSigned } from '../data/units';
 import { Name } from './name';
@@ -25,7 +25,17 @@ interface Props {
 
 /** About how many numbers the axis has. */
 const TICKS = 4;
+/** The margin at each end of the axis, as a fraction of its span. */
 const EDGE = 0.04;
+/** By how many rows each key moves. */
+const KEY_STEPS: Record<string, number> = {
+  ArrowDown: 1,
+  ArrowUp: -1,
+  PageDown: 10,
+  PageUp: -10,
+  Home: -Infinity,
+  End: Infinity,
+};
 
 export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSort, marked, choose }: Props) {
   const body = useRef<HTMLDivElement>(null);
@@ -41,71 +51,16 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
     setActive(next);
     body.current?.querySelectorAll('button')[next]?.focus();
   };
-  const head = (key: ChangeKey, text: string, title: string) => (
-    <div
-      role="columnheader"
-      className={`cell ${key}`}
-      aria-sort={sort === key ? (ascending ? 'ascending' : 'descending') : 'none'}
-    >
-      <button
-        type="button"
-        title={title}
-        onClick={() => setSort(key, sort === key ? !ascending : key === 'name' || key === 'p')}
-      >
-        {text}
-        <span className="sort" aria-hidden="true">
-          {sort === key ? (ascending ? '↑' : '↓') : ''}
-        </span>
-      </button>
-    </div>
-  );
+  const onKeyDown = (event: KeyboardEvent) => {
+    if (!(event.key in KEY_STEPS)) return;
+    event.preventDefault();
+    event.stopPropagation();
+    go(reachable + KEY_STEPS[event.key]);
+  };
   return (
     <div className="changes" role="table" aria-label="Functions that changed" aria-rowcount={sorted.length + 1}>
-      <div className="changes-head" role="row">
-        {head(
-          'name',
-          columnName(largest, unit) ? `Function, in ${columnName(largest, unit)}` : 'Function',
-          'Sort by name',
-        )}
-        {head('left', 'Before', 'What it costs in the baseline')}
-        {head('right', 'After', 'What it costs in the comparison, for the same work')}
-        {head('change', 'Change', 'Change of its cost for the same work, and relative to its cost in the baseline')}
-        <div
-          role="columnheader"
-          className="cell plot"
-          title={`The change with its ${sure} % confidence interval, in percent of the baseline’s total`}
-        >
-          <span className="sr-only">{sure} % interval</span>
-          {scale.ticks.map((tick) => (
-            <span key={tick} className="tick" style={{ left: `${scale.x(tick)}%` }} aria-hidden="true">
-              {formatTick(tick)}
-            </span>
-          ))}
-        </div>
-        {head(
-          'p',
-          'p',
-          'Probability that chance alone causes such a change, corrected for the number of tested functions',
-        )}
-      </div>
-      <div
-        role="rowgroup"
-        ref={body}
-        onKeyDown={(event) => {
-          const steps: Record<string, number> = {
-            ArrowDown: 1,
-            ArrowUp: -1,
-            PageDown: 10,
-            PageUp: -10,
-            Home: -sorted.length,
-            End: sorted.length,
-          };
-          if (!(event.key in steps)) return;
-          event.preventDefault();
-          event.stopPropagation();
-          go(reachable + steps[event.key]);
-        }}
-      >
+      <Head order={{ sort, ascending, setSort }} unitName={columnName(largest, unit)} sure={sure} scale={scale} />
+      <div role="rowgroup" ref={body} onKeyDown={onKeyDown}>
         {sorted.map((row, i) => (
           <div
             key={row.name}
@@ -145,6 +100,55 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
           </div>
         ))}
       </div>
+    </div>
+  );
+}
+
+interface HeadProps {
+  order: Pick<Props, 'sort' | 'ascending' | 'setSort'>;
+  /** The unit of all costs, or '' if they have none. */
+  unitName: string;
+  sure: number;
+  scale: Scale;
+}
+
+function Head({ order: { sort, ascending, setSort }, unitName, sure, scale }: HeadProps) {
+  const direction = ascending ? 'ascending' : 'descending';
+  // Names and probabilities begin with the smallest, and costs with the largest. A second click reverses the order.
+  const sortBy = (key: ChangeKey) => setSort(key, sort === key ? !ascending : key === 'name' || key === 'p');
+  const head = (key: ChangeKey, text: string, title: string) => (
+    <div role="columnheader" className={`cell ${key}`} aria-sort={sort === key ? direction : 'none'}>
+      <button type="button" title={title} onClick={() => sortBy(key)}>
+        {text}
+        <span className="sort" aria-hidden="true">
+          {sort === key && (ascending ? '↑' : '↓')}
+        </span>
+      </button>
+    </div>
+  );
+  return (
+    <div className="changes-head" role="row">
+      {head('name', unitName ? `Function, in ${unitName}` : 'Function', 'Sort by name')}
+      {head('left', 'Before', 'What it costs in the baseline')}
+      {head('right', 'After', 'What it costs in the comparison, for the same work')}
+      {head('change', 'Change', 'Change of its cost for the same work, and relative to its cost in the baseline')}
+      <div
+        role="columnheader"
+        className="cell plot"
+        title={`The change with its ${sure} % confidence interval, in percent of the baseline’s total`}
+      >
+        <span className="sr-only">{sure} % interval</span>
+        {scale.ticks.map((tick) => (
+          <span key={tick} className="tick" style={{ left: `${scale.x(tick)}%` }} aria-hidden="true">
+            {formatTick(tick)}
+          </span>
+        ))}
+      </div>
+      {head(
+        'p',
+        'p',
+        'Probability that chance alone causes such a change, corrected for the number of tested functions',
+      )}
     </div>
   );
 }

@@ -1,7 +1,7 @@
 // The table of functions with their self and total cost. Screen readers can use it, although only its visible rows are
 // rendered.
 
-import { useLayoutEffect, useMemo, useRef, useState, type KeyboardEvent } from 'react';
+import { useLayoutEffect, useMemo, useRef, useState, type KeyboardEvent, type RefObject } from 'react';
 import type { Place } from '../data/readings';
 import { usePage } from '../data/state';
 import { columnFormat, columnName, formatChange, formatShare, formatSigned, formatValue } from '../data/units';
@@ -70,7 +70,7 @@ function useSortedRows({ tree, rows: all, places }: TableContent, search: string
     const folded = new Set([...(sameCallers?.values() ?? [])].flat());
     const found = all.filter((row) => !folded.has(row.label) && (!matches || matches(row.label)));
     const sorted = sortRows(found, key, !ascending, left, right);
-    // The largest changes first, whichever way they go.
+    // The largest changes come first, whichever way they go.
     if (key !== 'change' || ascending) return sorted;
     const size = (row: FunctionRow, by?: 'self') => Math.abs(change(row, left, right, by));
     // A function comes before the callers that only pass its change on.
@@ -79,19 +79,12 @@ function useSortedRows({ tree, rows: all, places }: TableContent, search: string
   return { rows, sameCallers };
 }
 
-export function FunctionTable({ content, values, stale, search, choose, open }: Props) {
-  const { state } = usePage();
-  const { tree, root, places } = content;
-  const { sides } = tree;
-  const { unit, isReading } = values;
-  const columns = sides ? DOUBLE : SINGLE;
-  const wantedKey = state.sort === 'p' ? 'change' : state.sort;
-  const defaultKey = sides ? 'change' : 'self';
-  const sortKey = columns.some(({ key }) => key === wantedKey) ? wantedKey : defaultKey;
-  const { rows, sameCallers } = useSortedRows(content, search, sortKey, state.ascending);
-
-  const scroller = useRef<HTMLDivElement>(null);
-  const { first, last, top, height } = useWindow(scroller, rows.length, ROW);
+/** Holds the index of the row that the keys act on, and keeps that row visible. */
+function useActiveRow(
+  rows: FunctionRow[],
+  scroller: RefObject<HTMLDivElement | null>,
+  { choose, open }: Pick<Props, 'choose' | 'open'>,
+) {
   const [active, setActive] = useState(0);
   useLayoutEffect(() => setActive(0), [rows]);
   const go = (index: number) => {
@@ -111,6 +104,23 @@ export function FunctionTable({ content, values, stale, search, choose, open }: 
     event.preventDefault();
     event.stopPropagation();
   };
+  return { active, setActive, onKeyDown };
+}
+
+export function FunctionTable({ content, values, stale, search, choose, open }: Props) {
+  const { state } = usePage();
+  const { tree, root, places } = content;
+  const { sides } = tree;
+  const { unit, isReading } = values;
+  const columns = sides ? DOUBLE : SINGLE;
+  const wantedKey = state.sort === 'p' ? 'change' : state.sort;
+  const defaultKey = sides ? 'change' : 'self';
+  const sortKey = columns.some(({ key }) => key === wantedKey) ? wantedKey : defaultKey;
+  const { rows, sameCallers } = useSortedRows(content, search, sortKey, state.ascending);
+
+  const scroller = useRef<HTMLDivElement>(null);
+  const { first, last, top, height } = useWindow(scroller, rows.length, ROW);
+  const { active, setActive, onKeyDown } = useActiveRow(rows, scroller, { choose, open });
 
   const whole = tree.total[root] || 1;
   const confirmed = useMemo(() => confirmedChanges(tree), [tree]);

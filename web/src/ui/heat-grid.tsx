@@ -8,7 +8,10 @@ import { formatCount, formatValue } from '../data/units';
 import { oklch, type Theme } from '../flame/color';
 import { axisTimes } from './axis';
 
+/** The margins around the cells, in pixels. The left and the bottom one hold the axes. */
 const LEFT = 78;
+const RIGHT = 8;
+const TOP = 6;
 const BOTTOM = 22;
 
 export interface Cell {
@@ -68,6 +71,91 @@ export function nextCell(slots: HeatSlot[], cell: Cell | null, key: string): Cel
   return nearest < 0 ? cell : { slot: cell.slot + by, row: nearest };
 }
 
+/** Where the cells of a heatmap are on its canvas. All lengths are in CSS pixels. */
+interface Geometry {
+  slots: HeatSlot[];
+  range: Instants;
+  width: number;
+  height: number;
+  rows: number;
+  cellWidth: number;
+  cellHeight: number;
+  columnOf: (slot: HeatSlot) => number;
+}
+
+function geometryOf(
+  slots: HeatSlot[],
+  range: Instants,
+  every: number,
+  { width, height }: { width: number; height: number },
+): Geometry {
+  const rows = slots[0]?.yMin.length ?? 0;
+  const columns = Math.floor((range.end - range.start) / 1000 / every) + 2;
+  const cellWidth = (width - LEFT - RIGHT) / columns;
+  const cellHeight = (height - BOTTOM - TOP) / Math.max(1, rows);
+  const columnOf = (slot: HeatSlot) => Math.round((slot.time - range.start) / 1000 / every);
+  return { slots, range, width, height, rows, cellWidth, cellHeight, columnOf };
+}
+
+/** Returns the cell at a point of the canvas, or null if that cell is empty. */
+function cellAt({ slots, height, cellWidth, cellHeight, columnOf }: Geometry, x: number, y: number): Cell | null {
+  const column = Math.floor((x - LEFT) / cellWidth);
+  const row = Math.floor((height - BOTTOM - y) / cellHeight);
+  const slot = slots.findIndex((each) => columnOf(each) === column);
+  return slot >= 0 && slots[slot].counts[row] ? { slot, row } : null;
+}
+
+/** Returns the colour of a cell, for a strength from 0 to 1. */
+const heatColor = (strength: number, theme: Theme): string =>
+  theme === 'light'
+    ? oklch(0.92 - 0.42 * strength, 0.04 + 0.13 * strength, 45)
+    : oklch(0.3 + 0.46 * strength, 0.03 + 0.12 * strength, 45);
+
+function drawCells(
+  context: CanvasRenderingContext2D,
+  geometry: Geometry,
+  theme: Theme,
+  outlined: (Cell | null)[],
+): void {
+  const { slots, height, cellWidth, cellHeight, columnOf } = geometry;
+  const most = Math.max(1, ...slots.flatMap((slot) => slot.counts));
+  context.strokeStyle = theme === 'light' ? '#1b1c20' : '#f2f2f4';
+  slots.forEach((slot, index) => {
+    const x = LEFT + columnOf(slot) * cellWidth;
+    slot.counts.forEach((count, row) => {
+      if (!count) return;
+      const y = height - BOTTOM - (row + 1) * cellHeight;
+      context.fillStyle = heatColor(Math.sqrt(count / most), theme);
+      context.fillRect(x, y, Math.max(1, cellWidth - 1), Math.max(1, cellHeight - 1));
+      if (outlined.some((cell) => cell?.slot === index && cell.row === row))
+        context.strokeRect(x + 0.5, y + 0.5, Math.max(1, cellWidth - 2), Math.max(1, cellHeight - 2));
+    });
+  });
+}
+
+function drawAxes(context: CanvasRenderingContext2D, geometry: Geometry, theme: Theme, unit: string): void {
+  const { slots, range, width, height, rows, cellHeight } = geometry;
+  context.fillStyle = theme === 'light' ? '#686b76' : '#9a9da8';
+  context.font = '11px ui-sans-serif, system-ui, sans-serif';
+  context.textAlign = 'right';
+  context.textBaseline = 'middle';
+  // Where all profiles have about the same value, rows differ by less than their labels show.
+  for (let row = 0, last = ''; row < rows; row += 4) {
+    const text = formatValue(slots[0].yMin[row], unit);
+    if (text !== last) context.fillText(text, LEFT - 8, height - BOTTOM - row * cellHeight - cellHeight / 2);
+    last = text;
+  }
+  const gaps = Math.max(2, Math.floor(width / 140));
+  const times = Array.from({ length: gaps + 1 }, (_, i) => range.start + ((range.end - range.start) * i) / gaps);
+  axisTimes(times, range).forEach((text, i) => {
+    context.textAlign = i === 0 ? 'left' : i === gaps ? 'right' : 'center';
+    context.fillText(text, LEFT + ((width - LEFT - RIGHT) * i) / gaps, height - 8);
+  });
+}
+
+const describeCell = (slot: HeatSlot, row: number, unit: string): string =>
+  `${localTime(slot.time)} · from ${formatValue(slot.yMin[row], unit)} · ${formatCount(slot.counts[row])}`;
+
 interface GridProps {
   slots: HeatSlot[];
   range: Instants;
@@ -91,11 +179,7 @@ export function HeatGrid({ slots, range, every, unit, theme, height, cell, choos
     if (host.current) observer.observe(host.current);
     return () => observer.disconnect();
   }, []);
-  const rows = slots[0]?.yMin.length ?? 0;
-  const columns = Math.floor((range.end - range.start) / 1000 / every) + 2;
-  const across = (width - LEFT - 8) / columns;
-  const up = (height - BOTTOM - 6) / Math.max(1, rows);
-  const columnOf = (slot: HeatSlot) => Math.round((slot.time - range.start) / 1000 / every);
+  const geometry = geometryOf(slots, range, every, { width, height });
 
   useEffect(() => {
     const context = canvas.current?.getContext('2d');
@@ -103,57 +187,18 @@ export function HeatGrid({ slots, range, every, unit, theme, height, cell, choos
     const ratio = devicePixelRatio || 1;
     context.setTransform(ratio, 0, 0, ratio, 0, 0);
     context.clearRect(0, 0, width, height);
-    const most = Math.max(1, ...slots.flatMap((slot) => slot.counts));
-    slots.forEach((slot, index) => {
-      const x = LEFT + columnOf(slot) * across;
-      slot.counts.forEach((count, row) => {
-        if (!count) return;
-        const strength = Math.sqrt(count / most);
-        context.fillStyle =
-          theme === 'light'
-            ? oklch(0.92 - 0.42 * strength, 0.04 + 0.13 * strength, 45)
-            : oklch(0.3 + 0.46 * strength, 0.03 + 0.12 * strength, 45);
-        const y = height - BOTTOM - (row + 1) * up;
-        context.fillRect(x, y, Math.max(1, across - 1), Math.max(1, up - 1));
-        const on = (each: Cell | null) => each?.slot === index && each.row === row;
-        if (on(over) || on(cell)) {
-          context.strokeStyle = theme === 'light' ? '#1b1c20' : '#f2f2f4';
-          context.strokeRect(x + 0.5, y + 0.5, Math.max(1, across - 2), Math.max(1, up - 2));
-        }
-      });
-    });
-    context.fillStyle = theme === 'light' ? '#686b76' : '#9a9da8';
-    context.font = '11px ui-sans-serif, system-ui, sans-serif';
-    context.textAlign = 'right';
-    context.textBaseline = 'middle';
-    // Where all profiles have about the same value, rows differ by less than their labels show.
-    for (let row = 0, last = ''; row < rows; row += 4) {
-      const text = formatValue(slots[0].yMin[row], unit);
-      if (text !== last) context.fillText(text, LEFT - 8, height - BOTTOM - row * up - up / 2);
-      last = text;
-    }
-    context.textAlign = 'center';
-    const labels = Math.max(2, Math.floor(width / 140));
-    const times = axisTimes(
-      Array.from({ length: labels + 1 }, (_, i) => range.start + ((range.end - range.start) * i) / labels),
-      range,
-    );
-    for (let i = 0; i <= labels; i++) {
-      context.textAlign = i === 0 ? 'left' : i === labels ? 'right' : 'center';
-      context.fillText(times[i], LEFT + ((width - LEFT - 8) * i) / labels, height - 8);
-    }
+    drawCells(context, geometry, theme, [over, cell]);
+    drawAxes(context, geometry, theme, unit);
     // eslint-disable-next-line react-hooks/exhaustive-deps -- sizes and rows follow from the slots
   }, [slots, width, height, theme, over, cell, unit]);
 
   const at = (event: { clientX: number; clientY: number }): Cell | null => {
     const box = canvas.current!.getBoundingClientRect();
-    const column = Math.floor((event.clientX - box.left - LEFT) / across);
-    const row = Math.floor((height - BOTTOM - (event.clientY - box.top)) / up);
-    const slot = slots.findIndex((each) => columnOf(each) === column);
-    return slot >= 0 && slots[slot].counts[row] ? { slot, row } : null;
+    return cellAt(geometry, event.clientX - box.left, event.clientY - box.top);
   };
-  const told = over ?? cell;
-  const shown = told && slots[told.slot];
+  const described = over ?? cell;
+  const slot = described && slots[described.slot];
+  const keysHint = 'Arrow keys move from cell to cell; the table lists the contents of the selected cell.';
   return (
     <div ref={host} className="heat-grid">
       <canvas
@@ -163,7 +208,7 @@ export function HeatGrid({ slots, range, every, unit, theme, height, cell, choos
         style={{ width, height }}
         role="application"
         tabIndex={0}
-        aria-label={`Heatmap with ${slots.length} columns. Arrow keys move from cell to cell; the table lists the contents of the selected cell.`}
+        aria-label={`Heatmap with ${slots.length} columns. ${keysHint}`}
         onKeyDown={(event) => {
           if (event.key === 'Escape' && cell) choose(null);
           else if (event.key.startsWith('Arrow')) choose(nextCell(slots, cell, event.key));
@@ -176,9 +221,7 @@ export function HeatGrid({ slots, range, every, unit, theme, height, cell, choos
         onClick={(event) => choose(at(event))}
       />
       <p className="heat-tip muted" role="status">
-        {shown && told
-          ? `${localTime(shown.time)} · from ${formatValue(shown.yMin[told.row], unit)} · ${formatCount(shown.counts[told.row])}`
-          : 'Click a cell to list only its profiles'}
+        {slot ? describeCell(slot, described.row, unit) : 'Click a cell to list only its profiles'}
       </p>
     </div>
   );

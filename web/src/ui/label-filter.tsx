@@ -1,6 +1,15 @@
 // The label filter: a text such as `version="2.4.0", region=~"eu.*"`, with completion of names, operators and values.
 
-import { useEffect, useId, useMemo, useRef, useState, type KeyboardEvent } from 'react';
+import {
+  useEffect,
+  useId,
+  useMemo,
+  useRef,
+  useState,
+  type InputHTMLAttributes,
+  type KeyboardEvent,
+  type RefObject,
+} from 'react';
 import { labelNames, labelValues } from '../data/api';
 import { filterNames } from '../data/filter';
 import { ALL, formatMatcher, parseMatchers, quote, selector, wantedAt, type Wanted } from '../data/selector';
@@ -19,6 +28,7 @@ interface Props {
 }
 
 const OPERATORS = ['=', '!=', '=~', '!~'];
+const SUGGESTIONS_MAX = 2000;
 
 /**
  * Returns the text that a chosen completion inserts. A name is followed by `=`, so that its values are offered next.
@@ -57,20 +67,19 @@ function Suggestions({ id, wanted, found, active, take }: SuggestionsProps) {
   );
 }
 
-export function LabelFilter({ value, service, tenant, range, id, label = 'Label filter', apply }: Props) {
+/** Holds the text that the user is editing and its completions, and applies the text if it is valid. */
+function useFilterEditor({ value, service, tenant, range, apply }: Props, input: RefObject<HTMLInputElement | null>) {
   const [text, setText] = useState(value);
   const [cursor, setCursor] = useState(0);
   const [focused, setFocused] = useState(false);
   const [open, setOpen] = useState(false);
   const [active, setActive] = useState(-1);
-  const input = useRef<HTMLInputElement>(null);
-  const list = useId();
   useEffect(() => setText(value), [value]);
 
   const wanted = useMemo(() => wantedAt(text, cursor), [text, cursor]);
   const options = useOptions(focused ? wanted : null, service, tenant, range);
   const prefix = wanted.kind === 'op' ? '' : wanted.prefix;
-  const found = useMemo(() => filterNames(options, prefix).slice(0, 2000), [options, prefix]);
+  const found = useMemo(() => filterNames(options, prefix).slice(0, SUGGESTIONS_MAX), [options, prefix]);
   const parsed = useMemo(() => parseMatchers(text), [text]);
   /** The text that the user tried to apply, but that is invalid. */
   const [refused, setRefused] = useState('');
@@ -118,6 +127,37 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
       setOpen(false);
     }
   };
+  const handlers: InputHTMLAttributes<HTMLInputElement> = {
+    onKeyDown,
+    onFocus: () => {
+      setFocused(true);
+      setOpen(true);
+    },
+    onBlur: () => {
+      setFocused(false);
+      setOpen(false);
+      commit(text);
+    },
+    onSelect: (event) => setCursor(event.currentTarget.selectionStart ?? 0),
+    onChange: (event) => {
+      setText(event.target.value);
+      setCursor(event.target.selectionStart ?? event.target.value.length);
+      setOpen(true);
+      setActive(-1);
+    },
+  };
+  const clear = () => {
+    setText('');
+    apply('');
+  };
+  return { text, error, handlers, clear, suggestions: shown ? { wanted, found, active, take } : null };
+}
+
+export function LabelFilter(props: Props) {
+  const { id, label = 'Label filter' } = props;
+  const input = useRef<HTMLInputElement>(null);
+  const list = useId();
+  const { text, error, handlers, clear, suggestions } = useFilterEditor(props, input);
   return (
     <div className={`filter ${error ? 'wrong' : ''}`}>
       <input
@@ -125,10 +165,10 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
         id={id}
         role="combobox"
         aria-label={label}
-        aria-expanded={shown}
-        aria-controls={shown ? list : undefined}
+        aria-expanded={suggestions !== null}
+        aria-controls={suggestions ? list : undefined}
         aria-autocomplete="list"
-        aria-activedescendant={shown && active >= 0 ? `${list}-${active}` : undefined}
+        aria-activedescendant={suggestions && suggestions.active >= 0 ? `${list}-${suggestions.active}` : undefined}
         aria-invalid={error !== null}
         aria-description={error ?? undefined}
         title={error ?? undefined}
@@ -137,43 +177,19 @@ export function LabelFilter({ value, service, tenant, range, id, label = 'Label 
         autoComplete="off"
         autoCapitalize="off"
         value={text}
-        onFocus={() => {
-          setFocused(true);
-          setOpen(true);
-        }}
-        onBlur={() => {
-          setFocused(false);
-          setOpen(false);
-          commit(text);
-        }}
-        onSelect={(event) => setCursor(event.currentTarget.selectionStart ?? 0)}
-        onChange={(event) => {
-          setText(event.target.value);
-          setCursor(event.target.selectionStart ?? event.target.value.length);
-          setOpen(true);
-          setActive(-1);
-        }}
-        onKeyDown={onKeyDown}
+        {...handlers}
       />
       {text && (
-        <button
-          type="button"
-          className="clear"
-          aria-label="Clear the filter"
-          onClick={() => {
-            setText('');
-            apply('');
-          }}
-        >
+        <button type="button" className="clear" aria-label="Clear the filter" onClick={clear}>
           ×
         </button>
       )}
-      {error && !shown && (
+      {error && !suggestions && (
         <p className="panel left problem" role="alert">
           {error}
         </p>
       )}
-      {shown && <Suggestions id={list} wanted={wanted} found={found} active={active} take={take} />}
+      {suggestions && <Suggestions id={list} {...suggestions} />}
     </div>
   );
 }

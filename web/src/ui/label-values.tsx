@@ -2,7 +2,7 @@
 
 import { useState } from 'react';
 import { labelNames, type Query } from '../data/api';
-import { readings } from '../data/readings';
+import { readings, type GroupRow, type Report } from '../data/readings';
 import { queryKey, useSelection } from '../data/selection';
 import { ALL, chosenValues, selector, withoutLabel, withValues } from '../data/selector';
 import meanings from '../data/label-meanings.json';
@@ -108,17 +108,18 @@ function Values({ close }: { close: () => void }) {
   );
 }
 
-function Label({
-  name,
-  query,
-  picked,
-  compare,
-}: {
+const without = (list: string[], value: string) => list.filter((each) => each !== value);
+const toggle = (list: string[], value: string) => (list.includes(value) ? without(list, value) : [...list, value]);
+
+interface LabelProps {
   name: string;
   query: Query;
+  /** The value that the user has picked as the baseline of a comparison. */
   picked: string | null;
   compare: (value: string) => void;
-}) {
+}
+
+function Label({ name, query, picked, compare }: LabelProps) {
   const { state, update } = usePage();
   const [all, setAll] = useState(false);
   // The filter on this label is left out, because it would hide the label's other values.
@@ -132,7 +133,7 @@ function Label({
   const report = answer.data;
   const rows = (report?.groups ?? []).map((group) => ({ value: group.labels[name] ?? '', group }));
   const known = new Set(rows.map(({ value }) => value));
-  // What was chosen stays, even where it has no profiles now.
+  // A chosen value stays in the list even if it has no profiles now.
   const list = [
     ...rows,
     ...[...only, ...not].filter((value) => !known.has(value)).map((value) => ({ value, group: null })),
@@ -140,9 +141,6 @@ function Label({
   const most = Math.max(Number.MIN_VALUE, ...rows.map(({ group }) => group.value));
   const set = (next: { only: string[]; not: string[] }) =>
     update({ filter: withValues(state.filter, name, next), focus: '' });
-  const toggle = (list: string[], value: string) =>
-    list.includes(value) ? list.filter((each) => each !== value) : [...list, value];
-  const without = (list: string[], value: string) => list.filter((each) => each !== value);
   return (
     <section className="label-group" aria-label={name}>
       <h3>
@@ -162,7 +160,6 @@ function Label({
       <ul>
         {list.slice(0, all ? undefined : FEW).map(({ value, group }) => {
           const text = value || '(none)';
-          const partTime = group && report && partTimeText(group, report.total);
           return (
             <li key={value} className={not.includes(value) ? 'left-out' : undefined}>
               <button
@@ -172,27 +169,7 @@ function Label({
                 title={text}
                 onClick={() => set({ only: toggle(only, value), not: without(not, value) })}
               >
-                <span
-                  className="share-bar"
-                  style={{ transform: `scaleX(${(group?.value ?? 0) / most})` }}
-                  aria-hidden="true"
-                />
-                <span className="option-text">{text}</span>
-                {partTime && (
-                  <span
-                    className="part-time"
-                    title="The rate is spread over the time of all values, so that the rows add up"
-                  >
-                    {partTime}
-                  </span>
-                )}
-                <span className="figure">{group ? formatValue(group.value, group.value_unit) : 'no profiles'}</span>
-                {group && group.measure !== 'average' && <span className="muted">{formatShare(group.share, 1)}</span>}
-                {group?.cost_per_year_text && (
-                  <span className="value-yearly" title={`At an assumed ${report?.prices?.text}`}>
-                    {group.cost_per_year_text} a year
-                  </span>
-                )}
+                <ValueCost text={text} group={group} report={report} most={most} />
               </button>
               <button
                 type="button"
@@ -224,5 +201,38 @@ function Label({
         </button>
       )}
     </section>
+  );
+}
+
+interface ValueCostProps {
+  text: string;
+  /** The value's row of the report, or null if it has no profiles. */
+  group: GroupRow | null;
+  report: Report | undefined;
+  /** The largest cost among the values of the label. */
+  most: number;
+}
+
+function ValueCost({ text, group, report, most }: ValueCostProps) {
+  const partTime = group && report && partTimeText(group, report.total);
+
+  return (
+    <>
+      {' '}
+      <span className="share-bar" style={{ transform: `scaleX(${(group?.value ?? 0) / most})` }} aria-hidden="true" />
+      <span className="option-text">{text}</span>
+      {partTime && (
+        <span className="part-time" title="The rate is spread over the time of all values, so that the rows add up">
+          {partTime}
+        </span>
+      )}
+      <span className="figure">{group ? formatValue(group.value, group.value_unit) : 'no profiles'}</span>
+      {group && group.measure !== 'average' && <span className="muted">{formatShare(group.share, 1)}</span>}
+      {group?.cost_per_year_text && (
+        <span className="value-yearly" title={`At an assumed ${report?.prices?.text}`}>
+          {group.cost_per_year_text} a year
+        </span>
+      )}
+    </>
   );
 }

@@ -1,7 +1,7 @@
 // Lists a service's packages with whether they count as own code, and stores the tenant's corrections.
 
 import { useState } from 'react';
-import { rpc } from '../data/api';
+import { rpc, type Call, type Query } from '../data/api';
 import { readings } from '../data/readings';
 import { useSelection } from '../data/selection';
 import { formatTerms, parseTerms } from '../data/stacks';
@@ -13,33 +13,39 @@ import { Dialog } from './dialog';
 const SETTINGS = 'settings.v1.SettingsService';
 const PACKAGES_MAX = 1000;
 
+/** Loads the packages of a query, own code first, and the corrections that are stored in the setting `name`. */
+async function loadPackages(query: Query, name: string, call: Call) {
+  const packages = async (stacks: string) => {
+    const report = await readings(
+      { ...query, stacks },
+      { include: ['functions'], by: 'total', limit: PACKAGES_MAX },
+      call,
+    );
+    return report.functions;
+  };
+  const [all, own, { settings }] = await Promise.all([
+    packages('granularity=package'),
+    packages('own granularity=package'),
+    rpc<{ settings?: { name: string; value?: string }[] }>(`${SETTINGS}/Get`, {}, { tenant: call.tenant }),
+  ]);
+  const owned = new Set(own.map((row) => row.function));
+  const rows = all.map((row) => ({ label: row.function, share: row.total.share, isOwn: owned.has(row.function) }));
+  return {
+    rows: rows.sort((a, b) => Number(b.isOwn) - Number(a.isOwn)),
+    stored: settings?.find((each) => each.name === name)?.value ?? '',
+  };
+}
+
 export function OwnCodeDialog({ close }: { close: () => void }) {
   const { state, refresh } = usePage();
   const { query, key } = useSelection();
   const [changed, setChanged] = useState<ReadonlyMap<string, boolean>>(new Map());
   const [problem, setProblem] = useState('');
-  const [name, call] = [`own-code/${state.service}`, { tenant: state.tenant }];
-  const { data, error } = useQuery('the packages', key && `own code|${key}`, async (signal) => {
-    const packages = async (stacks: string) =>
-      (
-        await readings(
-          { ...query, stacks },
-          { include: ['functions'], by: 'total', limit: PACKAGES_MAX },
-          { ...call, signal },
-        )
-      ).functions;
-    const [all, own, { settings }] = await Promise.all([
-      packages('granularity=package'),
-      packages('own granularity=package'),
-      rpc<{ settings?: { name: string; value?: string }[] }>(`${SETTINGS}/Get`, {}, call),
-    ]);
-    const owned = new Set(own.map((row) => row.function));
-    const rows = all.map((row) => ({ label: row.function, share: row.total.share, isOwn: owned.has(row.function) }));
-    return {
-      rows: rows.sort((a, b) => Number(b.isOwn) - Number(a.isOwn)),
-      stored: settings?.find((each) => each.name === name)?.value ?? '',
-    };
-  });
+  const name = `own-code/${state.service}`;
+  const call = { tenant: state.tenant };
+  const { data, error } = useQuery('the packages', key && `own code|${key}`, (signal) =>
+    loadPackages(query, name, { ...call, signal }),
+  );
   const send = (method: string, body: object) =>
     void rpc(`${SETTINGS}/${method}`, body, call).then(
       () => {

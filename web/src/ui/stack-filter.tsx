@@ -12,6 +12,7 @@ import {
   toggled,
   withGranularity,
   type Granularity,
+  type Term,
 } from '../data/stacks';
 import { usePage } from '../data/state';
 import { Icon } from './icons';
@@ -73,52 +74,8 @@ export function StackTools() {
               close();
             }}
           >
-            <select
-              className="input"
-              aria-label="Action"
-              value={term.word}
-              onChange={(event) => setTerm({ ...term, word: event.target.value })}
-            >
-              {ACTIONS.map(([word, meaning]) => (
-                <option key={word} value={word}>
-                  {word}: {meaning}
-                </option>
-              ))}
-            </select>
-            <div className="form-row">
-              <input
-                className="input"
-                aria-label="Match"
-                required
-                spellCheck={false}
-                placeholder="regular expression"
-                value={term.value}
-                onChange={(event) => setTerm({ ...term, value: event.target.value })}
-              />
-              <button type="submit" className="button">
-                Add
-              </button>
-            </div>
-            <p className="hint">
-              Or write <code>name:main.run</code>, <code>package:net/http</code> or <code>file:cart.go</code>.
-            </p>
-            <div className="form-row">
-              <span>Granularity</span>
-              <Segmented
-                label="Granularity"
-                value={granularityOf(state.stacks)}
-                options={Object.entries(HEADINGS).map(([value, text]) => ({ value, text }))}
-                choose={(value) => update({ stacks: withGranularity(state.stacks, value), focus: '', func: '' })}
-              />
-            </div>
-            <label className="form-row">
-              <span>Hide runtime frames</span>
-              <input
-                type="checkbox"
-                checked={hasTerm(state.stacks, NO_RUNTIME)}
-                onChange={() => set(toggled(state.stacks, NO_RUNTIME))}
-              />
-            </label>
+            <TermFields term={term} change={setTerm} />
+            <FrameOptions />
             {hasService && (
               <button
                 type="button"
@@ -135,6 +92,71 @@ export function StackTools() {
         )}
       </Popover>
       {isCorrecting && <OwnCodeDialog close={() => setCorrecting(false)} />}
+    </>
+  );
+}
+
+/** The fields for a new term of the filter, and the button that submits their form. */
+function TermFields({ term, change }: { term: Term; change: (term: Term) => void }) {
+  return (
+    <>
+      {' '}
+      <select
+        className="input"
+        aria-label="Action"
+        value={term.word}
+        onChange={(event) => change({ ...term, word: event.target.value })}
+      >
+        {ACTIONS.map(([word, meaning]) => (
+          <option key={word} value={word}>
+            {word}: {meaning}
+          </option>
+        ))}
+      </select>
+      <div className="form-row">
+        <input
+          className="input"
+          aria-label="Match"
+          required
+          spellCheck={false}
+          placeholder="regular expression"
+          value={term.value}
+          onChange={(event) => change({ ...term, value: event.target.value })}
+        />
+        <button type="submit" className="button">
+          Add
+        </button>
+      </div>
+      <p className="hint">
+        Or write <code>name:main.run</code>, <code>package:net/http</code> or <code>file:cart.go</code>.
+      </p>
+    </>
+  );
+}
+
+/** The options that apply as soon as they are changed. */
+function FrameOptions() {
+  const { state, update } = usePage();
+  return (
+    <>
+      {' '}
+      <div className="form-row">
+        <span>Granularity</span>
+        <Segmented
+          label="Granularity"
+          value={granularityOf(state.stacks)}
+          options={Object.entries(HEADINGS).map(([value, text]) => ({ value, text }))}
+          choose={(value) => update({ stacks: withGranularity(state.stacks, value), focus: '', func: '' })}
+        />
+      </div>
+      <label className="form-row">
+        <span>Hide runtime frames</span>
+        <input
+          type="checkbox"
+          checked={hasTerm(state.stacks, NO_RUNTIME)}
+          onChange={() => update({ stacks: toggled(state.stacks, NO_RUNTIME), focus: '' })}
+        />
+      </label>
     </>
   );
 }

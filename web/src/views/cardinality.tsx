@@ -32,24 +32,7 @@ export function Cardinality({ children }: { children: ReactNode }) {
         {children}
       </div>
       <GraphState query={query}>
-        {report && (
-          <dl>
-            <div>
-              <dt>Active services</dt>
-              <dd>{usageText(report.services)}</dd>
-            </div>
-            <div>
-              <dt>Active series</dt>
-              <dd>{usageText(report.series)}</dd>
-            </div>
-            {report.thread_series > 0 && (
-              <div>
-                <dt>Further series by thread or core</dt>
-                <dd>{formatCount(report.thread_series)}</dd>
-              </div>
-            )}
-          </dl>
-        )}
+        {report && <ActiveCounts report={report} />}
         {report && isFull(report.services) && (
           <Notice tone="error" line title="New services are refused">
             Keep ids out of <code>service_name</code>, or raise <code>max_services_per_tenant</code>.
@@ -63,35 +46,60 @@ export function Cardinality({ children }: { children: ReactNode }) {
         {report?.labels.length === 0 && (
           <Notice title="No profiles arrived recently">Labels appear here as soon as an agent pushes.</Notice>
         )}
-        {report && report.labels.length > 0 && (
-          <table className="exemplars">
-            <thead>
-              <tr>
-                <th scope="col">Label</th>
-                <th scope="col" className="number">
-                  Values
-                </th>
-              </tr>
-            </thead>
-            <tbody>
-              {report.labels.map(({ name, values, is_estimate }) => (
-                <tr key={name}>
-                  <td>{name}</td>
-                  <td className="number">
-                    <span
-                      className="share-bar"
-                      style={{ transform: `scaleX(${values / report.labels[0].values})` }}
-                      aria-hidden="true"
-                    />
-                    {is_estimate && 'about '}
-                    {formatCount(values)}
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        )}
+        {report && report.labels.length > 0 && <LabelTable labels={report.labels} />}
       </GraphState>
     </section>
+  );
+}
+
+function ActiveCounts({ report }: { report: Report }) {
+  return (
+    <dl>
+      <div>
+        <dt>Active services</dt>
+        <dd>{usageText(report.services)}</dd>
+      </div>
+      <div>
+        <dt>Active series</dt>
+        <dd>{usageText(report.series)}</dd>
+      </div>
+      {report.thread_series > 0 && (
+        <div>
+          <dt>Further series by thread or core</dt>
+          <dd>{formatCount(report.thread_series)}</dd>
+        </div>
+      )}
+    </dl>
+  );
+}
+
+function LabelTable({ labels }: { labels: Report['labels'] }) {
+  return (
+    <table className="exemplars">
+      <thead>
+        <tr>
+          <th scope="col">Label</th>
+          <th scope="col" className="number">
+            Values
+          </th>
+        </tr>
+      </thead>
+      <tbody>
+        {labels.map(({ name, values, is_estimate }) => (
+          <tr key={name}>
+            <td>{name}</td>
+            <td className="number">
+              <span
+                className="share-bar"
+                style={{ transform: `scaleX(${values / labels[0].values})` }}
+                aria-hidden="true"
+              />
+              {is_estimate && 'about '}
+              {formatCount(values)}
+            </td>
+          </tr>
+        ))}
+      </tbody>
+    </table>
   );
 }

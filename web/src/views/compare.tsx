@@ -68,7 +68,7 @@ export function Compare(props: Props) {
 }
 
 function Sides({ theme, services }: Props) {
-  const { state, update, now } = usePage();
+  const { state, now } = usePage();
   const { from, until } = state;
   const whole = useMemo(() => resolve({ from, until }, now), [from, until, now]);
   const sides = [useSide('left', whole), useSide('right', whole)];
@@ -76,16 +76,7 @@ function Sides({ theme, services }: Props) {
   const units = [left, right].map(({ type }) => parseType(type).unit);
   const alike = !left.type || !right.type || units[0] === units[1];
   const key = alike && sides.every((side) => side.key) ? sides.map((side) => side.key).join('|') : null;
-  const result = useComparison(left, right, key, state.by);
-  // The colours of the diff follow from the own cost of functions.
-  const second = useComparison(left, right, state.by === 'total' && state.side === 'diff' ? key : null, 'self');
-  const ofSelf = state.by === 'total' ? second : result;
-  const both = useQuery(
-    'the comparison',
-    key && state.side === 'diff' ? `diff|${key}|${state.nodes}` : null,
-    (signal, progress) => diffOf(left, right, state.nodes, { tenant: state.tenant, signal, progress }),
-  );
-  const scaled = useScaledDiff(both, ofSelf);
+  const { result, ofSelf, both, scaled } = useCompared(left, right, key);
   const found = result.stale && !result.loading ? undefined : result.data;
   const title = titleOf(left, right);
   const lacking = both.data?.totals.map(({ profiles }) => profiles === 0) ?? [];
@@ -97,30 +88,7 @@ function Sides({ theme, services }: Props) {
     <>
       {key && !lacking.includes(true) && <Headline result={result} tellsProblems={!showsChanges} />}
       <Notes notes={found ? found.notes : result.loading ? [] : both.data?.notes} />
-      <div className="sides-line">
-        <span>
-          <i className="dot left" />
-          {describeSide(state, 'left', left, now)}
-        </span>
-        <span aria-label="compared with" role="img">
-          →
-        </span>
-        <span>
-          <i className="dot right" />
-          {describeSide(state, 'right', right, now)}
-        </span>
-        <span className="spacer" />
-        {!needsControls && (
-          <button
-            type="button"
-            className="button"
-            aria-expanded={isUnfolded}
-            onClick={() => update({ controls: isUnfolded ? 'few' : 'all' }, 'replace')}
-          >
-            <span>Sides and options</span> <Icon name="chevron" />
-          </button>
-        )}
-      </div>
+      <SidesLine left={left} right={right} canFold={!needsControls} />
       {isUnfolded && (
         <>
           <SidePanels
@@ -167,6 +135,58 @@ function Sides({ theme, services }: Props) {
   );
 }
 
+/** Loads the server's comparison of two sides, and their diff. With a null `key`, it loads nothing. */
+function useCompared(left: SideQuery, right: SideQuery, key: string | null) {
+  const { state } = usePage();
+  const result = useComparison(left, right, key, state.by);
+  // The colours of the diff follow from the own cost of functions.
+  const second = useComparison(left, right, state.by === 'total' && state.side === 'diff' ? key : null, 'self');
+  const ofSelf = state.by === 'total' ? second : result;
+  const both = useQuery(
+    'the comparison',
+    key && state.side === 'diff' ? `diff|${key}|${state.nodes}` : null,
+    (signal, progress) => diffOf(left, right, state.nodes, { tenant: state.tenant, signal, progress }),
+  );
+  const scaled = useScaledDiff(both, ofSelf);
+  return { result, ofSelf, both, scaled };
+}
+
+/** Names the two sides, beside the button that unfolds their controls. */
+function SidesLine({ left, right, canFold }: { left: SideQuery; right: SideQuery; canFold: boolean }) {
+  const { state, update, now } = usePage();
+  const isUnfolded = state.controls === 'all';
+  return (
+    <div className="sides-line">
+      <span>
+        <i className="dot left" />
+        {describeSide(state, 'left', left, now)}
+      </span>
+      <span aria-label="compared with" role="img">
+        →
+      </span>
+      <span>
+        <i className="dot right" />
+        {describeSide(state, 'right', right, now)}
+      </span>
+      <span className="spacer" />
+      {canFold && (
+        <button
+          type="button"
+          className="button"
+          aria-expanded={isUnfolded}
+          onClick={() => update({ controls: isUnfolded ? 'few' : 'all' }, 'replace')}
+        >
+          <span>Sides and options</span> <Icon name="chevron" />
+        </button>
+      )}
+    </div>
+  );
+}
+
+const SAME_LOAD_HINT =
+  'Both sides did the same work, as in a benchmark. ' +
+  'Every change of cost then counts, even if all functions change alike';
+
 interface CompareBarProps {
   whole: Instants;
   /** The scale that is in use, which can differ from the one that the user chose. */
@@ -196,10 +216,7 @@ function CompareBar({ whole, scale }: CompareBarProps) {
       </button>
       <Ranges />
       <LastRelease whole={whole} />
-      <label
-        className="same-load"
-        title="Both sides did the same work, as in a benchmark. Every change of cost then counts, even if all functions change alike"
-      >
+      <label className="same-load" title={SAME_LOAD_HINT}>
         <input
           type="checkbox"
           checked={state.load === 'same'}

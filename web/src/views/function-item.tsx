@@ -1,7 +1,7 @@
 // One function in the list of all services' functions: what it costs, and in which services.
 
 import { useEffect, useRef, useState } from 'react';
-import { functionShares, type Query } from '../data/api';
+import { functionShares, type Call, type Query } from '../data/api';
 import type { Kind } from '../data/kinds';
 import { readings, type Amount, type FunctionAmounts, type Reading } from '../data/readings';
 import { queryKey } from '../data/selection';
@@ -145,40 +145,47 @@ interface SharesProps {
   open: (place: IndexedService) => void;
 }
 
-/** What the function costs in each service, as that service's own table shows it. */
+interface ShareRow {
+  place: IndexedService;
+  amounts: FunctionAmounts;
+  /** The total of the service. */
+  whole: Reading;
+}
+
+/** Loads a function's costs in the `count` services where its share is largest. `more` counts the other services. */
+async function loadShares(
+  { name, query, types }: Pick<SharesProps, 'name' | 'query' | 'types'>,
+  count: number,
+  call: Call,
+): Promise<{ rows: ShareRow[]; more: number }> {
+  const found = await Promise.all(types.map((type) => functionShares(name, type, query, call)));
+  const sorted = bySize(found.flat().filter((place) => shareOf(place) !== null));
+  // A service is found once for each of its types.
+  const places = [...new Map(sorted.map((place) => [place.service_name, place])).values()];
+  const waiting = places.slice(0, count);
+  const rows: ShareRow[] = [];
+  const read = async () => {
+    for (let place = waiting.shift(); place; place = waiting.shift()) {
+      const ofService = { ...query, selector: selector(place.service_name, '') };
+      const { functions, total } = await readings(ofService, { include: ['functions'], function: name }, call);
+      if (functions[0]) rows.push({ place, amounts: functions[0], whole: total });
+    }
+  };
+  await Promise.all(Array.from({ length: AT_ONCE }, read));
+  rows.sort(
+    (a, b) => b.amounts.total.value - a.amounts.total.value || (a.place.service_name < b.place.service_name ? -1 : 1),
+  );
+  return { rows, more: Math.max(0, places.length - count) };
+}
+
+/** Lists what the function costs in each service. The numbers are those of that service's own table. */
 function Shares({ name, query, types, label, open }: SharesProps) {
   const { state } = usePage();
   const [count, setCount] = useState(SERVICES_READ);
   const answer = useQuery(
     'shares of a function',
     `shares|${queryKey(state.tenant, query)}|${name}|${count}`,
-    async (signal) => {
-      const call = { tenant: state.tenant, signal };
-      const found = (await Promise.all(types.map((type) => functionShares(name, type, query, call)))).flat();
-      const places = [
-        ...new Map(
-          bySize(found.filter((place) => shareOf(place) !== null)).map((place) => [place.service_name, place]),
-        ).values(),
-      ];
-      const waiting = places.slice(0, count);
-      const rows: { place: IndexedService; amounts: FunctionAmounts; whole: Reading }[] = [];
-      const read = async () => {
-        for (let place = waiting.shift(); place; place = waiting.shift()) {
-          const { functions, total } = await readings(
-            { ...query, selector: selector(place.service_name, '') },
-            { include: ['functions'], function: name },
-            call,
-          );
-          if (functions[0]) rows.push({ place, amounts: functions[0], whole: total });
-        }
-      };
-      await Promise.all(Array.from({ length: AT_ONCE }, read));
-      rows.sort(
-        (a, b) =>
-          b.amounts.total.value - a.amounts.total.value || (a.place.service_name < b.place.service_name ? -1 : 1),
-      );
-      return { rows, more: Math.max(0, places.length - count) };
-    },
+    (signal) => loadShares({ name, query, types }, count, { tenant: state.tenant, signal }),
   );
   const { rows = [], more = 0 } = answer.data ?? {};
   const per = rows[0]?.whole.measure === 'average' ? ' per process' : '';

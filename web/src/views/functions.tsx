@@ -2,15 +2,15 @@
 // services that run it.
 
 import { useDeferredValue, useMemo } from 'react';
-import { functionIndex, isUnsupported } from '../data/api';
-import { chosenKind, NO_KINDS, typeFields } from '../data/kinds';
-import { readings, yearlyText, type PackageRow, type Reading } from '../data/readings';
+import { functionIndex, isUnsupported, type Query } from '../data/api';
+import { chosenKind, NO_KINDS, typeFields, type Kind } from '../data/kinds';
+import { readings, type PackageRow, type Reading } from '../data/readings';
 import { queryKey } from '../data/selection';
 import { ALL } from '../data/selector';
 import { usePage } from '../data/state';
 import { describeRange, type Instants } from '../data/time';
 import { formatCount, formatValue } from '../data/units';
-import { OF_SERVICE } from '../data/url';
+import { OF_SERVICE, type State } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { asRegex, quoteRegex } from '../flame/search';
 import { CostChoice } from '../ui/cost-choice';
@@ -19,6 +19,7 @@ import { Icon } from '../ui/icons';
 import { KindPicker } from '../ui/kind-picker';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
+import { PriceNote } from '../ui/price-note';
 import { RefusedHint } from '../ui/refusals';
 import { Segmented } from '../ui/segmented';
 import { Cost, FunctionItem } from './function-item';
@@ -62,14 +63,16 @@ function pattern(text: string): string {
   return asked === null ? '' : 'regex' in asked ? asked.regex : quoteRegex(asked.function);
 }
 
-export function Functions({ range }: { range: Instants }) {
-  const { state, update, now, kinds: knownKinds } = usePage();
-  const kinds = knownKinds ?? NO_KINDS;
-  const kind = chosenKind(kinds, state.type);
-  const query = { ...range, ...typeFields(kinds, kind?.id ?? ''), selector: '{}' };
-  const typed = useDeferredValue(state.find.trim());
-  const wanted = typed.length >= LETTERS_MIN ? typed : '';
-  const rank = wanted ? 'functions' : state.rank;
+interface Ranking {
+  kind: Kind | undefined;
+  rank: State['rank'];
+  /** The search, or '' for the costliest functions. */
+  wanted: string;
+}
+
+/** Loads the costs of functions or packages, and joins them with the services in which a search finds each function. */
+function useRanking(query: Query, { kind, rank, wanted }: Ranking) {
+  const { state } = usePage();
   // Most functions that people search for do their work in callees, so their own cost would be 0.
   const by = wanted ? 'total' : state.by;
   const costs = useQuery(
@@ -87,8 +90,8 @@ export function Functions({ range }: { range: Instants }) {
   // The index also finds functions that appear only in profiles of other kinds.
   const index = useQuery(
     'functions',
-    wanted ? `index|${state.tenant}|${range.start}|${range.end}|${wanted}` : null,
-    (signal, progress) => functionIndex(pattern(wanted), range, LIMIT, { tenant: state.tenant, signal, progress }),
+    wanted ? `index|${state.tenant}|${query.start}|${query.end}|${wanted}` : null,
+    (signal, progress) => functionIndex(pattern(wanted), query, LIMIT, { tenant: state.tenant, signal, progress }),
   );
   const report = costs.data?.report;
   const shownBy = costs.data?.by ?? by;
@@ -101,6 +104,19 @@ export function Functions({ range }: { range: Instants }) {
       places: indexed.get(name),
     }));
   }, [report, shownBy, index.data]);
+  return { costs, index, items, shownBy };
+}
+
+export function Functions({ range }: { range: Instants }) {
+  const { state, update, now, kinds: knownKinds } = usePage();
+  const kinds = knownKinds ?? NO_KINDS;
+  const kind = chosenKind(kinds, state.type);
+  const query = { ...range, ...typeFields(kinds, kind?.id ?? ''), selector: '{}' };
+  const typed = useDeferredValue(state.find.trim());
+  const wanted = typed.length >= LETTERS_MIN ? typed : '';
+  const rank = wanted ? 'functions' : state.rank;
+  const { costs, index, items, shownBy } = useRanking(query, { kind, rank, wanted });
+  const report = costs.data?.report;
   if (isUnsupported(index.code))
     return (
       <Notice title="This server does not support this view yet">Search within a service’s flame graph instead.</Notice>
@@ -133,11 +149,7 @@ export function Functions({ range }: { range: Instants }) {
         <span className="muted" role="status">
           {summary.filter(Boolean).join(' · ')}
         </span>
-        {report?.prices && (
-          <span className="price-note" title={yearlyText(report)}>
-            {yearlyText(report)}
-          </span>
-        )}
+        <PriceNote report={report} />
         <span className="spacer" />
         {!wanted && <RankingChoices />}
         <KindPicker

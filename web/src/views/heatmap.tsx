@@ -59,19 +59,10 @@ export function useHeat(spans: boolean): Heat {
 }
 
 export function Heatmap({ theme }: { theme: Theme }) {
-  const { state, update } = usePage();
-  const { answer, query, label, every, slots, cell, setCell, exemplars } = useHeat(false);
+  const { state } = usePage();
+  const heat = useHeat(false);
+  const { answer, query, label, every, slots, cell, setCell, exemplars } = heat;
   const { unit } = parseType(state.type);
-  const open = (each: Exemplar) =>
-    update({
-      view: 'explore',
-      profile: each.profileId,
-      about: about(each.time, each.labels),
-      span: '',
-      trace: '',
-      focus: '',
-      group: '',
-    });
   return (
     <>
       <section className={answer.stale ? 'card heat stale' : 'card heat'} aria-label="Heatmap">
@@ -103,51 +94,68 @@ export function Heatmap({ theme }: { theme: Theme }) {
         </GraphState>
       </section>
       <HeatNotes />
-      {exemplars.length > 0 && (
-        <section className="card" aria-label="Single profiles">
-          <div className="card-head">
-            <h2>Single profiles</h2>
-            <span className="muted">{cell ? 'in the selected cell' : 'the largest'}</span>
-            <span className="spacer" />
-            {cell && (
-              <button type="button" className="button quiet" onClick={() => setCell(null)}>
-                Show the largest
-              </button>
-            )}
-          </div>
-          <div className="scroll-x" tabIndex={0} role="region" aria-label="Single profiles, scrolls sideways">
-            <table className="exemplars">
-              <thead>
-                <tr>
-                  <th scope="col">Time</th>
-                  <th scope="col" className="number">
-                    Value
-                  </th>
-                  <th scope="col">Profile</th>
-                  <th scope="col">Labels</th>
-                </tr>
-              </thead>
-              <tbody>
-                {exemplars.slice(0, EXEMPLARS).map((each) => (
-                  <tr key={`${each.profileId}${each.time}`} onClick={() => open(each)}>
-                    <td>{timeWithin(each.time, query)}</td>
-                    <td className="number">{formatValue(each.value, unit)}</td>
-                    <td>
-                      <button type="button" className="link" onClick={() => open(each)}>
-                        {each.profileId.slice(0, 16)}
-                      </button>
-                    </td>
-                    <td className="labels">
-                      <Labels of={each.labels} />
-                    </td>
-                  </tr>
-                ))}
-              </tbody>
-            </table>
-          </div>
-        </section>
-      )}
+      {exemplars.length > 0 && <SingleProfiles heat={heat} unit={unit} />}
     </>
+  );
+}
+
+/** Lists the exemplars of the heatmap. A click opens the flame graph of one. */
+function SingleProfiles({ heat: { query, cell, setCell, exemplars }, unit }: { heat: Heat; unit: string }) {
+  const { update } = usePage();
+  const open = (each: Exemplar) =>
+    update({
+      view: 'explore',
+      profile: each.profileId,
+      about: about(each.time, each.labels),
+      span: '',
+      trace: '',
+      focus: '',
+      group: '',
+    });
+
+  return (
+    <section className="card" aria-label="Single profiles">
+      <div className="card-head">
+        <h2>Single profiles</h2>
+        <span className="muted">{cell ? 'in the selected cell' : 'the largest'}</span>
+        <span className="spacer" />
+        {cell && (
+          <button type="button" className="button quiet" onClick={() => setCell(null)}>
+            Show the largest
+          </button>
+        )}
+      </div>
+      <div className="scroll-x" tabIndex={0} role="region" aria-label="Single profiles, scrolls sideways">
+        <table className="exemplars">
+          <thead>
+            <tr>
+              <th scope="col">Time</th>
+              <th scope="col" className="number">
+                Value
+              </th>
+              <th scope="col">Profile</th>
+              <th scope="col">Labels</th>
+            </tr>
+          </thead>
+          <tbody>
+            {exemplars.slice(0, EXEMPLARS).map((each) => (
+              <tr key={`${each.profileId}${each.time}`} onClick={() => open(each)}>
+                <td>{timeWithin(each.time, query)}</td>
+                <td className="number">{formatValue(each.value, unit)}</td>
+                <td>
+                  <button type="button" className="link" onClick={() => open(each)}>
+                    {each.profileId.slice(0, 16)}
+                  </button>
+                </td>
+                <td className="labels">
+                  <Labels of={each.labels} />
+                </td>
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+    </section>
   );
 }
 

@@ -159,21 +159,7 @@ function SpanTable({ spans, range, unit }: { spans: ListedSpan[]; range: Instant
             <td>
               <code>{each.spanId}</code> <TraceLink request={each} />
             </td>
-            <td>
-              {each.traceId && (
-                <button
-                  type="button"
-                  className="link"
-                  title={`All spans of trace ${each.traceId}`}
-                  onClick={(event) => {
-                    event.stopPropagation();
-                    update({ trace: each.traceId, span: '', profile: '', focus: '' });
-                  }}
-                >
-                  {each.traceId.slice(0, 8)}…
-                </button>
-              )}
-            </td>
+            <td>{each.traceId && <WholeTraceButton id={each.traceId} />}</td>
             <td className="labels">
               <Labels of={each.rest} />
             </td>
@@ -281,4 +267,21 @@ function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
 export function distinct(exemplars: Exemplar[]): Exemplar[] {
   const seen = new Set<string>();
   return exemplars.filter(({ spanId }) => spanId && !seen.has(spanId) && seen.add(spanId));
+}
+
+function WholeTraceButton({ id }: { id: string }) {
+  const { update } = usePage();
+  return (
+    <button
+      type="button"
+      className="link"
+      title={`All spans of trace ${id}`}
+      onClick={(event) => {
+        event.stopPropagation();
+        update({ trace: id, span: '', profile: '', focus: '' });
+      }}
+    >
+      {id.slice(0, 8)}…
+    </button>
+  );
 }

@@ -85,6 +85,23 @@ function describeWay(way: Way, tenant: string, fileCount: number): string {
   return `Stored as a file of ${owner}: share its link to show it to others.${comparison}`;
 }
 
+/** Reads the chosen files. Returns those that can be sent, and one message for each of the others. */
+async function readAll(list: File[]): Promise<{ readable: ChosenFile[]; problems: string[] }> {
+  const results = await Promise.allSettled(list.map(read));
+  const readable = results.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
+  const problems = results.flatMap((each, i) =>
+    each.status === 'rejected' ? [`${list[i].name}: ${messageOf(each.reason)}`] : [],
+  );
+  return { readable, problems };
+}
+
+/** Says why the files cannot be kept to look at, or returns '' if they can. */
+function sizeProblem(files: ChosenFile[]): string {
+  const tooLarge = files.find((file) => file.bytes.length > FILE_BYTES_MAX);
+  if (!tooLarge) return '';
+  return `${tooLarge.name} is larger than ${formatValue(FILE_BYTES_MAX, 'bytes')}: store it in a service instead.`;
+}
+
 export function Upload({ dropped, close }: Props) {
   const page = usePage();
   const { state } = page;
@@ -95,11 +112,7 @@ export function Upload({ dropped, close }: Props) {
   const [sending, setSending] = useState<{ abort: AbortController; done: number } | null>(null);
 
   const choose = async (list: File[]) => {
-    const results = await Promise.allSettled(list.map(read));
-    const readable = results.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
-    const problems = results.flatMap((each, i) =>
-      each.status === 'rejected' ? [`${list[i].name}: ${messageOf(each.reason)}`] : [],
-    );
+    const { readable, problems } = await readAll(list);
     setProblem(problems.join('. '));
     setFiles(readable);
     if (readable[0]) setService((before) => before || serviceOf(readable[0].name));
@@ -122,10 +135,9 @@ export function Upload({ dropped, close }: Props) {
       setSending(null);
     }
   };
-  const tooLarge = way === 'look' ? files.find((file) => file.bytes.length > FILE_BYTES_MAX) : undefined;
-  const obstacle = tooLarge
-    ? `${tooLarge.name} is larger than ${formatValue(FILE_BYTES_MAX, 'bytes')}: store it in a service instead.`
-    : '';
+  const obstacle = way === 'look' ? sizeProblem(files) : '';
+  const isReady = files.length > 0 && !obstacle && (way === 'look' || service !== '');
+  const progress = sending && files.length > 1 ? ` ${sending.done + 1} of ${files.length}` : '';
   return (
     <Dialog
       title="Upload profiles"
@@ -142,32 +154,8 @@ export function Upload({ dropped, close }: Props) {
         }}
       >
         <DropZone files={files} choose={(list) => void choose(list)} />
-        <div className="form-row">
-          <span>Purpose</span>
-          <Segmented
-            label="Purpose"
-            value={way}
-            options={[
-              { value: 'look', text: 'View it' },
-              { value: 'store', text: 'Store in a service' },
-            ]}
-            choose={setWay}
-          />
-        </div>
-        {way === 'store' && (
-          <label className="form-row">
-            <span>Service name</span>
-            <input
-              className="input"
-              value={service}
-              pattern="[a-zA-Z0-9_.\/\-]+"
-              title="Letters, digits, _ . / -"
-              required
-              spellCheck={false}
-              onChange={(event) => setService(event.target.value)}
-            />
-          </label>
-        )}
+        <Purpose way={way} choose={setWay} />
+        {way === 'store' && <ServiceField value={service} change={setService} />}
         {(problem || obstacle) && (
           <p className="problem" role="alert">
             {problem || obstacle}
@@ -180,12 +168,8 @@ export function Upload({ dropped, close }: Props) {
               Cancel
             </button>
           )}
-          <button
-            type="submit"
-            className="button primary"
-            disabled={!files.length || (way === 'store' && !service) || Boolean(obstacle) || sending !== null}
-          >
-            {sending ? `Sending${files.length > 1 ? ` ${sending.done + 1} of ${files.length}` : ''}…` : 'Upload'}
+          <button type="submit" className="button primary" disabled={!isReady || sending !== null}>
+            {sending ? `Sending${progress}…` : 'Upload'}
           </button>
         </div>
       </form>
@@ -215,6 +199,40 @@ function DropZone({ files, choose }: { files: ChosenFile[]; choose: (list: File[
           </small>
         </span>
       )}
+    </label>
+  );
+}
+
+function Purpose({ way, choose }: { way: Way; choose: (way: Way) => void }) {
+  return (
+    <div className="form-row">
+      <span>Purpose</span>
+      <Segmented
+        label="Purpose"
+        value={way}
+        options={[
+          { value: 'look', text: 'View it' },
+          { value: 'store', text: 'Store in a service' },
+        ]}
+        choose={choose}
+      />
+    </div>
+  );
+}
+
+function ServiceField({ value, change }: { value: string; change: (value: string) => void }) {
+  return (
+    <label className="form-row">
+      <span>Service name</span>
+      <input
+        className="input"
+        value={value}
+        pattern="[a-zA-Z0-9_.\/\-]+"
+        title="Letters, digits, _ . / -"
+        required
+        spellCheck={false}
+        onChange={(event) => change(event.target.value)}
+      />
     </label>
   );
 }

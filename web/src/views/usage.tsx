@@ -72,6 +72,7 @@ interface Props {
 }
 
 export default function Usage({ tenant, month, chooseMonth, isOperator = false, barred }: Props) {
+  // The choice is kept here, so that it outlasts a failed query.
   const [showsAll, setShowsAll] = useState(false);
   const query = useQuery('the usage', `usage|${tenant}|${month}`, (signal) => {
     const read = (by: string) =>
@@ -123,22 +124,7 @@ export default function Usage({ tenant, month, chooseMonth, isOperator = false, 
         </select>
         <span className="muted">Days are in UTC. An exact count of profiles and stored bytes is made each day.</span>
       </SortedTable>
-      {total.limits && (
-        <SortedTable
-          title="Limits"
-          rows={total.limits.filter(
-            ({ name, source }) => showsAll || source !== 'default' || USUAL_LIMITS.includes(name),
-          )}
-          columns={LIMITS}
-          empty=""
-        >
-          <label>
-            <input type="checkbox" checked={showsAll} onChange={(event) => setShowsAll(event.target.checked)} /> Show
-            all
-          </label>
-          <span className="muted">A maximum of 0 means no limit.</span>
-        </SortedTable>
-      )}
+      {total.limits && <Limits limits={total.limits} showsAll={showsAll} setShowsAll={setShowsAll} />}
       {total.rows.length > 0 && (
         <SortedTable
           title="By day"
@@ -156,5 +142,24 @@ export default function Usage({ tenant, month, chooseMonth, isOperator = false, 
         />
       )}
     </>
+  );
+}
+
+interface LimitsProps {
+  limits: Limit[];
+  /** If false, only the usual limits and those that differ from the default are listed. */
+  showsAll: boolean;
+  setShowsAll: (showsAll: boolean) => void;
+}
+
+function Limits({ limits, showsAll, setShowsAll }: LimitsProps) {
+  const rows = limits.filter(({ name, source }) => showsAll || source !== 'default' || USUAL_LIMITS.includes(name));
+  return (
+    <SortedTable title="Limits" rows={rows} columns={LIMITS} empty="">
+      <label>
+        <input type="checkbox" checked={showsAll} onChange={(event) => setShowsAll(event.target.checked)} /> Show all
+      </label>
+      <span className="muted">A maximum of 0 means no limit.</span>
+    </SortedTable>
   );
 }
