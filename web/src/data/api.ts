@@ -129,7 +129,7 @@ export async function get<T>(path: string, parameters: Record<string, string>, c
 /** Addresses longer than this are refused by some proxies. */
 const ADDRESS_MAX = 4000;
 
-/** A GET with parameters that may repeat. Parameters that are too long for an address are sent as a form. */
+/** Sends a GET request whose parameters may repeat. If they are too long for an address, they are sent as a form. */
 export async function getOrPost<T>(path: string, parameters: URLSearchParams, call: Call): Promise<T> {
   const address = `${path}?${parameters}`;
   const response =
@@ -144,7 +144,7 @@ export async function getOrPost<T>(path: string, parameters: URLSearchParams, ca
   return json<T>(response, call);
 }
 
-/** A POST of JSON. */
+/** Posts JSON. */
 function send(path: string, body: unknown, call: Call): Promise<Response> {
   return fetch(path, {
     method: 'POST',
@@ -158,7 +158,7 @@ export async function postJson<T>(path: string, body: unknown, call: Call): Prom
   return json<T>(await send(path, body, call), call);
 }
 
-/** A POST of JSON whose answer is plain text. */
+/** Posts JSON, and returns the answer as plain text. */
 export async function postForText(path: string, body: unknown, call: Call): Promise<string> {
   const response = await send(path, body, call);
   if (!response.ok) throw await failure(response);
@@ -174,7 +174,8 @@ async function json<T>(response: Response, call: Call): Promise<T> {
     // A proxy can answer with a page of its own, for example to ask for a sign-in.
     throw new ApiError(
       'not_json',
-      'The response did not come from Flamelake but from something in between, such as a proxy or a sign-in page. Reload this page to sign in again.',
+      'The response did not come from Flamelake but from something in between, such as a proxy or a sign-in page. ' +
+        'Reload this page to sign in again.',
     );
   }
 }

@@ -1,6 +1,6 @@
 // Filters a list of names by the letters that the user has typed.
 
-/** Names with all words of `query`, those that start with it first, then those where it stands early. */
+/** Returns the names that contain all words of `query`. Names that start with them come first. */
 export function filterNames(names: readonly string[], query: string): string[] {
   const words = query.toLowerCase().split(/\s+/).filter(Boolean);
   if (!words.length) return [...names];

@@ -85,7 +85,8 @@ export function regexProblem(pattern: string): string | null {
     );
     return null;
   } catch (error) {
-    return `${pattern} is not a valid regular expression (${(error as Error).message.split(': ').pop()?.toLowerCase()})`;
+    const reason = (error as Error).message.split(': ').pop()?.toLowerCase();
+    return `${pattern} is not a valid regular expression (${reason})`;
   }
 }
 

@@ -14,7 +14,8 @@ const NONE: ReadonlyMap<string, Place> = new Map();
 
 /** Loads the costliest line of each function. The caller sets `ready` once its more urgent queries have finished. */
 export function usePlaces(query: Query, tenant: string, ready: boolean): ReadonlyMap<string, Place> {
-  const about = `places|${queryKey(tenant, { ...query, start: Math.floor(query.start / KEPT_MS), end: Math.floor(query.end / KEPT_MS) })}`;
+  const rounded = { ...query, start: Math.floor(query.start / KEPT_MS), end: Math.floor(query.end / KEPT_MS) };
+  const about = `places|${queryKey(tenant, rounded)}`;
   const answer = useQuery(
     '',
     ready && query.type && granularityOf(query.stacks) === 'function' ? about : null,

@@ -136,7 +136,9 @@ export function describeRange(range: Range, now: number): string {
   // The current year is left out, because two full dates do not fit into the button.
   const thisYear = [start, end].every((time) => localDate(time).slice(0, 4) === localDate(now).slice(0, 4));
   const date = (time: number) => `${localDate(time).slice(thisYear ? 5 : 0)} `;
-  return `${today ? '' : date(start)}${localTime(start, end - start)} – ${sameDay ? '' : date(end)}${localTime(end, end - start)}`;
+  const from = (today ? '' : date(start)) + localTime(start, end - start);
+  const until = (sameDay ? '' : date(end)) + localTime(end, end - start);
+  return `${from} – ${until}`;
 }
 
 const two = (value: number) => String(value).padStart(2, '0');

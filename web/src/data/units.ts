@@ -45,7 +45,8 @@ export const isPerProcess = ({ measure, processes }: Reading): boolean => measur
 /** Writes a total, such as `mean 0.420 cores`, `mean 64.0 MiB per process` or `sum 30.0 s`. */
 export function readingText(reading: Reading): string {
   const { measure, value, value_unit: unit } = reading;
-  return `${measure === 'sum' ? 'sum' : 'mean'} ${formatValue(value, unit)}${isPerProcess(reading) ? ' per process' : ''}`;
+  const per = isPerProcess(reading) ? ' per process' : '';
+  return `${measure === 'sum' ? 'sum' : 'mean'} ${formatValue(value, unit)}${per}`;
 }
 
 /** Describes the processes of a total, such as `4 processes, 0.420 cores each`. Returns '' for one process. */

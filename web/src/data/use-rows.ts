@@ -73,18 +73,13 @@ export function useRows({ tree, root, isCut, source, table: whole, search }: Inp
   const rest = useMemo(() => (exact || !isCut ? 0 : restOf(tree, root)), [exact, isCut, tree, root]);
   const stale = isExact && needsMore && answer.stale && !answer.error && !answer.cancelled;
   if (isExact && answer.error) return { rows, stale, missing: `This table may be incomplete: ${answer.error}` };
-  if (exact && exact.found > exact.rows.length)
-    return {
-      rows,
-      stale,
-      missing: `The ${formatCount(rows.length)} costliest of ${formatCount(exact.found)} functions. The search finds all of them.`,
-    };
-  return {
-    rows,
-    stale,
-    missing:
-      rest > 0 && !stale
-        ? `${formatShare(rest, tree.total[root])} is in blocks that are too small for this graph. To list their functions, increase the number of nodes (Display).`
-        : '',
-  };
+  if (exact && exact.found > exact.rows.length) {
+    const listed = `The ${formatCount(rows.length)} costliest of ${formatCount(exact.found)} functions.`;
+    return { rows, stale, missing: `${listed} The search finds all of them.` };
+  }
+  if (rest > 0 && !stale) {
+    const hidden = `${formatShare(rest, tree.total[root])} is in blocks that are too small for this graph.`;
+    return { rows, stale, missing: `${hidden} To list their functions, increase the number of nodes (Display).` };
+  }
+  return { rows, stale, missing: '' };
 }

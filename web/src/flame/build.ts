@@ -101,7 +101,7 @@ export class Builder {
       }
     }
     if (tree.sides && this.source.sides) {
-      // Shares stay shares of the whole, not of this part.
+      // Shares still refer to the whole tree, not to this part.
       tree.sides.leftTicks = this.source.sides.leftTicks;
       tree.sides.rightTicks = this.source.sides.rightTicks;
       tree.sides.byShare = this.source.sides.byShare;
@@ -126,7 +126,7 @@ export class Builder {
 // stack is split at its innermost call of the function. So every stack counts once, and both trees have the function's
 // total.
 
-/** What `name` calls, all places where it is called put together. */
+/** Builds the tree of what `name` calls, merged over all its call sites. */
 export function callees(tree: FlameTree, name: number): FlameTree {
   const builder = new Builder(tree.names, tree, name);
   const owners = innermostCalls(tree, name);

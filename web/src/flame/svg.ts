@@ -40,8 +40,9 @@ export function svg(tree: FlameTree, options: SvgOptions): string {
   const height = fullHeight(tree, ROW);
   const view = { width: options.width, height, scroll: 0, rowHeight: ROW, orientation: options.orientation };
   const shapes = layout(tree, options.focus, view, rectangles(), options.span);
+  const size = `width="${options.width}" height="${height + TOP}" viewBox="0 0 ${options.width} ${height + TOP}"`;
   const parts = [
-    `<svg xmlns="http://www.w3.org/2000/svg" width="${options.width}" height="${height + TOP}" viewBox="0 0 ${options.width} ${height + TOP}" font-family="system-ui, sans-serif" font-size="11">`,
+    `<svg xmlns="http://www.w3.org/2000/svg" ${size} font-family="system-ui, sans-serif" font-size="11">`,
     `<title>${escape(options.title)}</title>`,
     `<rect width="100%" height="100%" fill="${colors.background}"/>`,
     `<text x="8" y="21" font-size="13" fill="${colors.text}">${escape(options.title)}</text>`,
@@ -49,16 +50,17 @@ export function svg(tree: FlameTree, options: SvgOptions): string {
   for (let i = 0; i < shapes.count; i++) {
     const node = shapes.node[i];
     const width = Math.max(0.5, shapes.width[i] - (shapes.width[i] > 3 && node >= 0 ? 1 : 0));
-    const bar = `<rect x="${round(shapes.x[i])}" y="${shapes.y[i] + TOP}" width="${round(width)}" height="${ROW - 1}" fill="${fillOf(tree, shapes, i, look)}"/>`;
+    const x = shapes.x[i];
+    const y = shapes.y[i] + TOP;
+    const fill = fillOf(tree, shapes, i, look);
+    const bar = `<rect x="${round(x)}" y="${y}" width="${round(width)}" height="${ROW - 1}" fill="${fill}"/>`;
     if (node < 0) {
       parts.push(bar);
       continue;
     }
     const name = tree.names[tree.name[node]];
     const text = width > 28 ? fit(name, name.length * CHARACTER, width - 8) : '';
-    const label =
-      text &&
-      `<text x="${round(shapes.x[i] + 4)}" y="${shapes.y[i] + TOP + 12.5}" fill="${colors.text}">${escape(text)}</text>`;
+    const label = text && `<text x="${round(x + 4)}" y="${y + 12.5}" fill="${colors.text}">${escape(text)}</text>`;
     parts.push(`<g><title>${escape(options.describe(node))}</title>${bar}${label}</g>`);
   }
   parts.push('</svg>');

@@ -271,21 +271,21 @@ function findParents(tree: FlameTree, x: Float64Array, total: Float64Array): voi
   }
 }
 
-/** Node numbers from the root down to `node`. */
+/** Returns the nodes from the root down to `node`. */
 export function pathOf(tree: FlameTree, node: number): number[] {
   const path: number[] = [];
   for (let at = node; at >= 0; at = tree.parent[at]) path.push(at);
   return path.reverse();
 }
 
-/** Names from the root's child down to `node`: the call site as the API takes it. */
+/** Returns the names from the root's child down to `node`, which is how the API names a call site. */
 export function callSite(tree: FlameTree, node: number): string[] {
   return pathOf(tree, node)
     .slice(1)
     .map((at) => tree.names[tree.name[at]]);
 }
 
-/** First and one past the last child of `node`; equal if there are none. */
+/** Returns the first child of `node`, and the node after its last child. They are equal if it has no children. */
 export function childrenOf(tree: FlameTree, node: number): [number, number] {
   const level = tree.depth[node] + 1;
   if (level + 1 >= tree.levelStart.length) return [0, 0];
@@ -293,7 +293,7 @@ export function childrenOf(tree: FlameTree, node: number): [number, number] {
   return [bisect(tree.parent, node, from, to), bisect(tree.parent, node + 1, from, to)];
 }
 
-/** First index in `from..to` whose value is at least `wanted`. */
+/** Returns the first index in `from..to` whose value is at least `wanted`. */
 export function bisect(values: Int32Array | Float64Array, wanted: number, from: number, to: number): number {
   while (from < to) {
     const middle = (from + to) >>> 1;

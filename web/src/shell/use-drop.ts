@@ -30,7 +30,7 @@ export function useDrop(take: (files: File[]) => void): boolean {
       removeEventListener('dragleave', leave);
       removeEventListener('drop', drop);
     };
-    // eslint-disable-next-line react-hooks/exhaustive-deps -- the `take` of the first render only sets state, so it stays valid
+    // eslint-disable-next-line react-hooks/exhaustive-deps -- `take` only sets state, so the first one stays valid
   }, []);
   return over;
 }

@@ -40,7 +40,8 @@ export function axisTimes(times: readonly number[], range: Instants, now = Date.
     const day = localDate(time);
     const text = localTime(time, seconds ? 0 : 1e12);
     if (!several || (i > 0 && localDate(times[i - 1]) === day)) return text;
-    const name = `${range.end - range.start > DAY_MS ? `${new Date(day).toUTCString().slice(0, 3)} ` : ''}${day.slice(5)}`;
+    const weekday = new Date(day).toUTCString().slice(0, 3);
+    const name = range.end - range.start > DAY_MS ? `${weekday} ${day.slice(5)}` : day.slice(5);
     return text === '00:00' ? name : `${name} ${text}`;
   });
 }

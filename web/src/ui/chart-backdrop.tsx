@@ -116,6 +116,7 @@ export function BackdropLegend({ earlier, versions, isLoading }: Backdrop) {
         .map((release) => `${releaseNamer(versions)(release)} at ${dateTime(release.first).slice(0, 16)}`)
         .join(', ')
     : '';
+  const ellipsis = releases.length > LISTED_MAX ? '…, ' : '';
   return (
     <p className="chart-legend" aria-busy={isLoading}>
       {earlier && (
@@ -124,9 +125,7 @@ export function BackdropLegend({ earlier, versions, isLoading }: Backdrop) {
         </span>
       )}
       {releases.length > 0 && (
-        <span
-          title={`First profiles with a new value of the label ${versions?.label}: ${releases.length > LISTED_MAX ? '…, ' : ''}${listed}`}
-        >
+        <span title={`First profiles with a new value of the label ${versions?.label}: ${ellipsis}${listed}`}>
           <i className="release" /> {releases.length === 1 ? 'release' : `${formatCount(releases.length)} releases`}
           <span className="sr-only">: {listed}</span>
         </span>

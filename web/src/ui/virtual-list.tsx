@@ -52,7 +52,7 @@ interface ListProps {
   isSelected: (index: number) => boolean;
 }
 
-/** A listbox; the field that filters it keeps the focus and moves `active`. */
+/** A listbox that does not take the focus. The field that filters it keeps the focus, and moves `active`. */
 export function ListBox({ id, count, rowHeight, active, label, row, choose, isSelected }: ListProps) {
   const scroller = useRef<HTMLDivElement>(null);
   const { first, last, top, height } = useWindow(scroller, count, rowHeight);

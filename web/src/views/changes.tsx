@@ -192,10 +192,11 @@ function costs(
   { before, after, relative }: FunctionChange,
   { sides: [baseline], value_unit: unit }: Comparison,
 ): string {
-  return `from ${formatValue(before * baseline.value, unit)} to ${formatValue(after * baseline.value, unit)} (${formatRelative(relative)})`;
+  const cost = (fraction: number) => formatValue(fraction * baseline.value, unit);
+  return `from ${cost(before)} to ${cost(after)} (${formatRelative(relative)})`;
 }
 
-/** What the test found, and what that rests on. */
+/** Says what the test found, and on which data. */
 export function verdict(found: Comparison): Words {
   const { asked, sides, tested, changed, changed_count: changedCount } = found;
   const counts = `${formatCount(sides[0].profiles)} and ${formatCount(sides[1].profiles)} profiles`;
@@ -233,7 +234,7 @@ const percent = (part: number) => Number((part * 100).toFixed(3));
 const clipped = (name: string) => (name.length > NAME_MAX ? `${name.slice(0, NAME_MAX - 1)}…` : name);
 const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** What the table leaves out. */
+/** Says what the table leaves out. */
 function Rest({ of }: { of: Comparison }) {
   const more = of.changed_count - of.changed.length;
   return (

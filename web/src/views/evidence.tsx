@@ -37,7 +37,7 @@ import { Analysis } from './analysis';
 const POINTS = 240;
 const LINES_MAX = 40;
 
-/** The finding of the address, above whatever shows its evidence. */
+/** Shows the finding that the address names, above the view of its evidence. */
 export function FindingBanner() {
   const { state } = usePage();
   const { data } = useFindings(state.finding ? 'all' : null, state.service);
@@ -173,7 +173,7 @@ function Processes({ finding, theme }: { finding: Finding; theme: Theme }) {
   );
 }
 
-/** The flame graph of late minus early. */
+/** Shows the flame graph of the later profiles minus the earlier ones. */
 function Growth({ finding, theme }: { finding: Finding; theme: Theme }) {
   const { state, now } = usePage();
   const { evidence, service, profile_type: type } = finding;

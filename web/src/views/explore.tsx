@@ -160,7 +160,7 @@ export function narrowedBy(state: State): Required<Omit<Stacks, 'maxNodes'>> {
   return { profileIds: list(state.profile), spans: list(state.span), traces: state.span ? [] : list(state.trace) };
 }
 
-/** The pprof of what is shown, as a file. */
+/** Saves the shown profiles as a pprof file. */
 export async function savePprof(
   name: string,
   query: Query,

@@ -180,11 +180,9 @@ function drawMarks(plot: uPlot, marks: readonly Mark[]): void {
     if (!series) continue;
     ctx.fillStyle = paintOf(series);
     ctx.globalAlpha = series.alpha ?? 1;
-    ctx.fill(
-      new Path2D(
-        `M${plot.valToPos(time / 1000, 'x', true) - size} ${bbox.top + bbox.height + size}h${2 * size}l${-size} ${-2 * size}z`,
-      ),
-    );
+    const left = plot.valToPos(time / 1000, 'x', true) - size;
+    const bottom = bbox.top + bbox.height + size;
+    ctx.fill(new Path2D(`M${left} ${bottom}h${2 * size}l${-size} ${-2 * size}z`));
   }
   ctx.restore();
 }
