@@ -13,6 +13,23 @@ test('entry functions are found by their innermost callee, but equal siblings an
   expect(Object.fromEntries(callersWithSameCosts(diff, functions(diff)))).toEqual({ loop: ['start', 'run'], y: ['x'] });
 });
 
+test('entry functions are found below the function in which all threads start', () => {
+  const side = (cost: number) =>
+    treeOf(`java/lang/Thread.run;Worker.run;handle ${cost}\njava/lang/Thread.run;Timer.run;flush ${cost}`);
+  const diff = joinTrees(side(5), side(9));
+  expect(Object.fromEntries(callersWithSameCosts(diff, functions(diff)))).toEqual({
+    handle: ['Worker.run'],
+    flush: ['Timer.run'],
+  });
+});
+
+test('entry functions include the layers of a framework that each lose a little', () => {
+  const layers = ['a;x 4', 'a;b;x 4', 'a;b;c;x 4', 'a;b;c;d;x 4', 'a;b;c;d;e;left 42', 'a;b;c;d;e;right 42'];
+  const side = treeOf(layers.join('\n'));
+  const diff = joinTrees(side, side);
+  expect(Object.fromEntries(callersWithSameCosts(diff, functions(diff)))).toEqual({ e: ['a', 'b', 'c', 'd'] });
+});
+
 test('a change that is too small for its column has no sign', () => {
   const format = columnFormat(2, 'cores', false);
   expect([0.5, -0.5, 0.001, 0].map((change) => formatSigned(change, format))).toEqual(['+0.50', '−0.50', '≈0', '0']);

@@ -136,8 +136,25 @@ export function heaviestNode(tree: FlameTree, label: string): number {
 
 /** A function continues the entry functions of a thread if its costs differ from theirs by at most this fraction. */
 const SAME_COST_TOLERANCE = 0.1;
+/** Each layer of a framework loses a little. A chain goes on while one step and all steps stay within these. */
+const STEP_TOLERANCE = 0.05;
+const DRIFT_TOLERANCE = 0.25;
+/** All threads of a program begin in these functions, so the entry functions of each thread are below them. */
+const THREAD_START = /(^|[./])Thread\.run(With)?$|^start_thread$/;
 /** A function that spends more than this fraction of its cost in itself keeps its row. */
 const OWN_COST_MAX = 0.002;
+
+const isNear = (a: number, b: number, tolerance: number) => Math.abs(a - b) <= tolerance * Math.max(a, b);
+
+const haveNearCosts = (a: FunctionRow, b: FunctionRow, tolerance: number) =>
+  isNear(a.leftTotal, b.leftTotal, tolerance) && isNear(a.rightTotal, b.rightTotal, tolerance);
+
+/** Whether a callee's row has nearly the numbers of a chain of callers, which begins with the outermost. */
+function continuesChain(chain: FunctionRow[], row: FunctionRow | undefined): boolean {
+  if (!row) return false;
+  if (haveNearCosts(chain[0], row, SAME_COST_TOLERANCE)) return true;
+  return haveNearCosts(chain.at(-1)!, row, STEP_TOLERANCE) && haveNearCosts(chain[0], row, DRIFT_TOLERANCE);
+}
 
 /**
  * Finds the entry functions of a diff's threads, which only pass their cost on and so have nearly the same numbers.
@@ -148,9 +165,6 @@ const OWN_COST_MAX = 0.002;
 export function callersWithSameCosts(tree: FlameTree, rows: FunctionRow[]): Map<string, string[]> {
   const rowsByName = new Map(rows.map((row) => [row.label, row]));
   const rowOf = (node: number) => rowsByName.get(tree.names[tree.name[node]]);
-  const isNear = (a: number, b: number) => Math.abs(a - b) <= SAME_COST_TOLERANCE * Math.max(a, b);
-  const haveSameCosts = (a: FunctionRow, b?: FunctionRow) =>
-    b !== undefined && isNear(a.leftTotal, b.leftTotal) && isNear(a.rightTotal, b.rightTotal);
   const passesOn = (row: FunctionRow) =>
     row.leftSelf + row.rightSelf <= OWN_COST_MAX * (row.leftTotal + row.rightTotal);
   const childrenAt = (node: number) => {
@@ -160,17 +174,21 @@ export function callersWithSameCosts(tree: FlameTree, rows: FunctionRow[]): Map<
 
   const callers = new Map<string, string[]>();
   const seen = new Set<string>();
-  for (const entry of childrenAt(0)) {
-    const first = rowOf(entry);
-    if (!first) continue;
+  const entries = childrenAt(0);
+  for (const entry of entries) {
+    if (!rowOf(entry)) continue;
     const chain: FunctionRow[] = [];
-    let node: number | undefined = entry;
-    while (node !== undefined) {
+    let last = entry;
+    for (let node: number | undefined = entry; node !== undefined;) {
       chain.push(rowOf(node)!);
+      last = node;
       const total: number = tree.total[node];
-      node = childrenAt(node).find((child) => isNear(tree.total[child], total) && haveSameCosts(first, rowOf(child)));
+      node = childrenAt(node).find(
+        (child) => isNear(tree.total[child], total, SAME_COST_TOLERANCE) && continuesChain(chain, rowOf(child)),
+      );
     }
     const innermost = chain.at(-1)!.label;
+    if (THREAD_START.test(innermost)) entries.push(...childrenAt(last));
     if (seen.has(innermost)) continue;
     seen.add(innermost);
     const names = new Set(chain.filter((row) => passesOn(row) && !seen.has(row.label)).map(({ label }) => label));
