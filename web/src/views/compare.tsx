@@ -27,11 +27,11 @@ import { formatValue } from '../data/units';
 import { isBlank, type Side, type State } from '../data/url';
 import { useQuery, type QueryState } from '../data/use-query';
 import type { Theme } from '../flame/color';
-import { isEmpty } from '../flame/tree';
+import { isEmpty, type FlameTree } from '../flame/tree';
 import { formatRelative } from '../ui/change-table';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
-import { LinkedNames } from '../ui/linked-names';
+import { LinkedNames, splitAtNames } from '../ui/linked-names';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { RefusedHint } from '../ui/refusals';
@@ -86,7 +86,7 @@ function Sides({ theme, services }: Props) {
   const isUnfolded = state.controls === 'all' || needsControls;
   return (
     <>
-      {key && !lacking.includes(true) && <Headline result={result} tellsProblems={!showsChanges} />}
+      {key && !lacking.includes(true) && <Headline result={result} tree={scaled?.tree} tellsProblems={!showsChanges} />}
       <Notes notes={found ? found.notes : result.loading ? [] : both.data?.notes} />
       <SidesLine left={left} right={right} canFold={!needsControls} />
       {isUnfolded && (
@@ -317,14 +317,27 @@ function useScaledDiff(both: QueryState<Diff>, result: QueryState<Comparison>): 
   return useMemo(() => both.data && scaleDiff(both.data, own, scale), [both.data, own, scale]);
 }
 
-/** Returns the functions that the summary of a comparison may mention. */
-function namesIn({ release, changed, uncertain, unjudged }: Comparison): string[] {
+/** Returns the functions that the summary of a comparison may mention. `tree` is the diff of the same sides. */
+function namesIn(
+  { summary, release, changed, uncertain, unjudged }: Comparison,
+  tree: FlameTree | undefined,
+): string[] {
   const names = [...changed, ...uncertain, ...unjudged].map(({ name }) => name);
-  return release?.function ? [release.function, ...names] : names;
+  const listed = release?.function ? [release.function, ...names] : names;
+  const mentionsListed = splitAtNames(summary, listed).length > 1;
+  if (mentionsListed || !tree) return listed;
+  // The summary can be about a caller that no list has. A name such as `run` could also be a plain word in it.
+  return [...listed, ...tree.names.filter((name) => /\w[.:_]+\W*\w/.test(name) && summary.includes(name))];
 }
 
-/** The server's sentence, and the totals that it is about. */
-function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; tellsProblems: boolean }) {
+interface HeadlineProps {
+  result: QueryState<Comparison>;
+  tree: FlameTree | undefined;
+  tellsProblems: boolean;
+}
+
+/** Shows the server's sentence, and the totals that it is about. */
+function Headline({ result, tree, tellsProblems }: HeadlineProps) {
   const { update } = usePage();
   const { data, error, cancelled, stale } = result;
   if (error || cancelled) {
@@ -345,7 +358,7 @@ function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; t
     <p className={stale ? 'headline stale' : 'headline'} role="status">
       <b>
         {data.release && <span className={`badge ${data.release.verdict}`}>{VERDICTS[data.release.verdict]}</span>}
-        <LinkedNames text={data.summary} names={namesIn(data)} open={(func) => update({ func, pane: 'lines' })} />
+        <LinkedNames text={data.summary} names={namesIn(data, tree)} open={(func) => update({ func, pane: 'lines' })} />
       </b>
       <span>
         {data.sides.map(({ value }) => formatValue(value, data.value_unit)).join(' → ')}
