@@ -239,7 +239,11 @@ function Rest({ of }: { of: Comparison }) {
   const more = of.changed_count - of.changed.length;
   return (
     <div className="change-rest">
-      {more > 0 && <p className="hint">{formatCount(more)} more functions changed by less.</p>}
+      {more > 0 && (
+        <p className="hint">
+          {more === 1 ? 'One more function' : `${formatCount(more)} more functions`} changed by less.
+        </p>
+      )}
       {of.uncertain.length > 0 && (
         <>
           <p className="hint">These differences are large, but may be chance, such as one odd process or a burst:</p>
@@ -252,7 +256,11 @@ function Rest({ of }: { of: Comparison }) {
           </ul>
         </>
       )}
-      {of.left_out > 0 && <p className="hint">{formatCount(of.left_out)} functions are too small to be tested.</p>}
+      {of.left_out > 0 && (
+        <p className="hint">
+          {of.left_out === 1 ? 'One function is' : `${formatCount(of.left_out)} functions are`} too small to be tested.
+        </p>
+      )}
       {of.unjudged_count > 0 && (
         <details open={of.tested === 0}>
           <summary>

@@ -198,7 +198,7 @@ function Growth({ finding, theme }: { finding: Finding; theme: Theme }) {
         <>
           <p className="growth-legend">
             <span>
-              <b>Late minus early</b>{' '}
+              <b>Late minus early.</b>{' '}
               <span className="muted">
                 A process went from {side(early, 0)} to {side(late, 1)}. The graph has the stacks that grew.
               </span>

@@ -227,8 +227,8 @@ function NothingFound({ wanted }: { wanted: string }) {
   if (wanted)
     return (
       <Notice title="No function name matches">
-        Nothing with “{wanted}” ran in this range. Type a part of a name in any case, a <code>"whole name"</code> or a{' '}
-        <code>/regular expression/</code>.
+        Nothing with “{wanted}” ran in this range. Type a part of a name in upper or lower case, a{' '}
+        <code>"whole name"</code> or a <code>/regular expression/</code>.
       </Notice>
     );
   return (

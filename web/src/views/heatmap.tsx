@@ -68,7 +68,7 @@ export function Heatmap({ theme }: { theme: Theme }) {
       <section className={answer.stale ? 'card heat stale' : 'card heat'} aria-label="Heatmap">
         <div className="card-head">
           <h2>Profiles by {label}</h2>
-          <span className="muted">{slots.length ? `${formatCount(dots(slots))} profiles` : ''}</span>
+          <span className="muted">{slots.length ? countDots(slots, 'profile') : ''}</span>
         </div>
         <GraphState query={answer}>
           {slots.length ? (
@@ -143,8 +143,8 @@ function SingleProfiles({ heat: { query, cell, setCell, exemplars }, unit }: { h
                 <td>{timeWithin(each.time, query)}</td>
                 <td className="number">{formatValue(each.value, unit)}</td>
                 <td>
-                  <button type="button" className="link" onClick={() => open(each)}>
-                    {each.profileId.slice(0, 16)}
+                  <button type="button" className="link" title={each.profileId} onClick={() => open(each)}>
+                    {each.profileId.slice(0, 13)}…
                   </button>
                 </td>
                 <td className="labels">
@@ -194,9 +194,10 @@ export function HeatNotes() {
   );
 }
 
-/** How many dots a heatmap has. */
-export function dots(slots: HeatSlot[]): number {
-  return slots.reduce((sum, slot) => sum + slot.counts.reduce((a, b) => a + b, 0), 0);
+/** Says how many dots a heatmap has, such as `1 span` or `2 166 profiles`. */
+export function countDots(slots: HeatSlot[], noun: string): string {
+  const count = slots.flatMap((slot) => slot.counts).reduce((a, b) => a + b, 0);
+  return `${formatCount(count)} ${noun}${count === 1 ? '' : 's'}`;
 }
 
 export function Labels({ of }: { of: Record<string, string> }) {

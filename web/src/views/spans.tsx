@@ -10,7 +10,7 @@ import { fileName } from '../data/share';
 import { usePage } from '../data/state';
 import type { Instants } from '../data/time';
 import { parseType } from '../data/types';
-import { formatCount, formatValue } from '../data/units';
+import { formatValue } from '../data/units';
 import { useQuery } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
@@ -22,7 +22,7 @@ import { TraceLink, TraceUrlButton } from '../ui/trace-link';
 import { WhyEmpty } from '../ui/why-empty';
 import { Analysis } from './analysis';
 import { narrowedBy, savePprof, Selection } from './explore';
-import { dots, HeatNotes, Labels, timeWithin, useHeat } from './heatmap';
+import { countDots, HeatNotes, Labels, timeWithin, useHeat } from './heatmap';
 
 const SPANS = 200;
 /** The maximum number of chosen spans. Their ids must fit into the address. */
@@ -48,7 +48,9 @@ export function Spans({ theme }: { theme: Theme }) {
         <section className={answer.stale ? 'card heat stale' : 'card heat'} aria-label="Heatmap of spans">
           <div className="card-head">
             <h2>Spans by {label}</h2>
-            <span className="muted">{slots.length ? `${formatCount(dots(slots))} in profiles` : ''}</span>
+            <span className="muted" title="A span counts once for each profile that has samples of it">
+              {slots.length ? countDots(slots, 'span') : ''}
+            </span>
           </div>
           <GraphState query={answer}>
             {slots.length ? (
@@ -269,6 +271,9 @@ export function distinct(exemplars: Exemplar[]): Exemplar[] {
   return exemplars.filter(({ spanId }) => spanId && !seen.has(spanId) && seen.add(spanId));
 }
 
+/** A trace id of 64 bits is padded with zeros, which would make all such ids look alike. */
+const shortTraceId = (id: string) => id.replace(/^0{16}/, '').slice(0, 8);
+
 function WholeTraceButton({ id }: { id: string }) {
   const { update } = usePage();
   return (
@@ -281,7 +286,7 @@ function WholeTraceButton({ id }: { id: string }) {
         update({ trace: id, span: '', profile: '', focus: '' });
       }}
     >
-      {id.slice(0, 8)}…
+      {shortTraceId(id)}…
     </button>
   );
 }
