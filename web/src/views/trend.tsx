@@ -31,6 +31,9 @@ export interface FunctionSteps {
   functions: { name: string; values: number[] }[];
 }
 
+/** The chart shrinks in a low window, so that the legend below it stays in sight. */
+const chartHeight = () => Math.max(180, Math.min(300, innerHeight - 520));
+
 export function Trend({ theme, open }: { theme: Theme; open: (name: string) => void }) {
   const { query, key } = useSelection();
   const { state, update, now } = usePage();
@@ -99,7 +102,7 @@ export function Trend({ theme, open }: { theme: Theme; open: (name: string) => v
             unfinished={report && unfinished(report, now)}
             theme={theme}
             label="Top functions over time"
-            height={300}
+            height={chartHeight()}
             lit={lit}
             stacked={stacked}
             backdrop={backdrop}
