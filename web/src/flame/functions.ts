@@ -140,7 +140,7 @@ const SAME_COST_TOLERANCE = 0.1;
 const STEP_TOLERANCE = 0.05;
 const DRIFT_TOLERANCE = 0.25;
 /** All threads of a program begin in these functions, so the entry functions of each thread are below them. */
-const THREAD_START = /(^|[./])Thread\.run(With)?$|^start_thread$/;
+const THREAD_START = /(^|[./])Thread\.run(With)?$|^(start_thread|runtime\.goexit)$/;
 /** A function that spends more than this fraction of its cost in itself keeps its row. */
 const OWN_COST_MAX = 0.002;
 
