@@ -160,12 +160,16 @@ pub(crate) async fn replay(
                 );
                 shared.record_damage(&log);
             }
-            Err(JournalError::Vanished { seq, .. }) if is_covered(shared, &log, seq).await? => {
+            // The segment's number can be above all watermarks, because the last segments of a log may have no rows. So the catalogs are
+            // not asked here. If any later segment is left, it is checked as the log's first one.
+            Err(JournalError::Vanished { seq, .. }) => {
                 info!(
                     log,
                     seq,
                     "a log segment was deleted during the replay, because another ingester has written its rows into a block"
                 );
+                first = true;
+                continue;
             }
             // Other errors may be transient. Continuing would treat the unread segments as replayed.
             Err(error) => return Err(error.into()),

@@ -15,18 +15,20 @@ use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange, TimestampMs};
-use flamelake_object_storage::Bucket;
+use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::ProfileFrameBuilder;
+use object_store::memory::InMemory;
 use prometheus::Registry;
 
-struct Process {
+pub(crate) struct Process {
     catalog: Arc<CatalogStore>,
-    ingester: Arc<Ingester>,
+    pub(crate) ingester: Arc<Ingester>,
     registry: Registry,
 }
 
-fn tenant() -> TenantId {
+pub(crate) fn tenant() -> TenantId {
     TenantId::parse("t").unwrap()
 }
 
@@ -52,11 +54,11 @@ impl Process {
         Self { catalog, ingester, registry }
     }
 
-    async fn in_bucket(name: &str, bucket: &Bucket) -> Self {
+    pub(crate) async fn in_bucket(name: &str, bucket: &Bucket) -> Self {
         Self::start(name, bucket, "bucket", 64 << 20).await
     }
 
-    async fn push(&self, service: &str) {
+    pub(crate) async fn push(&self, service: &str) {
         let id = service.bytes().fold(7, |id, byte| id * 31 + u128::from(byte));
         let frame = ProfileFrameBuilder::cpu(service)
             .folded_stacks("main;work 1")
@@ -70,7 +72,7 @@ impl Process {
     }
 
     /// Plans a query on the current catalog, as a querier would. It lists the services with rows that are not yet in a block.
-    async fn plan(&self) -> IngesterQuery {
+    pub(crate) async fn plan(&self) -> IngesterQuery {
         let range = TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap();
         let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range };
         let query = PartialQuery::LabelValues { selection, name: "service_name".to_owned() };
@@ -231,4 +233,30 @@ async fn a_former_member_counts_as_lost_only_if_it_left_profiles_behind() {
         assert_eq!(heir.ingester.recover_orphaned_logs("dead").await.unwrap(), profiles);
         assert_eq!(count_lost(), 1.0, "the same death is counted once");
     }
+}
+
+/// Another ingester may recover a log, and delete it, just as its owner comes back. No catalog counts a segment without rows as flushed.
+#[tokio::test(start_paused = true)]
+async fn an_ingester_starts_although_an_empty_segment_is_deleted_during_its_replay() {
+    let faults = StorageFaults::default();
+    let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
+    let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default());
+    let dead = Process::in_bucket("one", &bucket).await;
+    dead.push("a").await;
+    dead.ingester.stop().await;
+    drop(dead);
+
+    let keys = bucket.list("").await.unwrap().into_iter().map(|object| object.key);
+    let empty_segment = keys.filter(|key| key.contains("/one/")).min().unwrap();
+    let delay = StorageFault::Delay(Duration::from_secs(2));
+    faults.inject_for_matching_keys(StorageOperation::Get, &empty_segment, 0, 1, delay);
+    let delete = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        bucket.delete(&empty_segment).await.unwrap();
+    };
+    let (back, ()) = tokio::join!(Process::in_bucket("one", &bucket), delete);
+
+    let answer = back.ingester.query(back.plan().await).await.unwrap();
+    let PartialResult::Strings(services) = answer.result else { panic!("expected strings") };
+    assert_eq!((Vec::from_iter(services), answer.stats.excluded), (vec!["a".to_owned()], Vec::new()));
 }
