@@ -113,7 +113,10 @@ async fn erase(server: &Server, tenant: &str) -> anyhow::Result<()> {
 }
 
 fn options() -> ServerOptions {
-    options_for_old_profiles().multitenant().flags(FLAGS).flag("findings.enabled=false")
+    options_for_old_profiles()
+        .multitenant()
+        .flags(FLAGS)
+        .flags(["findings.enabled=false", "distributor.push.timeout=60s"])
 }
 
 #[tokio::test]

@@ -73,7 +73,7 @@ impl PlantedBug {
                 // Ignore failures, because the next round retries.
                 let _ = sweep_by_age(&bucket, &catalog, &clock, &tenant).await;
             }
-            clock.sleep(Duration::from_secs(20)).await;
+            clock.sleep(SWEEP_INTERVAL).await;
         }
     }
 
@@ -103,13 +103,18 @@ impl PlantedBug {
     }
 }
 
+/// The faulty garbage collector runs this often, so that it finds a lost catalog before another process repairs it.
+const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
+
 async fn sweep_by_age(
     bucket: &Bucket,
     catalog: &CatalogStore,
     clock: &SharedClock,
     tenant: &TenantId,
 ) -> Result<(), CatalogError> {
-    let state = catalog.load(tenant).await?;
+    // Loading a lost catalog would repair it. Release 0.1.1 took it for an empty one.
+    let is_lost = !catalog.has_commits(tenant).await?;
+    let mut state = if is_lost { Arc::default() } else { catalog.load(tenant).await? };
     let stored = catalog.stored_blocks(tenant).await?;
     let now_ms = u64::try_from(clock.unix_nanos() / 1_000_000).unwrap_or(0);
     let floor = Ulid::from_parts(now_ms.saturating_sub(ORPHAN_GRACE.as_secs() * 1000), 0);
@@ -120,8 +125,11 @@ async fn sweep_by_age(
     if orphans(&state).is_empty() {
         return Ok(());
     }
-    let commit = Commit { floor: Some(floor.max(state.floor)), ..Commit::default() };
-    for block in orphans(catalog.commit(tenant, commit).await?.state()) {
+    if !is_lost {
+        let commit = Commit { floor: Some(floor.max(state.floor)), ..Commit::default() };
+        state = Arc::clone(catalog.commit(tenant, commit).await?.state());
+    }
+    for block in orphans(&state) {
         let files = bucket.list(&format!("tenants/{tenant}/blocks/{block}/")).await?;
         bucket.delete_all(&files.into_iter().map(|file| file.key).collect::<Vec<_>>()).await?;
     }
