@@ -58,13 +58,13 @@ impl<'a> FunctionSymbol<'a> {
 
     /// Returns the source file's path with forward slashes, and without a scheme such as `file://`.
     pub(crate) fn path(&self) -> Cow<'a, str> {
-        let path = self.file.split_once("://").map_or(self.file, |(_, path)| path);
+        let path = split_around(self.file, "://").map_or(self.file, |(_, path)| path);
         if path.contains('\\') { path.replace('\\', "/").into() } else { path.into() }
     }
 
     /// Returns the name without the source location that some Rust profilers put before it, as in `main.rs:90 - shop::main`.
     fn plain_name(&self) -> &'a str {
-        self.name.split_once(" - ").filter(|(place, _)| place.contains(".rs:")).map_or(self.name, |(_, name)| name)
+        split_around(self.name, " - ").filter(|(place, _)| place.contains(".rs:")).map_or(self.name, |(_, name)| name)
     }
 }
 
@@ -88,17 +88,35 @@ fn node_module(name: &str) -> Option<&str> {
 
 /// Whether a path is a source file of Python, JavaScript, Ruby or PHP.
 pub fn is_script_file(file: &str) -> bool {
-    file.rsplit_once('.').is_some_and(|(_, end)| SCRIPT_EXTENSIONS.contains(&end))
+    has_extension(file, &SCRIPT_EXTENSIONS)
 }
 
 /// Whether a path is a script or a template.
 fn is_interpreted(file: &str) -> bool {
-    is_script_file(file) || file.rsplit_once('.').is_some_and(|(_, end)| TEMPLATE_EXTENSIONS.contains(&end))
+    is_script_file(file) || has_extension(file, &TEMPLATE_EXTENSIONS)
+}
+
+fn has_extension(file: &str, extensions: &[&str]) -> bool {
+    let Some(dot) = file.bytes().rposition(|byte| byte == b'.') else { return false };
+    is_listed(&file[dot + 1..], extensions)
+}
+
+/// Like `list.contains`. Comparing the first byte beforehand makes it several times faster.
+fn is_listed(word: &str, list: &[&str]) -> bool {
+    list.iter().any(|listed| listed.as_bytes().first() == word.as_bytes().first() && *listed == word)
+}
+
+/// Like `split_once`, but much faster for a text that lacks the separator, as most names do.
+fn split_around<'a>(text: &'a str, separator: &str) -> Option<(&'a str, &'a str)> {
+    let first = separator.bytes().next()?;
+    text.as_bytes().contains(&first).then(|| text.split_once(separator))?
 }
 
 /// Returns the script file that is embedded in a function name, if there is one.
 fn script_in(name: &str) -> Option<&str> {
-    name.split([' ', ':', '(', ')'])
+    let mut start = 0;
+    let ends = (0..=name.len()).filter(|at| matches!(name.as_bytes().get(*at), None | Some(b' ' | b':' | b'(' | b')')));
+    ends.map(|end| &name[std::mem::replace(&mut start, end + 1)..end])
         .find(|word| is_script_file(word))
         .filter(|file| *file != "Node.js" && (!file.starts_with('.') || file.contains('/')))
 }
@@ -125,7 +143,8 @@ fn standard_module(file: &str) -> Option<&str> {
 /// `System.Private.CoreLib!System.String.Concat`.
 fn library(name: &str) -> Option<&str> {
     let first = name.split([' ', '+', '!']).next()?;
-    let is_library = first.ends_with(".so") || first.split(".so.").nth(1).is_some_and(starts_with_digit);
+    let is_library =
+        first.ends_with(".so") || first.contains(".so.") && first.split(".so.").nth(1).is_some_and(starts_with_digit);
     let is_module = name[first.len()..].starts_with('!') && !first.contains("::") && !first.contains("operator");
     let is_bracketed = first.starts_with('[') && first.ends_with(']');
     (is_library || is_module || is_bracketed).then(|| first.rsplit('/').next().unwrap_or(first))

@@ -1,9 +1,12 @@
 //! Distinguishes a service's own code from the code of its runtime and its libraries. Profiles do not record the difference, so it is
 //! guessed from names and paths.
 
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
 use super::{
-    FunctionSymbol, INSTALL_FOLDERS, NO_PACKAGE, is_interpreted, known, package_of, script_in, standard_module,
-    starts_with_digit,
+    FunctionSymbol, INSTALL_FOLDERS, NO_PACKAGE, is_interpreted, is_listed, known, package_of, script_in, split_around,
+    standard_module, starts_with_digit,
 };
 use crate::java_name::ALLOCATED_CLASS_PREFIX;
 
@@ -36,25 +39,28 @@ impl FunctionSymbol<'_> {
         }
         let is_below = |folders: &[&str]| folders.iter().any(|folder| path.contains(folder));
         let package = package_of(name);
-        let binary = self.binary.rsplit('/').next().unwrap_or_default();
         let is_native = package == NO_PACKAGE || name.contains("::");
-        let is_system = known::RUNTIME_BINARIES.iter().any(|start| binary.starts_with(start))
-            || ["java", "node", "ruby", "dotnet"].contains(&binary)
-            || (binary.contains(".so") && (self.binary.starts_with("/lib") || self.binary.starts_with("/usr/lib")));
-        if is_native && (is_system || is_below(known::RUNTIME_FOLDERS)) {
+        if is_native && (self.is_in_system_binary() || is_below(known::RUNTIME_FOLDERS)) {
             return CodeOrigin::Runtime;
         }
         // Go puts the version into the path of a dependency. If `go.mod` replaces a module with a local folder, the version is only a
         // placeholder. Such a module counts as the service's own code, not as a library.
         let is_local = |version: &str| ["0.0.0/", "0.0.0-00010101000000-"].iter().any(|none| version.starts_with(none));
         let is_module =
-            path.split_once("@v").is_some_and(|(_, version)| starts_with_digit(version) && !is_local(version));
+            split_around(&path, "@v").is_some_and(|(_, version)| starts_with_digit(version) && !is_local(version));
         match if package == NO_PACKAGE { self.origin_of_c() } else { self.origin_of_package(name, package) } {
             CodeOrigin::Own if package != "main" && (is_module || is_below(known::LIBRARY_FOLDERS)) => {
                 CodeOrigin::Library
             }
             origin => origin,
         }
+    }
+
+    fn is_in_system_binary(&self) -> bool {
+        let binary = self.binary.rsplit('/').next().unwrap_or_default();
+        known::RUNTIME_BINARIES.iter().any(|start| binary.starts_with(start))
+            || ["java", "node", "ruby", "dotnet"].contains(&binary)
+            || (binary.contains(".so") && (self.binary.starts_with("/lib") || self.binary.starts_with("/usr/lib")))
     }
 
     /// Guesses the origin of a C function, which has no package. It counts as the service's own code only if its source file or binary
@@ -75,12 +81,16 @@ impl FunctionSymbol<'_> {
         // Recognise the frames that JVM profilers add and that are not Java methods: native functions such as `libjvm.so.JVM_Clone`, and
         // allocated array types such as `byte[]`.
         let is_native = function.starts_with(['[', '<']) && !function.contains('/') && !function.contains("::")
-            || function.split(['/', ' ']).next().is_some_and(|first| first.contains(".so.") || first.ends_with(".so"))
+            || function.contains(".so")
+                && function
+                    .split(['/', ' '])
+                    .next()
+                    .is_some_and(|first| first.contains(".so.") || first.ends_with(".so"))
             || function.ends_with("[]");
         if is_native || function.contains("<frozen") || function.starts_with(':') || self.file == "<cfunc>" {
             return CodeOrigin::Runtime;
         }
-        if known::LIBRARIES.iter().any(|library| starts_with_path(package, library)) {
+        if is_known_library(package) {
             return CodeOrigin::Library;
         }
         let root = package.split_inclusive(':').next().unwrap_or(package).split(['/', '.']).next().unwrap_or_default();
@@ -89,7 +99,7 @@ impl FunctionSymbol<'_> {
         let after_root = &package[root.len()..];
         let is_reversed_domain = matches!(root, "io" | "net") && !after_root.is_empty() && !is_go_package(package);
         let is_domain = after_root.starts_with('.') && after_root.contains('/');
-        if known::RUNTIME_ROOTS.contains(&root) && !is_domain && !is_reversed_domain
+        if is_listed(root, known::RUNTIME_ROOTS) && !is_domain && !is_reversed_domain
             || starts_with_path(package, "com/sun/")
         {
             return CodeOrigin::Runtime;
@@ -148,6 +158,16 @@ pub fn is_application_code(function: &str) -> bool {
 fn is_go_package(package: &str) -> bool {
     let second = package.split('/').nth(1).unwrap_or_default();
     ["fs", "http", "internal", "ioutil", "mail", "netip", "rpc", "smtp", "textproto", "url"].contains(&second)
+}
+
+/// Every function of a program is tested, so the libraries are looked up by their first letter.
+fn is_known_library(package: &str) -> bool {
+    static SORTED: LazyLock<Vec<&str>> =
+        LazyLock::new(|| BTreeSet::from_iter(known::LIBRARIES.iter().copied()).into_iter().collect());
+    let letter = package.bytes().next();
+    let first = SORTED.partition_point(|library| library.bytes().next() < letter);
+    let mut alike = SORTED[first..].iter().take_while(|library| library.bytes().next() == letter);
+    alike.any(|library| starts_with_path(package, library))
 }
 
 fn starts_with_path(package: &str, start: &str) -> bool {
