@@ -28,6 +28,7 @@ pub(crate) async fn answer(
     request: IngesterQuery,
 ) -> Result<PartialResultWithStats, StatusError> {
     let source = snapshot(head, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
+    let head_start = source.start;
     let names = PerQuerySymbolTableLookup::new(&request.tenant, shared.symboliser.as_ref());
     let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());
     // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
@@ -50,6 +51,7 @@ pub(crate) async fn answer(
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
     // Rows of a damaged log are missing from memory, so the answer must say that it may be incomplete.
     answer.stats.excluded.extend(shared.damaged_logs());
+    answer.stats.head_start = Some(head_start);
     Ok(answer)
 }
 

@@ -22,7 +22,7 @@ use crate::merge::{await_and_charge, gather, merge};
 use crate::metering::count_rows;
 use crate::metrics::Metrics;
 use crate::plan::{Catalog, Plan};
-use crate::request_catalogs;
+use crate::request_view;
 use crate::tenant_label::{CorrectionsByTenant, TenantQuery};
 
 /// The maximum number of times that a query is planned again.
@@ -158,7 +158,7 @@ impl FanOut {
                     None => return Err(error),
                 },
             };
-            request_catalogs::forget(tenant);
+            request_view::forget(tenant);
             self.metrics.replans.with_label_values(&[cause.label()]).inc();
             match cause {
                 ReplanCause::BlockMissing => missed = Some(state.version),
@@ -200,8 +200,7 @@ impl FanOut {
         ingesters: &AllIngesters,
         plan: impl Fn(&CatalogState) -> BoxFuture<'a, Result<Plan, StatusError>>,
     ) -> Result<(Arc<CatalogState>, Result<PartialResultWithStats, StatusError>), StatusError> {
-        let newest =
-            pin!(request_catalogs::load(&*self.catalog, tenant, ring_epoch).instrument(span!("plan", %tenant)));
+        let newest = pin!(request_view::load(&*self.catalog, tenant, ring_epoch).instrument(span!("plan", %tenant)));
         let newest = if let Some(known) = self.catalog.cached_state(tenant) {
             let early = pin!(self.run_plan(ingesters, plan(&known)));
             let (newest, early) = match select(newest, early).await {

@@ -13,7 +13,7 @@
 mod config;
 mod service;
 mod plan;
-mod request_catalogs;
+mod request_view;
 mod tenant_label;
 mod metering;
 mod fan_out;

@@ -9,6 +9,7 @@ use flamelake_model::{ErrorCode, StatusError};
 use crate::failover::{FailoverDeadline, query_with_retry};
 use crate::marked::{MarkedIngesters, request_for_ingester};
 use crate::merge::{gather, merge};
+use crate::request_view;
 
 /// The ingesters in the ring at the time a query was planned, and how to handle their failures.
 #[derive(Debug)]
@@ -36,7 +37,8 @@ impl AllIngesters {
         }
         let may_have_rows =
             marked.ingester_filter(&self.members.iter().map(|member| member.name.as_str()).collect(), &self.marking);
-        let asked: Vec<_> = self.members.iter().filter(|member| may_have_rows(&member.name)).collect();
+        let is_needed = |name: &str| may_have_rows(name) && !request_view::ends_before_head(name, request);
+        let asked: Vec<_> = self.members.iter().filter(|member| is_needed(&member.name)).collect();
         if asked.is_empty() {
             return Ok(PartialResultWithStats {
                 result: PartialResult::empty(&request.query),
@@ -58,6 +60,9 @@ impl AllIngesters {
                 Some(failover) => failover.query(member, request).await,
                 None => query_with_retry(member, request).await,
             };
+            if let Ok(answer) = &answer {
+                request_view::record_head_start(&member.name, request, &answer.stats);
+            }
             match answer {
                 Err(error) if self.partial && error.code == ErrorCode::Unavailable => {
                     Ok(excluded_answer(&request.query, error.message))

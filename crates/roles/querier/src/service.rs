@@ -38,7 +38,7 @@ use crate::fan_out::FanOut;
 use crate::metering::run_metered;
 use crate::metrics::Metrics;
 use crate::plan::Catalog;
-use crate::request_catalogs::share_catalogs;
+use crate::request_view::share_view;
 use crate::silence::is_silent;
 
 /// The dependencies of a [`Querier`].
@@ -190,7 +190,7 @@ impl QueryExecutor for Querier {
                     StatusError::from_error_with_code(&QuerierError::TooManyQueries { waiting, waiting_max })
                 },
             )?;
-            run_metered(&self.shared.meter, &self.shared.clock, tenants, method, share_catalogs(work)).await
+            run_metered(&self.shared.meter, &self.shared.clock, tenants, method, share_view(work)).await
         };
         let span = tracing::trace_span!(target: "flamelake::span", "query", method, tenants = tenants.len());
         let result = self.within_timeout(in_turn).instrument(span).await;

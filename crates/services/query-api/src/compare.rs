@@ -5,13 +5,15 @@
 //! 2. Its complete call tree gives the exact cost of every function.
 //! 3. One tree per slice of time shows how the workload varies, and how noisy the costs are.
 //! 4. One tree for each of a few processes shows how much the processes differ.
-//! 5. For the candidate, a query separates the user's own code from libraries, which determines the function that the summary names.
+//! 5. If something has grown, a query separates the candidate's own code from libraries, which determines the function that the summary names.
 //!
 //! A last query finds the source line in that function. No query is split by both time and process, so the size of the answers does not
 //! grow with the number of pods.
 
 mod side;
 mod slices;
+
+use std::sync::Arc;
 
 use flamelake_analysis::compare::{
     Comparison, ComparisonParameters, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions, RegressionCulprit,
@@ -113,13 +115,6 @@ impl QueryApi {
                 )
                 .await?;
         }
-        // The query below finds out which functions are the user's own code rather than libraries. If it fails, for example for lack of
-        // memory, the comparison decides that from the function names alone.
-        if cost.is_some()
-            && let Ok(own_code) = Box::pin(after.read_own_code()).await
-        {
-            table.set_application_functions(own_code);
-        }
         // Decide whether to read the baseline's earlier profiles too. When two versions of a service are compared, the earlier profiles
         // show how much the cost varies with load alone. They are not needed if the caller states that both versions had the same load.
         let is_release =
@@ -144,7 +139,22 @@ impl QueryApi {
                 }
             }
         }
-        let mut found = run_blocking(move || compare_profile_sets(sides.each_ref(), &table, &setup, &options)).await?;
+        let inputs = Arc::new((sides, setup, options));
+        let compare = |table: ComparisonTable| {
+            let inputs = Arc::clone(&inputs);
+            run_blocking(move || (compare_profile_sets(inputs.0.each_ref(), &table, &inputs.1, &inputs.2), table))
+        };
+        let (mut found, mut table) = compare(table).await?;
+        // Own code matters only if something has grown, so it is read only then. If that fails, for example for lack of memory, the guess
+        // from the functions' names stands.
+        if cost.is_some()
+            && table.has_used_application_functions()
+            && let Ok(own_code) = Box::pin(after.read_own_code()).await
+        {
+            table.set_application_functions(own_code);
+            (found, table) = compare(table).await?;
+        }
+        drop(table);
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
         if let Some(RegressionCulprit { name: function, explanation }) = found.regression_culprit_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.stack_filter_for_costly_callee())).await

@@ -306,15 +306,36 @@ impl<'a> ResolvedSelection<'a> {
         let mut table = FunctionCostTable::default();
         let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            let query = PartialQuery::FunctionSums { selection, filter, functions: functions.clone() };
+            let query =
+                PartialQuery::FunctionSums { selection, filter, functions: functions.clone(), is_by_service: false };
             let part: SelfAndTotalByFunction = self.api.execute(self.caller, query).await?;
             let add = move |table: &mut FunctionCostTable| {
-                table.add_function_costs(&part, factor);
+                table.add_function_costs(part, factor);
                 table.memory_bytes()
             };
             table = add_charged(table, &mut charge, add).await?;
         }
         Ok((table, charge))
+    }
+
+    /// Reads the plain sums of functions in each service, for [`SelfAndTotalByFunction::iter_by_service`].
+    pub(crate) async fn sums_by_service(
+        &self,
+        functions: &FunctionSelector,
+    ) -> Result<(SelfAndTotalByFunction, MemoryReservation), StatusError> {
+        let mut sums = SelfAndTotalByFunction::default();
+        let mut charge = MemoryReservation::empty();
+        for WeightGroup { selection, filter, .. } in self.groups.clone() {
+            let query =
+                PartialQuery::FunctionSums { selection, filter, functions: functions.clone(), is_by_service: true };
+            let part: SelfAndTotalByFunction = self.api.execute(self.caller, query).await?;
+            let add = move |sums: &mut SelfAndTotalByFunction| {
+                sums.merge(part);
+                sums.memory_bytes()
+            };
+            sums = add_charged(sums, &mut charge, add).await?;
+        }
+        Ok((sums, charge))
     }
 
     /// Reads only the `max_nodes` nodes of the call tree with the largest values, which is all that a flame graph shows. `sum` is the plain

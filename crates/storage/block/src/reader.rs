@@ -124,6 +124,7 @@ struct PartitionCache {
     profiles: OnceCell<ProfileIndex>,
     trees: OnceCell<Arc<FunctionTree>>,
     functions: OnceCell<Arc<BlockSymbols>>,
+    frames: OnceCell<Arc<BlockSymbols>>,
     locations: OnceCell<Arc<BlockSymbols>>,
     samples: SampleCache,
     rollups: OnceCell<Rollups>,
@@ -133,6 +134,16 @@ struct PartitionCache {
     /// The cached rows of the table `pushes` (precomputed totals of profiles), with one entry for each of its eight sections. The array is
     /// allocated lazily, because most partitions of a large block do not need it.
     pushes: OnceLock<Box<[PushSection; 8]>>,
+}
+
+impl PartitionCache {
+    fn has_symbols(&self, detail: SymbolDetailLevel) -> bool {
+        match detail {
+            SymbolDetailLevel::Functions => self.trees.initialized(),
+            SymbolDetailLevel::Frames => self.frames.initialized() || self.locations.initialized(),
+            SymbolDetailLevel::Locations => self.locations.initialized(),
+        }
+    }
 }
 
 /// The lazily decoded rows of one section of the table `pushes`.
@@ -286,16 +297,18 @@ impl BlockReader {
         if let Some(more) = kept.locations.get() {
             return Ok(Arc::clone(more) as Arc<dyn SymbolSource>);
         }
-        let is_kept = detail == SymbolDetailLevel::Functions && kept.trees.initialized();
-        if !is_kept && self.memory_bytes() > self.kept_bytes_max {
+        if !kept.has_symbols(detail) && self.memory_bytes() > self.kept_bytes_max {
             return Ok(Arc::new(Box::pin(self.decode_symbols(partition_number, detail)).await?));
         }
         let symbols = match detail {
             SymbolDetailLevel::Functions => {
                 kept.functions.get_or_try_init(|| self.read_functions(partition_number)).await?
             }
+            SymbolDetailLevel::Frames => {
+                kept.frames.get_or_try_init(|| self.read_locations(partition_number, detail)).await?
+            }
             SymbolDetailLevel::Locations => {
-                kept.locations.get_or_try_init(|| self.read_locations(partition_number)).await?
+                kept.locations.get_or_try_init(|| self.read_locations(partition_number, detail)).await?
             }
         };
         Ok(Arc::clone(symbols) as Arc<dyn SymbolSource>)
@@ -324,11 +337,9 @@ impl BlockReader {
     pub fn evict_partition(&mut self, partition_number: u16) {
         let Some(kept) = self.partitions.get_mut(partition_number as usize).map(std::mem::take) else { return };
         let samples = kept.samples.memory_bytes() + kept.sums.memory_bytes();
-        let location_table = kept
-            .locations
-            .get()
-            .and_then(|symbols| symbols.location_table.as_ref())
-            .map_or(0, LocationTable::memory_bytes);
+        let location_tables =
+            [&kept.frames, &kept.locations].into_iter().filter_map(|symbols| symbols.get()?.location_table.as_ref());
+        let location_table: usize = location_tables.map(LocationTable::memory_bytes).sum();
         let trees = kept.trees.get().map_or(0, |trees| trees.memory_bytes());
         let index = kept.series.get().map_or(0, SeriesIndex::memory_bytes)
             + kept.profiles.get().map_or(0, ProfileIndex::memory_bytes)
@@ -445,8 +456,11 @@ impl BlockReader {
             Some(trees) => Arc::clone(trees),
             None => Arc::new(self.decode_trees(part).await?),
         };
-        let location_table =
-            if detail == SymbolDetailLevel::Locations { Some(self.decode_location_table(part).await?) } else { None };
+        let location_table = if detail >= SymbolDetailLevel::Frames {
+            Some(self.decode_location_table(part, detail).await?)
+        } else {
+            None
+        };
         Ok(BlockSymbols::new(trees, location_table))
     }
 
@@ -477,25 +491,31 @@ impl BlockReader {
         Ok(Arc::new(BlockSymbols::new(Arc::clone(self.trees(part).await?), None)))
     }
 
-    async fn read_locations(&self, part: u16) -> Result<Arc<BlockSymbols>, ReadError> {
+    async fn read_locations(&self, part: u16, detail: SymbolDetailLevel) -> Result<Arc<BlockSymbols>, ReadError> {
         let trees = Arc::clone(self.trees(part).await?);
-        let location_table = self.decode_location_table(part).await?;
+        let location_table = self.decode_location_table(part, detail).await?;
         self.count_cached(location_table.memory_bytes());
         Ok(Arc::new(BlockSymbols::new(trees, Some(location_table))))
     }
 
-    async fn decode_location_table(&self, part: u16) -> Result<LocationTable, ReadError> {
+    async fn decode_location_table(&self, part: u16, detail: SymbolDetailLevel) -> Result<LocationTable, ReadError> {
         let tables =
             tokio::try_join!(self.table(Table::Stacks), self.table(Table::Frames), self.table(Table::Functions))?;
         let rows = [self.rows(part, Table::Stacks)?];
         let frame_rows = [self.rows(part, Table::Frames)?];
         let function_rows = [self.rows(part, Table::Functions)?];
+        let stacks = async {
+            match detail {
+                SymbolDetailLevel::Locations => tables.0.read(&["up", "location"], &rows).await.map(Some),
+                _ => Ok(None),
+            }
+        };
         let (stacks, frames, functions) = tokio::try_join!(
-            tables.0.read(&["up", "location"], &rows),
+            stacks,
             tables.1.read(&FRAME_COLUMNS, &frame_rows),
             tables.2.read(&["system_name", "filename", "start_line"], &function_rows),
         )?;
-        LocationTable::decode(&stacks, &frames, &functions)
+        LocationTable::decode(stacks.as_ref(), &frames, &functions)
     }
 
     fn count_cached_samples(&self, samples: &Samples) {

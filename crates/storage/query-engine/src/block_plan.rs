@@ -23,6 +23,7 @@ use crate::id_filter::ID_COLUMNS;
 use crate::labels::needs_series;
 use crate::sample_filter::RowFilter;
 use crate::select::{SeriesFilter, reads_rollups, select_series};
+use crate::shown_functions::as_hiding_filter;
 use crate::{PartitionInfo, ProfileSource, ProfileSourceError};
 
 /// The cost of reading one series, profile or function row, relative to the cost of reading one sample.
@@ -65,10 +66,11 @@ impl BlockReadPlan {
         let Some((mut needs, filter)) = needs(query) else { return Ok(None) };
         let mut admitted = source.partitions();
         admitted.retain(|partition| filter.may_match_partition(partition));
-        // Two kinds of query need the table of code locations in addition to function names. A function search needs it to list the
-        // addresses that have no function name. Other queries need it if uploaded debug information resolves addresses to names.
-        let lists_addresses = needs.functions && admitted.iter().any(|it| !it.native_build_ids.is_empty());
-        if lists_addresses || (has_symbols(needs) && has_uploaded_names(source, &admitted).await?) {
+        // Addresses without a function name make a query need the location tree in three cases: a function search lists them, a filter
+        // cannot hide them by name, or uploaded debug information resolves them.
+        let minds_addresses = needs.functions || needs.symbols == Some(SymbolDetailLevel::Frames);
+        let has_addresses = minds_addresses && admitted.iter().any(|it| !it.native_build_ids.is_empty());
+        if has_addresses || (has_symbols(needs) && has_uploaded_names(source, &admitted).await?) {
             needs.symbols = Some(SymbolDetailLevel::Locations);
         }
         // Partition numbers in a block have 16 bits.
@@ -216,6 +218,12 @@ fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)
             let needs = PartitionDataToRead { functions: true, ..PartitionDataToRead::default() };
             return Some((needs, SeriesFilter::for_labels(query, &index_query.selection)));
         }
+        PartialQuery::FunctionSums { filter, .. } if as_hiding_filter(filter).is_some() => PartitionDataToRead {
+            profiles: true,
+            symbols: Some(SymbolDetailLevel::Frames),
+            samples: Some(samples(filter)),
+            ..PartitionDataToRead::default()
+        },
         PartialQuery::Tree { filter, .. }
         | PartialQuery::TreeSet { filter, .. }
         | PartialQuery::FunctionSums { filter, .. } => PartitionDataToRead {

@@ -22,6 +22,7 @@ mod call_site;
 mod leaves;
 mod stack_sums;
 mod partition_sum;
+mod shown_functions;
 mod tree;
 mod service_sum;
 mod shown_stacks;

@@ -20,6 +20,7 @@ use crate::call_site::CallSite;
 use crate::leaves::LeafMap;
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
+use crate::shown_functions::{ShownFunctionSums, as_hiding_filter, list_hidden_functions};
 use crate::stack_filter::{describe_stack_filter, function_tree, older_stacks_with_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
@@ -96,13 +97,52 @@ impl<'a> PartitionSumReader<'a> {
         partition: &SelectedPartition,
         stats: &mut QueryStats,
     ) -> Result<Vec<DataSourceCallTree>, ProfileSourceError> {
-        let key = self.make_key(partition).await?;
+        self.read_trees_with(self.filter, partition, stats).await
+    }
+
+    /// Returns the sums of a partition's functions without building a filtered call tree. Returns `None` if the query has a filter that
+    /// does not allow this, has none, or if the filtered tree is already cached.
+    pub(crate) async fn read_shown_functions(
+        &self,
+        partition: &SelectedPartition,
+    ) -> Result<Option<Arc<ShownFunctionSums>>, ProfileSourceError> {
+        let Some(stacks) = as_hiding_filter(self.filter) else { return Ok(None) };
+        let key = self.make_key(self.filter, partition).await?;
+        if let Some(shown) = key.and_then(|key| self.cache.get::<ShownFunctionSums>(key)) {
+            self.cache.record_sum_lookup(true);
+            return Ok(Some(shown));
+        }
+        if key.and_then(|key| self.cache.get::<PartitionSum>(key)).is_some() {
+            return Ok(None);
+        }
+        let Some(hidden) = list_hidden_functions(self.source, partition, stacks, self.cache).await? else {
+            return Ok(None);
+        };
+        let mut stats = QueryStats::default();
+        let unfiltered = SampleFilter { stacks: None, ..self.filter.clone() };
+        let trees = self.read_trees_with(&unfiltered, partition, &mut stats).await?;
+        let parts = trees.iter().map(|tree| tree.sum_functions_except(|name| hidden.contains(name))).collect();
+        let shown = Arc::new(ShownFunctionSums { parts, stats });
+        if let Some(key) = key {
+            self.cache.try_insert(key, &shown);
+        }
+        Ok(Some(shown))
+    }
+
+    /// Like [`read_trees`](Self::read_trees). `filter` may differ from the query's own only in what it does with stacks.
+    async fn read_trees_with(
+        &self,
+        filter: &SampleFilter,
+        partition: &SelectedPartition,
+        stats: &mut QueryStats,
+    ) -> Result<Vec<DataSourceCallTree>, ProfileSourceError> {
+        let key = self.make_key(filter, partition).await?;
         let kept = key.and_then(|key| self.cache.get::<PartitionSum>(key));
         self.cache.record_sum_lookup(kept.is_some());
         let (sum, is_kept) = match kept {
             Some(sum) => (sum, true),
             None => {
-                let sum = Arc::new(self.compute(partition).await?);
+                let sum = Arc::new(self.compute(filter, partition).await?);
                 let is_kept = key.is_some_and(|key| self.cache.try_insert(key, &sum));
                 (sum, is_kept)
             }
@@ -118,11 +158,15 @@ impl<'a> PartitionSumReader<'a> {
     }
 
     /// Computes the key under which the summed samples of a partition are cached. Returns `None` if they must not be cached.
-    async fn make_key(&self, partition: &SelectedPartition) -> Result<Option<CacheKey>, ProfileSourceError> {
+    async fn make_key(
+        &self,
+        filter: &SampleFilter,
+        partition: &SelectedPartition,
+    ) -> Result<Option<CacheKey>, ProfileSourceError> {
         let Some(rows_id) = partition.rows_id.filter(|_| !self.selects_ids) else { return Ok(None) };
         // Uploaded debug information can change the function names of the same rows, so its version is part of the cache key.
         let names = self.source.debug_info_version(partition.part).await?;
-        let SampleFilter { call_site, leaf_skips, through, stacks, .. } = self.filter;
+        let SampleFilter { call_site, leaf_skips, through, stacks, .. } = filter;
         let leaf_skips = Vec::from_iter(leaf_skips.iter().map(FunctionRegex::as_str));
         let stacks =
             stacks.as_ref().map(|stacks| (describe_stack_filter(stacks, &partition.service), stacks.granularity as u8));
@@ -158,8 +202,12 @@ impl<'a> PartitionSumReader<'a> {
         rows
     }
 
-    async fn compute(&self, partition: &SelectedPartition) -> Result<PartitionSum, ProfileSourceError> {
-        let Self { source, cache, ref series_filter, filter, .. } = *self;
+    async fn compute(
+        &self,
+        filter: &SampleFilter,
+        partition: &SelectedPartition,
+    ) -> Result<PartitionSum, ProfileSourceError> {
+        let Self { source, cache, ref series_filter, .. } = *self;
         let mut sum = PartitionSum::default();
         let symbols = function_tree(source, partition, filter, true, cache).await?;
         let site = resolve_site(&*symbols, filter);
@@ -198,8 +246,10 @@ pub async fn partitions_with_cached_call_trees(
     let mut summed = Vec::new();
     let Some(reader) = PartitionSumReader::new(source, query, cache) else { return Ok(summed) };
     for partition in reader.select_partitions().await? {
-        let key = reader.make_key(&partition).await?;
-        if key.and_then(|key| cache.get::<PartitionSum>(key)).is_some() {
+        let Some(key) = reader.make_key(reader.filter, &partition).await? else { continue };
+        let has_table =
+            matches!(query, PartialQuery::FunctionSums { .. }) && cache.get::<ShownFunctionSums>(key).is_some();
+        if has_table || cache.get::<PartitionSum>(key).is_some() {
             summed.push(partition.part);
         }
     }

@@ -2,7 +2,7 @@
 //! of unmerged trees, or a table of functions.
 
 use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::function_sums::SelfAndTotalByFunction;
+use flamelake_model::function_sums::{FunctionSumsBuilder, SelfAndTotalByFunction};
 use flamelake_model::query::QueryStats;
 use flamelake_model::top_k::{CallTreeSet, DataSourceCallTree, HeaviestNodesRequest};
 use flamelake_model::tree::Tree;
@@ -48,27 +48,32 @@ impl TreeReader<'_> {
         Ok(all)
     }
 
-    /// Returns the self value and the total of each selected function.
+    /// Returns the self value and the total of each selected function, in all services together or in each.
     pub(crate) async fn read_function_sums(
         self,
         functions: &FunctionSelector,
+        is_by_service: bool,
     ) -> Result<SelfAndTotalByFunction, ProfileSourceError> {
-        // Keep `tables` ordered so that each table is less than half as long as the one before it, by merging tables of similar size.
-        // Merging every service directly into one long table would take quadratic time.
-        let mut tables = Vec::<SelfAndTotalByFunction>::new();
-        let mut add = |tree: DataSourceCallTree| {
-            let mut table = tree.function_sums(functions);
-            while let Some(earlier) = tables.pop_if(|earlier| earlier.len() <= 2 * table.len()) {
-                table.merge(earlier);
+        let mut table = FunctionSumsBuilder::default();
+        let mut charge = MemoryReservation::empty();
+        for partition in self.sums.select_partitions().await? {
+            if is_by_service {
+                table.start_service(&partition.service);
             }
-            tables.push(table);
-            2 * tables.iter().map(SelfAndTotalByFunction::memory_bytes).sum::<usize>()
-        };
-        self.each_tree(&mut add).await?;
-        let mut all = SelfAndTotalByFunction::default();
-        tables.into_iter().rev().for_each(|table| all.merge(table));
-        bounds::check_function_points(all.len())?;
-        Ok(all)
+            if let Some(shown) = self.sums.read_shown_functions(&partition).await? {
+                self.stats.merge(shown.stats.clone());
+                shown.parts.iter().for_each(|part| part.visit(functions, |name, sums| table.add(name, sums)));
+            } else {
+                for tree in self.sums.read_trees(&partition, self.stats).await? {
+                    tree.visit_function_sums(functions, |name, sums| table.add(name, sums));
+                }
+            }
+            charge.resize_to_bytes(table.memory_bytes()).await;
+            yield_to_other_tasks().await;
+        }
+        let table = table.finish();
+        bounds::check_function_points(table.len())?;
+        Ok(table)
     }
 
     /// Calls `add` with each call tree of each selected partition. `add` returns the size of the result so far in bytes, which is counted

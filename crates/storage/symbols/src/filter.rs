@@ -14,6 +14,8 @@
 mod locations;
 mod stacks;
 mod tree;
+mod hidden;
 
+pub use self::hidden::HiddenFunctions;
 pub use self::locations::{StackFilterLocationMatcher, StackFilterProgress};
 pub use self::tree::FilteredCallTree;

@@ -10,7 +10,7 @@ mod interner;
 mod append;
 mod filter;
 
-pub use filter::{FilteredCallTree, StackFilterLocationMatcher, StackFilterProgress};
+pub use filter::{FilteredCallTree, HiddenFunctions, StackFilterLocationMatcher, StackFilterProgress};
 pub use flamelake_pprof::unsymbolised_frame_name;
 pub use snapshot::SymbolTableSnapshot;
 pub use source::{

@@ -139,6 +139,10 @@ impl SymbolSource for SymbolTableSnapshot {
         self.rows.string(name)
     }
 
+    fn location_count(&self) -> Option<u32> {
+        Some(self.rows.locations.len())
+    }
+
     fn location(&self, location: u32) -> LocationView<'_> {
         let row = self.rows.locations.get(location);
         LocationView {

@@ -60,8 +60,11 @@ pub struct MappingView<'a> {
 pub enum SymbolDetailLevel {
     /// The function tree and its names, which are enough for flame graphs.
     Functions,
-    /// Everything that a pprof export needs: the function tree, and also the location tree, locations, functions and mappings. If symbols
-    /// were read without this level, the methods `stack_parent`, `stack_location`, `location`, `function` and `mapping` panic.
+    /// Also the locations, functions and mappings, which tell a function's file and binary. Below this level, the methods
+    /// `location_count`, `location`, `function` and `mapping` panic.
+    Frames,
+    /// Also the location tree, which completes what a pprof export needs. Below this level, the methods `stack_parent` and
+    /// `stack_location` panic.
     Locations,
 }
 
@@ -120,10 +123,14 @@ pub trait SymbolSource: Send + Sync {
     fn table_id(&self) -> Option<SymbolTableId> {
         None
     }
-    /// Looks up a location. Requires [`SymbolDetailLevel::Locations`].
+    /// Returns the number of locations, if all ids below it are in use. Requires [`SymbolDetailLevel::Frames`].
+    fn location_count(&self) -> Option<u32> {
+        None
+    }
+    /// Looks up a location. Requires [`SymbolDetailLevel::Frames`].
     fn location(&self, location: u32) -> LocationView<'_>;
-    /// Looks up a function. Requires [`SymbolDetailLevel::Locations`].
+    /// Looks up a function. Requires [`SymbolDetailLevel::Frames`].
     fn function(&self, function: u32) -> FunctionView<'_>;
-    /// Looks up a mapping. Requires [`SymbolDetailLevel::Locations`].
+    /// Looks up a mapping. Requires [`SymbolDetailLevel::Frames`].
     fn mapping(&self, mapping: u32) -> MappingView<'_>;
 }

@@ -360,7 +360,7 @@ impl RowWriter<'_> {
 
     fn list_all(&self) -> Vec<FunctionCostShares> {
         let estimate = |function: usize| self.work.estimate(function, position(self.options.by));
-        let mut all: Vec<Estimate> = self.work.table.rank(TOTAL).into_iter().map(estimate).collect();
+        let mut all: Vec<Estimate> = self.work.table.rank(TOTAL, usize::MAX).into_iter().map(estimate).collect();
         all.sort_by(order);
         let to_shares = |estimate: Estimate| FunctionCostShares {
             function: self.work.name(estimate),

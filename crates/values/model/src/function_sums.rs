@@ -3,10 +3,14 @@
 //! A large program has tens of thousands of functions, and a query gets one table of them from each block. A table is therefore stored as
 //! three flat arrays sorted by name, so that two tables are added in one pass without an allocation per row.
 
+mod builder;
+
 use std::cmp::Ordering;
 use std::ops::Range;
 
+pub use self::builder::FunctionSumsBuilder;
 use crate::StatusError;
+use crate::function_series::FunctionSeriesResult;
 
 /// A function's self value, followed by its total, which includes its callees.
 pub type SelfAndTotalPair = [i64; 2];
@@ -41,7 +45,29 @@ impl SelfAndTotalByFunction {
         table
     }
 
-    fn push(&mut self, name: &str, sums: SelfAndTotalPair) {
+    /// Converts the answer of a release that has no tables by service. It must have one time bucket, and be grouped by service.
+    pub(crate) fn from_series_by_service(result: &FunctionSeriesResult) -> Self {
+        let mut table = FunctionSumsBuilder::default();
+        for series in &result.functions {
+            table.start_service(series.group.first().and_then(Option::as_deref).unwrap_or_default());
+            series.points.iter().for_each(|point| table.add(&series.function, [point.self_value, point.total]));
+        }
+        table.finish()
+    }
+
+    /// Lists the rows of a table [by service](FunctionSumsBuilder::start_service), as `(service, function, sums)`. The rows of a service are
+    /// adjacent.
+    pub fn iter_by_service(&self) -> impl Iterator<Item = (&str, &str, SelfAndTotalPair)> {
+        self.iter().filter_map(|(key, sums)| {
+            let (length, names) = key.split_once(':')?;
+            let (service, function) = names.split_at_checked(length.parse().ok()?)?;
+            Some((service, function, sums))
+        })
+    }
+
+    /// Appends a row, whose name must sort after all others.
+    #[inline]
+    pub(crate) fn push(&mut self, name: &str, sums: SelfAndTotalPair) {
         if sums != [0; 2] {
             self.text.push_str(name);
             self.ends.push(self.text.len());
@@ -69,7 +95,9 @@ impl SelfAndTotalByFunction {
         (0..self.len()).map(|at| self.row(at))
     }
 
-    fn row(&self, index: usize) -> (&str, SelfAndTotalPair) {
+    /// Returns the name and the sums of the function at this position.
+    #[inline]
+    pub fn row(&self, index: usize) -> (&str, SelfAndTotalPair) {
         (self.name(index), self.sums[index])
     }
 
@@ -139,6 +167,7 @@ impl SelfAndTotalByFunction {
     }
 }
 
+#[inline]
 fn add(one: SelfAndTotalPair, other: SelfAndTotalPair) -> SelfAndTotalPair {
     [one[0].wrapping_add(other[0]), one[1].wrapping_add(other[1])]
 }
@@ -165,6 +194,25 @@ mod tests {
             }
             model.retain(|_, sums| *sums != [0; 2]);
             prop_assert_eq!(Vec::from_iter(all.iter()), Vec::from_iter(model));
+
+            let mut built = FunctionSumsBuilder::default();
+            parts.iter().flatten().for_each(|(name, sums)| built.add(name, *sums));
+            prop_assert_eq!(built.finish(), all);
+        }
+
+        #[test]
+        fn services_stay_apart_whatever_their_names(rows in prop::collection::vec(("[1:ä]{0,3}", "[1:ä]{0,3}", 1..9_i64), 0..20)) {
+            let mut built = FunctionSumsBuilder::default();
+            let mut model = BTreeMap::<(&str, &str), [i64; 2]>::new();
+            for (service, function, value) in &rows {
+                built.start_service(service);
+                built.add(function, [0, *value]);
+                model.entry((service, function)).or_default()[1] += value;
+            }
+            let table = built.finish();
+            let found = table.iter_by_service().map(|(service, function, sums)| ((service, function), sums));
+            prop_assert_eq!(table.len(), model.len());
+            prop_assert_eq!(BTreeMap::from_iter(found), model);
         }
     }
 

@@ -81,6 +81,8 @@ pub enum PartialQuery {
         filter: SampleFilter,
         /// The functions to list.
         functions: FunctionSelector,
+        /// Whether each service gets rows of its own, for [`SelfAndTotalByFunction::iter_by_service`].
+        is_by_service: bool,
     },
     /// Requests the selected profiles, merged into one pprof profile with one sample type.
     Pprof {
@@ -297,6 +299,9 @@ impl PartialResult {
     pub fn into_function_sums(self) -> Option<SelfAndTotalByFunction> {
         match self {
             Self::FunctionSums(sums) => Some(sums),
+            Self::FunctionSeries(series) if series.functions.iter().all(|series| series.group.len() == 1) => {
+                Some(SelfAndTotalByFunction::from_series_by_service(&series))
+            }
             _ => None,
         }
     }
@@ -380,6 +385,7 @@ impl QueryStats {
         self.excluded.sort();
         self.excluded.dedup();
         self.ring_epoch = self.ring_epoch.max(other.ring_epoch);
+        self.head_start = None;
     }
 }
 
@@ -396,6 +402,9 @@ pub struct QueryStats {
     /// The newest version of the cluster's member list, called the ring epoch, that any responding server has seen. It is 0 if no server
     /// reported one. If the caller used an older member list, it may have left servers out of the query.
     pub ring_epoch: u64,
+    /// Set in the answer of one ingester: its head has no profile of the selected services before this time, whatever the query's range.
+    /// A merged answer does not have it.
+    pub head_start: Option<TimestampNs>,
 }
 
 /// A partial result with its statistics.

@@ -108,6 +108,13 @@ impl StackFilter {
         self.is_own_only || !self.rules.iter().all(|(action, _)| keeps(action))
     }
 
+    /// Whether the filter does nothing but remove the frames of some functions.
+    pub fn only_hides_functions(&self) -> bool {
+        use StackRuleAction::{AsLibrary, AsOwn, Hide, Show};
+        self.granularity == FrameGranularity::Function
+            && self.rules.iter().all(|(action, _)| matches!(action, Hide | Show | AsOwn | AsLibrary))
+    }
+
     /// Whether applying the filter requires classifying functions as the service's own code, library code or runtime code.
     pub fn depends_on_code_origin(&self) -> bool {
         self.is_own_only || self.rules.iter().any(|(_, frames)| frames.is_by_origin())

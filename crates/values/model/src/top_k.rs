@@ -24,6 +24,7 @@ mod call_trie;
 mod node_set;
 mod source_tree;
 mod function_fold;
+mod sums_by_name;
 mod common_paths;
 mod whole;
 mod queue;
@@ -39,13 +40,14 @@ use std::sync::Arc;
 use crate::tree::Tree;
 
 pub use self::call_trie::{CallTrie, CallTrieHash};
-pub use self::common_paths::CallPathInterner;
+pub use self::common_paths::{CallPathId, CallPathInterner, ROOT_PATH};
 pub use self::function_fold::{SelfAndTotal, SelfAndTotalByNameId, SelfAndTotalCalculator};
 pub use self::global::{
     HeaviestCallTreeNodes, HeaviestDiffNodes, HeaviestFlameGraphNodes, HeaviestNodesSearch, TopKSearchOutcome,
 };
 pub use self::local::{CallTreeResponse, HeaviestNodesRequest, PrunedCallTree, PrunedCallTreeNode};
 pub use self::source_tree::DataSourceCallTree;
+pub use self::sums_by_name::FunctionSumsOfTrie;
 pub use self::whole::{CallTriesKnownToQuerier, UnprunedResponseOptions};
 
 /// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and

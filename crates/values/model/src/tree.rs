@@ -18,13 +18,13 @@ use std::hash::BuildHasher;
 
 use hashbrown::HashTable;
 
-use self::names::NameInterner;
 use self::numbering::IdMap;
 use crate::{ErrorCode, HasErrorCode};
 
 pub use self::bars::TRUNCATED_NODE_NAME;
 pub(crate) use self::bars::{Bar, Drawable, Label};
 pub(crate) use self::drawn::DrawnNodes;
+pub use self::names::NameInterner;
 pub(crate) use self::reader::Reader;
 pub use self::view::{TreeView, TruncatedCallTreeNode};
 

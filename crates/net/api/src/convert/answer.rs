@@ -260,6 +260,7 @@ impl From<QueryStats> for v1::QueryStats {
             profiles: stats.profiles,
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
+            head_start_ns: stats.head_start.map(|start| start.0),
         }
     }
 }
@@ -271,6 +272,7 @@ impl From<v1::QueryStats> for QueryStats {
             profiles: stats.profiles,
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
+            head_start: stats.head_start_ns.map(TimestampNs),
         }
     }
 }

@@ -22,7 +22,13 @@ impl From<&FunctionSeriesQuery> for partial_query::FunctionSeries {
             FunctionSelector::Names(names) => Some(Functions::Names(Names { names: names.iter().cloned().collect() })),
             FunctionSelector::Regex(regex) => Some(Functions::Regex(regex.as_str().to_owned())),
         };
-        Self { group_by: query.group_by.clone(), step_ms: query.step_ms, functions, as_sums: false }
+        Self {
+            group_by: query.group_by.clone(),
+            step_ms: query.step_ms,
+            functions,
+            as_sums: false,
+            as_sums_by_service: false,
+        }
     }
 }
 

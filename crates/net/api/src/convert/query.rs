@@ -44,14 +44,20 @@ impl From<&PartialQuery> for v1::PartialQuery {
                 let whole = demand.whole.as_ref().map(Into::into);
                 (Some(filter), Kind::Tree(kind::Tree { demand: (!is_all).then(|| demand.into()), whole }))
             }
-            PartialQuery::FunctionSums { selection, filter, functions } => {
+            PartialQuery::FunctionSums { selection, filter, functions, is_by_service } => {
                 let selection = selection.clone();
                 let filter = filter.clone();
                 let functions = functions.clone();
-                let series = FunctionSeriesQuery { selection, filter, functions, group_by: Vec::new(), step_ms: 1 };
+                let group_by =
+                    Vec::from_iter(is_by_service.then(|| flamelake_model::label_name::SERVICE_NAME.to_owned()));
+                let series = FunctionSeriesQuery { selection, filter, functions, group_by, step_ms: 1 };
                 in_one_bucket = series.with_one_step_covering_range();
                 sent_selection = &in_one_bucket.selection;
-                let details = kind::FunctionSeries { as_sums: true, ..(&in_one_bucket).into() };
+                let details = kind::FunctionSeries {
+                    as_sums: !is_by_service,
+                    as_sums_by_service: *is_by_service,
+                    ..(&in_one_bucket).into()
+                };
                 (Some(&in_one_bucket.filter), Kind::FunctionSeries(details))
             }
             PartialQuery::Pprof { filter, go_pgo, shown, .. } => {
@@ -167,15 +173,20 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                 let step_ms = series.step_ms;
                 Self::TimeSeries(TimeSeriesQuery { selection, filter, group_by, step_ms, exemplars })
             }
-            Kind::FunctionSeries(kind::FunctionSeries { functions, as_sums: true, .. }) => Self::FunctionSums {
-                selection: ProfileSelectionCriteria {
-                    range: filter.within.ok_or_else(|| missing("range"))?,
-                    ..selection
-                },
-                filter: SampleFilter { within: None, ..filter },
-                functions: function_match(functions)?,
-            },
-            Kind::FunctionSeries(kind::FunctionSeries { group_by, step_ms, functions, as_sums: false }) => {
+            Kind::FunctionSeries(kind::FunctionSeries { functions, as_sums, as_sums_by_service, .. })
+                if as_sums || as_sums_by_service =>
+            {
+                Self::FunctionSums {
+                    selection: ProfileSelectionCriteria {
+                        range: filter.within.ok_or_else(|| missing("range"))?,
+                        ..selection
+                    },
+                    filter: SampleFilter { within: None, ..filter },
+                    functions: function_match(functions)?,
+                    is_by_service: as_sums_by_service,
+                }
+            }
+            Kind::FunctionSeries(kind::FunctionSeries { group_by, step_ms, functions, .. }) => {
                 check_step(step_ms)?;
                 let functions = function_match(functions)?;
                 Self::FunctionSeries(FunctionSeriesQuery { selection, filter, functions, group_by, step_ms })

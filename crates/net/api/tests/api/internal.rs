@@ -99,10 +99,10 @@ fn whole_trees() -> UnprunedResponseOptions {
     }
 }
 
-fn function_sums() -> PartialQuery {
+fn function_sums(is_by_service: bool) -> PartialQuery {
     let filter = SampleFilter { within: None, ..filter() };
     let functions = FunctionSelector::Names(["a".to_owned()].into());
-    PartialQuery::FunctionSums { selection: selection(), filter, functions }
+    PartialQuery::FunctionSums { selection: selection(), filter, functions, is_by_service }
 }
 
 fn queries() -> Vec<PartialQuery> {
@@ -131,7 +131,8 @@ fn queries() -> Vec<PartialQuery> {
             filter: filter(),
             demand: HeaviestNodesRequest { whole: Some(whole_trees()), ..HeaviestNodesRequest::default() },
         },
-        function_sums(),
+        function_sums(false),
+        function_sums(true),
         PartialQuery::Pprof {
             selection: selection(),
             filter: SampleFilter::default(),
@@ -306,7 +307,13 @@ fn columns_of_dots_must_fit_each_other() {
 fn answer(result: PartialResult) -> PartialResultWithStats {
     PartialResultWithStats {
         result,
-        stats: QueryStats { samples: 1, profiles: 2, excluded: vec!["X: cut".to_owned()], ring_epoch: 7 },
+        stats: QueryStats {
+            samples: 1,
+            profiles: 2,
+            excluded: vec!["X: cut".to_owned()],
+            ring_epoch: 7,
+            head_start: Some(flamelake_model::TimestampNs(-5)),
+        },
     }
 }
 
@@ -322,7 +329,7 @@ fn text(answer: &PartialResultWithStats) -> String {
 fn answers_survive_in_pieces() {
     for result in results() {
         let sent = answer(result);
-        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(), 16 << 20);
+        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 16 << 20);
         for chunk in encode_answer_as_chunks(sent.clone()) {
             assert!(chunk.encoded_len() < 2 << 20);
             assembler.add_chunk(chunk).unwrap();
@@ -371,15 +378,23 @@ fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
         let mut sent = query::v1::PartialQuery::from(&asked);
         match sent.kind.as_mut().unwrap() {
             query::v1::partial_query::Kind::Tree(tree) => tree.whole = None,
-            query::v1::partial_query::Kind::FunctionSeries(series) => series.as_sums = false,
+            query::v1::partial_query::Kind::FunctionSeries(series) => {
+                series.as_sums = false;
+                series.as_sums_by_service = false;
+            }
             other => panic!("{other:?}"),
         }
         let read = PartialQuery::try_from(sent).unwrap();
         assert_eq!(read.scan_time_range(), asked.scan_time_range());
         read
     };
-    let PartialQuery::FunctionSeries(series) = as_before(function_sums()) else { panic!("not function series") };
-    assert_eq!(series.last_point_time(), series.selection.range.start(), "there is one bucket");
+    for (is_by_service, group_by) in [(false, &[][..]), (true, &["service_name"])] {
+        let PartialQuery::FunctionSeries(series) = as_before(function_sums(is_by_service)) else {
+            panic!("not function series")
+        };
+        assert_eq!(series.last_point_time(), series.selection.range.start(), "there is one bucket");
+        assert_eq!(series.group_by, group_by);
+    }
     let demand = HeaviestNodesRequest { whole: Some(whole_trees()), ..HeaviestNodesRequest::default() };
     let all = as_before(PartialQuery::TreeSet { selection: selection(), filter: filter(), demand });
     assert!(matches!(all, PartialQuery::Tree { .. }), "{all:?}");
@@ -390,13 +405,13 @@ fn an_answer_counts_only_whole() {
     let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3))).collect();
     assert_eq!(chunks.len(), 3);
     for missing in 0..3 {
-        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(), 16 << 20);
+        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 16 << 20);
         let mut kept = chunks.clone();
         kept.remove(missing);
         kept.into_iter().for_each(|chunk| assembler.add_chunk(chunk).unwrap());
         assert_eq!(assembler.finish().unwrap_err().code, ErrorCode::Unavailable);
     }
-    let mut small = QueryAnswerChunkAssembler::new(&function_sums(), 2 << 20);
+    let mut small = QueryAnswerChunkAssembler::new(&function_sums(false), 2 << 20);
     let error = chunks.into_iter().find_map(|chunk| small.add_chunk(chunk).err()).unwrap();
     assert_eq!(error.code, ErrorCode::ResourceExhausted);
 }

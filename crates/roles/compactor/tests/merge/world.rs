@@ -479,6 +479,7 @@ fn queries() -> Vec<PartialQuery> {
                 demand: HeaviestNodesRequest::default(),
             });
             all.push(PartialQuery::FunctionSums {
+                is_by_service: false,
                 selection: selection(),
                 filter: filter.clone(),
                 functions: FunctionSelector::All,

@@ -20,6 +20,8 @@ use super::rows::{Chunk, SeriesHead};
 /// The rows of one tenant that a query reads. It shares its chunks with the ingester's live data, and is scanned outside the tenant's lock.
 pub(crate) struct HeadSnapshot {
     partitions: Vec<SnapshotPartition>,
+    /// The selected services have no row before this time, not even outside the query's range.
+    pub(crate) start: TimestampNs,
 }
 
 struct SnapshotPartition {
@@ -48,19 +50,19 @@ impl TenantHead {
         }
         let flushing = state.flushing.iter().map(Arc::as_ref);
         let retained = state.retained.iter().map(|retained| retained.generation.as_ref());
-        let mut partitions = Vec::new();
+        let mut snapshot = HeadSnapshot::empty();
         for generation in state.open.values().chain(flushing).chain(retained) {
             let through = through(&generation.log);
             if generation.to > through {
-                add_partitions(&mut partitions, generation, selector, through, rows);
+                add_partitions(&mut snapshot, generation, selector, through, rows);
             }
         }
-        Some(HeadSnapshot { partitions })
+        Some(snapshot)
     }
 }
 
 fn add_partitions(
-    out: &mut Vec<SnapshotPartition>,
+    out: &mut HeadSnapshot,
     generation: &Generation,
     selector: &Selector,
     through: u64,
@@ -68,11 +70,15 @@ fn add_partitions(
 ) {
     let above = if through <= generation.from { 0 } else { through };
     for partition in generation.partitions.values() {
-        let is_in_range = rows.0.0 <= partition.max_time_ns && partition.min_time_ns <= rows.1.0;
         let is_selected = selector.may_match_series_with_label(label_name::SERVICE_NAME, &partition.service_name);
-        if is_in_range && is_selected && partition.has_rows_above(above) {
-            out.push(SnapshotPartition {
-                info: info(partition, out.len() as u32, above),
+        if !is_selected {
+            continue;
+        }
+        out.start = out.start.min(TimestampNs(partition.min_time_ns));
+        let is_in_range = rows.0.0 <= partition.max_time_ns && partition.min_time_ns <= rows.1.0;
+        if is_in_range && partition.has_rows_above(above) {
+            out.partitions.push(SnapshotPartition {
+                info: info(partition, out.partitions.len() as u32, above),
                 above,
                 series: partition.series.clone(),
                 entries: OnceLock::new(),
@@ -97,7 +103,7 @@ fn info(partition: &PartitionHead, part: u32, above: u64) -> PartitionInfo {
 impl HeadSnapshot {
     /// Returns a snapshot without rows, for a tenant that this ingester has never seen.
     pub(crate) fn empty() -> Self {
-        Self { partitions: Vec::new() }
+        Self { partitions: Vec::new(), start: TimestampNs(i64::MAX) }
     }
 
     fn partition(&self, part: u32) -> Result<&SnapshotPartition, ProfileSourceError> {

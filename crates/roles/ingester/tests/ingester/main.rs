@@ -1,5 +1,6 @@
 //! The tests of the ingester through its public API. They share one test binary, because each binary must be linked.
 
+mod head_queries;
 mod layout;
 mod marks;
 mod remote;

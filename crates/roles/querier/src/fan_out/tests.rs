@@ -212,18 +212,18 @@ async fn an_older_state_answers_nothing() {
 
 #[tokio::test]
 async fn the_queries_of_a_request_share_a_catalog_until_data_moves() {
-    use crate::request_catalogs::{forget, load, share_catalogs};
+    use crate::request_view::{forget, load, share_view};
     let catalog = AdvancingCatalog { given: AtomicUsize::new(0), last: u64::MAX };
     let tenant = TenantId::anonymous();
     let version = async |ring_epoch| load(&catalog, &tenant, ring_epoch).await.unwrap().version;
-    share_catalogs(async {
+    share_view(async {
         assert_eq!(futures::join!(version(1), version(1)), (1, 1));
         assert_eq!(version(2).await, 2, "an ingester may have left");
         forget(&tenant);
         assert_eq!([version(2).await, version(2).await], [3, 3]);
     })
     .await;
-    assert_eq!(share_catalogs(version(2)).await, 4, "the next request must see what was committed before it");
+    assert_eq!(share_view(version(2)).await, 4, "the next request must see what was committed before it");
     assert_eq!([version(2).await, version(2).await], [5, 6]);
 }
 

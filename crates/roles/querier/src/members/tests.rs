@@ -16,6 +16,8 @@ use parking_lot::Mutex;
 use super::*;
 use crate::ShardedStoreGatewayClient;
 
+const HEAD_START_MS: i64 = 100;
+
 /// Returns the queued failures first. Then it answers with its name, and as a store-gateway also with the requested blocks.
 struct Fake {
     name: &'static str,
@@ -28,7 +30,11 @@ impl Fake {
             Some(code) => Err(StatusError::new(code, "down")),
             None => Ok(PartialResultWithStats {
                 result: PartialResult::Strings(found.collect()),
-                stats: QueryStats { profiles: 1, ..QueryStats::default() },
+                stats: QueryStats {
+                    profiles: 1,
+                    head_start: Some(TimestampMs(HEAD_START_MS).to_ns()),
+                    ..QueryStats::default()
+                },
             }),
         }
     }
@@ -218,4 +224,30 @@ fn an_ingester_gets_only_its_own_watermarks() {
     let watermarks = vec![mark("i1/a"), mark("i1/b"), mark("i10/a"), mark("i2/a")];
     let request = IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks, query: query() };
     assert_eq!(request_for_ingester("i1", &request).watermarks, [mark("i1/a"), mark("i1/b")]);
+}
+
+#[tokio::test]
+async fn a_request_does_not_ask_an_ingester_twice_for_times_before_its_head() {
+    let tenant = TenantId::parse("t").unwrap();
+    let members = members([("a", &[])]).ingesters();
+    let ingesters = AllIngesters { members, marking: BTreeSet::new(), partial: false, failover: None };
+    let is_asked = async |catalog_version, selector, end_ms| {
+        let mut query = query();
+        query.selection_mut().selector = Selector::parse(selector).unwrap();
+        query.selection_mut().range = TimeRange::new(TimestampMs(0), TimestampMs(end_ms)).unwrap();
+        let request = IngesterQuery { tenant: tenant.clone(), catalog_version, watermarks: Vec::new(), query };
+        ingesters.query(&request, &MarkedIngesters::Unknown).await.unwrap().stats.profiles == 1
+    };
+    for _request in 0..2 {
+        request_view::share_view(async {
+            assert!(is_asked(1, "{}", 1).await, "each request looks once");
+            assert!(!is_asked(1, "{}", HEAD_START_MS - 1).await);
+            assert!(is_asked(1, "{}", HEAD_START_MS).await);
+            assert!(is_asked(2, "{}", 1).await, "another catalog leaves other rows to the ingester");
+            assert!(is_asked(1, r#"{service_name="shop"}"#, 1).await);
+            request_view::forget(&tenant);
+            assert!(is_asked(1, "{}", 1).await);
+        })
+        .await;
+    }
 }

@@ -8,7 +8,7 @@ use flamelake_model::hourly::HourlySumsBlock;
 use flamelake_model::{HOUR_MS, StatusError, TenantId, TimestampNs};
 
 use super::Querier;
-use crate::request_catalogs;
+use crate::request_view;
 
 impl Querier {
     /// Returns a catalog that lists all hourly sums from `start_ms` on. It reloads the catalog only if that time is old enough to have such
@@ -34,7 +34,7 @@ impl Querier {
             return Ok(known);
         }
         let ring_epoch = self.shared.fan_out.ingesters.all().epoch;
-        request_catalogs::load(&**catalog, tenant, ring_epoch).await.map(Some)
+        request_view::load(&**catalog, tenant, ring_epoch).await.map(Some)
     }
 }
 

@@ -390,7 +390,7 @@ fn readings(stacks: &str) -> [PartialQuery; 3] {
         FunctionSeriesQuery { selection: selection.clone(), filter: filter.clone(), functions, group_by, step_ms: 1 };
     [
         PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() },
-        PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All },
+        PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: false },
         PartialQuery::FunctionSeries(total.with_one_step_covering_range()),
     ]
 }

@@ -11,12 +11,12 @@ use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::step_costs::{CostsByTimeStep, FunctionChartOptions};
 use flamelake_analysis::totals::SampleFilterOutcome;
 use flamelake_analysis::weighted_tree::{CallTreeStart, IntegerCallTree, tree_to_flame_graph};
-use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::query::SampleFilter;
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction};
-use flamelake_model::{ProfileId, StatusError, label_name};
+use flamelake_model::{ProfileId, StatusError};
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{CheckedReadings, ProfileReportSection, rows_left_out};
@@ -32,9 +32,6 @@ const NAMES_MAX: usize = 10_000;
 const PAIRS_PER_QUERY: usize = 100_000;
 /// The minimum and maximum batch size, in services per query, when counting the services that run each function.
 const SERVICES_PER_QUERY: [usize; 2] = [8, 256];
-
-/// The estimated memory, in bytes, of one function in one service, including its name and its value.
-const FUNCTION_BYTES: usize = 288;
 
 /// Whether a table has one row per function, or one row per source line of a function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -191,14 +188,7 @@ impl<'a> TableReader<'a> {
         let functions =
             if functions.len() > NAMES_MAX { FunctionSelector::All } else { FunctionSelector::Names(functions) };
         for services in services.chunks(per_query) {
-            let add = |all: &mut FunctionSeriesResult, part, _| {
-                all.merge(part);
-                all.functions.len() * FUNCTION_BYTES
-            };
-            let some = self.unweighted.restrict_to_services(services)?;
-            let group_by = [label_name::SERVICE_NAME.to_owned()];
-            let (sums, _charge) =
-                some.fold_series(functions.clone(), &group_by, None, FunctionSeriesResult::default(), add).await?;
+            let (sums, _charge) = self.unweighted.restrict_to_services(services)?.sums_by_service(&functions).await?;
             let mut functions = std::mem::take(&mut report.functions);
             let mut packages = std::mem::take(&mut report.packages);
             (report.functions, report.packages) = run_blocking(move || {

@@ -80,6 +80,7 @@ impl PartitionDataToRead {
     /// Returns the columns of `table` that the query reads. The list is empty if it does not read the table.
     fn columns(&self, table: Table) -> Vec<&'static str> {
         let has_symbols = self.symbols.is_some();
+        let has_frames = self.symbols >= Some(SymbolDetailLevel::Frames);
         let has_locations = self.symbols == Some(SymbolDetailLevel::Locations);
         let if_so = |is_read: bool, columns: &[&'static str]| if is_read { columns.to_vec() } else { Vec::new() };
         let is_by_service = matches!(self.sums, Some(PrecomputedSumsKind::Stacks(_)));
@@ -92,14 +93,14 @@ impl PartitionDataToRead {
             Table::Stacks => if_so(has_symbols, &["fnstack"]),
             Table::FunctionStacks => if_so(has_symbols, &["up", "function"]),
             Table::Functions => if_so(has_symbols || self.functions, &["name"]),
-            Table::Frames => if_so(has_locations, &FRAME_COLUMNS),
+            Table::Frames => if_so(has_frames, &FRAME_COLUMNS),
             Table::Rollups => if_so(self.samples == Some(SampleGranularity::Summed), &ROLLUP_COLUMNS),
             Table::RollupSamples => if_so(self.samples == Some(SampleGranularity::Summed), &["stack", "value"]),
             Table::Samples => if_so(self.samples.is_some(), &["stack", "value"]),
         };
         match table {
             Table::Stacks if has_locations => columns.extend(["up", "location"]),
-            Table::Functions if has_locations => columns.extend(["system_name", "filename", "start_line"]),
+            Table::Functions if has_frames => columns.extend(["system_name", "filename", "start_line"]),
             Table::Functions if self.functions => columns.push("filename"),
             _ => {}
         }
@@ -305,11 +306,7 @@ impl BlockReader {
     /// Whether everything that a query would read of a table is already decoded and cached.
     pub(super) fn is_cached(&self, part: u16, table: Table, needs: PartitionDataToRead) -> Result<bool, ReadError> {
         let kept = self.kept(part)?;
-        let has_symbols = match needs.symbols {
-            None => true,
-            Some(SymbolDetailLevel::Functions) => kept.trees.get().is_some(),
-            Some(SymbolDetailLevel::Locations) => kept.locations.get().is_some(),
-        };
+        let has_symbols = needs.symbols.is_none_or(|detail| kept.has_symbols(detail));
         let partition = self.partition(part)?;
         Ok(match table {
             Table::Profiles | Table::Samples | Table::Rollups | Table::RollupSamples
@@ -322,7 +319,9 @@ impl BlockReader {
             Table::Series => kept.series.get().is_some(),
             Table::Profiles => kept.profiles.get().is_some(),
             Table::Functions => has_symbols && !needs.functions,
-            Table::Stacks | Table::FunctionStacks | Table::Frames => has_symbols,
+            Table::Stacks if needs.symbols == Some(SymbolDetailLevel::Locations) => has_symbols,
+            Table::Stacks | Table::FunctionStacks => has_symbols || kept.trees.initialized(),
+            Table::Frames => has_symbols,
             Table::Rollups => kept.rollups.get().is_some(),
             Table::RollupSamples => kept.sums.is_complete(),
             Table::Samples => kept.samples.is_complete() && !needs.has_ids(),

@@ -199,17 +199,18 @@ fn parents(columns: &Columns<'_>) -> Result<Vec<u32>, ReadError> {
 }
 
 impl LocationTable {
-    /// Decodes the columns `stacks(up, location)` and `functions(system_name, filename, start_line)`, and the table `frames`.
+    /// Decodes the columns `stacks(up, location)` and `functions(system_name, filename, start_line)`, and the table `frames`. Without
+    /// `stacks`, the location tree stays empty.
     pub(super) fn decode(
-        stacks: &Columns<'_>,
+        stacks: Option<&Columns<'_>>,
         frames: &Columns<'_>,
         functions: &Columns<'_>,
     ) -> Result<Self, ReadError> {
         let mut texts = TextSet::default();
         let functions = decode_functions(functions, &mut texts)?;
         let mut out = Self {
-            stack_parents: parents(stacks)?,
-            stack_locations: stacks.numbers::<UInt32Type>("location")?,
+            stack_parents: Vec::new(),
+            stack_locations: Vec::new(),
             locations: Vec::new(),
             lines: Vec::new(),
             mappings: Vec::new(),
@@ -218,6 +219,9 @@ impl LocationTable {
         };
         out.decode_frames(frames, &mut texts)?;
         out.texts = texts.texts;
+        let Some(stacks) = stacks else { return Ok(out) };
+        out.stack_parents = parents(stacks)?;
+        out.stack_locations = stacks.numbers::<UInt32Type>("location")?;
         if let Some(bad) =
             out.stack_locations.iter().skip(1).position(|location| *location as usize >= out.locations.len())
         {
@@ -339,7 +343,7 @@ impl BlockSymbols {
     }
 
     fn location_table(&self) -> &LocationTable {
-        self.location_table.as_ref().expect("the symbols must be read with SymbolDetailLevel::Locations")
+        self.location_table.as_ref().expect("the symbols must be read with SymbolDetailLevel::Frames or more")
     }
 }
 
@@ -386,6 +390,10 @@ impl SymbolSource for BlockSymbols {
 
     fn trie(&self) -> Option<Arc<CallTrie>> {
         Some(Arc::clone(&self.trees.trie))
+    }
+
+    fn location_count(&self) -> Option<u32> {
+        Some(self.location_table().locations.len() as u32)
     }
 
     fn location(&self, location: u32) -> LocationView<'_> {

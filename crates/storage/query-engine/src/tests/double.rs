@@ -140,6 +140,9 @@ impl SymbolSource for Symbols {
     fn name(&self, name: u32) -> &str {
         &self.names[name as usize]
     }
+    fn location_count(&self) -> Option<u32> {
+        Some(self.locations.len() as u32)
+    }
     fn location(&self, location: u32) -> LocationView<'_> {
         LocationView { mapping: 0, address: 0, is_folded: false, lines: &self.locations[location as usize] }
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
 use flamelake_model::stack_filter::StackFilter;
+use flamelake_model::top_k::DataSourceCallTree;
 
 use super::*;
 
@@ -45,6 +46,31 @@ fn each_rule_leaves_the_stacks_that_the_manual_states() {
 }
 
 proptest! {
+    #[test]
+    fn a_table_without_hidden_functions_equals_that_of_the_filtered_tree(pushes in proptest::collection::vec(any_push(), 1..12), rules in r"((hide|show)=[a-d](\|[a-d])? ){1,3}") {
+        let fleet = pushes.concat();
+        let selection = selection("{}", 0, 2_000);
+        let filter = SampleFilter { stacks: Some(StackFilter::parse(&rules).unwrap().into()), ..SampleFilter::default() };
+        let graph = ask(&fleet, &PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() });
+        let table = ask(&fleet, &PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: false });
+        let PartialResult::Tree(tree) = graph.result else { panic!("expected a tree") };
+        let expected = DataSourceCallTree::from(&tree).function_sums(&FunctionSelector::All);
+        prop_assert_eq!((table.result.into_function_sums(), table.stats), (Some(expected), graph.stats));
+    }
+
+    /// Release 0.4.0 answers a table by service with the time series of one bucket.
+    #[test]
+    fn a_table_by_service_equals_the_series_by_service(pushes in proptest::collection::vec(any_push(), 1..12), stacks in any_stack_filter()) {
+        let fleet = pushes.concat();
+        let selection = selection("{}", 0, 2_000);
+        let filter = SampleFilter { stacks: Some(stacks), ..SampleFilter::default() };
+        let group_by = vec![label_name::SERVICE_NAME.to_owned()];
+        let series = FunctionSeriesQuery { selection: selection.clone(), filter: filter.clone(), functions: FunctionSelector::All, group_by, step_ms: 1 };
+        let series = ask(&fleet, &PartialQuery::FunctionSeries(series.with_one_step_covering_range()));
+        let table = ask(&fleet, &PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: true });
+        prop_assert_eq!(table.result.into_function_sums().unwrap(), series.result.into_function_sums().unwrap());
+    }
+
     #[test]
     fn flame_graph_table_chart_and_export_have_one_total(pushes in proptest::collection::vec(any_push(), 1..12), stacks in any_stack_filter()) {
         let mut fleet = pushes.concat();

@@ -30,7 +30,7 @@ const TESTED: u32 = IGNORED << 6;
 /// The function id that is used for a location that has only an address, and no function or line.
 pub(super) const UNNAMED: u32 = u32::MAX;
 /// Approximate number of rule evaluations in one call of [`StackFilterLocationMatcher::match_more_locations`].
-const TESTS_PER_STEP: usize = 512;
+pub(super) const TESTS_PER_STEP: usize = 512;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct MatchedLocation {
@@ -66,7 +66,8 @@ pub struct StackFilterLocationMatcher<'a> {
     /// Caches which rules match each function, as bit flags indexed by function id. Rules can also match on the binary that contains the
     /// function, so each result is stored with the id of that binary's mapping.
     functions: Vec<(u32, u32)>,
-    tests: usize,
+    /// The number of rules that the current step has evaluated.
+    pub(super) tests: usize,
 }
 
 impl std::fmt::Debug for StackFilterLocationMatcher<'_> {
@@ -133,7 +134,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
         for line in lines.iter().rev() {
             let of_frame = self.match_frame(line.function, view.mapping, view.address);
             flags |= of_frame & !(STARTS | PRUNES);
-            if of_frame & (HIDDEN | SHOWN) != SHOWN {
+            if is_hidden(of_frame) {
                 continue;
             }
             if of_frame & !flags & STARTS != 0 {
@@ -153,7 +154,7 @@ impl<'a> StackFilterLocationMatcher<'a> {
         MatchedLocation { flags, frames: start as u32..self.frames.len() as u32 }
     }
 
-    fn match_frame(&mut self, function: u32, mapping: u32, address: u64) -> u32 {
+    pub(super) fn match_frame(&mut self, function: u32, mapping: u32, address: u64) -> u32 {
         if let Some(&(flags @ 1.., tested_in)) = self.functions.get(function as usize)
             && tested_in == mapping
         {
@@ -204,6 +205,11 @@ impl<'a> StackFilterLocationMatcher<'a> {
         let Range { start, end } = self.locations[location as usize].frames;
         &self.frames[start as usize..end as usize]
     }
+}
+
+/// Whether a frame with these flags is removed from its stacks.
+pub(super) fn is_hidden(flags: u32) -> bool {
+    flags & (HIDDEN | SHOWN) != SHOWN
 }
 
 /// Returns the entry for `id`, and grows the vector with default values if necessary.

@@ -140,7 +140,7 @@ impl<'a> Noise<'a> {
         let mut tests = FunctionTests::default();
         let table = self.work.table;
         let too_few = explain_too_few(self.sides, table, self.of_total.is_some());
-        for function in table.rank(by) {
+        for function in table.rank(by, usize::MAX) {
             let cost = &table.functions[function].1[by];
             let Some(rows) = cost.rows.as_ref().filter(|_| cost.samples != [0.0; 2]) else {
                 tests.left_out += 1;

@@ -69,7 +69,7 @@ pub(super) fn prepare_contrast<'a>(
             false => reading.sum as f64 / reading.profiles.max(1) as f64,
         };
         let usage = AverageProcessUsage { per_process, processes: reading.processes.max(1.0) };
-        ContrastSide::new(&table.columns[side], usage, || table.own_code.clone())
+        ContrastSide::new(&table.columns[side], usage, || table.read_own_code())
     };
     let occasion = ContrastPurpose::Comparison { same_load: found.same_load };
     Contrast::new(&table.call_paths, subject, [side(0), side(1)], &[], history, occasion)

@@ -23,8 +23,8 @@ struct LineCosts<'a> {
 type Lines<'a> = BTreeMap<(&'a str, i64), LineCosts<'a>>;
 
 impl FunctionCostTable {
-    fn positions(&self) -> impl Iterator<Item = (SourceLineInFunction<'_>, &SelfAndTotalCost)> {
-        self.costs.iter().filter_map(|(name, costs)| Some((SourceLineInFunction::decode_from_frame_name(name)?, costs)))
+    fn positions(&self) -> impl Iterator<Item = (SourceLineInFunction<'_>, SelfAndTotalCost)> {
+        self.costs().filter_map(|(name, costs)| Some((SourceLineInFunction::decode_from_frame_name(name)?, costs)))
     }
 
     fn by_function(&self) -> BTreeMap<&str, Lines<'_>> {
@@ -33,7 +33,7 @@ impl FunctionCostTable {
             let line = functions.entry(at.function).or_default().entry((at.file, at.line)).or_default();
             line.start_line = at.start_line;
             match at.inlined {
-                "" => line.costs += *costs,
+                "" => line.costs += costs,
                 callee => *line.inlined.entry(callee).or_default() += costs.total,
             }
         }

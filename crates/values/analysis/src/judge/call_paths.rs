@@ -10,8 +10,9 @@ use std::ops::Range;
 
 use flamelake_model::greatest_common_divisor;
 use flamelake_model::package::is_application_code;
-use flamelake_model::tree::Tree;
-use foldhash::{HashMap, HashMapExt, HashSet};
+use flamelake_model::top_k::{CallPathId, CallPathInterner, ROOT_PATH};
+use flamelake_model::tree::{NameInterner, Tree};
+use foldhash::{HashMap, HashMapExt};
 
 use super::names::{is_overhead, stable_name};
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
@@ -24,6 +25,8 @@ const NODES_MAX: usize = 12_000;
 /// tree. In a very small tree, even one sample is a large share, so shares would keep that tree's paths more often. This bias would look as
 /// if cost had moved between paths.
 const FEW_SAMPLES: f64 = 50_000.0;
+/// A path's weight is its share of the first tree plus its share of the second. Shares are fixed-point numbers, in which this is 100 %.
+const WHOLE_WEIGHT: f64 = (1_u64 << 40) as f64;
 
 /// The result of mapping a node of an input tree onto [`CallPaths`], the call tree that the baseline and the candidate share.
 ///
@@ -31,6 +34,7 @@ const FEW_SAMPLES: f64 = 50_000.0;
 /// - `Some((node, false))`: the call path was too cheap to be kept, and `node` is its nearest caller that was kept.
 /// - `None`: the call path is overhead of the profiler.
 pub(crate) type NodePlace = Option<(u32, bool)>;
+const ROOT_PLACE: NodePlace = Some((0, true));
 
 /// A tree of the call paths that have a notable cost, numbered depth first. Node 0 is the root.
 #[derive(Debug, Default)]
@@ -122,76 +126,67 @@ impl CostColumn {
 impl CallPaths {
     /// Builds the shared call tree of two trees. `usual_sample` is the value that most profilers record for one sample, such as 10 ms.
     pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2]) -> Self {
-        let mut paths = Tree::new();
-        let numbered = trees.map(|tree| (paths.merge_and_map_node_ids(tree), tree));
-        let values = numbered.map(|(numbers, tree)| {
-            let mut values = vec![0; paths.len() + 1];
-            numbers[1..]
-                .iter()
-                .zip(tree.iter_with_name_ids())
-                .for_each(|(at, (.., value))| values[*at as usize] = value);
-            values
+        let mut paths = CallPathInterner::default();
+        let values = trees.map(|tree| paths.intern_tree(tree)).map(|values| {
+            let mut by_path = vec![0; paths.count_paths()];
+            values.into_iter().for_each(|(path, value)| by_path[path as usize] = value);
+            by_path
         });
-        let stable_names = Vec::from_iter(paths.names().map(stable_name));
-        Self::from_values(usual_sample, &paths, &stable_names, [&values[0], &values[1]])
+        Self::from_values(usual_sample, &paths, &list_stable_names(paths.names()), [&values[0], &values[1]])
     }
 
-    /// Like [`Self::new`], but the two input trees have the same structure, `paths`, and differ only in `values`. Each slice of `values`
-    /// has one value per node, beginning with the root.
-    ///
-    /// `stable` holds the [`stable_name`] of each name in `paths`.
-    pub(crate) fn from_values(usual_sample: f64, paths: &Tree, stable: &[Cow<'_, str>], values: [&[i64]; 2]) -> Self {
-        // A path's weight is its share of the first tree plus its share of the second. Shares are fixed-point numbers, in which `ONE`
-        // represents 100 %.
-        const ONE: f64 = (1_u64 << 40) as f64;
+    /// Like [`Self::new`], for two trees on the same `paths`. Each slice of `values` has the self value of each path. `stable` holds the
+    /// [`stable_name`] of each name in `paths`.
+    pub(crate) fn from_values(
+        usual_sample: f64,
+        paths: &CallPathInterner,
+        stable: &[Cow<'_, str>],
+        values: [&[i64]; 2],
+    ) -> Self {
         let sample = values.map(|values| estimate_sample(&values[1..], usual_sample)).into_iter().fold(1.0, f64::max);
         let sums = values.map(|values| values[1..].iter().map(|value| *value.max(&0) as f64).sum::<f64>().max(1.0));
-        let scales = sums.map(|sum| ONE / sum.max(sums[0].max(sums[1]).min(FEW_SAMPLES * sample)));
-        let share = |id: u32| (0..2).map(|side| (values[side][id as usize].max(0) as f64 * scales[side]) as i64).sum();
-        let mut union = Tree::new();
-        // Names that differ only in details of the build, such as an address, are one function. Merging their paths is needed only if such
-        // names exist.
-        let (paths, mut totals, stable) = if HashSet::from_iter(stable).len() == stable.len() {
-            (paths, Vec::from_iter((0..=paths.len() as u32).map(share)), Vec::from_iter(stable.iter().map(|it| &**it)))
-        } else {
-            let nodes =
-                (1..).zip(paths.iter_with_name_ids()).map(|(id, (parent, name, _))| (id, parent, name, share(id)));
-            union.merge_nodes_with_name_ids(nodes, |name| &*stable[name as usize]);
-            (
-                &union,
-                std::iter::once(0).chain(union.iter_with_name_ids().map(|node| node.2)).collect(),
-                union.names().collect(),
-            )
-        };
-        // Children come after their parents, so one backward pass turns self values into totals.
-        (1..totals.len())
-            .zip(paths.iter_with_name_ids())
-            .rev()
-            .for_each(|(at, (parent, ..))| totals[parent as usize] += totals[at]);
-        let mut least = (SHARE_MIN * ONE) as i64;
-        let mut large = Vec::from_iter(totals.iter().copied().filter(|total| *total > least));
-        // If more than `NODES_MAX` call paths are costly enough to be kept, raise the minimum cost.
-        if large.len() > NODES_MAX {
-            least = *large.select_nth_unstable_by(NODES_MAX, |left, right| right.cmp(left)).1;
+        let scales = sums.map(|sum| WHOLE_WEIGHT / sum.max(sums[0].max(sums[1]).min(FEW_SAMPLES * sample)));
+        let weigh = |path: usize| (0..2).map(|side| (values[side][path].max(0) as f64 * scales[side]) as i64).sum();
+        let weights = Vec::from_iter((0..paths.count_paths()).map(weigh));
+
+        // Names that differ only in details of the build, such as an address, are one function.
+        let is_stable = (0..).zip(stable).all(|(name, stable)| paths.names().get(name) == stable);
+        if is_stable {
+            return Self::from_weights(sample, paths, weights);
         }
-        let mut below: HashMap<usize, Vec<(&str, usize)>> = HashMap::new();
-        for (at, (parent, name, _)) in (1..).zip(paths.iter_with_name_ids()).filter(|(at, _)| totals[*at] > least) {
-            below.entry(parent as usize).or_default().push((stable[name as usize], at));
+        let (merged, ids) = paths.rename(|name| &stable[name as usize]);
+        let mut merged_weights = vec![0; merged.count_paths()];
+        ids.iter().zip(weights).for_each(|(path, weight)| merged_weights[*path as usize] += weight);
+        Self::from_weights(sample, &merged, merged_weights)
+    }
+
+    /// Keeps the heavy ones of `paths`. `weights` has the weight of each path without its callees.
+    fn from_weights(sample: f64, paths: &CallPathInterner, weights: Vec<i64>) -> Self {
+        let order = paths.list_in_preorder();
+        let mut totals = weights;
+        order.iter().rev().for_each(|path| totals[paths.parent_of(*path) as usize] += totals[*path as usize]);
+        let least = find_least_weight(paths, &totals);
+        let mut below: HashMap<CallPathId, Vec<CallPathId>> = HashMap::new();
+        for path in order.into_iter().filter(|path| totals[*path as usize] > least) {
+            below.entry(paths.parent_of(path)).or_default().push(path);
         }
 
-        let mut call_paths = Self { sample, ..Self::default() };
-        let mut names = Vec::new();
-        let mut pending = vec![(("", 0), 0, 0)];
-        while let Some(((name, at), parent, depth)) = pending.pop() {
-            let node = call_paths.parents.len();
-            let mut callees = below.remove(&at).unwrap_or_default();
-            call_paths.parents.push(parent);
-            call_paths.depths.push(depth);
-            names.push((name, depth));
-            // Sort by name, because the order of a tree's nodes depends on where its profiles are stored, and the
-            // verdict must not depend on that.
-            callees.sort_unstable();
-            pending.extend(callees.into_iter().rev().map(|callee| (callee, node, depth + 1)));
+        let mut call_paths = Self { sample, parents: vec![0], depths: vec![0], ..Self::default() };
+        let mut names = vec![("", 0)];
+        let mut pending = vec![(ROOT_PATH, 0)];
+        while let Some((path, mut node)) = pending.pop() {
+            for name in paths.calls_of(path) {
+                let depth = call_paths.depths[node] + 1;
+                call_paths.parents.push(node);
+                call_paths.depths.push(depth);
+                names.push((paths.names().get(*name), depth));
+                node = names.len() - 1;
+            }
+            // Sort by name, because the order of a tree's nodes depends on where its profiles are stored, and the verdict must not depend
+            // on that.
+            let mut callees = below.remove(&path).unwrap_or_default();
+            callees.sort_unstable_by_key(|callee| paths.names().get(paths.calls_of(*callee)[0]));
+            pending.extend(callees.into_iter().rev().map(|callee| (callee, node)));
         }
         call_paths.index(&names);
         call_paths
@@ -256,26 +251,48 @@ impl CallPaths {
     }
 
     /// Maps each node of `tree` to the corresponding node of the shared call tree. The first entry is for the root.
-    pub(crate) fn locate(&self, tree: &Tree) -> Vec<NodePlace> {
-        let mut known = self.known.borrow_mut();
+    fn locate(&self, tree: &Tree) -> Vec<NodePlace> {
         let mut places = Vec::with_capacity(tree.len() + 1);
-        places.push(Some((0, true)));
+        places.push(ROOT_PLACE);
         for (parent, name, _) in tree.iter_with_name_ids() {
-            let place = places[parent as usize].and_then(|(above, is_same)| {
-                if !is_same {
-                    return Some((above, false));
-                }
-                let name = tree.name_text(name);
-                let (counts, number) = known.get(name).copied().unwrap_or_else(|| {
-                    let number = self.numbers.get(&*stable_name(name)).copied();
-                    *known.entry(name.to_owned()).or_insert((!is_overhead(name), number))
-                });
-                let own = number.and_then(|number| self.children.get(&(above as usize, number)));
-                counts.then(|| own.map_or((above, false), |node| (*node as u32, true)))
-            });
-            places.push(place);
+            places.push(self.locate_callee(places[parent as usize], || tree.name_text(name)));
         }
         places
+    }
+
+    /// Like [`Self::locate`], for each of `paths`.
+    pub(crate) fn locate_paths(&self, paths: &CallPathInterner) -> Vec<NodePlace> {
+        let mut places = vec![ROOT_PLACE; paths.count_paths()];
+        for path in paths.list_in_preorder() {
+            let mut place = places[paths.parent_of(path) as usize];
+            for name in paths.calls_of(path) {
+                if !matches!(place, Some((_, true))) {
+                    break;
+                }
+                place = self.locate_callee(place, || paths.names().get(*name));
+            }
+            places[path as usize] = place;
+        }
+        places
+    }
+
+    /// Returns the place of a call from the place `caller`. The callee's name is needed only if the caller's path was kept.
+    #[inline]
+    pub(crate) fn locate_callee<'a>(&self, caller: NodePlace, name: impl FnOnce() -> &'a str) -> NodePlace {
+        match caller {
+            Some((node, true)) => self.locate_below(node, name()),
+            _ => caller,
+        }
+    }
+
+    fn locate_below(&self, caller: u32, name: &str) -> NodePlace {
+        let mut known = self.known.borrow_mut();
+        let (counts, number) = known.get(name).copied().unwrap_or_else(|| {
+            let number = self.numbers.get(&*stable_name(name)).copied();
+            *known.entry(name.to_owned()).or_insert((!is_overhead(name), number))
+        });
+        let own = number.and_then(|number| self.children.get(&(caller as usize, number)));
+        counts.then(|| own.map_or((caller, false), |node| (*node as u32, true)))
     }
 
     pub(crate) fn count_nodes(&self) -> usize {
@@ -343,6 +360,28 @@ impl CallPaths {
     pub(crate) fn find(&self, name: &str) -> Option<&Function> {
         self.numbers.get(&*stable_name(name)).map(|number| &self.functions[*number])
     }
+}
+
+/// Returns the weight that a path must exceed to be kept. `totals` has the weight of each path with its callees.
+fn find_least_weight(paths: &CallPathInterner, totals: &[i64]) -> i64 {
+    let least = (SHARE_MIN * WHOLE_WEIGHT) as i64;
+    let heavy = (0..).zip(totals).filter(|(_, total)| **total > least);
+    let mut heavy = Vec::from_iter(heavy.map(|(path, total)| (*total, paths.calls_of(path).len().max(1))));
+    heavy.sort_unstable();
+    // If more than `NODES_MAX` nodes are heavy enough, the limit rises.
+    let mut nodes = 0;
+    for (total, calls) in heavy.into_iter().rev() {
+        nodes += calls;
+        if nodes > NODES_MAX {
+            return total;
+        }
+    }
+    least
+}
+
+/// Returns the [`stable_name`] of each name, by its id.
+pub(crate) fn list_stable_names(names: &NameInterner) -> Vec<Cow<'_, str>> {
+    (0..names.len() as u32).map(|name| stable_name(names.get(name))).collect()
 }
 
 /// Whether a node is in a list of ascending, disjoint ranges.

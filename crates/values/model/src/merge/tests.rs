@@ -101,6 +101,7 @@ fn queries() -> Vec<PartialQuery> {
             sample_labels: Default::default(),
         }),
         PartialQuery::FunctionSums {
+            is_by_service: false,
             selection: selection(),
             filter: SampleFilter::default(),
             functions: FunctionSelector::All,
@@ -181,7 +182,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
     let excluded = if id == 0 { vec![format!("block {name}")] } else { Vec::new() };
     PartialResultWithStats {
         result,
-        stats: QueryStats { samples: 1, profiles: 2, excluded, ring_epoch: u64::from(at) },
+        stats: QueryStats { samples: 1, profiles: 2, excluded, ring_epoch: u64::from(at), head_start: None },
     }
 }
 

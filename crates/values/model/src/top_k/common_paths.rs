@@ -1,112 +1,321 @@
 //! Numbers the call paths of many trees, so that the same path has the same id in all of them.
 //!
-//! The paths of a tree are stored in a *call trie*, which several trees can share. Each path of a call trie is looked up by name only once.
+//! Most calls in a stack are the only callee of their caller. So only the paths at which stacks end or part get an id, and each stores the
+//! calls by which it extends its parent. For the stacks `main a b c` and `main a d`, these are three paths:
+//!
+//! ```text
+//! id  parent  calls
+//! 1   2       b c
+//! 2   root    main a
+//! 3   2       d
+//! ```
+
+use std::collections::hash_map::Entry;
+use std::ops::Range;
 
 use foldhash::HashMap;
 
-use super::{CallTreeSet, CallTrieHash, DataSourceCallTree};
-use crate::tree::{ROOT_NODE, Tree};
+use super::{CallTreeSet, CallTrie, CallTrieHash};
+use crate::tree::{NameId, NameInterner, NodeId, ROOT_NODE, Tree};
 
-const UNKNOWN: u32 = u32::MAX;
-/// A placeholder in a table that translates one tree's ids into the ids of the union of all trees' paths. It marks a node or name that is
-/// queued for lookup, but has no id in the union yet.
-const LISTED: u32 = u32::MAX - 1;
-/// Limits the cache that maps the nodes of each input tree to their path ids in the union. With 8, the cache is cleared once it holds more
-/// than 8 nodes per distinct path. It is never cleared below [`KEPT_NODES_MIN`] nodes.
-///
-/// 8 is enough for a query over the last hour in a cluster. Such a query reads seven trees per program: four from blocks and three from the
-/// memory of ingesters.
+/// Identifies a call path in a [`CallPathInterner`].
+pub type CallPathId = u32;
+
+/// The empty call path, from which all others start.
+pub const ROOT_PATH: CallPathId = 0;
+
+const UNKNOWN_NAME: NameId = u32::MAX;
+/// The ids of the call tries' nodes are forgotten once they take more than this many entries per stored call, and more than
+/// [`KEPT_NODES_MIN`]. That is enough for the last hour in a cluster, which has seven tries per program: four of blocks and three of heads.
 const KEPT_FACTOR: usize = 8;
 const KEPT_NODES_MIN: usize = 1 << 20;
+/// The memory of one path with its entry in the index, in bytes.
+const PATH_BYTES: usize = 40;
 
-/// The union of the call paths of all trees that were added so far, with one id per path. A path keeps its id when further paths are added.
-#[derive(Debug, Default)]
+/// The union of the call paths of all trees that were added so far. A path keeps its id when further paths are added, but it may get a new
+/// parent.
+#[derive(Debug)]
 pub struct CallPathInterner {
-    paths: Tree,
-    tries: HashMap<CallTrieHash, TrieNumbers>,
-    /// The total number of nodes that the cached id mappings in `tries` cover.
+    names: NameInterner,
+    paths: Vec<Path>,
+    calls: Vec<NameId>,
+    /// Finds a path by its parent and its first call.
+    children: HashMap<(CallPathId, NameId), CallPathId>,
+    tries: HashMap<CallTrieHash, KnownIds>,
+    /// The number of nodes of all call tries in `tries`.
     trie_nodes: usize,
 }
 
-/// Translates the node ids and name ids of one call trie into the ids of the union of all trees' paths. An id is translated the first time
-/// that a sample value needs it.
-#[derive(Debug, Default)]
-struct TrieNumbers {
-    nodes: Vec<u32>,
-    names: Vec<u32>,
+#[derive(Clone, Debug)]
+struct Path {
+    parent: CallPathId,
+    /// The part of [`CallPathInterner::calls`] that follows the parent, outermost first.
+    calls: Range<u32>,
+}
+
+/// The ids that the nodes and names of one input tree have in the union. They are looked up when a value first needs them.
+#[derive(Debug)]
+struct KnownIds {
+    /// [`ROOT_PATH`] also stands for a node that was not looked up.
+    nodes: Vec<CallPathId>,
+    names: Vec<NameId>,
+}
+
+impl KnownIds {
+    fn new(nodes: usize, names: usize) -> Self {
+        Self { nodes: vec![ROOT_PATH; nodes], names: vec![UNKNOWN_NAME; names] }
+    }
+}
+
+/// A tree whose parents come before their children.
+trait InputPaths {
+    fn parent_and_name(&self, node: NodeId) -> (NodeId, NameId);
+    fn name_text(&self, name: NameId) -> &str;
+}
+
+impl InputPaths for CallTrie {
+    #[inline]
+    fn parent_and_name(&self, node: NodeId) -> (NodeId, NameId) {
+        (self.parent_of(node), self.name_id_of(node))
+    }
+
+    fn name_text(&self, name: NameId) -> &str {
+        self.name_text(name)
+    }
+}
+
+impl InputPaths for Tree {
+    #[inline]
+    fn parent_and_name(&self, node: NodeId) -> (NodeId, NameId) {
+        self.parent_and_name(node)
+    }
+
+    fn name_text(&self, name: NameId) -> &str {
+        self.name_text(name)
+    }
+}
+
+impl Default for CallPathInterner {
+    fn default() -> Self {
+        Self {
+            names: NameInterner::default(),
+            paths: vec![Path { parent: ROOT_PATH, calls: 0..0 }],
+            calls: Vec::new(),
+            children: HashMap::default(),
+            tries: HashMap::default(),
+            trie_nodes: 0,
+        }
+    }
 }
 
 impl CallPathInterner {
-    /// Returns the paths as a tree. The values in that tree are meaningless.
-    pub fn as_tree(&self) -> &Tree {
-        &self.paths
+    /// The number of paths, including the root. All ids are below it.
+    pub fn count_paths(&self) -> usize {
+        self.paths.len()
     }
 
-    /// Estimates the bytes of memory for the paths. It includes room for the cached id mappings that adding further trees may create.
+    /// The number of nodes that the paths would have as a tree with one call per node.
+    pub fn count_calls(&self) -> usize {
+        self.calls.len()
+    }
+
+    /// Returns the longest path that `path` extends. The root is its own parent.
+    #[inline]
+    pub fn parent_of(&self, path: CallPathId) -> CallPathId {
+        self.paths[path as usize].parent
+    }
+
+    /// Returns the calls by which `path` extends its parent, outermost first. Only the root has none.
+    #[inline]
+    pub fn calls_of(&self, path: CallPathId) -> &[NameId] {
+        let Range { start, end } = self.paths[path as usize].calls;
+        &self.calls[start as usize..end as usize]
+    }
+
+    /// Returns the names of the calls.
+    #[inline]
+    pub fn names(&self) -> &NameInterner {
+        &self.names
+    }
+
+    /// Lists all paths except the root, so that each is directly followed by those that extend it.
+    pub fn list_in_preorder(&self) -> Vec<CallPathId> {
+        let mut first_children = vec![ROOT_PATH; self.paths.len()];
+        let mut next_siblings = vec![ROOT_PATH; self.paths.len()];
+        for (id, path) in self.paths.iter().enumerate().skip(1).rev() {
+            next_siblings[id] = std::mem::replace(&mut first_children[path.parent as usize], id as CallPathId);
+        }
+        let mut listed = Vec::with_capacity(self.paths.len());
+        let mut waiting = vec![first_children[0]];
+        while let Some(path) = waiting.pop() {
+            if path != ROOT_PATH {
+                listed.push(path);
+                waiting.extend([next_siblings[path as usize], first_children[path as usize]]);
+            }
+        }
+        listed
+    }
+
+    /// Estimates the bytes of memory for the paths. It includes room for the ids of the call tries that further trees may bring.
     pub fn memory_bytes(&self) -> usize {
-        self.paths.memory_bytes() + KEPT_FACTOR * self.paths.len() * size_of::<u32>()
+        self.names.memory_bytes()
+            + self.paths.len() * PATH_BYTES
+            + (1 + KEPT_FACTOR) * self.calls.len() * size_of::<u32>()
     }
 
-    /// Adds the paths of a set of complete trees, and returns their self values as `(path id, value)`. A path id can occur several times.
-    /// It is also the id of the path's last node in [`Self::as_tree`].
-    pub fn intern_trees(&mut self, trees: &CallTreeSet) -> Vec<(u32, i64)> {
-        let numbers = self.paths.merge_and_map_node_ids(&trees.merged);
-        let merged =
-            numbers[1..].iter().zip(trees.merged.iter_with_name_ids()).map(|(number, (.., value))| (*number, value));
-        let mut values: Vec<_> = merged.filter(|(_, value)| *value != 0).collect();
+    /// Adds the paths of a set of complete trees, and returns their self values by path. A path can occur several times.
+    pub fn intern_trees(&mut self, trees: &CallTreeSet) -> Vec<(CallPathId, i64)> {
+        let mut values = self.intern_tree(&trees.merged);
         for tree in &trees.trees {
-            if !tree.is_shared() {
-                TrieNumbers::default().add(tree, &mut self.paths, &mut values);
-                continue;
+            let trie = &**tree.trie();
+            let first = values.len();
+            values.reserve(tree.value_count());
+            tree.node_values().for_each(|value| values.push(value));
+            let id = tree.is_shared().then(|| trie.id());
+            let kept = id.and_then(|id| self.take_known_ids(id));
+            let mut known = kept.unwrap_or_else(|| KnownIds::new(trie.node_count(), trie.name_count()));
+            self.replace_by_paths(trie, &mut known, &mut values[first..]);
+            if let Some(id) = id {
+                self.keep_known_ids(id, known);
             }
-            if self.trie_nodes > KEPT_NODES_MIN.max(KEPT_FACTOR * self.paths.len()) {
-                self.tries = HashMap::default();
-                self.trie_nodes = 0;
-            }
-            let numbers = self.tries.entry(tree.trie().id()).or_default();
-            self.trie_nodes += tree.trie().node_count() - numbers.nodes.len();
-            numbers.add(tree, &mut self.paths, &mut values);
         }
         values
     }
+
+    /// Like [`intern_trees`](Self::intern_trees), for one merged tree.
+    pub fn intern_tree(&mut self, tree: &Tree) -> Vec<(CallPathId, i64)> {
+        let nodes = (1..).zip(tree.iter_with_name_ids()).map(|(node, (.., value))| (node, value));
+        let mut values = Vec::from_iter(nodes.filter(|(_, value)| *value != 0));
+        self.replace_by_paths(tree, &mut KnownIds::new(tree.len() + 1, tree.names().len()), &mut values);
+        values
+    }
+
+    /// Returns the paths with other names, and the new id of each path. Paths that become equal are merged.
+    pub fn rename<'a>(&self, new_name_of: impl Fn(NameId) -> &'a str) -> (Self, Vec<CallPathId>) {
+        let mut renamed = Self::default();
+        let names = Vec::from_iter((0..self.names.len() as NameId).map(|name| renamed.names.intern(new_name_of(name))));
+        let mut ids = vec![ROOT_PATH; self.paths.len()];
+        let mut calls = Vec::new();
+        for path in self.list_in_preorder() {
+            calls.clear();
+            calls.extend(self.calls_of(path).iter().map(|name| names[*name as usize]));
+            ids[path as usize] = renamed.extend_path(ids[self.parent_of(path) as usize], &calls);
+        }
+        (renamed, ids)
+    }
+
+    fn take_known_ids(&mut self, trie: CallTrieHash) -> Option<KnownIds> {
+        let known = self.tries.remove(&trie)?;
+        self.trie_nodes -= known.nodes.len();
+        Some(known)
+    }
+
+    fn keep_known_ids(&mut self, trie: CallTrieHash, known: KnownIds) {
+        if self.trie_nodes > KEPT_NODES_MIN.max(KEPT_FACTOR * self.calls.len()) {
+            self.tries = HashMap::default();
+            self.trie_nodes = 0;
+        }
+        self.trie_nodes += known.nodes.len();
+        self.tries.insert(trie, known);
+    }
+
+    /// Replaces each node of `input` in `values` by the id of its path.
+    fn replace_by_paths(&mut self, input: &impl InputPaths, known: &mut KnownIds, values: &mut [(NodeId, i64)]) {
+        // Most of these lookups miss the CPU's cache. A loop of their own lets the CPU overlap them.
+        let found = Vec::from_iter(values.iter().map(|(node, _)| known.nodes[*node as usize]));
+        let mut unknown = UnknownCalls::default();
+        for ((node, _), found) in values.iter_mut().zip(found) {
+            *node = if found == ROOT_PATH { self.intern_node(input, known, *node, &mut unknown) } else { found };
+        }
+    }
+
+    fn intern_node(
+        &mut self,
+        input: &impl InputPaths,
+        known: &mut KnownIds,
+        node: NodeId,
+        unknown: &mut UnknownCalls,
+    ) -> CallPathId {
+        let mut path = unknown.collect(input, known, node);
+        for name in &mut unknown.names {
+            let id = &mut known.names[*name as usize];
+            if *id == UNKNOWN_NAME {
+                *id = self.names.intern(input.name_text(*name));
+            }
+            *name = *id;
+        }
+        unknown.names.reverse();
+        let mut start = 0;
+        for &(stop, calls_below) in unknown.stops.iter().rev() {
+            let end = unknown.names.len() - calls_below;
+            path = self.extend_path(path, &unknown.names[start..end]);
+            known.nodes[stop as usize] = path;
+            start = end;
+        }
+        path
+    }
+
+    /// Returns the path that consists of `path` and then `calls`. It is added if it is new.
+    fn extend_path(&mut self, mut path: CallPathId, mut calls: &[NameId]) -> CallPathId {
+        while let Some(first) = calls.first() {
+            let new = CallPathId::try_from(self.paths.len()).expect("fewer than 2^32 paths fit in memory");
+            let child = match self.children.entry((path, *first)) {
+                Entry::Occupied(child) => *child.get(),
+                Entry::Vacant(slot) => {
+                    slot.insert(new);
+                    let start = self.calls.len() as u32;
+                    self.calls.extend_from_slice(calls);
+                    self.paths.push(Path { parent: path, calls: start..self.calls.len() as u32 });
+                    return new;
+                }
+            };
+            let stored = self.calls_of(child);
+            let common = stored.iter().zip(calls).take_while(|(stored, wanted)| stored == wanted).count();
+            path = if common == stored.len() { child } else { self.split(child, common) };
+            calls = &calls[common..];
+        }
+        path
+    }
+
+    /// Gives the first `count` calls of `path` to a new path, which becomes its parent. Returns the new path.
+    fn split(&mut self, path: CallPathId, count: usize) -> CallPathId {
+        let Path { parent, calls } = self.paths[path as usize].clone();
+        let middle = calls.start + count as u32;
+        let upper = self.paths.len() as CallPathId;
+        self.paths.push(Path { parent, calls: calls.start..middle });
+        self.paths[path as usize] = Path { parent: upper, calls: middle..calls.end };
+        self.children.insert((parent, self.calls[calls.start as usize]), upper);
+        self.children.insert((upper, self.calls[middle as usize]), path);
+        upper
+    }
 }
 
-impl TrieNumbers {
-    /// Adds the tree's new paths to `paths`, and appends its self values to `values`, keyed by the node ids in `paths`.
-    ///
-    /// Each step is a separate loop. The arrays do not fit into the CPU cache, and short loops let the CPU overlap the cache misses.
-    fn add(&mut self, tree: &DataSourceCallTree, paths: &mut Tree, values: &mut Vec<(u32, i64)>) {
-        let trie = &**tree.trie();
-        let first = values.len();
-        self.nodes.resize(trie.node_count(), UNKNOWN);
-        self.names.resize(trie.name_count(), UNKNOWN);
-        self.nodes[0] = ROOT_NODE;
-        values.extend(tree.node_values());
-        let mut new_nodes = Vec::new();
-        for &(mut node, _) in &values[first..] {
-            let start = new_nodes.len();
-            while self.nodes[node as usize] == UNKNOWN {
-                self.nodes[node as usize] = LISTED;
-                new_nodes.push(node);
-                node = trie.parent_of(node);
+/// The calls from a node of an input tree up to its nearest ancestor whose path is known.
+#[derive(Default)]
+struct UnknownCalls {
+    /// The names of the calls, innermost first.
+    names: Vec<NameId>,
+    /// The nodes whose paths are worth remembering, innermost first, each with the number of calls below it. These are the node itself and
+    /// the ancestors that have another child.
+    stops: Vec<(NodeId, usize)>,
+}
+
+impl UnknownCalls {
+    /// Collects the calls that lead to `node`, and returns the known path from which they start.
+    fn collect(&mut self, input: &impl InputPaths, known: &KnownIds, mut node: NodeId) -> CallPathId {
+        self.names.clear();
+        self.stops.clear();
+        let mut is_stop = true;
+        while node != ROOT_NODE && known.nodes[node as usize] == ROOT_PATH {
+            if is_stop {
+                self.stops.push((node, self.names.len()));
             }
-            new_nodes[start..].reverse();
+            let (parent, name) = input.parent_and_name(node);
+            self.names.push(name);
+            // A first child directly follows its parent.
+            is_stop = parent + 1 != node;
+            node = parent;
         }
-        let mut new_names = Vec::new();
-        for name in new_nodes.iter().map(|node| trie.name_id_of(*node)) {
-            if self.names[name as usize] == UNKNOWN {
-                self.names[name as usize] = LISTED;
-                new_names.push(name);
-            }
-        }
-        // The names are stored in id order, so sorting the ids makes the reads sequential.
-        new_names.sort_unstable();
-        new_names.into_iter().for_each(|name| self.names[name as usize] = paths.intern(trie.name_text(name)));
-        for node in new_nodes {
-            let parent = self.nodes[trie.parent_of(node) as usize];
-            let name = self.names[trie.name_id_of(node) as usize];
-            self.nodes[node as usize] = paths.child(parent, name);
-        }
-        values[first..].iter_mut().for_each(|(node, _)| *node = self.nodes[*node as usize]);
+        known.nodes[node as usize]
     }
 }

@@ -121,18 +121,41 @@ impl NameList {
     }
 
     /// Finds the id of a name.
-    pub(super) fn find(&self, name: &[u8]) -> Option<u32> {
-        let mut range = 0..self.len() as u32;
-        while !range.is_empty() {
-            let middle = range.start.midpoint(range.end);
-            let id = self.id_at(middle);
-            range = match self.bytes(id).cmp(name) {
-                Ordering::Less => middle + 1..range.end,
-                Ordering::Equal => return Some(id),
-                Ordering::Greater => range.start..middle,
-            };
+    fn find(&self, name: &[u8]) -> Option<u32> {
+        let place = self.count_below(name, 0..self.len() as u32);
+        self.id_if_at(place, name)
+    }
+
+    /// Finds the ids of names that are in ascending order, and leaves out those that the list lacks. Each search starts where the last one
+    /// ended and doubles its steps, so it stays within memory that the CPU has cached.
+    pub(super) fn find_ascending<'a>(
+        &self,
+        names: impl Iterator<Item = &'a str>,
+    ) -> impl Iterator<Item = (&'a str, u32)> {
+        let count = self.len() as u32;
+        let mut place = 0;
+        names.filter_map(move |name| {
+            let mut step = 1;
+            while place + step < count && self.bytes(self.id_at(place + step)) < name.as_bytes() {
+                place += step;
+                step *= 2;
+            }
+            place = self.count_below(name.as_bytes(), place..count.min(place + step));
+            Some((name, self.id_if_at(place, name.as_bytes())?))
+        })
+    }
+
+    /// Returns the first position in sort order whose name is not below `name`. It must be within `places`, or be their end.
+    fn count_below(&self, name: &[u8], mut places: Range<u32>) -> u32 {
+        while !places.is_empty() {
+            let middle = places.start.midpoint(places.end);
+            places = if self.bytes(self.id_at(middle)) < name { middle + 1..places.end } else { places.start..middle };
         }
-        None
+        places.start
+    }
+
+    fn id_if_at(&self, place: u32, name: &[u8]) -> Option<u32> {
+        (place < self.len() as u32).then(|| self.id_at(place)).filter(|id| self.bytes(*id) == name)
     }
 
     fn is_like(&self, other: &Self) -> bool {
@@ -162,6 +185,16 @@ impl NameList {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn ascending_names_are_found(names in proptest::collection::hash_set("[a-d]{0,3}", 0..60), wanted in proptest::collection::btree_set("[a-d]{0,3}", 0..20)) {
+            let names = Vec::from_iter(names.iter().map(String::as_str));
+            let wanted = || wanted.iter().map(String::as_str);
+            let expected = wanted().filter_map(|name| Some((name, names.iter().position(|it| *it == name)? as u32)));
+            assert!(NameList::from_names(&names).find_ascending(wanted()).eq(expected));
+        }
+    }
 
     #[test]
     fn a_list_is_matched_with_one_that_is_alike_and_present() {

@@ -9,20 +9,18 @@ use std::sync::{Arc, OnceLock};
 
 use super::call_trie::{Place, Step};
 use super::node_set::NodeSet;
-use super::{CallTrie, SelfAndTotalCalculator};
+use super::sums_by_name::visit_selected;
+use super::{CallTrie, FunctionSumsOfTrie, SelfAndTotalCalculator};
 use crate::function_series::FunctionSelector;
-use crate::function_sums::SelfAndTotalByFunction;
+use crate::function_sums::{SelfAndTotalByFunction, SelfAndTotalPair};
 use crate::tree::{NameId, NodeId, ParentId, ROOT_NODE, Tree};
 
 /// Decides when a tree gets a private copy of its call paths, instead of sharing a larger set of paths (a call trie) with other trees. With
 /// 32, it does so if at most one in 32 nodes of the shared trie has a self value in this tree.
 const SPARSE_SHARE: usize = 32;
-/// Decides how to find the functions that a query lists by name. With 8, binary search is used if the query lists at most an eighth of the
-/// tree's functions. Otherwise all names are scanned.
-const SEARCHED_SHARE: usize = 8;
 
 /// The self value and the total of each function, indexed by the id of its name.
-type SumsByName = Box<[[i64; 2]]>;
+type SumsByName = Box<[SelfAndTotalPair]>;
 
 /// The call tree of one data source, such as one service in one block. It consists of a call trie (the paths) and the self values of some
 /// of its nodes. Cheap to clone.
@@ -243,17 +241,42 @@ impl DataSourceCallTree {
     /// Lists the self value and the total of each selected function. The first call computes these sums for all functions, and later calls
     /// reuse them.
     pub fn function_sums(&self, functions_to_include: &FunctionSelector) -> SelfAndTotalByFunction {
-        let names = self.trie.names();
-        let sums_of = |name: u32| self.functions.get_or_init(|| self.fold_functions())[name as usize];
-        if let FunctionSelector::Names(wanted) = functions_to_include
-            && wanted.len() <= names.len() / SEARCHED_SHARE
-        {
-            let found = wanted.iter().filter_map(|text| Some((text.as_str(), sums_of(names.find(text.as_bytes())?))));
-            return SelfAndTotalByFunction::from_sorted(found);
-        }
-        let all = names.in_order().map(|name| (name, sums_of(name)));
-        let found = all.filter(|(_, sums)| *sums != [0; 2]).map(|(name, sums)| (self.trie.name_text(name), sums));
-        SelfAndTotalByFunction::from_sorted(found.filter(|(name, _)| functions_to_include.matches(name)))
+        let mut table = SelfAndTotalByFunction::default();
+        self.visit_function_sums(functions_to_include, |name, sums| table.push(name, sums));
+        table
+    }
+
+    /// Like [`function_sums`](Self::function_sums), but calls `sink` with each row instead of building a table.
+    pub fn visit_function_sums(
+        &self,
+        functions_to_include: &FunctionSelector,
+        sink: impl FnMut(&str, SelfAndTotalPair),
+    ) {
+        visit_selected(&self.trie, functions_to_include, |name| self.sums_by_name()[name as usize], sink);
+    }
+
+    /// Returns the sums that the functions would have if the hidden ones were removed from all stacks. That changes no total. The self
+    /// value of a hidden function goes to its nearest caller that is shown.
+    pub fn sum_functions_except(&self, is_hidden: impl Fn(&str) -> bool) -> FunctionSumsOfTrie {
+        let trie = &*self.trie;
+        let is_hidden = Vec::from_iter((0..trie.name_count() as NameId).map(|name| is_hidden(trie.name_text(name))));
+        let keep_total = |(&[_, total], is_hidden): (&SelfAndTotalPair, &bool)| [0, if *is_hidden { 0 } else { total }];
+        let mut sums: SumsByName = self.sums_by_name().iter().zip(&is_hidden).map(keep_total).collect();
+        self.node_values().for_each(|(mut node, value)| {
+            while node != ROOT_NODE && is_hidden[trie.name_id_of(node) as usize] {
+                node = trie.parent_of(node);
+            }
+            if node != ROOT_NODE {
+                let [own, _] = &mut sums[trie.name_id_of(node) as usize];
+                *own = own.wrapping_add(value);
+            }
+        });
+        FunctionSumsOfTrie { trie: Arc::clone(&self.trie), sums }
+    }
+
+    #[inline]
+    fn sums_by_name(&self) -> &[SelfAndTotalPair] {
+        self.functions.get_or_init(|| self.fold_functions())
     }
 
     fn fold_functions(&self) -> SumsByName {

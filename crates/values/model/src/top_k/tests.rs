@@ -260,12 +260,14 @@ proptest! {
             for (mut node, value) in common.intern_trees(&trees) {
                 let mut path = Vec::new();
                 while node != 0 {
-                    path.push(common.as_tree().name_of(node));
-                    node = common.as_tree().parent_and_name(node).0;
+                    path.extend(common.calls_of(node).iter().rev().map(|name| common.names().get(*name)));
+                    node = common.parent_of(node);
                 }
                 found.add(path.into_iter().rev(), value);
             }
             prop_assert_eq!(&found, &tree(stacks));
+            let (renamed, ids) = common.rename(|name| common.names().get(name));
+            prop_assert_eq!((renamed.count_calls(), ids.len()), (common.count_calls(), common.list_in_preorder().len() + 1));
             prop_assert!(trees.try_merge_into_single_tree(usize::MAX));
             prop_assert!(trees.call_tries().count() <= 1);
             prop_assert_eq!(trees.into_merged_tree(), found);

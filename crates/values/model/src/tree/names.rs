@@ -1,4 +1,4 @@
-//! Interns the names of a tree in one contiguous string, with a hash index.
+//! Interns names in one contiguous string, with a hash index.
 
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
@@ -6,7 +6,7 @@ use std::hash::BuildHasher;
 
 /// Names with ids from 0, in order of insertion.
 #[derive(Clone, Debug, Default)]
-pub(super) struct NameInterner {
+pub struct NameInterner {
     text: String,
     /// Where each name ends in `text`.
     ends: Vec<usize>,
@@ -22,20 +22,34 @@ impl NameInterner {
         self.ends.len() as u32 - 1
     }
 
-    pub(super) fn len(&self) -> usize {
+    /// The number of names.
+    pub fn len(&self) -> usize {
         self.ends.len()
     }
 
-    pub(super) fn memory_bytes(&self) -> usize {
+    /// Whether there are no names.
+    pub fn is_empty(&self) -> bool {
+        self.ends.is_empty()
+    }
+
+    /// The memory of the names and their index, in bytes.
+    pub fn memory_bytes(&self) -> usize {
         self.text.len() + self.ends.len() * size_of::<usize>() + self.index.allocation_size()
     }
 
-    pub(super) fn get(&self, id: u32) -> &str {
+    /// Returns the name with this id.
+    #[inline]
+    pub fn get(&self, id: u32) -> &str {
         slice(&self.text, &self.ends, id)
     }
 
+    /// Returns the id of a name, if it was added.
+    pub fn find(&self, name: &str) -> Option<u32> {
+        self.index.find(self.hasher.hash_one(name), |id| self.get(*id) == name).copied()
+    }
+
     /// Returns the id of a name, adding it if it is new.
-    pub(super) fn intern(&mut self, name: &str) -> u32 {
+    pub fn intern(&mut self, name: &str) -> u32 {
         let Self { text, ends, index, hasher } = self;
         let hash = hasher.hash_one(name);
         if let Some(id) = index.find(hash, |id| slice(text, ends, *id) == name) {
@@ -49,6 +63,7 @@ impl NameInterner {
     }
 }
 
+#[inline]
 fn slice<'a>(text: &'a str, ends: &[usize], id: u32) -> &'a str {
     let id = id as usize;
     let start = if id == 0 { 0 } else { ends[id - 1] };

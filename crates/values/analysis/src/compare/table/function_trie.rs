@@ -1,86 +1,152 @@
 //! Adds up the self values of call paths per function, both without and with the function's callees.
 
-use flamelake_model::top_k::{CallTrie, SelfAndTotalCalculator};
-use flamelake_model::tree::Tree;
-use foldhash::HashMap;
+use std::ops::Range;
 
-use crate::judge::call_paths::{NodePlace, contains};
+use flamelake_model::top_k::{CallPathId, CallPathInterner};
+
+use super::functions::FunctionNumbers;
+use crate::judge::call_paths::{CallPaths, NodePlace, contains};
 use crate::judge::replaced::Replacements;
 
-const NO_FUNCTION: u32 = u32::MAX;
+/// Stands for a function whose sums are not wanted.
+const NO_COLUMN: u32 = u32::MAX;
 
-/// Maps each stored function name to the function's number, and to whether it occurs in both the baseline and the candidate.
-pub(super) type FunctionNumbers = HashMap<String, (usize, bool)>;
+/// The call paths of a comparison, with what is needed to tell the function of each call.
+#[derive(Clone, Copy)]
+pub(super) struct NumberedPaths<'a> {
+    pub(super) paths: &'a CallPathInterner,
+    pub(super) call_paths: &'a CallPaths,
+    /// The place of each of `paths` in `call_paths`.
+    pub(super) places: &'a [NodePlace],
+    pub(super) numbers: &'a FunctionNumbers,
+}
 
-/// A prefix tree of call stacks, used to add up the costs of call paths per function. It has nodes only for the functions whose cost
-/// including callees is needed. The cost of a renamed, replaced or unknown function is attributed to its caller.
+/// A tree that adds up the costs of call paths for some functions, each of which has a *column* in the result. The cost of a renamed,
+/// replaced or unknown function is attributed to its caller.
 #[derive(Debug)]
 pub(super) struct FunctionTrie {
-    trie: CallTrie,
-    /// Says where the cost of each call path is added, as a pair of trie node and function number. The node collects costs including
-    /// callees; a path without its own node uses that of its nearest caller. The function receives the path's self cost.
+    /// For each call path, the node that collects its cost, and the column that gets it as self cost.
     owners: Vec<(u32, u32)>,
-    /// For each function that has a node in the trie: the function's number, and the ID of its name in the trie.
-    names: Vec<(u32, u32)>,
-    functions: usize,
+    /// One node for each path that calls a wanted function which is not on the stack yet. Parents come before their children.
+    nodes: Vec<Node>,
+    calls: Vec<u32>,
+    columns: usize,
+}
+
+#[derive(Debug)]
+struct Node {
+    parent: u32,
+    /// The part of [`FunctionTrie::calls`] with the columns of the functions that the node adds to the stack.
+    calls: Range<u32>,
 }
 
 impl FunctionTrie {
-    /// Builds the trie from the call paths `paths`. `wanted` has one flag per function number. Only functions whose flag is true get nodes,
-    /// so only their cost including callees is computed.
-    pub(super) fn new(
-        paths: &Tree,
-        places: &[NodePlace],
-        numbers: &FunctionNumbers,
-        replaced: &Replacements,
-        wanted: &[bool],
-    ) -> Self {
-        // Give each name its function number, and a flag that says whether the name means the same function in both builds. Inside renamed
-        // or replaced code, only flagged functions keep their cost; the cost of the others goes to the caller. Names that a minifier
-        // generated are never flagged, because they can mean a different function in each build.
-        let of_name = |name| numbers.get(name).map(|it| (it.0 as u32, it.1 && !replaced.is_arbitrary(name)));
-        let functions = Vec::from_iter(paths.names().map(of_name));
-        let mut owners = Vec::with_capacity(places.len());
-        let mut calls = vec![(0, NO_FUNCTION)];
-        owners.push((0, NO_FUNCTION));
-        for ((parent, name, _), place) in paths.iter_with_name_ids().zip(&places[1..]) {
-            let is_replaced = || place.is_some_and(|(node, _)| contains(&replaced.paths, node as usize));
-            let (mut node, mut owner) = owners[parent as usize];
-            if let Some((function, _)) = functions[name as usize].filter(|it| it.1 || !is_replaced()) {
-                owner = function;
-                if wanted[function as usize] {
-                    calls.push((node, function));
-                    node = calls.len() as u32 - 1;
+    /// Builds the trie for the functions with the numbers `wanted`, whose columns are in the same order.
+    pub(super) fn new(numbered: NumberedPaths<'_>, replaced: &Replacements, wanted: &[usize]) -> Self {
+        let NumberedPaths { paths, call_paths, places, numbers } = numbered;
+        let mut columns = vec![NO_COLUMN; numbers.count()];
+        (0..).zip(wanted).for_each(|(column, function)| columns[*function] = column);
+        let by_name = Vec::from_iter((0..paths.names().len() as u32).map(|name| {
+            let (function, is_on_both_sides) = numbers.of_name(name)?;
+            // A name that a minifier generated can mean a different function in each build.
+            Some((columns[function], is_on_both_sides && !replaced.is_arbitrary(paths.names().get(name))))
+        }));
+        let collecting = numbers.list_collecting(call_paths);
+        let is_in = |ranges: &[Range<usize>], place: NodePlace| place.is_some_and(|it| contains(ranges, it.0 as usize));
+
+        let mut builder = Builder::new(paths.count_paths(), wanted.len());
+        for path in paths.list_in_preorder() {
+            let parent = paths.parent_of(path);
+            let mut place = places[parent as usize];
+            let mut owner = builder.return_to(parent);
+            for &name in paths.calls_of(path) {
+                if !replaced.paths.is_empty() {
+                    place = call_paths.locate_callee(place, || paths.names().get(name));
+                }
+                // Inside renamed or replaced code, only the functions that both builds have keep their cost.
+                let keeps_cost = |(_, is_same): &(u32, bool)| *is_same || !is_in(&replaced.paths, place);
+                if let Some((column, _)) = by_name[name as usize].filter(keeps_cost) {
+                    owner = column;
+                    builder.call(column);
                 }
             }
-            owners.push((node, owner));
+            if is_in(collecting, places[path as usize]) {
+                builder.call(columns[numbers.collector()]);
+            }
+            builder.end_path(path, owner);
         }
-        let mut nodes = Vec::from_iter((0..calls.len() as u32).map(|node| (node, ())));
-        let trie = CallTrie::from_tree_subset(&mut nodes, calls.len(), |node| calls[node as usize], |_| "");
-        owners.iter_mut().for_each(|(node, _)| *node = nodes[*node as usize].0);
-        let mut names = vec![(0, 0); trie.name_count()];
-        for (&(node, ()), &(_, function)) in nodes.iter().zip(&calls).skip(1) {
-            names[trie.name_id_of(node) as usize] = (function, trie.name_id_of(node));
-        }
-        Self { trie, owners, names, functions: wanted.len() }
+        builder.trie
     }
 
-    /// Returns each function's self value and its value including callees, indexed by function number. `values` holds the index and the
-    /// self value of each call path.
-    pub(super) fn add_up(&self, values: &[(u32, i64)]) -> Vec<[f64; 2]> {
-        let mut sums = vec![[0_i64; 2]; self.functions];
-        let mut of_nodes = Vec::with_capacity(values.len());
-        for &(path, value) in values {
-            let (node, function) = self.owners[path as usize];
-            sums.get_mut(function as usize).into_iter().for_each(|[own, _]| *own = own.wrapping_add(value));
-            of_nodes.push((node, value));
-        }
-        of_nodes.sort_unstable_by_key(|(node, _)| *node);
-        let mut fold = SelfAndTotalCalculator::new(&self.trie);
-        let by_name_id = fold.compute_sums(&of_nodes);
-        for &(function, name) in &self.names {
-            sums[function as usize][1] = by_name_id.self_and_total_of(name).total;
+    /// Returns the self value and the value including callees of each column. `values` holds the self values of call paths.
+    pub(super) fn add_up(&self, values: impl Iterator<Item = (CallPathId, i64)>) -> Vec<[f64; 2]> {
+        let mut sums = vec![[0_i64; 2]; self.columns];
+        let mut totals = vec![0_i64; self.nodes.len()];
+        values.for_each(|(path, value)| {
+            let (node, column) = self.owners[path as usize];
+            totals[node as usize] = totals[node as usize].wrapping_add(value);
+            if let Some([own, _]) = sums.get_mut(column as usize) {
+                *own = own.wrapping_add(value);
+            }
+        });
+        for (at, node) in self.nodes.iter().enumerate().skip(1).rev() {
+            let total = totals[at];
+            if total == 0 {
+                continue;
+            }
+            totals[node.parent as usize] = totals[node.parent as usize].wrapping_add(total);
+            for column in &self.calls[node.calls.start as usize..node.calls.end as usize] {
+                let [_, sum] = &mut sums[*column as usize];
+                *sum = sum.wrapping_add(total);
+            }
         }
         sums.into_iter().map(|sums| sums.map(|sum| sum as f64)).collect()
+    }
+}
+
+/// Builds a trie during a depth-first walk through the call paths.
+struct Builder {
+    trie: FunctionTrie,
+    /// The node of the current path.
+    node: u32,
+    /// Whether the function of each column is on the current path. A recursive call must not count again.
+    is_running: Vec<bool>,
+}
+
+impl Builder {
+    fn new(paths: usize, columns: usize) -> Self {
+        let owners = vec![(0, NO_COLUMN); paths];
+        let trie = FunctionTrie { owners, nodes: vec![Node { parent: 0, calls: 0..0 }], calls: Vec::new(), columns };
+        Self { trie, node: 0, is_running: vec![false; columns] }
+    }
+
+    /// Goes back to `path`, which the current path extends, and returns the column that gets its self cost.
+    fn return_to(&mut self, path: CallPathId) -> u32 {
+        let (node, owner) = self.trie.owners[path as usize];
+        while self.node != node {
+            let Node { parent, calls } = &self.trie.nodes[self.node as usize];
+            let left = &self.trie.calls[calls.start as usize..calls.end as usize];
+            left.iter().for_each(|column| self.is_running[*column as usize] = false);
+            self.node = *parent;
+        }
+        owner
+    }
+
+    #[inline]
+    fn call(&mut self, column: u32) {
+        if let Some(is_running @ false) = self.is_running.get_mut(column as usize) {
+            *is_running = true;
+            self.trie.calls.push(column);
+        }
+    }
+
+    fn end_path(&mut self, path: CallPathId, owner: u32) {
+        let FunctionTrie { owners, nodes, calls, .. } = &mut self.trie;
+        let new_calls = nodes[nodes.len() - 1].calls.end..calls.len() as u32;
+        if !new_calls.is_empty() {
+            nodes.push(Node { parent: self.node, calls: new_calls });
+            self.node = nodes.len() as u32 - 1;
+        }
+        owners[path as usize] = (self.node, owner);
     }
 }

@@ -1,0 +1,124 @@
+//! Numbers the functions of a comparison. Names that differ only in details of the build get the same number.
+
+use std::borrow::Cow;
+use std::ops::Range;
+
+use flamelake_model::frame_name::FrameName;
+use flamelake_model::top_k::CallPathInterner;
+use flamelake_model::tree::NameId;
+
+use crate::judge::call_paths::CallPaths;
+use crate::judge::runtime_work::COLLECTOR;
+
+/// The function that each stored name stands for. The last number is for all functions of the garbage collector together.
+#[derive(Debug)]
+pub(super) struct FunctionNumbers {
+    /// By name id: the function's number, and whether it occurs in both the baseline and the candidate.
+    by_name: Vec<Option<(u32, bool)>>,
+    count: usize,
+    /// Whether the profiles have a function of their own with the name [`COLLECTOR`].
+    has_collector_name: bool,
+}
+
+/// A function name as the profiles store it.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct StoredName<'a> {
+    /// The name without the parts that differ between builds. Variants of one function have the same stable name.
+    stable: Cow<'a, str>,
+    /// A bit mask: 1 if the name occurs in the baseline, plus 2 if it occurs in the candidate.
+    sides: u8,
+    text: &'a str,
+    id: NameId,
+}
+
+impl FunctionNumbers {
+    /// Numbers the functions in the stacks that have a cost, and also returns the name to show for each number. `sums` has the self value
+    /// of each path on each side, and `stable_names` has the stable form of each name.
+    ///
+    /// If the baseline or the candidate has several names for one function, the name to show omits the line number or address.
+    pub(super) fn new(
+        paths: &CallPathInterner,
+        stable_names: &[Cow<'_, str>],
+        sums: &[Vec<i64>; 2],
+    ) -> (Self, Vec<String>) {
+        let mut all = list_names(paths, stable_names, sums);
+        // The stable sort is faster here, because the names of a block come in sorted runs.
+        all.sort();
+        tell_apart_by_file(&mut all);
+        let mut names = Vec::new();
+        let mut by_name = vec![None; stable_names.len()];
+        for same in all.chunk_by(|left, right| left.stable == right.stable) {
+            let is_shared = same.iter().fold(0, |sides, name| sides | name.sides) == 0b11;
+            same.iter().for_each(|name| by_name[name.id as usize] = Some((names.len() as u32, is_shared)));
+            names.push(match same {
+                [name] | [StoredName { sides: 0b01, .. }, name @ StoredName { sides: 0b10, .. }] => {
+                    name.text.to_owned()
+                }
+                _ => same[0].stable.to_string(),
+            });
+        }
+        names.push(COLLECTOR.to_owned());
+        let has_collector_name = paths.names().find(COLLECTOR).is_some_and(|name| by_name[name as usize].is_some());
+        (Self { by_name, count: names.len(), has_collector_name }, names)
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Returns the number that stands for the whole garbage collector.
+    pub(super) fn collector(&self) -> usize {
+        self.count - 1
+    }
+
+    /// Returns the number of a name's function, and whether it occurs on both sides. Returns `None` if it occurs on neither.
+    pub(super) fn of_name(&self, name: NameId) -> Option<(usize, bool)> {
+        let (function, is_on_both_sides) = (*self.by_name.get(name as usize)?)?;
+        Some((function as usize, is_on_both_sides))
+    }
+
+    /// Lists the nodes of `call_paths` whose cost counts for [`Self::collector`].
+    pub(super) fn list_collecting<'a>(&self, call_paths: &'a CallPaths) -> &'a [Range<usize>] {
+        call_paths.find(COLLECTOR).filter(|_| !self.has_collector_name).map_or(&[], |collector| &collector.paths)
+    }
+}
+
+/// Lists the function names that occur in stacks with a non-zero cost.
+fn list_names<'a>(
+    paths: &'a CallPathInterner,
+    stable_names: &'a [Cow<'a, str>],
+    [before, after]: &[Vec<i64>; 2],
+) -> Vec<StoredName<'a>> {
+    let mut of_paths =
+        Vec::from_iter(before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1));
+    let mut of_names = vec![0; stable_names.len()];
+    for path in paths.list_in_preorder().into_iter().rev() {
+        let sides = of_paths[path as usize];
+        of_paths[paths.parent_of(path) as usize] |= sides;
+        paths.calls_of(path).iter().for_each(|name| of_names[*name as usize] |= sides);
+    }
+    let used = (0..).zip(stable_names).zip(of_names).filter(|(_, sides)| *sides != 0);
+    used.map(|((id, stable), sides)| StoredName {
+        stable: Cow::Borrowed(stable),
+        sides,
+        text: paths.names().get(id),
+        id,
+    })
+    .collect()
+}
+
+/// Distinguishes functions of the same name by their source files, but only if all of them have a file. Otherwise they may be a single
+/// function whose file is missing in some profiles. `names` must be sorted, and stays so.
+fn tell_apart_by_file(names: &mut [StoredName<'_>]) {
+    for same in names.chunk_by_mut(|left, right| left.stable == right.stable).filter(|same| same.len() > 1) {
+        let files = Vec::from_iter(
+            same.iter().map(|name| FrameName::parse(name.text).file.rsplit(['/', '\\']).next().unwrap_or_default()),
+        );
+        if !files.contains(&"") {
+            same.iter_mut()
+                .zip(files)
+                .for_each(|(name, file)| name.stable = format!("{} ({file})", name.stable).into());
+            same.sort_unstable();
+        }
+    }
+}
