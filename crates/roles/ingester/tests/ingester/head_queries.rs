@@ -11,6 +11,8 @@ use flamelake_testkit::ProfileFrameBuilder;
 
 use crate::stand_in::{Process, tenant};
 
+const HIDE_LIBRARIES: &str = "hide=file:lib1 hide=file:lib2";
+
 /// Pushes one stack of two functions, each in a file of its own name. With `has_one_name`, both functions get the name of the first.
 async fn push_stack(process: &Process, id: u128, stack: &str, has_one_name: bool) {
     let mut frame = ProfileFrameBuilder::cpu("shop").add_sample(stack, &[1]).id_from_number(id).time_ns(5).build();
@@ -41,13 +43,13 @@ async fn read_table(process: &Process, stacks: &str) -> String {
 async fn hidden_functions_follow_new_pushes_and_are_told_apart_by_their_files() {
     let process = Process::in_bucket("one", &Bucket::in_memory()).await;
     push_stack(&process, 1, "main;lib1", false).await;
-    assert_eq!(read_table(&process, "hide=file:lib").await, "main 1/1");
+    assert_eq!(read_table(&process, HIDE_LIBRARIES).await, "main 1/1");
     push_stack(&process, 2, "main;lib2", false).await;
-    assert_eq!(read_table(&process, "hide=file:lib").await, "main 2/2");
+    assert_eq!(read_table(&process, HIDE_LIBRARIES).await, "main 2/2");
     // The leaf comes first, so both functions are named `lib1`. Only the one in the file `lib1` is hidden.
     push_stack(&process, 3, "cart;lib1", true).await;
     for _ in 0..2 {
-        assert_eq!(read_table(&process, "hide=file:lib").await, "lib1 1/1, main 2/2");
+        assert_eq!(read_table(&process, HIDE_LIBRARIES).await, "lib1 1/1, main 2/2");
     }
 }
 
