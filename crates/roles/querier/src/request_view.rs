@@ -67,7 +67,7 @@ pub(crate) async fn load(
     shared.unwrap_or_default().get_or_try_init(|| catalog.load(tenant)).await.cloned()
 }
 
-/// Remembers when an ingester's head starts, from its answer to `request`. An ingester that reports missing rows is asked each time, so
+/// Remembers when an ingester's head starts, from its answer to `request`. An ingester that reports missing rows gets every query, so
 /// that every answer has its warning.
 pub(crate) fn record_head_start(ingester: &str, request: &IngesterQuery, answer: &QueryStats) {
     if let Some(start) = answer.head_start.filter(|_| answer.excluded.is_empty()) {

@@ -1,6 +1,6 @@
 //! Numbers the call paths of many trees, so that the same path has the same id in all of them.
 //!
-//! Most calls in a stack are the only callee of their caller. So only the paths at which stacks end or part get an id, and each stores the
+//! A caller in a call tree usually has a single callee. So only the paths at which stacks end or part get an id, and each stores the
 //! calls by which it extends its parent. For the stacks `main a b c` and `main a d`, these are three paths:
 //!
 //! ```text
