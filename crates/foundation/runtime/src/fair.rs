@@ -3,6 +3,8 @@
 //! The waiting key that has recently had the fewest permits is served first, regardless of arrival order. Keys with equal counts are served
 //! in rotation. A key with a thousand waiting requests therefore gets no more than its share, and a key with few requests hardly waits.
 //!
+//! Within a key, [jobs](JobId) are served in rotation. So a small query does not wait behind all parts of its tenant's large query.
+//!
 //! There are two ways to use it:
 //!
 //! - [`FairSemaphore::acquire`] returns a permit that is held until it is dropped.
@@ -17,7 +19,7 @@ use std::future::Future;
 use std::hash::Hash;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 
 use parking_lot::Mutex;
@@ -31,6 +33,18 @@ const DECAY_EVERY: u64 = 256;
 pub trait FairnessKey: Hash + Eq + Clone + Send + Sync + Unpin + 'static {}
 
 impl<K: Hash + Eq + Clone + Send + Sync + Unpin + 'static> FairnessKey for K {}
+
+/// Identifies a piece of work that can wait for several permits at once, such as a query that reads many blocks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JobId(u64);
+
+impl JobId {
+    /// Returns an id that no other job of this process has.
+    pub fn unique() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
 
 /// A semaphore whose permits are shared fairly between keys. Clones share the same permits.
 pub struct FairSemaphore<K: FairnessKey> {
@@ -52,14 +66,21 @@ impl<K: FairnessKey> Clone for FairSemaphore<K> {
 
 struct Inner<K: FairnessKey> {
     free: usize,
-    /// The waiters of each key. Empty queues are removed.
-    waiting: HashMap<K, VecDeque<oneshot::Sender<FairPermit<K>>>>,
+    /// The waiting jobs of each key, in the order in which they are served. Empty queues are removed.
+    waiting: HashMap<K, VecDeque<WaitingJob<K>>>,
     /// The keys of `waiting`, in the order in which ties are broken.
     rotation: VecDeque<K>,
     /// How many permits each key has taken recently. A missing entry means zero.
     taken: HashMap<K, u64>,
     /// The number of permits that all keys together have taken.
     all_taken: u64,
+}
+
+/// The waiters of one job, in the order of their arrival.
+struct WaitingJob<K: FairnessKey> {
+    /// `None` for a waiter that belongs to no larger job.
+    id: Option<JobId>,
+    waiters: VecDeque<oneshot::Sender<FairPermit<K>>>,
 }
 
 /// A permit. Dropping it passes it to the next waiter.
@@ -105,6 +126,10 @@ impl<K: FairnessKey> FairSemaphore<K> {
 
     /// Waits for a permit, and counts it as used by `key`. Dropping the returned future leaves the queue.
     pub async fn acquire(&self, key: &K) -> FairPermit<K> {
+        self.acquire_for_job(key, None).await
+    }
+
+    async fn acquire_for_job(&self, key: &K, job: Option<JobId>) -> FairPermit<K> {
         loop {
             let turn = {
                 let mut inner = self.inner.lock();
@@ -114,7 +139,7 @@ impl<K: FairnessKey> FairSemaphore<K> {
                     inner.count(key);
                     return FairPermit { owner: Some(self.clone()) };
                 }
-                inner.enqueue(key)
+                inner.enqueue(key, job)
             };
             // The receive fails only if the sender was dropped without granting a permit. In that case, queue again.
             if let Ok(turn) = turn.await {
@@ -127,7 +152,7 @@ impl<K: FairnessKey> FairSemaphore<K> {
     pub fn run_with_permit<F: Future>(&self, key: K, future: F) -> PermitGatedFuture<K, F> {
         let turns = self.clone();
         let flag = Arc::new(WakeFlag::default());
-        PermitGatedFuture { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
+        PermitGatedFuture { turns, key, job: None, turn: None, waiting: None, flag, future: Box::pin(future) }
     }
 
     /// Decides whether `key`, which holds a permit, should hand it to a waiter. It should if some waiting key has recently taken as many
@@ -159,20 +184,19 @@ impl<K: FairnessKey> FairSemaphore<K> {
 }
 
 impl<K: FairnessKey> Inner<K> {
-    fn enqueue(&mut self, key: &K) -> oneshot::Receiver<FairPermit<K>> {
+    fn enqueue(&mut self, key: &K, id: Option<JobId>) -> oneshot::Receiver<FairPermit<K>> {
         let (sender, receiver) = oneshot::channel();
-        match self.waiting.get_mut(key) {
-            Some(queue) => {
-                // Remove cancelled waiters now and then, so that they do not pile up.
-                if queue.len().is_power_of_two() {
-                    queue.retain(|waiter| !waiter.is_closed());
-                }
-                queue.push_back(sender);
-            }
-            None => {
-                self.waiting.insert(key.clone(), VecDeque::from([sender]));
-                self.rotation.push_back(key.clone());
-            }
+        if !self.waiting.contains_key(key) {
+            self.rotation.push_back(key.clone());
+        }
+        let queue = self.waiting.entry(key.clone()).or_default();
+        // Remove cancelled jobs now and then, so that they do not pile up.
+        if queue.len().is_power_of_two() {
+            queue.retain(|job| !job.waiters.iter().all(oneshot::Sender::is_closed));
+        }
+        match id.and_then(|id| queue.iter_mut().find(|job| job.id == Some(id))) {
+            Some(job) => job.waiters.push_back(sender),
+            None => queue.push_back(WaitingJob { id, waiters: VecDeque::from([sender]) }),
         }
         receiver
     }
@@ -199,7 +223,11 @@ impl<K: FairnessKey> Inner<K> {
         while let Some(at) = (0..self.rotation.len()).min_by_key(|at| self.taken_by(&self.rotation[*at])) {
             let Some(key) = self.rotation.remove(at) else { break };
             let Some(mut queue) = self.waiting.remove(&key) else { continue };
-            let next = queue.pop_front();
+            let Some(mut job) = queue.pop_front() else { continue };
+            let next = job.waiters.pop_front();
+            if !job.waiters.is_empty() {
+                queue.push_back(job);
+            }
             self.count(&key);
             if !queue.is_empty() {
                 self.waiting.insert(key.clone(), queue);
@@ -218,6 +246,7 @@ impl<K: FairnessKey> Inner<K> {
 pub struct PermitGatedFuture<K: FairnessKey, F> {
     turns: FairSemaphore<K>,
     key: K,
+    job: Option<JobId>,
     turn: Option<FairPermit<K>>,
     waiting: Option<Pin<Box<dyn Future<Output = FairPermit<K>> + Send>>>,
     flag: Arc<WakeFlag>,
@@ -252,6 +281,12 @@ impl<K: FairnessKey, F> std::fmt::Debug for PermitGatedFuture<K, F> {
 }
 
 impl<K: FairnessKey, F> PermitGatedFuture<K, F> {
+    /// Makes this future a part of `job`. All parts of a job together get as many permits as one other future of the key.
+    #[must_use]
+    pub fn part_of(self, job: JobId) -> Self {
+        Self { job: Some(job), ..self }
+    }
+
     fn poll_turn(&mut self, context: &mut Context<'_>) -> Poll<FairPermit<K>> {
         // Hand the permit to a waiter if some waiting key has recently taken as many permits as this future's key, or fewer. This future
         // then rejoins the end of its key's queue.
@@ -264,7 +299,8 @@ impl<K: FairnessKey, F> PermitGatedFuture<K, F> {
         let waiting = self.waiting.get_or_insert_with(|| {
             let turns = self.turns.clone();
             let key = self.key.clone();
-            Box::pin(async move { turns.acquire(&key).await })
+            let job = self.job;
+            Box::pin(async move { turns.acquire_for_job(&key, job).await })
         });
         let turn = std::task::ready!(waiting.as_mut().poll(context));
         self.waiting = None;
@@ -374,6 +410,25 @@ mod tests {
         drop(granted);
         assert!(turns.try_acquire().is_some());
         assert!(turns.try_acquire().is_some(), "the one before was given back at once");
+    }
+
+    #[test]
+    fn a_small_job_does_not_wait_behind_all_parts_of_a_large_one() {
+        let turns = FairSemaphore::new(1);
+        let running = turns.try_acquire().unwrap();
+        let large = JobId::unique();
+        let served = Mutex::new(String::new());
+        let mut waiting = Vec::from_iter("LLLLst".chars().map(|name| {
+            let served = &served;
+            let part = turns.run_with_permit('a', async move { served.lock().push(name) });
+            if name == 'L' { part.part_of(large) } else { part }
+        }));
+        waiting.retain_mut(|part| poll(part).is_pending());
+        drop(running);
+        for _ in 0..waiting.len() {
+            waiting.retain_mut(|part| poll(part).is_pending());
+        }
+        assert_eq!(*served.lock(), "LstLLL");
     }
 
     /// Yields once, as long-running work does between steps.

@@ -13,6 +13,7 @@ use flamelake_query_engine::{
     BlockReadPlan, MergedProfileBuilder, PartitionSubsetView, ProfileMergeOutcome, ProfileSourceError,
     QueryCacheHandle, execute_query, execute_query_with_cache, partitions_with_cached_call_trees,
 };
+use flamelake_runtime::fair::{JobId, PermitGatedFuture};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount, run_within_memory_budget};
 use futures::FutureExt as _;
 use futures::future::try_join_all;
@@ -53,6 +54,7 @@ pub(crate) async fn query(
         query: Arc::new(query),
         exclude_missing,
         lane: QueryLane::default(),
+        job: JobId::unique(),
         sum: None,
     };
     let attempt = || async {
@@ -82,6 +84,7 @@ struct BlockRead {
     query: Arc<PartialQuery>,
     exclude_missing: bool,
     lane: QueryLane,
+    job: JobId,
     /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
     /// Reading a block then returns a partial answer only for the rows that the builder could not take.
     sum: Option<Arc<MergedProfileBuilder>>,
@@ -119,7 +122,7 @@ async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Partia
 /// Computes the answer for the blocks of `subquery`. If possible, it uses the service's per-stack sample totals, which are cached for later
 /// queries. Otherwise it reads each block.
 async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAnswer, StatusError> {
-    let BlockRead { shared, tenant, query, .. } = read;
+    let BlockRead { shared, query, .. } = read;
     let Some(builder) = shared.answers.plan_sum(subquery, query).map(Arc::new) else {
         return read_concurrently(read, subquery.blocks()).await;
     };
@@ -133,7 +136,7 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
     let sum = shared.answers.get_or_build_sum(&read.results, subquery, &builder, Box::pin(build)).await?;
     let _charge = MemoryReservation::reserve(sum.memory_bytes()).await;
     let mut parts = PartialAnswers::default();
-    match shared.cores.run_with_permit(tenant.clone(), sum.run_query(query, &read.results)).await {
+    match read.compute(sum.run_query(query, &read.results)).await {
         Ok(answer) => parts.push(answer).await,
         Err(ProfileSourceError::Status(status)) => return Err(status),
         Err(error) => return Err(StatusError::internal(error.to_string())),
@@ -230,6 +233,11 @@ fn parse(shared: &GatewayState, request: &StoreGatewayQuery) -> Result<Vec<Ulid>
 }
 
 impl BlockRead {
+    /// Runs a part of the query in its turns on the CPU cores.
+    fn compute<F: Future>(&self, part: F) -> PermitGatedFuture<TenantId, F> {
+        self.shared.cores.run_with_permit(self.tenant.clone(), part).part_of(self.job)
+    }
+
     async fn execute_all(self, block: Ulid) -> Result<BlockAnswer, StatusError> {
         let Self { shared, tenant, .. } = &self;
         let _turn = shared.turns.acquire(tenant, &self.lane).await;
@@ -290,14 +298,14 @@ async fn execute_block(
         BlockReadPlan::for_query(&reader, &SymbolisedProfileSource::new(&some, &read.names, &read.results), &query)
             .await
     };
-    let plan = shared.cores.run_with_permit(tenant.clone(), Box::pin(planning)).await?;
+    let plan = read.compute(Box::pin(planning)).await?;
     let mut rest = None;
     match plan {
         Some(plan) => {
             parts.append(execute_plan(read, &reader, &query, plan).await?);
             rest = Some(selected.end).filter(|rest| *rest < reader.meta().partitions.len());
         }
-        None => parts.push(shared.cores.run_with_permit(tenant.clone(), execute_query(&*reader, &query)).await?).await,
+        None => parts.push(read.compute(execute_query(&*reader, &query)).await?).await,
     }
     // A reader caches the data that it has loaded, so update its size in the block cache.
     if reader.memory_bytes() != before {
@@ -375,12 +383,10 @@ async fn execute_plan(
     query: &Arc<PartialQuery>,
     plan: BlockReadPlan,
 ) -> Result<PartialAnswers, ProfileSourceError> {
-    let BlockRead { shared, tenant, .. } = read;
     let plan = Arc::new(plan);
     let mut answers = PartialAnswers::default();
     for run in plan.split_into_prefetch_batches(reader)? {
-        let _ahead =
-            shared.cores.run_with_permit(tenant.clone(), plan.prefetch_query_inputs(reader, query, run)).await?;
+        let _ahead = read.compute(plan.prefetch_query_inputs(reader, query, run)).await?;
         let shares = split_by_work(
             run,
             |part| plan.estimate_partition_cost(reader, part),
@@ -418,7 +424,6 @@ async fn execute_partitions(
     parts: Vec<u16>,
     ahead_bytes_max: u64,
 ) -> Result<PartialAnswers, ProfileSourceError> {
-    let BlockRead { shared, tenant, .. } = &read;
     let answers = async {
         let samples = plan.locate_samples(&reader, &query, &parts).await?;
         let mut answers = PartialAnswers::default();
@@ -440,5 +445,5 @@ async fn execute_partitions(
         }
         Ok(answers)
     };
-    shared.cores.run_with_permit(tenant.clone(), answers).await
+    read.compute(answers).await
 }

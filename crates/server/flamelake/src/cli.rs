@@ -102,7 +102,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         return print_to_stdout("the configuration is valid\n");
     }
     let has_json_logs = settings.telemetry.has_json_logs();
-    runtime(0)?.block_on(server::run(settings, &values)).map_err(|error| {
+    runtime(count_server_workers())?.block_on(server::run(settings, &values)).map_err(|error| {
         // Return the error to be printed as plain text, unless the server logs use JSON and are already set up.
         if !has_json_logs || !tracing::enabled!(tracing::Level::ERROR) {
             return error;
@@ -152,14 +152,16 @@ fn load(mut flags: CommandLineFlags) -> Result<(ServerSettings, ConfiguredValues
 /// or a merge, add up and delay the reading of other requests.
 const POLLS_BETWEEN_EVENTS: u32 = 8;
 
-/// Builds the async runtime. If `workers` is 0, it has one worker thread per core.
+/// Queries compute on at most one thread per core. One more thread reads and answers requests while all of those are busy.
+fn count_server_workers() -> usize {
+    let chosen = std::env::var("TOKIO_WORKER_THREADS").ok().and_then(|count| count.parse().ok());
+    chosen.filter(|count| *count > 0).unwrap_or_else(|| flamelake_runtime::usable_cpu_cores() + 1)
+}
+
 fn runtime(workers: usize) -> std::io::Result<tokio::runtime::Runtime> {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     builder.event_interval(POLLS_BETWEEN_EVENTS);
     let arenas = Arenas::prepare();
     builder.on_thread_start(move || arenas.join());
-    if workers > 0 {
-        builder.worker_threads(workers);
-    }
-    builder.enable_all().build()
+    builder.worker_threads(workers).enable_all().build()
 }
