@@ -13,7 +13,7 @@ use std::sync::{Arc, Weak};
 use flamelake_api::flamelake::query::v1;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_debuginfo::PerQuerySymbolTableLookup;
-use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, PartialResult, PartialResultWithStats};
+use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, PartialResult, PartialResultWithStats, SampleFilter};
 use flamelake_model::top_k::{CallTrie, HeaviestNodesRequest};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
@@ -198,11 +198,15 @@ fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Vec<A
 /// get the same answer from these profiles are rewritten to the same form. Returns `None` if the answer is not cached.
 fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
     match &mut query {
-        PartialQuery::TreeSet { selection, demand, .. } => {
+        PartialQuery::TreeSet { selection, filter, demand } => {
             selection.range = range;
+            clip_processes(filter, range);
             *demand = HeaviestNodesRequest::default();
         }
-        PartialQuery::Tree { selection, .. } | PartialQuery::FunctionSums { selection, .. } => selection.range = range,
+        PartialQuery::Tree { selection, filter, .. } | PartialQuery::FunctionSums { selection, filter, .. } => {
+            selection.range = range;
+            clip_processes(filter, range);
+        }
         PartialQuery::Coverage(query) => query.selection.range = range,
         PartialQuery::FunctionSeries(query) => {
             // Normalise the range, so that a dashboard whose range moves by whole steps keeps the same cache key. Only the step and the
@@ -219,10 +223,19 @@ fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
             }
             selection.range = TimeRange::since(TimestampMs(phase_ms));
             filter.within = Some(range);
+            clip_processes(filter, range);
         }
         _ => return None,
     }
     Some(query)
+}
+
+/// In a rate, the profiles at both ends of the query's range have weights of their own. So the filter of each weight group changes with
+/// every refresh, but only outside the cached blocks.
+fn clip_processes(filter: &mut SampleFilter, range: TimeRange) {
+    if let Some(processes) = &mut filter.processes {
+        *processes = Arc::new(processes.clip((range.start().0, range.end().0)));
+    }
 }
 
 fn make_key(sources: CacheKey, query: &PartialQuery) -> CacheKey {

@@ -62,9 +62,13 @@ impl TreeReader<'_> {
             }
             if let Some(shown) = self.sums.read_shown_functions(&partition).await? {
                 self.stats.merge(shown.stats.clone());
-                shown.parts.iter().for_each(|part| part.visit(functions, |name, sums| table.add(name, sums)));
+                for part in &shown.parts {
+                    table.start_run();
+                    part.visit(functions, |name, sums| table.add(name, sums));
+                }
             } else {
                 for tree in self.sums.read_trees(&partition, self.stats).await? {
+                    table.start_run();
                     tree.visit_function_sums(functions, |name, sums| table.add(name, sums));
                 }
             }

@@ -37,6 +37,7 @@ impl FunctionSelector {
     }
 
     /// Whether the function is selected.
+    #[inline]
     pub fn matches(&self, name: &str) -> bool {
         match self {
             Self::All => true,

@@ -106,6 +106,12 @@ impl SelfAndTotalByFunction {
         &self.text[self.name_start(index)..self.ends[index]]
     }
 
+    /// Like [`Self::name`], but without the check of character boundaries.
+    #[inline]
+    fn name_bytes(&self, index: usize) -> &[u8] {
+        &self.text.as_bytes()[self.name_start(index)..self.ends[index]]
+    }
+
     #[inline]
     fn name_start(&self, index: usize) -> usize {
         index.checked_sub(1).map_or(0, |previous| self.ends[previous])
@@ -182,7 +188,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn tables_add_up_by_name(parts in prop::collection::vec(prop::collection::btree_map("[aä]{0,3}", [-1..2_i64, -1..2_i64], 0..9), 0..5)) {
+        fn tables_add_up_by_name(parts in prop::collection::vec(prop::collection::btree_map("[aä]{0,3}", [-1..2_i64, -1..2_i64], 0..15), 0..7)) {
             let mut all = SelfAndTotalByFunction::default();
             let mut model = BTreeMap::<&str, [i64; 2]>::new();
             for part in &parts {
@@ -197,7 +203,21 @@ mod tests {
 
             let mut built = FunctionSumsBuilder::default();
             parts.iter().flatten().for_each(|(name, sums)| built.add(name, *sums));
-            prop_assert_eq!(built.finish(), all);
+            prop_assert_eq!(&built.finish(), &all);
+
+            // The rows of a run may also come in the wrong order.
+            for is_reversed in [false, true] {
+                let mut built = FunctionSumsBuilder::default();
+                for part in &parts {
+                    let mut rows = Vec::from_iter(part);
+                    if is_reversed {
+                        rows.reverse();
+                    }
+                    built.start_run();
+                    rows.into_iter().for_each(|(name, sums)| built.add(name, *sums));
+                }
+                prop_assert_eq!(&built.finish(), &all);
+            }
         }
 
         #[test]

@@ -97,7 +97,7 @@ fn is_interpreted(file: &str) -> bool {
 }
 
 fn has_extension(file: &str, extensions: &[&str]) -> bool {
-    let Some(dot) = file.bytes().rposition(|byte| byte == b'.') else { return false };
+    let Some(dot) = memchr::memrchr(b'.', file.as_bytes()) else { return false };
     is_listed(&file[dot + 1..], extensions)
 }
 
@@ -109,16 +109,21 @@ fn is_listed(word: &str, list: &[&str]) -> bool {
 /// Like `split_once`, but much faster for a text that lacks the separator, as most names do.
 fn split_around<'a>(text: &'a str, separator: &str) -> Option<(&'a str, &'a str)> {
     let first = separator.bytes().next()?;
-    text.as_bytes().contains(&first).then(|| text.split_once(separator))?
+    memchr::memchr(first, text.as_bytes()).and_then(|_| text.split_once(separator))
 }
 
 /// Returns the script file that is embedded in a function name, if there is one.
 fn script_in(name: &str) -> Option<&str> {
-    let mut start = 0;
-    let ends = (0..=name.len()).filter(|at| matches!(name.as_bytes().get(*at), None | Some(b' ' | b':' | b'(' | b')')));
-    ends.map(|end| &name[std::mem::replace(&mut start, end + 1)..end])
-        .find(|word| is_script_file(word))
-        .filter(|file| *file != "Node.js" && (!file.starts_with('.') || file.contains('/')))
+    let bytes = name.as_bytes();
+    let is_separator = |byte: &u8| matches!(byte, b' ' | b':' | b'(' | b')');
+    // Every function of a program is tested. Names have few dots, so searching for those is much faster than splitting them into words.
+    let end = memchr::memchr_iter(b'.', bytes).find_map(|dot| {
+        let end = dot + 1 + bytes[dot + 1..].iter().take_while(|byte| byte.is_ascii_lowercase()).count();
+        let ends_word = bytes.get(end).is_none_or(is_separator);
+        (end > dot + 1 && ends_word && is_listed(&name[dot + 1..end], &SCRIPT_EXTENSIONS)).then_some(end)
+    })?;
+    let start = bytes[..end].iter().rposition(is_separator).map_or(0, |separator| separator + 1);
+    Some(&name[start..end]).filter(|file| *file != "Node.js" && (!file.starts_with('.') || file.contains('/')))
 }
 
 fn folder_package(file: &str) -> &str {
@@ -142,7 +147,7 @@ fn standard_module(file: &str) -> Option<&str> {
 /// Returns the binary as the package of a frame that is named after its binary: `libc.so.6+0x2a1ca`, `[vdso]`,
 /// `System.Private.CoreLib!System.String.Concat`.
 fn library(name: &str) -> Option<&str> {
-    let first = name.split([' ', '+', '!']).next()?;
+    let first = &name[..memchr::memchr3(b' ', b'+', b'!', name.as_bytes()).unwrap_or(name.len())];
     let is_library =
         first.ends_with(".so") || first.contains(".so.") && first.split(".so.").nth(1).is_some_and(starts_with_digit);
     let is_module = name[first.len()..].starts_with('!') && !first.contains("::") && !first.contains("operator");
@@ -186,8 +191,9 @@ fn cpp_path(signature: &str) -> &str {
 /// Returns the package of a Go, JVM or .NET function, such as `net/http.(*conn).serve`, `java/util/HashMap.put` or `org.acme.Cart.add`.
 fn dotted(name: &str) -> Option<&str> {
     // Find the qualified function name: cut off the arguments, and skip the return type that can precede a Java method.
-    let head = name.split(['(', '[', '<', '$']).next()?;
-    let path = head.split(' ').rfind(|word| word.contains(['.', '/']))?;
+    let head = &name[..memchr::memchr3(b'(', b'[', b'<', name.as_bytes()).unwrap_or(name.len())];
+    let head = split_around(head, "$").map_or(head, |(before, _)| before);
+    let path = head.rsplit(' ').find(|word| memchr::memchr2(b'.', b'/', word.as_bytes()).is_some())?;
     let Some((folder, last)) = path.rsplit_once('/') else { return without_folder(path) };
     let has_host = folder.split('/').next().is_some_and(|first| first.contains('.'));
     if starts_with_capital(last) && !has_host {

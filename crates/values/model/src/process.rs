@@ -91,6 +91,18 @@ impl ProcessFilter {
         let fingerprint = fingerprint_process(&self.sample_labels.process_labels(series_labels));
         self.ranges.get(&fingerprint).map_or(&[], Vec::as_slice)
     }
+
+    /// Returns a filter that passes the same profiles between two times, and ends there. Filters that differ only outside these times
+    /// become equal.
+    #[must_use]
+    pub fn clip(&self, (first_ms, last_ms): InclusiveRangeMs) -> Self {
+        let clip_all = |(process, ranges): (&u64, &PushTimeRangesMs)| {
+            let clipped = ranges.iter().map(|(from_ms, to_ms)| (first_ms.max(*from_ms), last_ms.min(*to_ms)));
+            let clipped = Vec::from_iter(clipped.filter(|(from_ms, to_ms)| from_ms <= to_ms));
+            (!clipped.is_empty()).then_some((*process, clipped))
+        };
+        Self { sample_labels: self.sample_labels.clone(), ranges: self.ranges.iter().filter_map(clip_all).collect() }
+    }
 }
 
 /// Hashes the labels that identify a process. All servers of a cluster must compute the same hash, so it must not change between releases.
@@ -120,6 +132,17 @@ pub fn tenant_fingerprint(tenant: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_clipped_filter_keeps_only_what_is_between_its_times() {
+        let filter = |ranges: &[(u64, &[InclusiveRangeMs])]| ProcessFilter {
+            ranges: ranges.iter().map(|(process, ranges)| (*process, ranges.to_vec())).collect(),
+            ..ProcessFilter::default()
+        };
+        let whole =
+            filter(&[(1, &[(i64::MIN, i64::MAX)]), (2, &[(0, 9), (21, 30)]), (3, &[(0, 10), (15, 16), (20, 30)])]);
+        assert_eq!(whole.clip((10, 20)), filter(&[(1, &[(10, 20)]), (3, &[(10, 10), (15, 16), (20, 20)])]));
+    }
 
     #[test]
     fn a_sample_label_of_one_service_still_names_the_processes_of_another() {

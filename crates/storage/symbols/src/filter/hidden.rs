@@ -44,8 +44,10 @@ impl HiddenFunctions {
             self.locations += 1;
             self.is_ambiguous |= location.lines.is_empty();
             for line in location.lines {
-                let flags = matcher.match_frame(line.function, location.mapping, location.address);
-                self.record(symbols.function(line.function).name, is_hidden(flags));
+                if matcher.recall_frame(line.function, location.mapping).is_none() {
+                    let flags = matcher.match_frame(line.function, location.mapping, location.address);
+                    self.record(symbols.function(line.function).name, is_hidden(flags));
+                }
             }
         }
         StackFilterProgress::Finished

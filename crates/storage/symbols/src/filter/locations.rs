@@ -154,10 +154,21 @@ impl<'a> StackFilterLocationMatcher<'a> {
         MatchedLocation { flags, frames: start as u32..self.frames.len() as u32 }
     }
 
-    pub(super) fn match_frame(&mut self, function: u32, mapping: u32, address: u64) -> u32 {
-        if let Some(&(flags @ 1.., tested_in)) = self.functions.get(function as usize)
-            && tested_in == mapping
+    /// Returns the flags of a function if it was already tested in this binary. Each build of a binary has a mapping of its own, but only
+    /// the file's name matters.
+    #[inline]
+    pub(super) fn recall_frame(&mut self, function: u32, mapping: u32) -> Option<u32> {
+        let (flags, tested_in) = self.functions.get_mut(function as usize).filter(|(flags, _)| *flags != 0)?;
+        if *tested_in != mapping && self.symbols.mapping(*tested_in).filename != self.symbols.mapping(mapping).filename
         {
+            return None;
+        }
+        *tested_in = mapping;
+        Some(*flags)
+    }
+
+    pub(super) fn match_frame(&mut self, function: u32, mapping: u32, address: u64) -> u32 {
+        if let Some(flags) = self.recall_frame(function, mapping) {
             return flags;
         }
         let binary = self.symbols.mapping(mapping).filename;
