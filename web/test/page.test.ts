@@ -318,11 +318,11 @@ describe('what changed', () => {
       changed: [],
       changed_count: 0,
       unjudged_count: 9,
-      unjudged: [{ ...change('a', 0, 1), reason: 'the baseline has 2 profiles, 5 are the fewest' }],
+      unjudged: [{ ...change('a', 0, 1), reason: 'the baseline has 2 profiles, and a test needs 5' }],
     };
     expect(verdict(few)).toMatchObject({
       title: 'Too few profiles for a result',
-      text: expect.stringMatching(/^The baseline has 2 profiles, 5 are the fewest\. Choose longer ranges/),
+      text: expect.stringMatching(/^The baseline has 2 profiles, and a test needs 5\. Choose longer ranges/),
     });
     expect(verdict({ ...few, unjudged: [], unjudged_count: 0 }).title).toBe('No functions here');
   });

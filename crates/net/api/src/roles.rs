@@ -25,7 +25,7 @@ pub use self::queries::{
     ProfileAbsenceQuery, ProfileQueryRunner, ProfileTotalsQuery, ProfileTotalsReader, QueryPriority,
     SeriesGroupAggregate, StacktraceMerger,
 };
-pub use self::query_executor::{QueryExecutor, RequestWork};
+pub use self::query_executor::{ComparedPaths, QueryExecutor, RequestWork};
 pub use self::source_maps::{SourceMapLookupResult, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
 pub use self::upload_quota::UploadQuota;

@@ -6,7 +6,7 @@
 //!
 //! This file adds what all requests share: the queue, the timeout and the metrics.
 
-mod received_tries;
+mod path_cache;
 mod stack_filter;
 mod sums;
 
@@ -17,7 +17,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_api::roles::meter::UsageMeter;
 use flamelake_api::roles::{
-    OwnCodeRuleStore, ProfileAbsenceQuery, QueryExecutor, QueryIngesterLocator, RequestWork, StoreGatewayApi,
+    ComparedPaths, OwnCodeRuleStore, ProfileAbsenceQuery, QueryExecutor, QueryIngesterLocator, RequestWork,
+    StoreGatewayApi,
 };
 use flamelake_catalog::CatalogStore;
 use flamelake_config::LimitsSource;
@@ -30,7 +31,7 @@ use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 use tracing::Instrument as _;
 
-use self::received_tries::ReceivedTries;
+use self::path_cache::PathCache;
 use crate::config::QuerierConfig;
 use crate::error::QuerierError;
 use crate::failover::failover_timeout;
@@ -79,7 +80,7 @@ struct Shared {
     clock: SharedClock,
     metrics: Metrics,
     meter: Arc<UsageMeter>,
-    tries: ReceivedTries,
+    paths: PathCache,
 }
 
 impl std::fmt::Debug for Querier {
@@ -119,7 +120,7 @@ impl Querier {
             failover_timeout,
             metrics: metrics.clone(),
         };
-        let tries = ReceivedTries::new(config.cache_bytes_max.as_usize());
+        let paths = PathCache::new(config.cache_bytes_max.as_usize());
         Self {
             shared: Arc::new(Shared {
                 meter: Arc::new(UsageMeter::new(limits.lives())),
@@ -129,7 +130,7 @@ impl Querier {
                 limits,
                 clock,
                 metrics,
-                tries,
+                paths,
             }),
             own_code: None,
         }
@@ -142,7 +143,7 @@ impl Querier {
 
     /// Drops the cached data of a tenant that was removed.
     pub fn evict_tenant_caches(&self, tenant: &TenantId) {
-        self.shared.tries.forget(tenant);
+        self.shared.paths.forget(tenant);
     }
 
     async fn within_timeout<T>(&self, call: impl Future<Output = Result<T, StatusError>>) -> Result<T, StatusError> {
@@ -165,7 +166,7 @@ impl Querier {
         // Limit the size of the complete call trees in the answer, so that they all fit into this querier's cache. The ingesters together
         // may fill half of the cache, and the store-gateways the other half.
         let bytes_max = self.shared.config.cache_bytes_max.as_usize() / 2 / tenants.len().max(1);
-        let known = Arc::new(self.shared.tries.known_tries(tenants));
+        let known = Arc::new(self.shared.paths.known_tries(tenants));
         let mut demand = demand.clone();
         demand.whole = Some(UnprunedResponseOptions { bytes_max, known });
         Some(PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand })
@@ -211,7 +212,7 @@ impl QueryExecutor for Querier {
         let query = with_tries.as_ref().unwrap_or(query);
         let answer = self.shared.fan_out.query(tenants, query, &corrections, samples_max).await?;
         if let PartialResult::TreeSet(trees) = &answer.result {
-            self.shared.tries.insert_from(tenants, trees);
+            self.shared.paths.insert_from(tenants, trees);
         }
         Ok(answer)
     }
@@ -228,6 +229,14 @@ impl QueryExecutor for Querier {
 
     fn cached_hourly_sums(&self, tenants: &[TenantId]) -> Vec<Arc<dyn HourlySumsBlock>> {
         sums::list_hourly_blocks(tenants.iter().filter_map(|tenant| self.shared.fan_out.catalog.cached_state(tenant)))
+    }
+
+    fn take_compared_paths(&self, tenants: &[TenantId], subject: &str) -> Option<ComparedPaths> {
+        self.shared.paths.take_compared(tenants, subject)
+    }
+
+    fn keep_compared_paths(&self, tenants: &[TenantId], paths: ComparedPaths) {
+        self.shared.paths.insert_compared(tenants, paths);
     }
 
     async fn is_silent(&self, query: &ProfileAbsenceQuery) -> bool {

@@ -10,6 +10,7 @@
 //! A last query finds the source line in that function. No query is split by both time and process, so the size of the answers does not
 //! grow with the number of pods.
 
+mod kept_paths;
 mod side;
 mod slices;
 
@@ -25,6 +26,7 @@ use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
+use self::kept_paths::KeptPaths;
 use self::side::SideReader;
 use crate::QueryApi;
 use crate::blocking::run_blocking;
@@ -103,7 +105,9 @@ impl QueryApi {
         let mut setup = ComparisonParameters { unit, has_two_selections, cost, ..ComparisonParameters::default() };
         let sides = [baseline, candidate];
         let usual_sample = setup.typical_value_per_sample();
-        let mut table = run_blocking(move || ComparisonTable::new(&old, &new, usual_sample)).await?;
+        let kept = KeptPaths::new(self, caller, inputs);
+        let paths = kept.take();
+        let mut table = run_blocking(move || ComparisonTable::with_paths(paths, [&old, &new], usual_sample)).await?;
         let _table_memory = MemoryReservation::reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
             table = reader.read_slices(table, ComparisonRowScope::Slice(side)).await?;
@@ -154,7 +158,7 @@ impl QueryApi {
             table.set_application_functions(own_code);
             (found, table) = compare(table).await?;
         }
-        drop(table);
+        kept.keep(table);
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
         if let Some(RegressionCulprit { name: function, explanation }) = found.regression_culprit_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.stack_filter_for_costly_callee())).await

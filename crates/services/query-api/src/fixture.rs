@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{ProfileAbsenceQuery, QueryExecutor, RequestWork};
+use flamelake_api::roles::{ComparedPaths, ProfileAbsenceQuery, QueryExecutor, RequestWork};
 use flamelake_config::Limits;
 use flamelake_model::hourly::HourlySumsBlock;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
@@ -55,6 +55,12 @@ impl QueryExecutor for FixedResults {
     fn cached_hourly_sums(&self, _: &[TenantId]) -> Vec<Arc<dyn HourlySumsBlock>> {
         Vec::new()
     }
+
+    fn take_compared_paths(&self, _: &[TenantId], _: &str) -> Option<ComparedPaths> {
+        None
+    }
+
+    fn keep_compared_paths(&self, _: &[TenantId], _: ComparedPaths) {}
 
     async fn is_silent(&self, _: &ProfileAbsenceQuery) -> bool {
         false

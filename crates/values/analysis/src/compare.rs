@@ -55,6 +55,7 @@ pub use crate::judge::objection::RegressionDismissalReason;
 pub use crate::judge::own_code::ApplicationFunctions;
 pub use crate::judge::runtime_work::LanguageRuntimeActivity;
 use crate::judge::significance::TestResult;
+pub use crate::judge::stable_paths::StablePaths;
 use crate::judge::subject::MeasuredResource;
 pub use crate::percent::format_percent_change;
 use crate::percent::{format_percent, sign};
@@ -360,7 +361,11 @@ impl RowWriter<'_> {
 
     fn list_all(&self) -> Vec<FunctionCostShares> {
         let estimate = |function: usize| self.work.estimate(function, position(self.options.by));
-        let mut all: Vec<Estimate> = self.work.table.rank(TOTAL, usize::MAX).into_iter().map(estimate).collect();
+        let mut all = Vec::from_iter(self.work.table.rank(TOTAL, usize::MAX).rows.into_iter().map(estimate));
+        if self.options.limit < all.len() {
+            all.select_nth_unstable_by(self.options.limit, order);
+            all.truncate(self.options.limit);
+        }
         all.sort_by(order);
         let to_shares = |estimate: Estimate| FunctionCostShares {
             function: self.work.name(estimate),
@@ -368,7 +373,7 @@ impl RowWriter<'_> {
             total: self.shares(estimate, SelfOrTotal::Total),
             same_work: self.to_same_work(estimate),
         };
-        all.into_iter().take(self.options.limit).map(to_shares).collect()
+        all.into_iter().map(to_shares).collect()
     }
 
     fn shares(&self, estimate: Estimate, by: SelfOrTotal) -> [f64; 2] {

@@ -13,6 +13,17 @@ use super::ProfileAbsenceQuery;
 /// The work of one request, which may run any number of queries.
 pub type RequestWork<'a> = Pin<Box<dyn Future<Output = Result<(), StatusError>> + Send + 'a>>;
 
+/// The call paths that a comparison has matched. The querier caches them for the next one, but cannot read them.
+#[derive(Debug)]
+pub struct ComparedPaths {
+    /// Describes what was compared, without the times.
+    pub subject: String,
+    /// The paths, in the type of the code that compares.
+    pub paths: Box<dyn std::any::Any + Send>,
+    /// Their memory.
+    pub bytes: usize,
+}
+
 /// Runs validated queries. It knows where the rows are, but not what a result means.
 #[async_trait]
 pub trait QueryExecutor: Send + Sync {
@@ -44,6 +55,12 @@ pub trait QueryExecutor: Send + Sync {
 
     /// Like [`Self::load_hourly_sums`], but without a request to the bucket. The list is as current as the tenants' last query.
     fn cached_hourly_sums(&self, tenants: &[TenantId]) -> Vec<Arc<dyn HourlySumsBlock>>;
+
+    /// Removes the paths for `subject` from the cache, and returns them.
+    fn take_compared_paths(&self, tenants: &[TenantId], subject: &str) -> Option<ComparedPaths>;
+
+    /// Caches the paths of a comparison, if there is room.
+    fn keep_compared_paths(&self, tenants: &[TenantId], paths: ComparedPaths);
 
     /// Whether the range is known to have no profiles. This check does not wait in the queue. After any failure, the answer is false.
     async fn is_silent(&self, query: &ProfileAbsenceQuery) -> bool;

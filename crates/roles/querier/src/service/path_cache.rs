@@ -1,54 +1,97 @@
-//! Caches the call tries that ingesters and store-gateways in other processes have sent (docs/design/queries.md#between-processes). A call
-//! trie is a tree of call paths without values. Once it is cached, later answers need to carry only the values.
+//! The querier's cache of call paths, which have no values. It holds two kinds of entry:
 //!
-//! An entry is used only if an answer refers to its hash. So it is never outdated, and deleting profiles does not require invalidating it.
+//! - The call tries that other processes have sent (docs/design/queries.md#between-processes). Later answers then carry only the values.
+//! - The paths that a comparison has matched. The next comparison of the same subject then matches only what is new.
+//!
+//! Both refer to call tries by their hash. So they are never outdated, and deleting profiles does not require invalidating them.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
+use flamelake_api::roles::ComparedPaths;
 use flamelake_model::TenantId;
 use flamelake_model::top_k::{CallTreeSet, CallTrie, CallTriesKnownToQuerier};
 use parking_lot::Mutex;
 
-/// A least-recently-used cache of call tries (trees of call paths without values) received from other processes, with a size limit in
-/// bytes. It stays empty if all roles run in one process.
+/// Each query walks through all entries. This charge keeps tiny comparisons from adding very many.
+const ENTRY_BYTES: usize = 256 << 10;
+
+/// A least-recently-used cache with a size limit in bytes.
 #[derive(Debug)]
-pub(super) struct ReceivedTries {
+pub(super) struct PathCache {
     bytes_max: usize,
-    /// The cached call tries (trees of call paths without values), most recently used first. Each is paired with the tenants of the query
-    /// that received it.
-    entries: Mutex<VecDeque<(Vec<TenantId>, Arc<CallTrie>)>>,
+    /// Most recently used first. Each entry is paired with the tenants of its query.
+    entries: Mutex<VecDeque<(Vec<TenantId>, Entry)>>,
 }
 
-impl ReceivedTries {
+#[derive(Debug)]
+enum Entry {
+    Received(Arc<CallTrie>),
+    Compared(ComparedPaths),
+}
+
+impl Entry {
+    fn as_trie(&self) -> Option<&Arc<CallTrie>> {
+        if let Self::Received(trie) = self { Some(trie) } else { None }
+    }
+
+    fn has_subject(&self, subject: &str) -> bool {
+        matches!(self, Self::Compared(paths) if paths.subject == subject)
+    }
+
+    fn charged_bytes(&self) -> Option<usize> {
+        match self {
+            Self::Received(trie) => trie.bytes_charged_if_cacheable(),
+            Self::Compared(paths) => Some(paths.bytes + paths.subject.len() + ENTRY_BYTES),
+        }
+    }
+}
+
+impl PathCache {
     pub(super) fn new(bytes_max: usize) -> Self {
         Self { bytes_max, entries: Mutex::default() }
     }
 
     pub(super) fn known_tries(&self, tenants: &[TenantId]) -> CallTriesKnownToQuerier {
         let entries = self.entries.lock();
-        CallTriesKnownToQuerier::from_tries(
-            entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)),
-        )
+        let own = entries.iter().filter(|(own, _)| own == tenants);
+        CallTriesKnownToQuerier::from_tries(own.filter_map(|(_, entry)| entry.as_trie().cloned()))
     }
 
-    /// Caches the call tries (trees of call paths without values) in `trees` that were received from other processes. Evicts entries that
-    /// no longer fit.
+    /// Caches the call tries in `trees` that were received from other processes.
     pub(super) fn insert_from(&self, tenants: &[TenantId], trees: &CallTreeSet) {
         let mut ids = HashSet::new();
         let received = trees
             .call_tries()
             .filter(|trie| trie.is_received_from_peer() && trie.bytes_charged_if_cacheable().is_some());
-        let received = Vec::from_iter(received.filter(|trie| ids.insert(trie.id())));
-        if received.is_empty() {
-            return;
+        let received = Vec::from_iter(received.filter(|trie| ids.insert(trie.id())).cloned().map(Entry::Received));
+        if !received.is_empty() {
+            self.replace(tenants, |entry| entry.as_trie().is_some_and(|known| ids.contains(&known.id())), received);
         }
+    }
+
+    pub(super) fn take_compared(&self, tenants: &[TenantId], subject: &str) -> Option<ComparedPaths> {
         let mut entries = self.entries.lock();
-        entries.retain(|(own, known)| own != tenants || !ids.contains(&known.id()));
-        received.into_iter().for_each(|trie| entries.push_front((tenants.to_vec(), Arc::clone(trie))));
+        let at = entries.iter().position(|(own, entry)| own == tenants && entry.has_subject(subject))?;
+        if let (_, Entry::Compared(paths)) = entries.remove(at)? { Some(paths) } else { None }
+    }
+
+    /// Caches `paths` if they leave half of the cache to others. In a cluster, the next comparison needs its call tries too.
+    pub(super) fn insert_compared(&self, tenants: &[TenantId], paths: ComparedPaths) {
+        if paths.bytes <= self.bytes_max / 2 {
+            let subject = paths.subject.clone();
+            self.replace(tenants, |entry| entry.has_subject(&subject), vec![Entry::Compared(paths)]);
+        }
+    }
+
+    /// Adds entries in place of their older copies, and evicts those that no longer fit.
+    fn replace(&self, tenants: &[TenantId], is_copy: impl Fn(&Entry) -> bool, new: Vec<Entry>) {
+        let mut entries = self.entries.lock();
+        entries.retain(|(own, entry)| own != tenants || !is_copy(entry));
+        new.into_iter().for_each(|entry| entries.push_front((tenants.to_vec(), entry)));
         let mut room = self.bytes_max;
-        entries.retain(|(_, trie)| {
-            let rest = trie.bytes_charged_if_cacheable().and_then(|bytes| room.checked_sub(bytes));
+        entries.retain(|(_, entry)| {
+            let rest = entry.charged_bytes().and_then(|bytes| room.checked_sub(bytes));
             room = rest.unwrap_or(room);
             rest.is_some()
         });
@@ -84,12 +127,28 @@ mod tests {
     fn the_most_recently_used_tries_stay_and_only_their_tenant_names_them() {
         let [shop, bank] = ["shop", "bank"].map(|name| [TenantId::parse(name).unwrap()]);
         let trie = |name| Arc::clone(answer(name, true).call_tries().next().unwrap());
-        let kept = ReceivedTries::new(2 * trie("a").bytes_charged_if_cacheable().unwrap());
+        let kept = PathCache::new(2 * trie("a").bytes_charged_if_cacheable().unwrap());
         ["a", "b", "a", "c"].into_iter().for_each(|name| kept.insert_from(&shop, &answer(name, true)));
         kept.insert_from(&shop, &answer("d", false));
         assert_eq!(kept.known_tries(&shop), CallTriesKnownToQuerier::from_tries([trie("a"), trie("c")]));
         assert_eq!(kept.known_tries(&bank), CallTriesKnownToQuerier::default());
         kept.forget(&shop[0]);
         assert_eq!(kept.known_tries(&shop), CallTriesKnownToQuerier::default());
+    }
+
+    #[test]
+    fn compared_paths_go_once_to_their_tenant_and_subject_and_stay_within_the_limit() {
+        let [shop, bank] = ["shop", "bank"].map(|name| [TenantId::parse(name).unwrap()]);
+        let kept = PathCache::new(10 * ENTRY_BYTES);
+        let insert = |subject: &str, bytes| {
+            kept.insert_compared(&shop, ComparedPaths { subject: subject.to_owned(), paths: Box::new(()), bytes });
+        };
+        let take = |tenants: &[TenantId], subject| kept.take_compared(tenants, subject).is_some();
+        ["a", "b", "b", "c"].into_iter().for_each(|subject| insert(subject, 3 * ENTRY_BYTES));
+        insert("large", 6 * ENTRY_BYTES);
+        assert!(!take(&bank, "b"));
+        assert_eq!(["a", "large", "b", "b"].map(|subject| take(&shop, subject)), [false, false, true, false]);
+        kept.forget(&shop[0]);
+        assert!(!take(&shop, "c"));
     }
 }

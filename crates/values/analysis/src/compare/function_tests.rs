@@ -2,9 +2,10 @@
 
 use super::observations::{ComparisonSideCosts, ProcessCost};
 use super::outcome::count_profiles_factor;
-use super::table::{ComparisonRowScope, ComparisonTable, OWN};
+use super::table::{ComparisonRowScope, ComparisonTable, OWN, TESTED_MAX};
 use super::work::{Estimate, Work, WorkSource};
 use crate::amount::format_count_with_noun;
+use crate::function_table::TopRows;
 use crate::judge::noise::{Variance, WeightedLevels, quantile};
 use crate::judge::significance::{TestResult, adjust_by_holm};
 
@@ -116,8 +117,8 @@ impl<'a> Noise<'a> {
         // Control functions are presumed unchanged, so their differences between the sides measure the noise. Only
         // controls that occur in most slices of both sides are used.
         for &function in &work.controls {
-            let is_common = |rows: &Vec<f64>| noise.count_seen(rows).iter().all(|(seen, of)| seen * 2 > *of);
-            if !work.table.functions[function].1[OWN].rows.as_ref().is_some_and(is_common) {
+            let is_common = |rows: &[f64]| noise.count_seen(rows).iter().all(|(seen, of)| seen * 2 > *of);
+            if !work.table.samples_in_rows(function, OWN).is_some_and(is_common) {
                 continue;
             }
             let estimate = work.estimate(function, OWN);
@@ -140,9 +141,11 @@ impl<'a> Noise<'a> {
         let mut tests = FunctionTests::default();
         let table = self.work.table;
         let too_few = explain_too_few(self.sides, table, self.of_total.is_some());
-        for function in table.rank(by, usize::MAX) {
+        let TopRows { rows: ranked, found } = table.rank(by, TESTED_MAX);
+        tests.left_out = found - ranked.len();
+        for function in ranked {
             let cost = &table.functions[function].1[by];
-            let Some(rows) = cost.rows.as_ref().filter(|_| cost.samples != [0.0; 2]) else {
+            let Some(rows) = table.samples_in_rows(function, by).filter(|_| cost.samples != [0.0; 2]) else {
                 tests.left_out += 1;
                 continue;
             };
@@ -224,7 +227,7 @@ impl<'a> Noise<'a> {
     fn explain_rare(&self, rows: &[f64]) -> Option<String> {
         let [(before, of_before), (after, of_after)] = self.count_seen(rows);
         (self.of_total.is_none() && before.max(after) < PROFILES_MIN).then(|| {
-            format!("it has cost at {before} of {of_before} and {after} of {of_after} times only, {PROFILES_MIN} are the fewest")
+            format!("it has cost at {before} of {of_before} and {after} of {of_after} times only, and a test needs {PROFILES_MIN}")
         })
     }
 }
@@ -292,9 +295,9 @@ pub(super) fn explain_too_few(
     let (side, name) = (0..).zip(["baseline", "candidate"]).find(|(side, _)| count(*side) < least)?;
     Some(match sides[side].reading.as_ref().map_or(0, |reading| reading.profiles) {
         few if few < least as u64 => {
-            format!("the {name} has {}, {least} are the fewest", format_count_with_noun(few, "profile"))
+            format!("the {name} has {}, and a test needs {least}", format_count_with_noun(few, "profile"))
         }
-        _ => format!("the {name} has cost at {} different times, {least} are the fewest", count(side)),
+        _ => format!("the {name} has cost at {} different times, and a test needs {least}", count(side)),
     })
 }
 

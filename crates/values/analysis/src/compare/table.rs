@@ -11,14 +11,16 @@ use flamelake_model::top_k::{CallPathId, CallPathInterner, CallTreeSet, ROOT_PAT
 
 use self::function_trie::{FunctionTrie, NumberedPaths};
 use self::functions::FunctionNumbers;
-use crate::judge::call_paths::{CallPaths, CostColumn, NodePlace, list_stable_names};
+use crate::function_table::TopRows;
+use crate::judge::call_paths::{CallPaths, CostColumn, NodePlace};
 use crate::judge::own_code::ApplicationFunctions;
 use crate::judge::replaced::Replacements;
+use crate::judge::stable_paths::StablePaths;
 
 /// Maximum number of time slices into which the baseline's time range is divided. The same limit applies to the candidate's.
 pub const TIME_SLICES_MAX: usize = 32;
 /// Maximum number of functions that get a statistical test of their change in cost. The costliest functions are chosen.
-const TESTED_MAX: usize = 1_000;
+pub(super) const TESTED_MAX: usize = 1_000;
 /// The estimated memory use of one function, including its names.
 const FUNCTION_BYTES: usize = 512;
 /// The estimated bytes that the table's indexes use for each call path, and for each of its calls.
@@ -49,8 +51,8 @@ pub(super) struct FunctionCost {
     /// The function's number of samples in the baseline and in the candidate, without the profiler's overhead. A function that the
     /// candidate renamed or replaced cannot be compared, so its samples are added to its caller's self cost instead.
     pub(super) samples: [f64; 2],
-    /// The function's number of samples in each row (time slice or process) of the table, or `None` if the function is not tested.
-    pub(super) rows: Option<Vec<f64>>,
+    /// The function's position in [`ComparisonTable::tested`], or `None` if this cost is not tested.
+    tested_at: Option<u32>,
 }
 
 /// The sample counts from which a comparison is computed. They are kept per call path and per function, with one row for each time slice or
@@ -69,12 +71,14 @@ pub struct ComparisonTable {
     pub(super) functions: Vec<(String, [FunctionCost; 2])>,
     numbers: FunctionNumbers,
     replacements: Replacements,
-    paths: CallPathInterner,
+    paths: StablePaths,
     /// For each call path in `paths`, the matching node of the smaller tree `call_paths`, which omits the very cheap paths.
     places: Vec<NodePlace>,
     trie: FunctionTrie,
     /// The numbers of the functions that get a t-test of either cost.
     tested: Vec<usize>,
+    /// The two costs of each of `tested` in each row, as numbers of samples.
+    tested_rows: Vec<[Vec<f64>; 2]>,
     /// A smaller copy of `trie` for the functions in `tested`, which makes adding a row faster. It is built for the first row, and rebuilt
     /// when a row contains new call paths.
     tested_trie: Option<FunctionTrie>,
@@ -97,17 +101,24 @@ impl ComparisonTable {
         candidate_trees_and_weights: &[(CallTreeSet, f64)],
         typical_value_per_sample: f64,
     ) -> Self {
-        let mut paths = CallPathInterner::default();
-        let [mut before, mut after] =
-            [baseline_trees_and_weights, candidate_trees_and_weights].map(|trees| add_side(&mut paths, trees));
-        before.0.resize(paths.count_paths(), 0);
-        after.0.resize(paths.count_paths(), 0);
+        let trees = [baseline_trees_and_weights, candidate_trees_and_weights];
+        Self::with_paths(StablePaths::default(), trees, typical_value_per_sample)
+    }
+
+    /// Like [`Self::new`], and with the same result. It is faster if `paths` come from [`Self::into_paths`] of a table for similar trees.
+    pub fn with_paths(
+        mut paths: StablePaths,
+        trees_and_weights: [&[(CallTreeSet, f64)]; 2],
+        typical_value_per_sample: f64,
+    ) -> Self {
+        let [mut before, mut after] = trees_and_weights.map(|trees| add_side(&mut paths.stored, trees));
+        before.0.resize(paths.stored.count_paths(), 0);
+        after.0.resize(paths.stored.count_paths(), 0);
         let sums = [before.0, after.0];
         let shares = [before.1, after.1].map(to_shares);
 
-        let stable_names = list_stable_names(paths.names());
-        let (numbers, names) = FunctionNumbers::new(&paths, &stable_names, &sums);
-        let call_paths = CallPaths::from_values(typical_value_per_sample, &paths, &stable_names, [&sums[0], &sums[1]]);
+        let call_paths = CallPaths::from_values(typical_value_per_sample, &mut paths, [&sums[0], &sums[1]]);
+        let (numbers, names) = FunctionNumbers::new(&mut paths, &sums);
         let places = call_paths.locate_paths(&paths);
         let totals = sums.map(|sums| sums.into_iter().map(|sum| sum.max(0) as f64).sum::<f64>() / call_paths.sample);
         let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
@@ -135,6 +146,7 @@ impl ComparisonTable {
             places,
             trie,
             tested: Vec::new(),
+            tested_rows: Vec::new(),
             tested_trie: None,
             path_shares,
             own_code: ApplicationFunctions::default(),
@@ -143,6 +155,11 @@ impl ComparisonTable {
         (0..2).for_each(|side| table.fill_function_costs(side, exact.as_ref()));
         table.choose_tested_functions();
         table
+    }
+
+    /// Returns the call paths, if a later comparison should go on with them.
+    pub fn into_paths(self) -> Option<StablePaths> {
+        self.paths.keep_if_current()
     }
 
     /// Sets the shares and samples of all functions on one side. `exact` is the trie without replacements, if there are any.
@@ -163,14 +180,24 @@ impl ComparisonTable {
     }
 
     fn choose_tested_functions(&mut self) {
-        for by in [OWN, TOTAL] {
-            for function in self.rank(by, TESTED_MAX) {
-                self.functions[function].1[by].rows = Some(Vec::new());
-                self.tested.push(function);
-            }
-        }
+        let ranked = [OWN, TOTAL].map(|by| self.rank(by, TESTED_MAX).rows);
+        self.tested = ranked.concat();
         self.tested.sort_unstable();
         self.tested.dedup();
+        self.tested_rows
+            .resize_with(self.tested.len(), || [OWN, TOTAL].map(|_| Vec::with_capacity(2 * TIME_SLICES_MAX)));
+        for by in [OWN, TOTAL] {
+            for function in &ranked[by] {
+                self.functions[*function].1[by].tested_at =
+                    self.tested.binary_search(function).ok().map(|at| at as u32);
+            }
+        }
+    }
+
+    /// Returns a function's number of samples in each row, or `None` if this cost of the function is not tested.
+    pub(super) fn samples_in_rows(&self, function: usize, by: usize) -> Option<&[f64]> {
+        let at = self.functions[function].1[by].tested_at?;
+        Some(&self.tested_rows[at as usize][by])
     }
 
     /// Sets which functions of the candidate the program's authors wrote, as opposed to libraries and the runtime. Without this call, that
@@ -215,8 +242,9 @@ impl ComparisonTable {
     /// time of the processes in the row.
     pub fn add_row(&mut self, scope: ComparisonRowScope, call_trees: &[CallTreeSet], total_process_uptime_ms: i64) {
         let mut values = Vec::new();
-        call_trees.iter().for_each(|trees| values.append(&mut self.paths.intern_trees(trees)));
-        if self.places.len() < self.paths.count_paths() {
+        call_trees.iter().for_each(|trees| values.append(&mut self.paths.stored.intern_trees(trees)));
+        if self.places.len() < self.paths.stored.count_paths() {
+            self.paths.stabilise_names();
             self.places = self.call_paths.locate_paths(&self.paths);
             self.tested_trie = None;
         }
@@ -229,9 +257,8 @@ impl ComparisonTable {
         let numbered = NumberedPaths { paths, call_paths, places, numbers };
         let trie = self.tested_trie.take();
         let trie = trie.unwrap_or_else(|| FunctionTrie::new(numbered, &self.replacements, &self.tested));
-        for (sums, function) in self.add_up(&trie, &values, |_| true).into_iter().zip(&self.tested) {
-            let (_, costs) = &mut self.functions[*function];
-            (0..2).for_each(|by| costs[by].rows.iter_mut().for_each(|rows| rows.push(sums[by] / sample)));
+        for (sums, rows) in self.add_up(&trie, &values, |_| true).into_iter().zip(&mut self.tested_rows) {
+            rows.iter_mut().zip(sums).for_each(|(rows, sum)| rows.push(sum / sample));
         }
         self.rows.push((scope, column, total_process_uptime_ms));
         self.tested_trie = Some(trie);
@@ -239,27 +266,29 @@ impl ComparisonTable {
 
     /// Estimates the memory that the table uses once it has all rows.
     pub fn memory_bytes(&self) -> usize {
-        let row = self.call_paths.count_nodes() + 2 * TESTED_MAX.min(self.functions.len());
-        let paths =
-            self.paths.memory_bytes() + self.paths.count_paths() * PATH_BYTES + self.paths.count_calls() * CALL_BYTES;
+        let row = self.call_paths.count_nodes() + 2 * self.tested.len();
+        let stored = &self.paths.stored;
+        let indexes = stored.count_paths() * PATH_BYTES + stored.count_calls() * CALL_BYTES;
+        let paths = self.paths.memory_bytes() + stored.spare_bytes() + indexes;
         paths + self.functions.len() * FUNCTION_BYTES + 4 * TIME_SLICES_MAX * row * size_of::<f64>()
     }
 
     /// Returns the indexes of up to `limit` functions that have a cost, costliest first. A function is ranked by its share in the baseline or in the
     /// candidate, whichever is larger. Ties are ordered by name.
-    pub(super) fn rank(&self, by: usize, limit: usize) -> Vec<usize> {
+    pub(super) fn rank(&self, by: usize, limit: usize) -> TopRows<usize> {
         let size = |at: usize| {
             let FunctionCost { shares, samples, .. } = &self.functions[at].1[by];
             let judged = [0, 1].map(|side| samples[side] / self.totals[side].max(f64::MIN_POSITIVE));
             (shares.iter().copied().chain(judged).fold(0.0, f64::max) * 1e12).ceil() as i64
         };
         let mut ranked = Vec::from_iter((0..self.functions.len()).map(|at| (-size(at), at)).filter(|it| it.0 < 0));
-        if limit < ranked.len() {
+        let found = ranked.len();
+        if limit < found {
             ranked.select_nth_unstable(limit);
             ranked.truncate(limit);
         }
         ranked.sort_unstable();
-        ranked.into_iter().map(|(_, at)| at).collect()
+        TopRows { rows: ranked.into_iter().map(|(_, at)| at).collect(), found }
     }
 
     /// Estimates how many independent t-tests the functions of an average stack amount to. Functions in a call chain without branches have

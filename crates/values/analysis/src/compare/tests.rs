@@ -2,6 +2,7 @@
 #![expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 
 mod fleet;
+mod kept_paths;
 mod recorded;
 mod releases;
 mod verdicts;
@@ -217,11 +218,11 @@ fn what_has_too_few_profiles_is_not_judged() {
     let few = SyntheticService { profiles: 4, ..STEADY }.run(&mut random);
     let found = compare(&few, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!((found.tested, found.changed_count, found.unjudged_count), (0, 0, FUNCTIONS));
-    assert_eq!(found.unjudged[0].reason, "the baseline has 4 profiles, 5 are the fewest");
+    assert_eq!(found.unjudged[0].reason, "the baseline has 4 profiles, and a test needs 5");
     let mut rare = STEADY.run(&mut random);
     rare.costs[0][4..].iter_mut().for_each(|profile| profile[3] = 0.0);
     let rare_alone = compare(&rare, &rare, &OPTIONS);
-    let reason = "it has cost at 1 of 29 and 1 of 29 times only, 5 are the fewest";
+    let reason = "it has cost at 1 of 29 and 1 of 29 times only, and a test needs 5";
     assert_eq!(rare_alone.unjudged.iter().map(|one| one.reason.as_str()).collect::<Vec<_>>(), [reason]);
     let against_many = compare(&rare, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");

@@ -316,7 +316,7 @@ impl<'a> Work<'a> {
         row: fn(usize) -> ComparisonRowScope,
         skipped: usize,
     ) -> Option<[WeightedLevels; 2]> {
-        let costs = self.table.functions[function].1[by].rows.as_ref()?;
+        let costs = self.table.samples_in_rows(function, by)?;
         let kinds = self.split(function, by);
         let with_work = |at: usize| (costs[at], kinds.iter().map(|(kind, share)| share * kind.rows[at]).sum());
         Some([0, 1].map(|side| WeightedLevels::new(self.table.positions_of(row(side)).skip(skipped).map(with_work))))

@@ -4,18 +4,18 @@
 //! Nodes are numbered depth first. A call path with everything below it is therefore a range of numbers, and its cost is the difference of
 //! two running sums.
 
-use std::borrow::Cow;
 use std::cell::RefCell;
 use std::ops::Range;
 
 use flamelake_model::greatest_common_divisor;
 use flamelake_model::package::is_application_code;
 use flamelake_model::top_k::{CallPathId, CallPathInterner, ROOT_PATH};
-use flamelake_model::tree::{NameInterner, Tree};
+use flamelake_model::tree::{NameId, NameInterner, Tree};
 use foldhash::{HashMap, HashMapExt};
 
 use super::names::{is_overhead, stable_name};
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
+use super::stable_paths::StablePaths;
 
 /// A call path is kept if it has at least this fraction of the cost of either tree. The cost of a smaller path counts as self cost of its
 /// caller.
@@ -49,6 +49,8 @@ pub(crate) struct CallPaths {
     called: Vec<usize>,
     children: HashMap<(usize, usize), usize>,
     numbers: HashMap<String, usize>,
+    /// Like `numbers`, by the id of the name in the [`StablePaths`] from which this tree was built.
+    numbers_by_id: Vec<Option<u32>>,
     /// Caches two facts per function name for [`Self::locate`]. The boolean is false if the function belongs to the profiler itself and is
     /// ignored. The number is the function's index in `functions`, if it is listed there.
     known: RefCell<HashMap<String, (bool, Option<usize>)>>,
@@ -126,42 +128,31 @@ impl CostColumn {
 impl CallPaths {
     /// Builds the shared call tree of two trees. `usual_sample` is the value that most profilers record for one sample, such as 10 ms.
     pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2]) -> Self {
-        let mut paths = CallPathInterner::default();
-        let values = trees.map(|tree| paths.intern_tree(tree)).map(|values| {
-            let mut by_path = vec![0; paths.count_paths()];
+        let mut paths = StablePaths::default();
+        let values = trees.map(|tree| paths.stored.intern_tree(tree)).map(|values| {
+            let mut by_path = vec![0; paths.stored.count_paths()];
             values.into_iter().for_each(|(path, value)| by_path[path as usize] = value);
             by_path
         });
-        Self::from_values(usual_sample, &paths, &list_stable_names(paths.names()), [&values[0], &values[1]])
+        Self::from_values(usual_sample, &mut paths, [&values[0], &values[1]])
     }
 
-    /// Like [`Self::new`], for two trees on the same `paths`. Each slice of `values` has the self value of each path. `stable` holds the
-    /// [`stable_name`] of each name in `paths`.
-    pub(crate) fn from_values(
-        usual_sample: f64,
-        paths: &CallPathInterner,
-        stable: &[Cow<'_, str>],
-        values: [&[i64]; 2],
-    ) -> Self {
+    /// Like [`Self::new`], for two trees on the same `paths`. Each slice of `values` has the self value of each stored path.
+    pub(crate) fn from_values(usual_sample: f64, paths: &mut StablePaths, values: [&[i64]; 2]) -> Self {
         let sample = values.map(|values| estimate_sample(&values[1..], usual_sample)).into_iter().fold(1.0, f64::max);
         let sums = values.map(|values| values[1..].iter().map(|value| *value.max(&0) as f64).sum::<f64>().max(1.0));
         let scales = sums.map(|sum| WHOLE_WEIGHT / sum.max(sums[0].max(sums[1]).min(FEW_SAMPLES * sample)));
         let weigh = |path: usize| (0..2).map(|side| (values[side][path].max(0) as f64 * scales[side]) as i64).sum();
-        let weights = Vec::from_iter((0..paths.count_paths()).map(weigh));
+        let weights = Vec::from_iter((0..paths.stored.count_paths()).map(weigh));
 
         // Names that differ only in details of the build, such as an address, are one function.
-        let is_stable = (0..).zip(stable).all(|(name, stable)| paths.names().get(name) == stable);
-        if is_stable {
-            return Self::from_weights(sample, paths, weights);
-        }
-        let (merged, ids) = paths.rename(|name| &stable[name as usize]);
-        let mut merged_weights = vec![0; merged.count_paths()];
-        ids.iter().zip(weights).for_each(|(path, weight)| merged_weights[*path as usize] += weight);
-        Self::from_weights(sample, &merged, merged_weights)
+        paths.stabilise_names();
+        let (merged, weights, names) = paths.merge_weights(weights);
+        Self::from_weights(sample, merged, names, weights)
     }
 
-    /// Keeps the heavy ones of `paths`. `weights` has the weight of each path without its callees.
-    fn from_weights(sample: f64, paths: &CallPathInterner, weights: Vec<i64>) -> Self {
+    /// Keeps the heavy ones of `paths`, whose calls are in `names`. `weights` has the weight of each path without its callees.
+    fn from_weights(sample: f64, paths: &CallPathInterner, names: &NameInterner, weights: Vec<i64>) -> Self {
         let order = paths.list_in_preorder();
         let mut totals = weights;
         order.iter().rev().for_each(|path| totals[paths.parent_of(*path) as usize] += totals[*path as usize]);
@@ -172,38 +163,42 @@ impl CallPaths {
         }
 
         let mut call_paths = Self { sample, parents: vec![0], depths: vec![0], ..Self::default() };
-        let mut names = vec![("", 0)];
+        let mut calls = vec![(0, 0)];
         let mut pending = vec![(ROOT_PATH, 0)];
         while let Some((path, mut node)) = pending.pop() {
             for name in paths.calls_of(path) {
                 let depth = call_paths.depths[node] + 1;
                 call_paths.parents.push(node);
                 call_paths.depths.push(depth);
-                names.push((paths.names().get(*name), depth));
-                node = names.len() - 1;
+                calls.push((*name, depth));
+                node = calls.len() - 1;
             }
             // Sort by name, because the order of a tree's nodes depends on where its profiles are stored, and the verdict must not depend
             // on that.
             let mut callees = below.remove(&path).unwrap_or_default();
-            callees.sort_unstable_by_key(|callee| paths.names().get(paths.calls_of(*callee)[0]));
+            callees.sort_unstable_by_key(|callee| names.get(paths.calls_of(*callee)[0]));
             pending.extend(callees.into_iter().rev().map(|callee| (callee, node)));
         }
-        call_paths.index(&names);
+        call_paths.index(&calls, names);
         call_paths
     }
 
-    fn index(&mut self, names: &[(&str, usize)]) {
-        self.ends = (1..=names.len()).collect();
+    /// `calls` has the name and the depth of each node.
+    fn index(&mut self, calls: &[(NameId, usize)], names: &NameInterner) {
+        self.ends = (1..=calls.len()).collect();
         // The root has no function.
         self.called = vec![usize::MAX];
-        for node in (1..names.len()).rev() {
+        self.numbers_by_id = vec![None; names.len()];
+        for node in (1..calls.len()).rev() {
             self.ends[self.parents[node]] = self.ends[self.parents[node]].max(self.ends[node]);
         }
-        for (node, &(name, depth)) in names.iter().enumerate().skip(1) {
-            let number = *self.numbers.entry(name.to_owned()).or_insert(self.functions.len());
+        for (node, &(name, depth)) in calls.iter().enumerate().skip(1) {
+            let number = *self.numbers_by_id[name as usize].get_or_insert(self.functions.len() as u32) as usize;
             if number == self.functions.len() {
+                let name = names.get(name);
                 let work = LanguageRuntimeActivity::from_function_name(name);
                 let looks_own = is_application_code(name);
+                self.numbers.insert(name.to_owned(), number);
                 self.functions.push(Function { name: name.to_owned(), paths: Vec::new(), depth, work, looks_own });
             }
             self.children.insert((self.parents[node], number), node);
@@ -255,44 +250,50 @@ impl CallPaths {
         let mut places = Vec::with_capacity(tree.len() + 1);
         places.push(ROOT_PLACE);
         for (parent, name, _) in tree.iter_with_name_ids() {
-            places.push(self.locate_callee(places[parent as usize], || tree.name_text(name)));
+            places.push(match places[parent as usize] {
+                Some((caller, true)) => self.locate_name(caller, tree.name_text(name)),
+                place => place,
+            });
         }
         places
     }
 
-    /// Like [`Self::locate`], for each of `paths`.
-    pub(crate) fn locate_paths(&self, paths: &CallPathInterner) -> Vec<NodePlace> {
-        let mut places = vec![ROOT_PLACE; paths.count_paths()];
-        for path in paths.list_in_preorder() {
-            let mut place = places[paths.parent_of(path) as usize];
-            for name in paths.calls_of(path) {
+    fn locate_name(&self, caller: u32, name: &str) -> NodePlace {
+        let mut known = self.known.borrow_mut();
+        let (counts, number) = known.get(name).copied().unwrap_or_else(|| {
+            let number = self.numbers.get(&*stable_name(name)).copied();
+            *known.entry(name.to_owned()).or_insert((!is_overhead(name), number))
+        });
+        counts.then(|| self.locate_function(caller, number))
+    }
+
+    /// Like [`Self::locate`], for each stored path of the `paths` from which this tree was built.
+    pub(crate) fn locate_paths(&self, paths: &StablePaths) -> Vec<NodePlace> {
+        let mut places = vec![ROOT_PLACE; paths.stored.count_paths()];
+        for path in paths.stored.list_in_preorder() {
+            let mut place = places[paths.stored.parent_of(path) as usize];
+            for name in paths.stored.calls_of(path) {
                 if !matches!(place, Some((_, true))) {
                     break;
                 }
-                place = self.locate_callee(place, || paths.names().get(*name));
+                place = self.locate_callee(place, paths, *name);
             }
             places[path as usize] = place;
         }
         places
     }
 
-    /// Returns the place of a call from the place `caller`. The callee's name is needed only if the caller's path was kept.
+    /// Returns the place of a call from the place `caller`. `name` is a stored name of `paths`.
     #[inline]
-    pub(crate) fn locate_callee<'a>(&self, caller: NodePlace, name: impl FnOnce() -> &'a str) -> NodePlace {
-        match caller {
-            Some((node, true)) => self.locate_below(node, name()),
-            _ => caller,
-        }
+    pub(crate) fn locate_callee(&self, caller: NodePlace, paths: &StablePaths, name: NameId) -> NodePlace {
+        let Some((caller, true)) = caller else { return caller };
+        let number = self.numbers_by_id.get(paths.stable_name_of(name) as usize).copied().flatten();
+        (!paths.is_overhead(name)).then(|| self.locate_function(caller, number.map(|number| number as usize)))
     }
 
-    fn locate_below(&self, caller: u32, name: &str) -> NodePlace {
-        let mut known = self.known.borrow_mut();
-        let (counts, number) = known.get(name).copied().unwrap_or_else(|| {
-            let number = self.numbers.get(&*stable_name(name)).copied();
-            *known.entry(name.to_owned()).or_insert((!is_overhead(name), number))
-        });
+    fn locate_function(&self, caller: u32, number: Option<usize>) -> (u32, bool) {
         let own = number.and_then(|number| self.children.get(&(caller as usize, number)));
-        counts.then(|| own.map_or((caller, false), |node| (*node as u32, true)))
+        own.map_or((caller, false), |node| (*node as u32, true))
     }
 
     pub(crate) fn count_nodes(&self) -> usize {
@@ -377,11 +378,6 @@ fn find_least_weight(paths: &CallPathInterner, totals: &[i64]) -> i64 {
         }
     }
     least
-}
-
-/// Returns the [`stable_name`] of each name, by its id.
-pub(crate) fn list_stable_names(names: &NameInterner) -> Vec<Cow<'_, str>> {
-    (0..names.len() as u32).map(|name| stable_name(names.get(name))).collect()
 }
 
 /// Whether a node is in a list of ascending, disjoint ranges.

@@ -59,11 +59,12 @@ struct KnownIds {
     /// [`ROOT_PATH`] also stands for a node that was not looked up.
     nodes: Vec<CallPathId>,
     names: Vec<NameId>,
+    is_used: bool,
 }
 
 impl KnownIds {
     fn new(nodes: usize, names: usize) -> Self {
-        Self { nodes: vec![ROOT_PATH; nodes], names: vec![UNKNOWN_NAME; names] }
+        Self { nodes: vec![ROOT_PATH; nodes], names: vec![UNKNOWN_NAME; names], is_used: true }
     }
 }
 
@@ -156,11 +157,15 @@ impl CallPathInterner {
         listed
     }
 
-    /// Estimates the bytes of memory for the paths. It includes room for the ids of the call tries that further trees may bring.
+    /// Estimates the bytes of memory that are in use.
     pub fn memory_bytes(&self) -> usize {
-        self.names.memory_bytes()
-            + self.paths.len() * PATH_BYTES
-            + (1 + KEPT_FACTOR) * self.calls.len() * size_of::<u32>()
+        let known_ids: usize = self.tries.values().map(|known| known.nodes.len() + known.names.len()).sum();
+        self.names.memory_bytes() + self.paths.len() * PATH_BYTES + (self.calls.len() + known_ids) * size_of::<u32>()
+    }
+
+    /// Estimates the bytes of memory for the ids of the call tries that further trees may bring.
+    pub fn spare_bytes(&self) -> usize {
+        (KEPT_FACTOR * self.calls.len()).saturating_sub(self.trie_nodes) * size_of::<u32>()
     }
 
     /// Adds the paths of a set of complete trees, and returns their self values by path. A path can occur several times.
@@ -190,18 +195,28 @@ impl CallPathInterner {
         values
     }
 
-    /// Returns the paths with other names, and the new id of each path. Paths that become equal are merged.
-    pub fn rename<'a>(&self, new_name_of: impl Fn(NameId) -> &'a str) -> (Self, Vec<CallPathId>) {
-        let mut renamed = Self::default();
-        let names = Vec::from_iter((0..self.names.len() as NameId).map(|name| renamed.names.intern(new_name_of(name))));
-        let mut ids = vec![ROOT_PATH; self.paths.len()];
+    /// Adds a name, so that [`add_renamed`](Self::add_renamed) can use it.
+    pub fn intern_name(&mut self, name: &str) -> NameId {
+        self.names.intern(name)
+    }
+
+    /// Adds the paths of `source` under other names. Paths that become equal are merged. `new_names` has a name of `self` for each name of
+    /// `source`. `ids` has the id in `self` of each path that earlier calls have added, and is extended.
+    pub fn add_renamed(&mut self, source: &Self, new_names: &[NameId], ids: &mut Vec<CallPathId>) {
+        let first_new = ids.len();
+        ids.resize(source.paths.len(), ROOT_PATH);
         let mut calls = Vec::new();
-        for path in self.list_in_preorder() {
+        for path in source.list_in_preorder().into_iter().filter(|path| *path as usize >= first_new) {
             calls.clear();
-            calls.extend(self.calls_of(path).iter().map(|name| names[*name as usize]));
-            ids[path as usize] = renamed.extend_path(ids[self.parent_of(path) as usize], &calls);
+            calls.extend(source.calls_of(path).iter().map(|name| new_names[*name as usize]));
+            ids[path as usize] = self.extend_path(ids[source.parent_of(path) as usize], &calls);
         }
-        (renamed, ids)
+    }
+
+    /// Frees the ids of the call tries that no tree has had since the last call, such as earlier tries of a head.
+    pub fn forget_unused_tries(&mut self) {
+        self.tries.retain(|_, known| std::mem::take(&mut known.is_used));
+        self.trie_nodes = self.tries.values().map(|known| known.nodes.len()).sum();
     }
 
     fn take_known_ids(&mut self, trie: CallTrieHash) -> Option<KnownIds> {
@@ -216,7 +231,7 @@ impl CallPathInterner {
             self.trie_nodes = 0;
         }
         self.trie_nodes += known.nodes.len();
-        self.tries.insert(trie, known);
+        self.tries.insert(trie, KnownIds { is_used: true, ..known });
     }
 
     /// Replaces each node of `input` in `values` by the id of its path.

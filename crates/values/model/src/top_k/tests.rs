@@ -253,6 +253,8 @@ proptest! {
     #[test]
     fn common_paths_give_each_tree_its_own_stacks(parts in prop::collection::vec((stacks(), links()), 1..4)) {
         let mut common = CallPathInterner::default();
+        let mut renamed = CallPathInterner::default();
+        let mut ids = Vec::new();
         // Add each part twice, so that the second pass uses the cached id mappings of the call tries.
         for (stacks, links) in parts.iter().chain(&parts) {
             let mut trees = ask(stacks, links, &HeaviestNodesRequest::default()).0;
@@ -266,7 +268,9 @@ proptest! {
                 found.add(path.into_iter().rev(), value);
             }
             prop_assert_eq!(&found, &tree(stacks));
-            let (renamed, ids) = common.rename(|name| common.names().get(name));
+            let names = Vec::from_iter((0..common.names().len() as u32).map(|name| renamed.intern_name(common.names().get(name))));
+            renamed.add_renamed(&common, &names, &mut ids);
+            common.forget_unused_tries();
             prop_assert_eq!((renamed.count_calls(), ids.len()), (common.count_calls(), common.list_in_preorder().len() + 1));
             prop_assert!(trees.try_merge_into_single_tree(usize::MAX));
             prop_assert!(trees.call_tries().count() <= 1);

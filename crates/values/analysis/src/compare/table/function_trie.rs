@@ -2,11 +2,12 @@
 
 use std::ops::Range;
 
-use flamelake_model::top_k::{CallPathId, CallPathInterner};
+use flamelake_model::top_k::CallPathId;
 
 use super::functions::FunctionNumbers;
 use crate::judge::call_paths::{CallPaths, NodePlace, contains};
 use crate::judge::replaced::Replacements;
+use crate::judge::stable_paths::StablePaths;
 
 /// Stands for a function whose sums are not wanted.
 const NO_COLUMN: u32 = u32::MAX;
@@ -14,7 +15,7 @@ const NO_COLUMN: u32 = u32::MAX;
 /// The call paths of a comparison, with what is needed to tell the function of each call.
 #[derive(Clone, Copy)]
 pub(super) struct NumberedPaths<'a> {
-    pub(super) paths: &'a CallPathInterner,
+    pub(super) paths: &'a StablePaths,
     pub(super) call_paths: &'a CallPaths,
     /// The place of each of `paths` in `call_paths`.
     pub(super) places: &'a [NodePlace],
@@ -43,7 +44,8 @@ struct Node {
 impl FunctionTrie {
     /// Builds the trie for the functions with the numbers `wanted`, whose columns are in the same order.
     pub(super) fn new(numbered: NumberedPaths<'_>, replaced: &Replacements, wanted: &[usize]) -> Self {
-        let NumberedPaths { paths, call_paths, places, numbers } = numbered;
+        let NumberedPaths { call_paths, places, numbers, .. } = numbered;
+        let paths = &numbered.paths.stored;
         let mut columns = vec![NO_COLUMN; numbers.count()];
         (0..).zip(wanted).for_each(|(column, function)| columns[*function] = column);
         let by_name = Vec::from_iter((0..paths.names().len() as u32).map(|name| {
@@ -61,7 +63,7 @@ impl FunctionTrie {
             let mut owner = builder.return_to(parent);
             for &name in paths.calls_of(path) {
                 if !replaced.paths.is_empty() {
-                    place = call_paths.locate_callee(place, || paths.names().get(name));
+                    place = call_paths.locate_callee(place, numbered.paths, name);
                 }
                 // Inside renamed or replaced code, only the functions that both builds have keep their cost.
                 let keeps_cost = |(_, is_same): &(u32, bool)| *is_same || !is_in(&replaced.paths, place);
@@ -82,22 +84,29 @@ impl FunctionTrie {
     pub(super) fn add_up(&self, values: impl Iterator<Item = (CallPathId, i64)>) -> Vec<[f64; 2]> {
         let mut sums = vec![[0_i64; 2]; self.columns];
         let mut totals = vec![0_i64; self.nodes.len()];
+        // One bit for each node whose total is still to be passed on. A time slice has values in only a few of the nodes.
+        let mut pending = vec![0_u64; self.nodes.len().div_ceil(64)];
         values.for_each(|(path, value)| {
             let (node, column) = self.owners[path as usize];
+            pending[node as usize / 64] |= 1 << (node % 64);
             totals[node as usize] = totals[node as usize].wrapping_add(value);
             if let Some([own, _]) = sums.get_mut(column as usize) {
                 *own = own.wrapping_add(value);
             }
         });
-        for (at, node) in self.nodes.iter().enumerate().skip(1).rev() {
-            let total = totals[at];
-            if total == 0 {
-                continue;
-            }
-            totals[node.parent as usize] = totals[node.parent as usize].wrapping_add(total);
-            for column in &self.calls[node.calls.start as usize..node.calls.end as usize] {
-                let [_, sum] = &mut sums[*column as usize];
-                *sum = sum.wrapping_add(total);
+        for word in (0..pending.len()).rev() {
+            while let Some(bit) = pending[word].checked_ilog2() {
+                let at = word * 64 + bit as usize;
+                let Node { parent, calls } = &self.nodes[at];
+                let total = totals[at];
+                totals[*parent as usize] = totals[*parent as usize].wrapping_add(total);
+                pending[*parent as usize / 64] |= 1 << (parent % 64);
+                // The root is its own parent, so the bit is cleared last.
+                pending[word] &= !(1 << bit);
+                for column in &self.calls[calls.start as usize..calls.end as usize] {
+                    let [_, sum] = &mut sums[*column as usize];
+                    *sum = sum.wrapping_add(total);
+                }
             }
         }
         sums.into_iter().map(|sums| sums.map(|sum| sum as f64)).collect()

@@ -9,6 +9,7 @@ use flamelake_model::tree::NameId;
 
 use crate::judge::call_paths::CallPaths;
 use crate::judge::runtime_work::COLLECTOR;
+use crate::judge::stable_paths::StablePaths;
 
 /// The function that each stored name stands for. The last number is for all functions of the garbage collector together.
 #[derive(Debug)]
@@ -33,32 +34,36 @@ struct StoredName<'a> {
 
 impl FunctionNumbers {
     /// Numbers the functions in the stacks that have a cost, and also returns the name to show for each number. `sums` has the self value
-    /// of each path on each side, and `stable_names` has the stable form of each name.
+    /// of each path on each side.
     ///
     /// If the baseline or the candidate has several names for one function, the name to show omits the line number or address.
-    pub(super) fn new(
-        paths: &CallPathInterner,
-        stable_names: &[Cow<'_, str>],
-        sums: &[Vec<i64>; 2],
-    ) -> (Self, Vec<String>) {
-        let mut all = list_names(paths, stable_names, sums);
-        // The stable sort is faster here, because the names of a block come in sorted runs.
-        all.sort();
-        tell_apart_by_file(&mut all);
-        let mut names = Vec::new();
-        let mut by_name = vec![None; stable_names.len()];
-        for same in all.chunk_by(|left, right| left.stable == right.stable) {
-            let is_shared = same.iter().fold(0, |sides, name| sides | name.sides) == 0b11;
-            same.iter().for_each(|name| by_name[name.id as usize] = Some((names.len() as u32, is_shared)));
-            names.push(match same {
-                [name] | [StoredName { sides: 0b01, .. }, name @ StoredName { sides: 0b10, .. }] => {
-                    name.text.to_owned()
-                }
-                _ => same[0].stable.to_string(),
-            });
+    pub(super) fn new(paths: &mut StablePaths, sums: &[Vec<i64>; 2]) -> (Self, Vec<String>) {
+        let sides = list_sides(&paths.stored, sums);
+        let mut order = paths.sort_names();
+        order.retain(|name| sides[*name as usize] != 0);
+        let paths = &*paths;
+        let describe = |&id: &NameId| StoredName {
+            stable: Cow::Borrowed(paths.stable_names().get(paths.stable_name_of(id))),
+            sides: sides[id as usize],
+            text: paths.stored.names().get(id),
+            id,
+        };
+        let mut names = Vec::with_capacity(order.len() + 1);
+        let mut by_name = vec![None; sides.len()];
+        let mut variants = Vec::new();
+        for ids in order.chunk_by(|left, right| paths.stable_name_of(*left) == paths.stable_name_of(*right)) {
+            variants.clear();
+            variants.extend(ids.iter().map(describe));
+            tell_apart_by_file(&mut variants);
+            for same in variants.chunk_by(|left, right| left.stable == right.stable) {
+                let is_shared = same.iter().fold(0, |sides, name| sides | name.sides) == 0b11;
+                same.iter().for_each(|name| by_name[name.id as usize] = Some((names.len() as u32, is_shared)));
+                names.push(choose_shown_name(same).to_owned());
+            }
         }
         names.push(COLLECTOR.to_owned());
-        let has_collector_name = paths.names().find(COLLECTOR).is_some_and(|name| by_name[name as usize].is_some());
+        let has_collector_name =
+            paths.stored.names().find(COLLECTOR).is_some_and(|name| by_name[name as usize].is_some());
         (Self { by_name, count: names.len(), has_collector_name }, names)
     }
 
@@ -83,42 +88,41 @@ impl FunctionNumbers {
     }
 }
 
-/// Lists the function names that occur in stacks with a non-zero cost.
-fn list_names<'a>(
-    paths: &'a CallPathInterner,
-    stable_names: &'a [Cow<'a, str>],
-    [before, after]: &[Vec<i64>; 2],
-) -> Vec<StoredName<'a>> {
+/// Returns for each name on which sides it occurs in a stack with a non-zero cost, as in [`StoredName::sides`].
+fn list_sides(paths: &CallPathInterner, [before, after]: &[Vec<i64>; 2]) -> Vec<u8> {
     let mut of_paths =
         Vec::from_iter(before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1));
-    let mut of_names = vec![0; stable_names.len()];
+    let mut of_names = vec![0; paths.names().len()];
     for path in paths.list_in_preorder().into_iter().rev() {
         let sides = of_paths[path as usize];
         of_paths[paths.parent_of(path) as usize] |= sides;
         paths.calls_of(path).iter().for_each(|name| of_names[*name as usize] |= sides);
     }
-    let used = (0..).zip(stable_names).zip(of_names).filter(|(_, sides)| *sides != 0);
-    used.map(|((id, stable), sides)| StoredName {
-        stable: Cow::Borrowed(stable),
-        sides,
-        text: paths.names().get(id),
-        id,
-    })
-    .collect()
+    of_names
 }
 
-/// Distinguishes functions of the same name by their source files, but only if all of them have a file. Otherwise they may be a single
-/// function whose file is missing in some profiles. `names` must be sorted, and stays so.
-fn tell_apart_by_file(names: &mut [StoredName<'_>]) {
-    for same in names.chunk_by_mut(|left, right| left.stable == right.stable).filter(|same| same.len() > 1) {
-        let files = Vec::from_iter(
-            same.iter().map(|name| FrameName::parse(name.text).file.rsplit(['/', '\\']).next().unwrap_or_default()),
-        );
-        if !files.contains(&"") {
-            same.iter_mut()
-                .zip(files)
-                .for_each(|(name, file)| name.stable = format!("{} ({file})", name.stable).into());
-            same.sort_unstable();
-        }
+/// Distinguishes functions of the same stable name by their source files, but only if all of them have a file. Otherwise they may be a
+/// single function whose file is missing in some profiles. Sorts `variants`.
+fn tell_apart_by_file(variants: &mut [StoredName<'_>]) {
+    if variants.len() < 2 {
+        return;
+    }
+    let files = Vec::from_iter(
+        variants.iter().map(|name| FrameName::parse(name.text).file.rsplit(['/', '\\']).next().unwrap_or_default()),
+    );
+    if !files.contains(&"") {
+        variants
+            .iter_mut()
+            .zip(files)
+            .for_each(|(name, file)| name.stable = format!("{} ({file})", name.stable).into());
+    }
+    variants.sort_unstable();
+}
+
+/// `variants` are the sorted names of one function.
+fn choose_shown_name<'a>(variants: &'a [StoredName<'_>]) -> &'a str {
+    match variants {
+        [name] | [StoredName { sides: 0b01, .. }, name @ StoredName { sides: 0b10, .. }] => name.text,
+        _ => &variants[0].stable,
     }
 }

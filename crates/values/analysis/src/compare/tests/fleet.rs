@@ -6,7 +6,7 @@ use rand::rngs::StdRng;
 
 use crate::compare::{
     Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSideCosts, ComparisonTable, ProcessCost,
-    ProfileComparisonOptions, TIME_SLICES_MAX, compare_profile_sets,
+    ProfileComparisonOptions, StablePaths, TIME_SLICES_MAX, compare_profile_sets,
 };
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::watch;
@@ -109,6 +109,15 @@ impl SimulatedFleet {
 
 /// Compares two fleets as the querier would.
 pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComparisonOptions) -> Comparison {
+    compare_fleets_with_paths(StablePaths::default(), fleets, options).0
+}
+
+/// Like [`compare_fleets`], after an earlier comparison that has left `paths`.
+pub(super) fn compare_fleets_with_paths(
+    paths: StablePaths,
+    fleets: [&SimulatedFleet; 2],
+    options: &ProfileComparisonOptions,
+) -> (Comparison, Option<StablePaths>) {
     let subject = ComparisonParameters {
         unit: "nanoseconds".to_owned(),
         has_two_selections: fleets[0].version != fleets[1].version,
@@ -117,7 +126,7 @@ pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComp
     };
     let sides = fleets.map(SimulatedFleet::observe);
     let trees = fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]);
-    let mut table = ComparisonTable::new(&trees[0], &trees[1], subject.typical_value_per_sample());
+    let mut table = ComparisonTable::with_paths(paths, [&trees[0], &trees[1]], subject.typical_value_per_sample());
     for (side, fleet) in fleets.into_iter().enumerate() {
         let step = fleet.costs[0].len().div_ceil(TIME_SLICES_MAX);
         for slice in 0..TIME_SLICES_MAX {
@@ -135,5 +144,5 @@ pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &ProfileComp
             );
         }
     }
-    compare_profile_sets(sides.each_ref(), &table, &subject, options)
+    (compare_profile_sets(sides.each_ref(), &table, &subject, options), table.into_paths())
 }
