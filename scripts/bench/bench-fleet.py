@@ -61,19 +61,6 @@ class Fleet:
             measuring.post(front, "/push.v1.PusherService/Push", bytes(body), "proto")
 
 
-def draw_profiles(stack_count: int, samples: int) -> list[bytes]:
-    """Half of the samples are in a few hot stacks, and the others are spread evenly."""
-    stacks = generated_program.draw_stacks(stack_count)
-    hot = [1 / (rank + 30) for rank in range(stack_count)]
-    even = statistics.fmean(hot)
-    profiles = []
-    for _ in range(PROFILES):
-        counts = collections.Counter(generated_program.DRAW.choices(stacks, [weight + even for weight in hot], k=samples))
-        symbols = generated_program.encode_symbols(0, tuple({location for stack in counts for location in stack}))
-        profiles.append(symbols + b"".join(generated_program.encode_sample(stack, count) for stack, count in counts.items()))
-    return profiles
-
-
 def list_requests(services: int, end: int) -> dict[str, Request]:
     def flame_graph(count: int) -> Request:
         names = "|".join(f"s{number:04}" for number in range(count))
@@ -133,7 +120,8 @@ def main() -> None:
     parser.add_argument("programs", nargs="*", type=pathlib.Path, default=[measuring.SERVER])
     arguments = parser.parse_args()
     MEMORY["all"] = arguments.memory
-    fleet = Fleet(arguments.services, arguments.pods, arguments.interval, draw_profiles(arguments.stacks, arguments.samples))
+    profiles = [generated_program.encode_profile(counts, 0) for counts in generated_program.draw_samples(arguments.stacks, arguments.samples, PROFILES)]
+    fleet = Fleet(arguments.services, arguments.pods, arguments.interval, profiles)
     start = int(time.time()) // 60 * 60 - SENT_SECONDS - REFRESHES * REFRESH_SECONDS
     graphs: dict[tuple[str, int], Any] = {}
     columns = {f"{program.name}, {setup}": measure(program, setup == "cluster", fleet, start, graphs)

@@ -1,6 +1,8 @@
 """A generated Go program named shop, and the parts of its profiles as pprof."""
+import collections
 import functools
 import random
+import statistics
 
 from measuring import encode
 
@@ -57,3 +59,18 @@ def encode_symbols(version: int, locations: Stack) -> bytes:
 
 def encode_sample(stack: Stack, count: int) -> bytes:
     return encode((2, encode((1, b"".join(exercised.varint(location + 1) for location in reversed(stack))), (2, count * 10**7))))
+
+
+def draw_samples(stack_count: int, samples: int, profiles: int) -> list[collections.Counter[Stack]]:
+    """The samples of each of `profiles` profiles. Half of them are in a few hot stacks, and the others are spread evenly."""
+    stacks = draw_stacks(stack_count)
+    hot = [1 / (rank + 30) for rank in range(stack_count)]
+    even = statistics.fmean(hot)
+    weights = [weight + even for weight in hot]
+    return [collections.Counter(DRAW.choices(stacks, weights, k=samples)) for _ in range(profiles)]
+
+
+def encode_profile(counts: collections.Counter[Stack], version: int, scale: int = 1) -> bytes:
+    """A profile without its time and duration. Each sample counts `scale` times."""
+    symbols = encode_symbols(version, tuple({location for stack in counts for location in stack}))
+    return symbols + b"".join(encode_sample(stack, count * scale) for stack, count in counts.items())
