@@ -96,7 +96,7 @@ def measure(program: pathlib.Path, fleet: Fleet, minutes: int, memory: str) -> N
         rows: list[list[str | float]] = []
         for name, server, cpu_ms in zip(flags, servers, before):
             millicores = (measuring.cpu_ms(server) - cpu_ms) / (minutes * 60)
-            held = [measuring.metric(server, series) / 1e6 for series in ("flamelake_ingester_head_bytes", r"flamelake_(?:ingester|store_gateway)\w*_cache_bytes")]
+            held = [measuring.metric(server, series) / 1e6 for series in (r"flamelake_ingester_head_bytes\b", r"flamelake_(?:ingester|store_gateway)\w*_cache_bytes\b")]
             rows.append([name, millicores, read_peak_mb(server), *held])
         measuring.print_table(["process", "millicores", "peak memory, MB", "head, MB", "caches, MB"], rows)
 

@@ -13,6 +13,7 @@ import sys
 import tempfile
 import threading
 import time
+import urllib.parse
 from collections.abc import Callable, Sequence
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -20,8 +21,8 @@ import exercised
 from cluster.cluster import ROLES, Cluster
 from releases import build_release
 
-# The commits of 0.1.3, the last release with an older storage format, and of 0.2.0.
-RELEASES = ["42040e6f", "6f1a37d5"]
+# The commits of 0.1.3, the last release with an older storage format, of 0.2.0, and of 0.4.0.
+RELEASES = ["42040e6f", "6f1a37d5", "25c27124"]
 NEWEST_FORMAT = 3
 ORDER = ["store-gateway-0", "store-gateway-1", "compactor-0", "compactor-1", "ingester-0", "ingester-1", "ingester-2", "front-0", "front-1"]
 LATE = {"late-gateway": "store-gateway", "late-ingester": "ingester", "late-compactor": "compactor"}
@@ -38,8 +39,9 @@ class Ledger(threading.Thread):
     """Keeps pushing profiles, each with a unique function name, and checks a query after each push. Every second profile has the time of an earlier
     day."""
 
-    def __init__(self, cluster: Cluster) -> None:
+    def __init__(self, cluster: Cluster, checks_web_ui: bool) -> None:
         super().__init__(daemon=True)
+        self.checks_web_ui = checks_web_ui
         self.cluster, self.fronts, self.in_use = cluster, ["front-0", "front-1"], threading.Lock()
         self.pushed: dict[str, set[str]] = {tenant: set() for tenant in TENANTS}
         self.count, self.is_done = 0, False
@@ -69,6 +71,26 @@ class Ledger(threading.Thread):
         series = json.loads(self.ask(turn, tenant, service + "SelectSeries", json.dumps(query | {"step": 600}).encode()))["series"]
         totals = {int(graph["total"]), sum(point.get("value", 0) for one in series for point in one["points"])}
         assert set(graph["names"]) - {"total", "main"} == expected and totals == {len(expected) * SAMPLE}, f"{tenant}: {totals} for {len(expected)} profiles"
+        if self.checks_web_ui:
+            self.check_table(turn, tenant, now)
+            self.check_comparison(turn, tenant, now)
+
+    def check_table(self, turn: int, tenant: str, now: int) -> None:
+        query = {"query": "cpu{}", "from": now - 3 * DAY, "until": now + 60, "include": "functions", "limit": 4000, "stacks": "hide=^main$"}
+        rows = json.loads(self.ask(turn, tenant, "/api/v1/readings?" + urllib.parse.urlencode(query)))["functions"]
+        found = {row["function"]: (int(row["self"]["sum"]), row["services"]) for row in rows}
+        assert found == dict.fromkeys(self.pushed[tenant], (SAMPLE, 1)), f"{tenant}: {found}"
+
+    def check_comparison(self, turn: int, tenant: str, now: int) -> None:
+        expected = self.pushed[tenant]
+        # The second profile is the first of the earlier day.
+        if len(expected) < 2:
+            return
+        before, after = ({"query": "{}", "from": str(start), "until": str(end)} for start, end in [(now - 3 * DAY, now - DAY), (now - DAY, now + 60)])
+        request = {"profile_type": "cpu", "baseline": before, "candidate": after, "limit": 1000}
+        found = json.loads(self.ask(turn, tenant, "/api/v1/compare", json.dumps(request).encode()))
+        names = {row["function"] for row in found["functions"]} - {"main"}
+        assert names == expected and found["baseline"]["profiles"] + found["candidate"]["profiles"] == len(expected), f"{tenant}: {names ^ expected}"
 
     def until(self, what: str, holds: Callable[[], bool]) -> None:
         deadline = time.monotonic() + 180
@@ -100,7 +122,8 @@ def formats(cluster: Cluster) -> set[int]:
 
 def upgrade(old: str, new: str) -> None:
     with tempfile.TemporaryDirectory() as folder, Cluster(folder, ROLES, FLAGS, binary=old) as cluster:
-        ledger = Ledger(cluster)
+        version = subprocess.run([old, "--version"], capture_output=True, text=True, check=True).stdout.split()[1]
+        ledger = Ledger(cluster, checks_web_ui=not version.startswith(("0.1.", "0.2.")))
         ledger.start()
         ledger.go_on("answers of the last release")
         for names, binary in ((ORDER, new), (ORDER[::-1], old), (ORDER, new)):

@@ -110,7 +110,12 @@ async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Partia
     let answer = match AnswerCache::get(&read.results, subquery, &read.query) {
         Some(answer) => answer,
         None => {
-            let answer = Box::pin(read_subquery(read, subquery)).await?.finish().await?;
+            let mut joining = read.clone();
+            // Deferred call trees would keep their own cache entries alive.
+            if let PartialQuery::FunctionSums { may_defer, .. } = Arc::make_mut(&mut joining.query) {
+                *may_defer = false;
+            }
+            let answer = Box::pin(read_subquery(&joining, subquery)).await?.finish().await?;
             read.shared.answers.insert(&read.results, subquery, answer).await?
         }
     };

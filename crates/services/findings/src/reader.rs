@@ -236,8 +236,9 @@ impl ProfileReader {
         let stacks = StackFilter { granularity: FrameGranularity::Position, ..StackFilter::parse(focus)? };
         let filter = SampleFilter { stacks: Some(Arc::new(stacks)), ..SampleFilter::default() };
         let functions = FunctionSelector::Regex(SourceLineInFunction::regex_for_lines_of_function(function)?);
-        let result =
-            self.read(PartialQuery::FunctionSums { selection, filter, functions, is_by_service: false }).await?;
+        let result = self
+            .read(PartialQuery::FunctionSums { selection, filter, functions, is_by_service: false, may_defer: false })
+            .await?;
         let mut table = FunctionCostTable::default();
         table.add_function_costs(result.into_function_sums().ok_or_else(mismatch)?, 1.0);
         let (lines, _) = table.list_line_costs(function, &AggregatedProfileValue::default());

@@ -22,7 +22,7 @@ use flamelake_analysis::weighted_tree::{
     tree_view_to_flame_graph,
 };
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
-use flamelake_model::function_sums::SelfAndTotalByFunction;
+use flamelake_model::function_sums::FunctionSumSet;
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::MatchOp;
@@ -35,6 +35,9 @@ use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::coverage::CoverageInput;
 use crate::service::Caller;
+
+/// A table takes this many deferred call trees at a time. In between, its memory is reserved, and the query can be cancelled.
+const TREES_PER_STEP: usize = 128;
 
 /// How much detail a caller needs from a selection. With less detail, similar processes may be read as one *pool*, which is cheaper than
 /// reading each process.
@@ -306,11 +309,24 @@ impl<'a> ResolvedSelection<'a> {
         let mut table = FunctionCostTable::default();
         let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            let query =
-                PartialQuery::FunctionSums { selection, filter, functions: functions.clone(), is_by_service: false };
-            let part: SelfAndTotalByFunction = self.api.execute(self.caller, query).await?;
+            // A filtered table is small, and is cached for many blocks together.
+            let may_defer = *functions == FunctionSelector::All && filter.stacks.is_none();
+            let functions = functions.clone();
+            let query = PartialQuery::FunctionSums { selection, filter, functions, is_by_service: false, may_defer };
+            let mut part: FunctionSumSet = self.api.execute(self.caller, query).await?;
+            // The partitions of a service have the same names, which are then still in the CPU's cache.
+            part.deferred.sort_by(|left, right| left.service.cmp(&right.service));
+            while part.deferred.len() > TREES_PER_STEP {
+                let deferred = part.deferred.split_off(part.deferred.len() - TREES_PER_STEP);
+                let add = move |table: &mut FunctionCostTable| {
+                    table.add_to_group(FunctionSumSet { deferred, ..FunctionSumSet::default() });
+                    table.memory_bytes()
+                };
+                table = add_charged(table, &mut charge, add).await?;
+            }
             let add = move |table: &mut FunctionCostTable| {
-                table.add_function_costs(part, factor);
+                table.add_to_group(part);
+                table.end_group(factor);
                 table.memory_bytes()
             };
             table = add_charged(table, &mut charge, add).await?;
@@ -318,18 +334,19 @@ impl<'a> ResolvedSelection<'a> {
         Ok((table, charge))
     }
 
-    /// Reads the plain sums of functions in each service, for [`SelfAndTotalByFunction::iter_by_service`].
+    /// Reads the plain sums of functions in each service. Trees are deferred only if `functions` is a list of names.
     pub(crate) async fn sums_by_service(
         &self,
         functions: &FunctionSelector,
-    ) -> Result<(SelfAndTotalByFunction, MemoryReservation), StatusError> {
-        let mut sums = SelfAndTotalByFunction::default();
+    ) -> Result<(FunctionSumSet, MemoryReservation), StatusError> {
+        let mut sums = FunctionSumSet::default();
         let mut charge = MemoryReservation::empty();
         for WeightGroup { selection, filter, .. } in self.groups.clone() {
-            let query =
-                PartialQuery::FunctionSums { selection, filter, functions: functions.clone(), is_by_service: true };
-            let part: SelfAndTotalByFunction = self.api.execute(self.caller, query).await?;
-            let add = move |sums: &mut SelfAndTotalByFunction| {
+            let may_defer = matches!(functions, FunctionSelector::Names(_)) && filter.stacks.is_none();
+            let functions = functions.clone();
+            let query = PartialQuery::FunctionSums { selection, filter, functions, is_by_service: true, may_defer };
+            let part: FunctionSumSet = self.api.execute(self.caller, query).await?;
+            let add = move |sums: &mut FunctionSumSet| {
                 sums.merge(part);
                 sums.memory_bytes()
             };

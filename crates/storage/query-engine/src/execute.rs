@@ -62,10 +62,10 @@ pub async fn execute_query_with_cache(
                 TreeReader { sums: PartitionSumReader::with_filter(source, query, filter, cache), stats: &mut stats };
             PartialResult::TreeSet(Box::new(reader.read_tree_set(demand).await?))
         }
-        PartialQuery::FunctionSums { filter, functions, is_by_service, .. } => {
+        PartialQuery::FunctionSums { filter, functions, is_by_service, may_defer, .. } => {
             let reader =
                 TreeReader { sums: PartitionSumReader::with_filter(source, query, filter, cache), stats: &mut stats };
-            PartialResult::FunctionSums(reader.read_function_sums(functions, *is_by_service).await?)
+            PartialResult::FunctionSums(reader.read_function_sums(functions, *is_by_service, *may_defer).await?)
         }
         PartialQuery::Pprof { filter, go_pgo, shown, .. } => PartialResult::Pprof(
             pprof::export_pprof(source, query, filter, *go_pgo, shown.as_deref(), &mut stats).await?,

@@ -1,8 +1,10 @@
 //! Adds up the selected samples of each partition, and combines these sums into a query result. The result is one merged call tree, a set
 //! of unmerged trees, or a table of functions.
 
+use std::sync::Arc;
+
 use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::function_sums::{FunctionSumsBuilder, SelfAndTotalByFunction};
+use flamelake_model::function_sums::{FunctionSumSet, FunctionSumsBuilder, TreeOfService};
 use flamelake_model::query::QueryStats;
 use flamelake_model::top_k::{CallTreeSet, DataSourceCallTree, HeaviestNodesRequest};
 use flamelake_model::tree::Tree;
@@ -48,12 +50,16 @@ impl TreeReader<'_> {
         Ok(all)
     }
 
-    /// Returns the self value and the total of each selected function, in all services together or in each.
+    /// Returns the self value and the total of each selected function, in all services together or in each. With `may_defer`, the
+    /// trees that are in the cache are returned as they are.
     pub(crate) async fn read_function_sums(
         self,
         functions: &FunctionSelector,
         is_by_service: bool,
-    ) -> Result<SelfAndTotalByFunction, ProfileSourceError> {
+        may_defer: bool,
+    ) -> Result<FunctionSumSet, ProfileSourceError> {
+        let may_defer = may_defer && !QueryMemoryAccount::current().should_minimise_memory_use();
+        let mut deferred = Vec::new();
         let mut table = FunctionSumsBuilder::default();
         let mut charge = MemoryReservation::empty();
         for partition in self.sums.select_partitions().await? {
@@ -68,8 +74,13 @@ impl TreeReader<'_> {
                 }
             } else {
                 for tree in self.sums.read_trees(&partition, self.stats).await? {
-                    table.start_run();
-                    tree.visit_function_sums(functions, |name, sums| table.add(name, sums));
+                    if may_defer && tree.is_cached() {
+                        tree.prepare_function_sums();
+                        deferred.push(TreeOfService { service: Arc::clone(&partition.service), tree });
+                    } else {
+                        table.start_run();
+                        tree.visit_function_sums(functions, |name, sums| table.add(name, sums));
+                    }
                 }
             }
             charge.resize_to_bytes(table.memory_bytes()).await;
@@ -77,7 +88,7 @@ impl TreeReader<'_> {
         }
         let table = table.finish();
         bounds::check_function_points(table.len())?;
-        Ok(table)
+        Ok(FunctionSumSet { table, deferred })
     }
 
     /// Calls `add` with each call tree of each selected partition. `add` returns the size of the result so far in bytes, which is counted

@@ -1,16 +1,18 @@
 //! Adds up the exact cost of each function in the profiles that a query selects, and ranks functions and packages by cost.
 
-mod joined;
 mod lines;
+mod services;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
-use flamelake_model::function_sums::SelfAndTotalByFunction;
+use flamelake_model::function_sums::{
+    self, FunctionNumbering, FunctionSumSet, SelfAndTotalByFunction, SelfAndTotalPair,
+};
 use flamelake_model::package::package_of;
-use foldhash::{HashMap, HashSet};
+use foldhash::HashSet;
 
-use self::joined::JoinedCosts;
+pub use self::services::add_service_counts_to_rows;
 use crate::cost::{RawAndWeightedCost, SelfAndTotalCost};
 use crate::reading::AggregatedProfileValue;
 use crate::report::{BinaryWithoutSymbolsRow, FunctionRow, PackageRow};
@@ -24,8 +26,12 @@ const RANKED_AT_ONCE: usize = 4096;
 /// The cost of each function, summed over the whole time range of a query.
 #[derive(Debug, Default)]
 pub struct FunctionCostTable {
-    /// The added tables with their weights. They are joined by name only while they are read, so that no name is copied.
-    parts: Vec<(SelfAndTotalByFunction, f64)>,
+    functions: FunctionNumbering,
+    /// The costs of each function in the weight groups that have ended, by its number.
+    costs: Vec<SelfAndTotalCost>,
+    /// The plain sums of each function in the current weight group. They are weighted only at its end, so that rounding does not depend on
+    /// how the profiles are stored.
+    group_sums: Vec<SelfAndTotalPair>,
     own: RawAndWeightedCost,
 }
 
@@ -42,21 +48,50 @@ impl FunctionCostTable {
     /// Adds the self and total cost of each function in `sums_by_function` to the table. `profile_weight` is the factor that converts
     /// these sums of stored values to a rate or an average, such as cores.
     pub fn add_function_costs(&mut self, sums_by_function: SelfAndTotalByFunction, profile_weight: f64) {
-        self.own += RawAndWeightedCost::from_sample_sum_and_multiplier(
-            sums_by_function.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)),
-            profile_weight,
-        );
-        self.parts.push((sums_by_function, profile_weight));
+        self.add_to_group(sums_by_function.into());
+        self.end_group(profile_weight);
     }
 
-    /// Lists the functions with their costs, in the order of their names.
-    fn costs(&self) -> impl Iterator<Item = (&str, SelfAndTotalCost)> {
-        JoinedCosts::new(&self.parts)
+    /// Adds a part of the sums of the current weight group.
+    pub fn add_to_group(&mut self, sums: FunctionSumSet) {
+        let Self { functions, group_sums, .. } = self;
+        let mut add = |function: usize, sums| match group_sums.get_mut(function) {
+            Some(known) => *known = function_sums::add(*known, sums),
+            None => group_sums.push(sums),
+        };
+        functions.add_table(sums.table, &mut add);
+        sums.deferred.into_iter().for_each(|deferred| functions.add_tree(deferred.tree, &mut add));
     }
 
-    /// The names of all functions in the table.
+    /// Multiplies the sums of the current weight group by its weight, and adds them to the costs.
+    pub fn end_group(&mut self, profile_weight: f64) {
+        let weigh = |sum| RawAndWeightedCost::from_sample_sum_and_multiplier(sum, profile_weight);
+        let mut own_sum = 0_i64;
+        self.costs.resize(self.group_sums.len(), SelfAndTotalCost::default());
+        for (sums, costs) in self.group_sums.iter_mut().zip(&mut self.costs).filter(|(sums, _)| **sums != [0; 2]) {
+            let [own, total] = std::mem::take(sums);
+            own_sum = own_sum.wrapping_add(own);
+            *costs += SelfAndTotalCost { own: weigh(own), total: weigh(total) };
+        }
+        self.own += weigh(own_sum);
+    }
+
+    /// Lists the numbers of the functions that have a cost.
+    fn list_numbers(&self) -> impl Iterator<Item = usize> {
+        (0..self.costs.len()).filter(|function| self.costs[*function] != SelfAndTotalCost::default())
+    }
+
+    /// Lists the functions in the order of their names. Sums of costs need a fixed order to round alike each time.
+    fn sort_by_name(&self, numbers: impl Iterator<Item = usize>) -> impl Iterator<Item = (&str, SelfAndTotalCost)> {
+        let mut named = Vec::from_iter(numbers.map(|function| (self.functions.name(function), function)));
+        // The stable sort is faster here, because the names come in sorted runs.
+        named.sort_by_key(|(name, _)| *name);
+        named.into_iter().map(|(name, function)| (name, self.costs[function]))
+    }
+
+    /// The names of all functions in the table, in no particular order.
     pub fn function_names(&self) -> impl Iterator<Item = &str> {
-        self.costs().map(|(name, _)| name)
+        self.list_numbers().map(|function| self.functions.name(function))
     }
 
     /// Returns the sum of the self costs of all functions in the table. If no function was filtered out, that is the cost of all stacks.
@@ -66,8 +101,9 @@ impl FunctionCostTable {
 
     /// Estimates the memory that the table and its rankings use.
     pub fn memory_bytes(&self) -> usize {
-        const RANKED_BYTES: usize = 64;
-        self.parts.iter().map(|(part, _)| part.memory_bytes() + part.len() * RANKED_BYTES).sum()
+        const RANKED_BYTES: usize = 32;
+        let row_bytes = size_of::<SelfAndTotalCost>() + size_of::<SelfAndTotalPair>() + RANKED_BYTES;
+        self.functions.memory_bytes() + self.group_sums.len() * row_bytes
     }
 
     /// Ranks the matching functions by the cost that `rank_by` selects. Ties are broken by the other cost, then by name. The
@@ -79,36 +115,37 @@ impl FunctionCostTable {
         max_rows: usize,
         total_for_shares: &AggregatedProfileValue,
     ) -> TopRows<FunctionRow> {
-        let key = |costs: &SelfAndTotalCost| match rank_by {
-            SelfOrTotal::Own => (costs.own.value, costs.total.value),
-            SelfOrTotal::Total => (costs.total.value, costs.own.value),
+        let key = |function: &usize| {
+            let SelfAndTotalCost { own, total } = &self.costs[*function];
+            if rank_by == SelfOrTotal::Own { (own.value, total.value) } else { (total.value, own.value) }
         };
-        let order = |(name, one): &(&str, SelfAndTotalCost), (other_name, other): &(&str, SelfAndTotalCost)| {
-            let one = key(one);
-            let other = key(other);
-            other.0.total_cmp(&one.0).then(other.1.total_cmp(&one.1)).then_with(|| name.cmp(other_name))
+        let order = |one: &usize, other: &usize| {
+            let by_name = || self.functions.name(*one).cmp(self.functions.name(*other));
+            key(other).0.total_cmp(&key(one).0).then(key(other).1.total_cmp(&key(one).1)).then_with(by_name)
         };
-        let keep_costliest = |ranked: &mut Vec<(&str, SelfAndTotalCost)>| {
-            if max_rows < ranked.len() {
-                ranked.select_nth_unstable_by(max_rows, order);
-                ranked.truncate(max_rows);
-            }
+        let is_selected = |function: &usize| {
+            matches!(selector, FunctionSelector::All) || selector.matches(self.functions.name(*function))
         };
         let mut ranked = Vec::new();
+        let mut best_dropped = None;
         let mut found = 0;
-        for row in self.costs().filter(|(name, _)| selector.matches(name)) {
+        for row in self.list_numbers().filter(is_selected) {
             found += 1;
+            if best_dropped.as_ref().is_some_and(|dropped| order(&row, dropped).is_gt()) {
+                continue;
+            }
             ranked.push(row);
             if ranked.len() >= max_rows.saturating_mul(2).max(RANKED_AT_ONCE) {
-                keep_costliest(&mut ranked);
+                best_dropped = Some(*ranked.select_nth_unstable_by(max_rows, order).1);
+                ranked.truncate(max_rows);
             }
         }
-        keep_costliest(&mut ranked);
         ranked.sort_unstable_by(order);
-        let row = |(name, costs): &(&str, SelfAndTotalCost)| FunctionRow {
-            function: (*name).to_owned(),
-            own: costs.own.with_share_of(total_for_shares),
-            total: costs.total.with_share_of(total_for_shares),
+        ranked.truncate(max_rows);
+        let row = |function: &usize| FunctionRow {
+            function: self.functions.name(*function).to_owned(),
+            own: self.costs[*function].own.with_share_of(total_for_shares),
+            total: self.costs[*function].total.with_share_of(total_for_shares),
             ..FunctionRow::default()
         };
         TopRows { rows: ranked.iter().map(row).collect(), found }
@@ -122,7 +159,7 @@ impl FunctionCostTable {
         total_for_shares: &AggregatedProfileValue,
     ) -> TopRows<PackageRow> {
         let mut packages: BTreeMap<&str, RawAndWeightedCost> = BTreeMap::new();
-        for (name, costs) in self.with_own_cost() {
+        for (name, costs) in self.sort_by_name(self.with_own_cost()) {
             *packages.entry(package_of(name)).or_default() += costs.own;
         }
         let mut ranked: Vec<(&str, RawAndWeightedCost)> = packages.into_iter().collect();
@@ -141,11 +178,11 @@ impl FunctionCostTable {
         &self,
         total_for_shares: &AggregatedProfileValue,
     ) -> Vec<BinaryWithoutSymbolsRow> {
+        let addresses = self.with_own_cost().filter(|function| find_binary(self.functions.name(*function)).is_some());
         let mut binaries: BTreeMap<&str, RawAndWeightedCost> = BTreeMap::new();
-        for (name, costs) in self.with_own_cost() {
-            let binary = name.trim_end_matches(|it: char| it.is_ascii_hexdigit()).strip_suffix("!0x");
+        for (name, costs) in self.sort_by_name(addresses) {
             // Skip mappings of the kernel, such as `[vdso]`, because users cannot upload debug information for them.
-            if let Some(binary) = binary.filter(|binary| !binary.starts_with('[')) {
+            if let Some(binary) = find_binary(name).filter(|binary| !binary.starts_with('[')) {
                 *binaries.entry(binary).or_default() += costs.own;
             }
         }
@@ -163,43 +200,29 @@ impl FunctionCostTable {
     pub fn list_functions_in_packages(&self, packages: &[PackageRow]) -> BTreeSet<String> {
         let listed: HashSet<&str> = packages.iter().map(|row| row.package.as_str()).collect();
         self.with_own_cost()
-            .map(|(name, _)| name)
+            .map(|function| self.functions.name(function))
             .filter(|name| listed.contains(package_of(name)))
             .map(str::to_owned)
             .collect()
     }
 
-    fn with_own_cost(&self) -> impl Iterator<Item = (&str, SelfAndTotalCost)> {
-        self.costs().filter(|(_, costs)| !costs.own.is_zero())
+    fn with_own_cost(&self) -> impl Iterator<Item = usize> {
+        (0..self.costs.len()).filter(|function| !self.costs[*function].own.is_zero())
     }
 }
 
-/// Counts how many services use each function and package, and adds that number to the field `services` of its row. If this function is
-/// called repeatedly, each service may occur in only one call.
-pub fn add_service_counts_to_rows(
-    sums_by_service: &SelfAndTotalByFunction,
-    functions: &mut [FunctionRow],
-    packages: &mut [PackageRow],
-) {
-    let mut of_functions = HashMap::<&str, usize>::default();
-    let mut package_of_function = HashMap::<&str, &str>::default();
-    let mut packages_of_services = HashSet::default();
-    for (service, function, [own, _]) in sums_by_service.iter_by_service() {
-        *of_functions.entry(function).or_default() += 1;
-        if !packages.is_empty() && own != 0 {
-            packages_of_services
-                .insert((*package_of_function.entry(function).or_insert_with(|| package_of(function)), service));
-        }
-    }
-    let mut of_packages = HashMap::<&str, usize>::default();
-    packages_of_services.into_iter().for_each(|(package, _)| *of_packages.entry(package).or_default() += 1);
-    functions.iter_mut().for_each(|row| row.services += of_functions.get(row.function.as_str()).unwrap_or(&0));
-    packages.iter_mut().for_each(|row| row.services += of_packages.get(row.package.as_str()).unwrap_or(&0));
+/// Returns the binary of a frame that has only an address.
+fn find_binary(frame: &str) -> Option<&str> {
+    frame.trim_end_matches(|it: char| it.is_ascii_hexdigit()).strip_suffix("!0x")
 }
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::function_sums::FunctionSumsBuilder;
+    use flamelake_model::function_sums::{FunctionSumsBuilder, TreeOfService};
+    use flamelake_model::top_k::DataSourceCallTree;
+    use flamelake_model::tree::Tree;
+    use rand::rngs::StdRng;
+    use rand::{Rng, SeedableRng};
 
     use super::*;
     use crate::report::tests::cores;
@@ -211,6 +234,7 @@ mod tests {
             if is_by_service {
                 table.start_service(service);
             }
+            table.start_run();
             table.add(function, [own, total]);
         }
         table.finish()
@@ -227,7 +251,12 @@ mod tests {
         let mut functions = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 3, &total);
         let mut packages = table.rank_packages_by_self_cost(9, &total);
         for service in [shop, bank] {
-            add_service_counts_to_rows(&sums(&service, true), &mut functions.rows, &mut packages.rows);
+            add_service_counts_to_rows(
+                &sums(&service, true).into(),
+                &FunctionSelector::All,
+                &mut functions.rows,
+                &mut packages.rows,
+            );
         }
         let line = |row: &FunctionRow| format!("{} {} {} {}", row.function, row.own.sum, row.own.text, row.services);
         let lines: Vec<String> = functions.rows.iter().map(line).collect();
@@ -243,5 +272,69 @@ mod tests {
         let named = FunctionSelector::Names(["memcpy".to_owned(), "json.Encode".to_owned()].into());
         let by_total = table.rank_functions(&named, SelfOrTotal::Total, 1, &total);
         assert_eq!((by_total.rows[0].function.as_str(), by_total.found), ("json.Encode", 2));
+    }
+
+    const NAMES: [&str; 6] = ["json.Decode", "json.Encode", "main.run", "main.stop", "memcpy", "shop!0x1f"];
+
+    fn draw_tree(random: &mut StdRng) -> TreeOfService {
+        let mut tree = Tree::new();
+        for _ in 0..random.random_range(1..4) {
+            let stack =
+                Vec::from_iter((0..random.random_range(1..4)).map(|_| NAMES[random.random_range(0..NAMES.len())]));
+            tree.add(stack, random.random_range(1..4));
+        }
+        TreeOfService {
+            service: format!("s{}", random.random_range(0..3)).into(),
+            tree: DataSourceCallTree::from(&tree),
+        }
+    }
+
+    /// Defers the first `deferred` trees, and joins the others.
+    fn join(trees: &[TreeOfService], deferred: usize, is_by_service: bool) -> FunctionSumSet {
+        let mut table = FunctionSumsBuilder::default();
+        for TreeOfService { service, tree } in &trees[deferred..] {
+            if is_by_service {
+                table.start_service(service);
+            }
+            table.start_run();
+            tree.visit_function_sums(&FunctionSelector::All, |name, sums| table.add(name, sums));
+        }
+        FunctionSumSet { table: table.finish(), deferred: trees[..deferred].to_vec() }
+    }
+
+    #[test]
+    fn deferred_trees_give_the_same_rows_as_joined_ones() {
+        let total = cores(2.0);
+        let counted = FunctionSelector::Names(NAMES.map(str::to_owned).into());
+        for seed in 0..50 {
+            let mut random = StdRng::seed_from_u64(seed);
+            let groups = [0.1, 0.7].map(|weight| (Vec::from_iter((0..4).map(|_| draw_tree(&mut random))), weight));
+            let describe = |deferred: usize| {
+                let mut table = FunctionCostTable::default();
+                for (trees, weight) in &groups {
+                    table.add_to_group(join(trees, deferred, false));
+                    table.end_group(*weight);
+                }
+                let mut functions = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 4, &total);
+                let mut packages = table.rank_packages_by_self_cost(seed as usize % 4, &total);
+                let sums = join(&groups[0].0, deferred, true);
+                add_service_counts_to_rows(&sums, &counted, &mut functions.rows, &mut packages.rows);
+                let binaries = table.rank_binaries_without_symbols(&total);
+                format!("{functions:?} {packages:?} {binaries:?} {:?}", table.sum_self_costs())
+            };
+            (1..=4).for_each(|deferred| assert_eq!(describe(deferred), describe(0), "seed {seed}"));
+        }
+    }
+
+    #[test]
+    fn a_long_table_keeps_its_costliest_rows_while_it_drops_the_others() {
+        let count = 3 * RANKED_AT_ONCE as i64;
+        let names = Vec::from_iter((0..count).map(|at| format!("f{at:05}")));
+        let rows = Vec::from_iter((0..).zip(&names).map(|(at, name)| ("", name.as_str(), 1 + at * 7 % count, count)));
+        let mut table = FunctionCostTable::default();
+        table.add_function_costs(sums(&rows, false), 1.0);
+        let ranked = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 3, &cores(2.0));
+        assert_eq!(Vec::from_iter(ranked.rows.iter().map(|row| row.own.sum)), [count, count - 1, count - 2]);
+        assert_eq!(ranked.found, names.len());
     }
 }

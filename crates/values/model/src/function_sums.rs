@@ -4,11 +4,15 @@
 //! three flat arrays sorted by name, so that two tables are added in one pass without an allocation per row.
 
 mod builder;
+mod numbering;
+mod set;
 
 use std::cmp::Ordering;
 use std::ops::Range;
 
 pub use self::builder::FunctionSumsBuilder;
+pub use self::numbering::FunctionNumbering;
+pub use self::set::{FunctionSumSet, TreeOfService};
 use crate::StatusError;
 use crate::function_series::FunctionSeriesResult;
 
@@ -39,6 +43,10 @@ impl SelfAndTotalByFunction {
         }
     }
 
+    fn with_capacity(rows: usize, text_bytes: usize) -> Self {
+        Self { text: String::with_capacity(text_bytes), ends: Vec::with_capacity(rows), sums: Vec::with_capacity(rows) }
+    }
+
     pub(crate) fn from_sorted<'a>(rows: impl Iterator<Item = (&'a str, SelfAndTotalPair)>) -> Self {
         let mut table = Self::default();
         rows.for_each(|(name, sums)| table.push(name, sums));
@@ -50,7 +58,11 @@ impl SelfAndTotalByFunction {
         let mut table = FunctionSumsBuilder::default();
         for series in &result.functions {
             table.start_service(series.group.first().and_then(Option::as_deref).unwrap_or_default());
-            series.points.iter().for_each(|point| table.add(&series.function, [point.self_value, point.total]));
+            table.start_run();
+            table.add(
+                &series.function,
+                series.points.iter().map(|point| [point.self_value, point.total]).fold([0; 2], add),
+            );
         }
         table.finish()
     }
@@ -122,46 +134,43 @@ impl SelfAndTotalByFunction {
         if self.len() < part.len() {
             std::mem::swap(self, &mut part);
         }
-        if part.is_empty() {
-            return;
-        }
-        let text = String::with_capacity(self.text.len() + part.text.len());
-        let rows = self.len() + part.len();
-        let mut all = Self { text, ends: Vec::with_capacity(rows), sums: Vec::with_capacity(rows) };
-        let mut left = 0;
-        let mut right = 0;
-        while left < self.len() && right < part.len() {
-            let left_name = self.name(left);
-            let right_name = part.name(right);
-            match left_name.cmp(right_name) {
-                Ordering::Less => left = all.copy_rows_before(self, left, right_name),
-                Ordering::Greater => right = all.copy_rows_before(&part, right, left_name),
-                Ordering::Equal => {
-                    all.push(left_name, add(self.sums[left], part.sums[right]));
-                    left += 1;
-                    right += 1;
+        // The parts of one query have mostly the same names, whose sums are added in place. For each other row of `part`, `new_rows` has
+        // the row of `self` before which it belongs.
+        let mut new_rows = Vec::new();
+        let mut cursor = 0;
+        for row in 0..part.len() {
+            match seek(cursor..self.len(), part.name_bytes(row), |at| self.name_bytes(at)) {
+                Ok(at) => {
+                    self.sums[at] = add(self.sums[at], part.sums[row]);
+                    cursor = at + 1;
+                }
+                Err(at) => {
+                    new_rows.push((at, row));
+                    cursor = at;
                 }
             }
         }
-        all.copy_rows(self, left..self.len());
-        all.copy_rows(&part, right..part.len());
-        *self = all;
+        if !new_rows.is_empty() {
+            *self = self.insert_rows(&part, &new_rows);
+        }
+        if self.sums.contains(&[0; 2]) {
+            *self = Self::from_sorted(self.iter());
+        }
     }
 
-    /// Appends the row `first` of `other`, and some of the following rows whose names sort before `limit`. Returns the index of the next
-    /// row to copy.
-    ///
-    /// Different services have different packages, so a merge often copies many consecutive rows from the same table. A galloping search
-    /// finds them with few comparisons, by advancing 1, 2, 4, … rows. It may stop early, and the next call then copies the rest.
-    fn copy_rows_before(&mut self, other: &Self, first: usize, limit: &str) -> usize {
-        let mut last = first;
-        let mut step = 1;
-        while last + step < other.len() && other.name(last + step) < limit {
-            last += step;
-            step *= 2;
+    /// Returns a copy with some rows of `other`. Each of `new_rows` is a position in `self`, and the row of `other` to insert there.
+    fn insert_rows(&self, other: &Self, new_rows: &[(usize, usize)]) -> Self {
+        let new_bytes: usize = new_rows.iter().map(|(_, row)| other.name_bytes(*row).len()).sum();
+        let mut all = Self::with_capacity(self.len() + new_rows.len(), self.text.len() + new_bytes);
+        let mut copied = 0;
+        for adjacent in new_rows.chunk_by(|left, right| left.0 == right.0) {
+            let (at, first) = adjacent[0];
+            all.copy_rows(self, copied..at);
+            all.copy_rows(other, first..first + adjacent.len());
+            copied = at;
         }
-        self.copy_rows(other, first..last + 1);
-        last + 1
+        all.copy_rows(self, copied..self.len());
+        all
     }
 
     fn copy_rows(&mut self, other: &Self, rows: Range<usize>) {
@@ -173,8 +182,25 @@ impl SelfAndTotalByFunction {
     }
 }
 
+/// Like a binary search for `name` among the sorted names at `positions`, but fastest if it is near the start. The steps grow, so the
+/// functions of other services are skipped with few comparisons.
 #[inline]
-fn add(one: SelfAndTotalPair, other: SelfAndTotalPair) -> SelfAndTotalPair {
+fn seek<'a>(mut positions: Range<usize>, name: &[u8], name_at: impl Fn(usize) -> &'a [u8]) -> Result<usize, usize> {
+    let first = positions.start;
+    while !positions.is_empty() {
+        let probe = positions.start + (positions.start - first).min(positions.len()) / 2;
+        match name_at(probe).cmp(name) {
+            Ordering::Less => positions.start = probe + 1,
+            Ordering::Equal => return Ok(probe),
+            Ordering::Greater => positions.end = probe,
+        }
+    }
+    Err(positions.start)
+}
+
+/// Adds two pairs of sums. They wrap on overflow.
+#[inline]
+pub fn add(one: SelfAndTotalPair, other: SelfAndTotalPair) -> SelfAndTotalPair {
     [one[0].wrapping_add(other[0]), one[1].wrapping_add(other[1])]
 }
 
@@ -202,22 +228,11 @@ mod tests {
             prop_assert_eq!(Vec::from_iter(all.iter()), Vec::from_iter(model));
 
             let mut built = FunctionSumsBuilder::default();
-            parts.iter().flatten().for_each(|(name, sums)| built.add(name, *sums));
-            prop_assert_eq!(&built.finish(), &all);
-
-            // The rows of a run may also come in the wrong order.
-            for is_reversed in [false, true] {
-                let mut built = FunctionSumsBuilder::default();
-                for part in &parts {
-                    let mut rows = Vec::from_iter(part);
-                    if is_reversed {
-                        rows.reverse();
-                    }
-                    built.start_run();
-                    rows.into_iter().for_each(|(name, sums)| built.add(name, *sums));
-                }
-                prop_assert_eq!(&built.finish(), &all);
+            for part in &parts {
+                built.start_run();
+                part.iter().for_each(|(name, sums)| built.add(name, *sums));
             }
+            prop_assert_eq!(built.finish(), all);
         }
 
         #[test]
@@ -226,6 +241,7 @@ mod tests {
             let mut model = BTreeMap::<(&str, &str), [i64; 2]>::new();
             for (service, function, value) in &rows {
                 built.start_service(service);
+                built.start_run();
                 built.add(function, [0, *value]);
                 model.entry((service, function)).or_default()[1] += value;
             }

@@ -97,7 +97,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
             (PartialResult::TreeSet(all), part) => {
                 all.append(part.into_tree_set().ok_or_else(mismatch)?, self.bounds.tree_bytes)
             }
-            (PartialResult::FunctionSums(all), part) => all.merge(part.into_function_sums().ok_or_else(mismatch)?),
+            (PartialResult::FunctionSums(all), part) => all.merge(part.into_function_sum_set().ok_or_else(mismatch)?),
             _ => return Err(mismatch()),
         }
         self.bounds.check_partial_result_size(&self.result)

@@ -4,6 +4,9 @@ mod known;
 mod origin;
 
 use std::borrow::Cow;
+use std::sync::LazyLock;
+
+use foldhash::HashSet;
 
 pub use self::origin::{CodeOrigin, is_application_code, origin_of};
 
@@ -71,7 +74,16 @@ impl<'a> FunctionSymbol<'a> {
 /// Returns the package, crate, namespace, folder or library of a function, or [`NO_PACKAGE`].
 pub fn package_of(function: &str) -> &str {
     let name = function.trim();
-    let package = script_package(name).or_else(|| library(name)).or_else(|| namespace(name)).or_else(|| dotted(name));
+    script_in(name).filter(|_| node_module(name).is_none()).map_or_else(|| package_without_script(name), script_folder)
+}
+
+fn script_folder(file: &str) -> &str {
+    Some(folder_package(file)).filter(|package| !package.is_empty()).unwrap_or(NO_PACKAGE)
+}
+
+/// Like [`package_of`], for a trimmed name whose package is not that of a script file in it.
+fn package_without_script(name: &str) -> &str {
+    let package = node_module(name).or_else(|| library(name)).or_else(|| namespace(name)).or_else(|| dotted(name));
     package.filter(|package| !package.is_empty()).unwrap_or(NO_PACKAGE)
 }
 
@@ -88,22 +100,23 @@ fn node_module(name: &str) -> Option<&str> {
 
 /// Whether a path is a source file of Python, JavaScript, Ruby or PHP.
 pub fn is_script_file(file: &str) -> bool {
-    has_extension(file, &SCRIPT_EXTENSIONS)
+    extension_of(file).is_some_and(is_script_extension)
 }
 
 /// Whether a path is a script or a template.
 fn is_interpreted(file: &str) -> bool {
-    is_script_file(file) || has_extension(file, &TEMPLATE_EXTENSIONS)
+    static EXTENSIONS: LazyLock<HashSet<&str>> =
+        LazyLock::new(|| SCRIPT_EXTENSIONS.into_iter().chain(TEMPLATE_EXTENSIONS).collect());
+    extension_of(file).is_some_and(|extension| EXTENSIONS.contains(extension))
 }
 
-fn has_extension(file: &str, extensions: &[&str]) -> bool {
-    let Some(dot) = memchr::memrchr(b'.', file.as_bytes()) else { return false };
-    is_listed(&file[dot + 1..], extensions)
+fn is_script_extension(extension: &str) -> bool {
+    static EXTENSIONS: LazyLock<HashSet<&str>> = LazyLock::new(|| SCRIPT_EXTENSIONS.into_iter().collect());
+    EXTENSIONS.contains(extension)
 }
 
-/// Like `list.contains`. Comparing the first byte beforehand makes it several times faster.
-fn is_listed(word: &str, list: &[&str]) -> bool {
-    list.iter().any(|listed| listed.as_bytes().first() == word.as_bytes().first() && *listed == word)
+fn extension_of(file: &str) -> Option<&str> {
+    file.bytes().rposition(|byte| byte == b'.').map(|dot| &file[dot + 1..])
 }
 
 /// Like `split_once`, but much faster for a text that lacks the separator, as most names do.
@@ -120,7 +133,7 @@ fn script_in(name: &str) -> Option<&str> {
     let end = memchr::memchr_iter(b'.', bytes).find_map(|dot| {
         let end = dot + 1 + bytes[dot + 1..].iter().take_while(|byte| byte.is_ascii_lowercase()).count();
         let ends_word = bytes.get(end).is_none_or(is_separator);
-        (end > dot + 1 && ends_word && is_listed(&name[dot + 1..end], &SCRIPT_EXTENSIONS)).then_some(end)
+        (end > dot + 1 && ends_word && is_script_extension(&name[dot + 1..end])).then_some(end)
     })?;
     let start = bytes[..end].iter().rposition(is_separator).map_or(0, |separator| separator + 1);
     Some(&name[start..end]).filter(|file| *file != "Node.js" && (!file.starts_with('.') || file.contains('/')))
@@ -193,10 +206,15 @@ fn dotted(name: &str) -> Option<&str> {
     // Find the qualified function name: cut off the arguments, and skip the return type that can precede a Java method.
     let head = &name[..memchr::memchr3(b'(', b'[', b'<', name.as_bytes()).unwrap_or(name.len())];
     let head = split_around(head, "$").map_or(head, |(before, _)| before);
-    let path = head.rsplit(' ').find(|word| memchr::memchr2(b'.', b'/', word.as_bytes()).is_some())?;
-    let Some((folder, last)) = path.rsplit_once('/') else { return without_folder(path) };
-    let has_host = folder.split('/').next().is_some_and(|first| first.contains('.'));
-    if starts_with_capital(last) && !has_host {
+    let has_separator = |word: &&str| word.bytes().any(|byte| matches!(byte, b'.' | b'/'));
+    let path = match split_around(head, " ") {
+        Some(_) => head.rsplit(' ').find(has_separator),
+        None => Some(head).filter(has_separator),
+    }?;
+    let Some(slash) = memchr::memrchr(b'/', path.as_bytes()) else { return without_folder(path) };
+    let (folder, last) = (&path[..slash], &path[slash + 1..]);
+    let has_host = || folder.split('/').next().is_some_and(|first| first.contains('.'));
+    if starts_with_capital(last) && !has_host() {
         return Some(folder);
     }
     let Some((package, rest)) = last.split_once('.') else { return Some(folder) };

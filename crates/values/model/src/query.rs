@@ -13,7 +13,7 @@ pub use crate::function_series::{
     AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult,
     FunctionTimeSeries,
 };
-use crate::function_sums::SelfAndTotalByFunction;
+use crate::function_sums::{FunctionSumSet, SelfAndTotalByFunction};
 use crate::heatmap::{HeatmapDotGroup, HeatmapQuery};
 use crate::process::ProcessFilter;
 pub use crate::selection::{ProfileSelectionCriteria, SampleFilter};
@@ -83,6 +83,8 @@ pub enum PartialQuery {
         functions: FunctionSelector,
         /// Whether each service gets rows of its own, for [`SelfAndTotalByFunction::iter_by_service`].
         is_by_service: bool,
+        /// Whether the result may have [deferred trees](FunctionSumSet::deferred). This is never sent to another process.
+        may_defer: bool,
     },
     /// Requests the selected profiles, merged into one pprof profile with one sample type.
     Pprof {
@@ -264,7 +266,7 @@ pub enum PartialResult {
     /// The result of a `TreeSet` query, if the responding server sent only the call tree nodes with the largest totals.
     LocalTopK(PrunedCallTree),
     /// The result of `FunctionSums`.
-    FunctionSums(SelfAndTotalByFunction),
+    FunctionSums(FunctionSumSet),
     /// The result of `Pprof`: an uncompressed `google.v1.Profile`. Empty if nothing matched.
     Pprof(Vec<u8>),
     /// The result of `TimeSeries`, sorted by group.
@@ -295,12 +297,17 @@ impl PartialResult {
         Some(tree_set)
     }
 
-    /// Returns the result of a `FunctionSums` query, or `None` for another kind of result.
+    /// Returns the result of a `FunctionSums` query that defers no trees, or `None` for another kind of result.
     pub fn into_function_sums(self) -> Option<SelfAndTotalByFunction> {
+        self.into_function_sum_set().filter(|sums| sums.deferred.is_empty()).map(|sums| sums.table)
+    }
+
+    /// Returns the result of a `FunctionSums` query, or `None` for another kind of result.
+    pub fn into_function_sum_set(self) -> Option<FunctionSumSet> {
         match self {
             Self::FunctionSums(sums) => Some(sums),
             Self::FunctionSeries(series) if series.functions.iter().all(|series| series.group.len() == 1) => {
-                Some(SelfAndTotalByFunction::from_series_by_service(&series))
+                Some(SelfAndTotalByFunction::from_series_by_service(&series).into())
             }
             _ => None,
         }
@@ -321,7 +328,7 @@ impl PartialResult {
                 points.map(|point| 1 + point.exemplars.len()).sum::<usize>() <= ITEMS_MAX
             }
             Self::Coverage(coverage) => coverage.processes.len() <= ITEMS_MAX && coverage.count_points() <= ITEMS_MAX,
-            Self::FunctionSums(sums) => sums.len() <= ITEMS_MAX,
+            Self::FunctionSums(sums) => sums.table.len() <= ITEMS_MAX,
             Self::TimeSpan(_) => true,
             Self::Tree(_) | Self::TreeSet(_) | Self::LocalTopK(_) => false,
             Self::Pprof(_) | Self::FunctionSeries(_) | Self::Functions(_) | Self::Heatmap(_) => false,
@@ -364,7 +371,7 @@ impl PartialResult {
             PartialQuery::Series { .. } => Self::LabelSets(BTreeSet::new()),
             PartialQuery::Tree { .. } => Self::Tree(Tree::default()),
             PartialQuery::TreeSet { demand, .. } => Self::TreeSet(Box::new(CallTreeSet::new(demand.clone()))),
-            PartialQuery::FunctionSums { .. } => Self::FunctionSums(SelfAndTotalByFunction::default()),
+            PartialQuery::FunctionSums { .. } => Self::FunctionSums(FunctionSumSet::default()),
             PartialQuery::Pprof { .. } => Self::Pprof(Vec::new()),
             PartialQuery::TimeSeries(_) => Self::TimeSeries(Vec::new()),
             PartialQuery::FunctionSeries(_) => Self::FunctionSeries(FunctionSeriesResult::default()),

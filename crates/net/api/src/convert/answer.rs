@@ -2,6 +2,7 @@
 //! called a partial answer. This module also splits it into chunks for streaming between processes.
 
 use bytes::{Buf as _, Bytes};
+use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{
     ExemplarCandidate, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, PartialTimeSeriesPoint,
@@ -117,7 +118,7 @@ impl From<PartialResult> for v1::PartialResult {
                 CallTreeResponse::Whole(tree) => kind::Result::Tree(tree.encode().into()),
             },
             PartialResult::LocalTopK(top) => kind::Result::Treetop((&top).into()),
-            PartialResult::FunctionSums(sums) => kind::Result::FunctionSums((&sums).into()),
+            PartialResult::FunctionSums(sums) => kind::Result::FunctionSums((&sums.table).into()),
             PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.into()),
             PartialResult::TimeSeries(series) => kind::Result::TimeSeries(kind::TimeSeriesList {
                 series: series.into_iter().map(v1::TimeSeries::from).collect(),
@@ -151,7 +152,7 @@ fn decode_result(result: v1::PartialResult, demand: HeaviestNodesRequest) -> Res
         }
         kind::Result::Treetop(top) => PartialResult::LocalTopK(top.try_into()?),
         kind::Result::Trees(trees) => PartialResult::TreeSet(Box::new(decode_trees(trees, demand)?)),
-        kind::Result::FunctionSums(sums) => PartialResult::FunctionSums(sums.try_into()?),
+        kind::Result::FunctionSums(sums) => PartialResult::FunctionSums(SelfAndTotalByFunction::try_from(sums)?.into()),
         kind::Result::Pprof(bytes) => PartialResult::Pprof(bytes.into()),
         kind::Result::TimeSeries(list) => PartialResult::TimeSeries(
             list.series.into_iter().map(PartialTimeSeries::try_from).collect::<Result<_, _>>()?,

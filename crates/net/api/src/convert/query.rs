@@ -44,7 +44,7 @@ impl From<&PartialQuery> for v1::PartialQuery {
                 let whole = demand.whole.as_ref().map(Into::into);
                 (Some(filter), Kind::Tree(kind::Tree { demand: (!is_all).then(|| demand.into()), whole }))
             }
-            PartialQuery::FunctionSums { selection, filter, functions, is_by_service } => {
+            PartialQuery::FunctionSums { selection, filter, functions, is_by_service, may_defer: _ } => {
                 let selection = selection.clone();
                 let filter = filter.clone();
                 let functions = functions.clone();
@@ -184,6 +184,7 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                     filter: SampleFilter { within: None, ..filter },
                     functions: function_match(functions)?,
                     is_by_service: as_sums_by_service,
+                    may_defer: false,
                 }
             }
             Kind::FunctionSeries(kind::FunctionSeries { group_by, step_ms, functions, .. }) => {

@@ -102,7 +102,7 @@ fn whole_trees() -> UnprunedResponseOptions {
 fn function_sums(is_by_service: bool) -> PartialQuery {
     let filter = SampleFilter { within: None, ..filter() };
     let functions = FunctionSelector::Names(["a".to_owned()].into());
-    PartialQuery::FunctionSums { selection: selection(), filter, functions, is_by_service }
+    PartialQuery::FunctionSums { selection: selection(), filter, functions, is_by_service, may_defer: false }
 }
 
 fn queries() -> Vec<PartialQuery> {
@@ -218,7 +218,7 @@ fn results() -> Vec<PartialResult> {
         PartialResult::TimeSeries(vec![series]),
         PartialResult::FunctionSeries(function_series()),
         PartialResult::FunctionSums(
-            SelfAndTotalByFunction::try_from_sorted([("", [1, 1]), ("größe", [0, -7])].into_iter()).unwrap(),
+            SelfAndTotalByFunction::try_from_sorted([("", [1, 1]), ("größe", [0, -7])].into_iter()).unwrap().into(),
         ),
         PartialResult::Functions(function_index()),
         PartialResult::Heatmap(vec![dots(true), dots(false)]),

@@ -480,6 +480,7 @@ fn queries() -> Vec<PartialQuery> {
             });
             all.push(PartialQuery::FunctionSums {
                 is_by_service: false,
+                may_defer: false,
                 selection: selection(),
                 filter: filter.clone(),
                 functions: FunctionSelector::All,

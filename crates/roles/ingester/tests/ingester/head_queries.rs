@@ -33,6 +33,7 @@ async fn read_table(process: &Process, stacks: &str) -> String {
         filter: SampleFilter { stacks: Some(StackFilter::parse(stacks).unwrap().into()), ..SampleFilter::default() },
         functions: FunctionSelector::All,
         is_by_service: false,
+        may_defer: false,
     };
     let answer = process.ingester.query(IngesterQuery { query, ..request }).await.unwrap();
     let table = answer.result.into_function_sums().unwrap();

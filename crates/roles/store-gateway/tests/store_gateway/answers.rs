@@ -390,7 +390,13 @@ fn readings(stacks: &str) -> [PartialQuery; 3] {
         FunctionSeriesQuery { selection: selection.clone(), filter: filter.clone(), functions, group_by, step_ms: 1 };
     [
         PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() },
-        PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: false },
+        PartialQuery::FunctionSums {
+            selection,
+            filter,
+            functions: FunctionSelector::All,
+            is_by_service: false,
+            may_defer: false,
+        },
         PartialQuery::FunctionSeries(total.with_one_step_covering_range()),
     ]
 }
@@ -400,7 +406,8 @@ async fn add_answer(world: &World, query: &PartialQuery, blocks: &[u64], sums: &
     let answer = world.gateway.query(StoreGatewayQuery { query: query.clone(), ..request("a", blocks) }).await.unwrap();
     let rows: Vec<(String, i64)> = match answer.result {
         PartialResult::Tree(tree) => tree.folded_stacks().into_iter().collect(),
-        PartialResult::FunctionSums(table) => table
+        PartialResult::FunctionSums(sums) => sums
+            .table
             .iter()
             .flat_map(|(name, [own, total])| [(name.to_owned(), own), (format!("{name} total"), total)])
             .collect(),

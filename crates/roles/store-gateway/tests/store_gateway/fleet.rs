@@ -237,8 +237,13 @@ async fn a_whole_block_is_summed_once_for_flame_graphs_tables_and_totals() {
     let selection = select("{}", 16, 999);
     let filter = SampleFilter::default();
     let totals = by_service(selection.clone(), filter.clone(), FunctionSelector::All).with_one_step_covering_range();
-    let table =
-        PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: false };
+    let table = PartialQuery::FunctionSums {
+        selection,
+        filter,
+        functions: FunctionSelector::All,
+        is_by_service: false,
+        may_defer: false,
+    };
     for query in [table, PartialQuery::FunctionSeries(totals)] {
         world.query(&query).await;
         let reused = world.metric("partition_sums_reused_total");
@@ -369,6 +374,7 @@ async fn no_query_gets_the_sums_of_another() {
             let filter = SampleFilter { through: None, ..filter };
             let table = PartialQuery::FunctionSums {
                 is_by_service: false,
+                may_defer: false,
                 selection: selection.clone(),
                 filter: filter.clone(),
                 functions: FunctionSelector::All,

@@ -185,14 +185,18 @@ impl<'a> TableReader<'a> {
             return Ok(());
         }
         let per_query = (PAIRS_PER_QUERY / functions.len()).clamp(SERVICES_PER_QUERY[0], SERVICES_PER_QUERY[1]);
-        let functions =
-            if functions.len() > NAMES_MAX { FunctionSelector::All } else { FunctionSelector::Names(functions) };
+        let counted = Arc::new(if functions.len() > NAMES_MAX {
+            FunctionSelector::All
+        } else {
+            FunctionSelector::Names(functions)
+        });
         for services in services.chunks(per_query) {
-            let (sums, _charge) = self.unweighted.restrict_to_services(services)?.sums_by_service(&functions).await?;
+            let (sums, _charge) = self.unweighted.restrict_to_services(services)?.sums_by_service(&counted).await?;
+            let counted = Arc::clone(&counted);
             let mut functions = std::mem::take(&mut report.functions);
             let mut packages = std::mem::take(&mut report.packages);
             (report.functions, report.packages) = run_blocking(move || {
-                add_service_counts_to_rows(&sums, &mut functions, &mut packages);
+                add_service_counts_to_rows(&sums, &counted, &mut functions, &mut packages);
                 (functions, packages)
             })
             .await?;

@@ -52,7 +52,7 @@ proptest! {
         let selection = selection("{}", 0, 2_000);
         let filter = SampleFilter { stacks: Some(StackFilter::parse(&rules).unwrap().into()), ..SampleFilter::default() };
         let graph = ask(&fleet, &PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() });
-        let table = ask(&fleet, &PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: false });
+        let table = ask(&fleet, &PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: false, may_defer: false });
         let PartialResult::Tree(tree) = graph.result else { panic!("expected a tree") };
         let expected = DataSourceCallTree::from(&tree).function_sums(&FunctionSelector::All);
         prop_assert_eq!((table.result.into_function_sums(), table.stats), (Some(expected), graph.stats));
@@ -67,7 +67,7 @@ proptest! {
         let group_by = vec![label_name::SERVICE_NAME.to_owned()];
         let series = FunctionSeriesQuery { selection: selection.clone(), filter: filter.clone(), functions: FunctionSelector::All, group_by, step_ms: 1 };
         let series = ask(&fleet, &PartialQuery::FunctionSeries(series.with_one_step_covering_range()));
-        let table = ask(&fleet, &PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: true });
+        let table = ask(&fleet, &PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: true, may_defer: false });
         prop_assert_eq!(table.result.into_function_sums().unwrap(), series.result.into_function_sums().unwrap());
     }
 

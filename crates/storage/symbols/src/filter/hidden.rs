@@ -3,16 +3,22 @@
 
 use flamelake_model::tree::NameInterner;
 
-use super::locations::{TESTS_PER_STEP, is_hidden};
+use super::locations::{TESTS_PER_STEP, is_hidden, slot};
 use super::{StackFilterLocationMatcher, StackFilterProgress};
+use crate::SymbolSource;
+
+/// The number of locations whose functions are listed in one step.
+const LOCATIONS_PER_STEP: u32 = 1 << 16;
 
 /// Says for the name of each function in a symbol table whether a stack filter hides it.
 #[derive(Clone, Debug, Default)]
 pub struct HiddenFunctions {
     names: NameInterner,
     is_hidden: Vec<bool>,
-    /// The number of locations that were examined. A symbol table only grows, so the work can go on from there.
+    /// The number of locations whose functions were listed. A symbol table only grows, so the work can go on from there.
     locations: u32,
+    /// The listed functions that are still to be tested, each with the mapping of its binary. The last is the next.
+    untested: Vec<(u32, u32)>,
     is_ambiguous: bool,
 }
 
@@ -25,7 +31,7 @@ impl HiddenFunctions {
 
     /// Whether the first `location_count` locations need no further examination.
     pub fn covers(&self, location_count: u32) -> bool {
-        self.is_ambiguous || self.locations >= location_count
+        self.is_ambiguous || (self.locations >= location_count && self.untested.is_empty())
     }
 
     /// Examines the next few of the first `location_count` locations. Call it until it returns [`StackFilterProgress::Finished`].
@@ -40,17 +46,37 @@ impl HiddenFunctions {
             if matcher.tests >= TESTS_PER_STEP {
                 return StackFilterProgress::Unfinished;
             }
-            let location = symbols.location(self.locations);
-            self.locations += 1;
+            let Some((function, mapping)) = self.untested.pop() else {
+                self.list_functions(symbols, location_count.min(self.locations.saturating_add(LOCATIONS_PER_STEP)));
+                return StackFilterProgress::Unfinished;
+            };
+            if matcher.recall_frame(function, mapping).is_none() {
+                // Only a frame without a function needs its address.
+                let flags = matcher.match_frame(function, mapping, 0);
+                self.record(symbols.function(function).name, is_hidden(flags));
+            }
+        }
+        self.untested = Vec::new();
+        StackFilterProgress::Finished
+    }
+
+    /// Lists the functions of the locations up to `end`. They are tested in the order of their ids, in which their names lie in memory.
+    fn list_functions(&mut self, symbols: &dyn SymbolSource, end: u32) {
+        let mut first_mappings = Vec::new();
+        for location in (self.locations..end).map(|location| symbols.location(location)) {
             self.is_ambiguous |= location.lines.is_empty();
             for line in location.lines {
-                if matcher.recall_frame(line.function, location.mapping).is_none() {
-                    let flags = matcher.match_frame(line.function, location.mapping, location.address);
-                    self.record(symbols.function(line.function).name, is_hidden(flags));
+                if *slot::<Option<u32>>(&mut first_mappings, line.function).get_or_insert(location.mapping)
+                    != location.mapping
+                {
+                    self.untested.push((line.function, location.mapping));
                 }
             }
         }
-        StackFilterProgress::Finished
+        self.names.reserve(first_mappings.iter().flatten().count());
+        let first = first_mappings.into_iter().enumerate().rev();
+        self.untested.extend(first.filter_map(|(function, mapping)| Some((function as u32, mapping?))));
+        self.locations = end;
     }
 
     fn record(&mut self, function: &str, is_hidden: bool) {

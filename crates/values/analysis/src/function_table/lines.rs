@@ -24,7 +24,8 @@ type Lines<'a> = BTreeMap<(&'a str, i64), LineCosts<'a>>;
 
 impl FunctionCostTable {
     fn positions(&self) -> impl Iterator<Item = (SourceLineInFunction<'_>, SelfAndTotalCost)> {
-        self.costs().filter_map(|(name, costs)| Some((SourceLineInFunction::decode_from_frame_name(name)?, costs)))
+        self.sort_by_name(self.list_numbers())
+            .filter_map(|(name, costs)| Some((SourceLineInFunction::decode_from_frame_name(name)?, costs)))
     }
 
     fn by_function(&self) -> BTreeMap<&str, Lines<'_>> {

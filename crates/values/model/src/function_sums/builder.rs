@@ -4,19 +4,18 @@
 //! *run*. A run is therefore added by walking through the rows that are already sorted. A hash table would be slower, because each lookup
 //! misses the CPU's cache.
 
-use std::cmp::Ordering;
+use super::{SelfAndTotalByFunction, SelfAndTotalPair, add, seek};
 
-use super::{SelfAndTotalByFunction, SelfAndTotalPair, add};
-
-/// Builds a [`SelfAndTotalByFunction`] from rows in any order. It is fastest if they come in sorted runs.
+/// Builds a [`SelfAndTotalByFunction`] from sorted runs of rows.
 #[derive(Debug, Default)]
 pub struct FunctionSumsBuilder {
     /// The rows in the order in which they came. A name can have several.
     rows: SelfAndTotalByFunction,
-    /// The row that holds the sums of each name in `rows[..ordered_rows]`, sorted by name.
-    order: Vec<u32>,
-    ordered_rows: usize,
-    /// The position in `order` at which the search for the next name of the run starts.
+    /// The rows of the earlier runs, in lists that are sorted by name. Each list is more than twice as long as the next.
+    lists: Vec<Vec<u32>>,
+    /// The first row of the current run.
+    run_start: usize,
+    /// The position in the first list at which the search for the run's next name starts.
     cursor: usize,
     /// In a table by service, the name of the current row. It begins with `prefix_bytes` that name the service.
     key: String,
@@ -31,16 +30,18 @@ impl FunctionSumsBuilder {
         self.prefix_bytes = self.key.len();
     }
 
-    /// Announces rows whose names ascend.
+    /// Ends the current run, so that the next name may be any.
     pub fn start_run(&mut self) {
-        // Waiting until the rows have doubled keeps the cost of all sorts linear.
-        if self.rows.len() - self.ordered_rows > self.order.len() {
-            self.sort();
+        let mut list = Vec::from_iter(self.run_start as u32..self.rows.len() as u32);
+        while let Some(earlier) = self.lists.pop_if(|earlier| earlier.len() <= 2 * list.len()) {
+            list = self.merge_lists(&earlier, &list);
         }
+        self.lists.extend(Some(list).filter(|list| !list.is_empty()));
+        self.run_start = self.rows.len();
         self.cursor = 0;
     }
 
-    /// Adds to the sums of a function.
+    /// Adds to the sums of a function. Within a run, the names must ascend.
     #[inline]
     pub fn add(&mut self, function: &str, sums: SelfAndTotalPair) {
         if self.prefix_bytes == 0 {
@@ -55,51 +56,38 @@ impl FunctionSumsBuilder {
 
     #[inline]
     fn add_row(&mut self, name: &str, sums: SelfAndTotalPair) {
-        match self.seek(name.as_bytes()) {
-            Some(row) => self.rows.sums[row] = add(self.rows.sums[row], sums),
-            None => self.rows.push(name, sums),
+        let Self { rows, lists, cursor, .. } = self;
+        let known = lists.first().map_or(&[][..], Vec::as_slice);
+        match seek(*cursor..known.len(), name.as_bytes(), |at| rows.name_bytes(known[at] as usize)) {
+            Ok(at) => {
+                let row = known[at] as usize;
+                rows.sums[row] = add(rows.sums[row], sums);
+                *cursor = at + 1;
+            }
+            Err(at) => {
+                rows.push(name, sums);
+                *cursor = at;
+            }
         }
     }
 
-    /// Moves the cursor forward to `name`, and returns its row if it is there. The steps double, so the functions of other services are
-    /// skipped with few comparisons.
-    #[inline]
-    fn seek(&mut self, name: &[u8]) -> Option<usize> {
-        let mut end = self.order.len();
-        let mut skipped = 0;
-        while self.cursor < end {
-            let probe = self.cursor + (skipped / 2).min((end - self.cursor) / 2);
-            let row = self.order[probe] as usize;
-            match self.rows.name_bytes(row).cmp(name) {
-                Ordering::Less => {
-                    skipped += probe + 1 - self.cursor;
-                    self.cursor = probe + 1;
-                }
-                Ordering::Equal => {
-                    self.cursor = probe + 1;
-                    return Some(row);
-                }
-                Ordering::Greater => end = probe,
+    /// Merges two sorted lists of rows. Of two rows with the same name, one gets the sums of both, and the other is left out.
+    fn merge_lists<'a>(&mut self, mut left: &'a [u32], mut right: &'a [u32]) -> Vec<u32> {
+        let rows = &mut self.rows;
+        let mut merged = Vec::with_capacity(left.len() + right.len());
+        while let Some((&next, later)) = right.split_first() {
+            let found = seek(0..left.len(), rows.name_bytes(next as usize), |at| rows.name_bytes(left[at] as usize));
+            let (Ok(count) | Err(count)) = found;
+            merged.extend_from_slice(&left[..count]);
+            merged.push(next);
+            if found.is_ok() {
+                rows.sums[next as usize] = add(rows.sums[next as usize], rows.sums[left[count] as usize]);
             }
+            // The lists take turns, so that many adjacent rows of either are skipped in one search.
+            (left, right) = (later, &left[count + usize::from(found.is_ok())..]);
         }
-        None
-    }
-
-    /// Brings all rows into `order`, and adds up those that have the same name.
-    fn sort(&mut self) {
-        let Self { rows, order, ordered_rows, .. } = self;
-        order.extend(*ordered_rows as u32..rows.len() as u32);
-        *ordered_rows = rows.len();
-        // The stable sort makes use of the sorted runs.
-        order.sort_by_key(|row| rows.name_bytes(*row as usize));
-        order.dedup_by(|later, first| {
-            let [later, first] = [*later as usize, *first as usize];
-            let is_same = rows.name_bytes(later) == rows.name_bytes(first);
-            if is_same {
-                rows.sums[first] = add(rows.sums[first], rows.sums[later]);
-            }
-            is_same
-        });
+        merged.extend_from_slice(left);
+        merged
     }
 
     /// Estimates the peak memory in bytes, which is reached when [`finish`](Self::finish) copies the rows in sorted order.
@@ -109,17 +97,15 @@ impl FunctionSumsBuilder {
 
     /// Returns the table.
     pub fn finish(mut self) -> SelfAndTotalByFunction {
-        self.sort();
-        let Self { rows, mut order, .. } = self;
+        self.start_run();
+        let lists = std::mem::take(&mut self.lists);
+        let mut order = lists.iter().rev().fold(Vec::new(), |later, list| self.merge_lists(list, &later));
+        let rows = self.rows;
         order.retain(|row| rows.sums[*row as usize] != [0; 2]);
         if order.len() == rows.len() && order.is_sorted() {
             return rows;
         }
-        let mut sorted = SelfAndTotalByFunction {
-            text: String::with_capacity(rows.text.len()),
-            ends: Vec::with_capacity(order.len()),
-            sums: Vec::with_capacity(order.len()),
-        };
+        let mut sorted = SelfAndTotalByFunction::with_capacity(order.len(), rows.text.len());
         for adjacent in order.chunk_by(|row, next| row + 1 == *next) {
             let first = adjacent[0] as usize;
             sorted.copy_rows(&rows, first..first + adjacent.len());

@@ -65,7 +65,7 @@ impl ResultSizeLimits {
                 self.check_exemplar_candidate_count(count_exemplars(all))
             }
             PartialResult::FunctionSeries(all) => self.check_points_in_function_series(all.count_points()),
-            PartialResult::FunctionSums(all) => self.check_points_in_function_series(all.len()),
+            PartialResult::FunctionSums(all) => self.check_points_in_function_series(all.table.len()),
             PartialResult::Coverage(all) => self.check_time_series_point_count(all.count_points()),
             PartialResult::Heatmap(all) => self.check_heatmap_dot_count(count_dots(all)),
             // Do not check a partial function search result, because its number of (function, service) pairs can still fall. It keeps only

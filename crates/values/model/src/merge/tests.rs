@@ -102,6 +102,7 @@ fn queries() -> Vec<PartialQuery> {
         }),
         PartialQuery::FunctionSums {
             is_by_service: false,
+            may_defer: false,
             selection: selection(),
             filter: SampleFilter::default(),
             functions: FunctionSelector::All,
@@ -133,9 +134,9 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
             tree.add(["main", &format!("f{name}"), "leaf"].into_iter().take(usize::from(pod) + 1), value);
             PartialResult::Tree(tree)
         }
-        PartialQuery::FunctionSums { .. } => PartialResult::FunctionSums(SelfAndTotalByFunction::from_sorted(
-            [(&*format!("f{name}"), [0, value])].into_iter(),
-        )),
+        PartialQuery::FunctionSums { .. } => PartialResult::FunctionSums(
+            SelfAndTotalByFunction::from_sorted([(&*format!("f{name}"), [0, value])].into_iter()).into(),
+        ),
         PartialQuery::Pprof { .. } => PartialResult::Pprof(if pod == 0 { Vec::new() } else { vec![name] }),
         PartialQuery::TimeSeries(_) => {
             let annotations = vec![Label { name: "kept".into(), value: at.to_string().into() }];

@@ -1,12 +1,13 @@
 //! Distinguishes a service's own code from the code of its runtime and its libraries. Profiles do not record the difference, so it is
 //! guessed from names and paths.
 
-use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
+use foldhash::HashSet;
+
 use super::{
-    FunctionSymbol, INSTALL_FOLDERS, NO_PACKAGE, is_interpreted, is_listed, known, package_of, script_in, split_around,
-    standard_module, starts_with_digit,
+    FunctionSymbol, INSTALL_FOLDERS, NO_PACKAGE, is_interpreted, known, package_without_script, script_in,
+    split_around, standard_module, starts_with_digit,
 };
 use crate::java_name::ALLOCATED_CLASS_PREFIX;
 
@@ -38,7 +39,7 @@ impl FunctionSymbol<'_> {
             return origin_of_script(script);
         }
         let is_below = |folders: &[&str]| folders.iter().any(|folder| path.contains(folder));
-        let package = package_of(name);
+        let package = package_without_script(name.trim());
         let is_native = package == NO_PACKAGE || name.contains("::");
         if is_native && (self.is_in_system_binary() || is_below(known::RUNTIME_FOLDERS)) {
             return CodeOrigin::Runtime;
@@ -99,9 +100,7 @@ impl FunctionSymbol<'_> {
         let after_root = &package[root.len()..];
         let is_reversed_domain = matches!(root, "io" | "net") && !after_root.is_empty() && !is_go_package(package);
         let is_domain = after_root.starts_with('.') && after_root.contains('/');
-        if is_listed(root, known::RUNTIME_ROOTS) && !is_domain && !is_reversed_domain
-            || starts_with_path(package, "com/sun/")
-        {
+        if is_runtime_root(root) && !is_domain && !is_reversed_domain || starts_with_path(package, "com/sun/") {
             return CodeOrigin::Runtime;
         }
         CodeOrigin::Own
@@ -154,19 +153,25 @@ pub fn is_application_code(function: &str) -> bool {
     origin_of(function) == CodeOrigin::Own
 }
 
+fn is_runtime_root(root: &str) -> bool {
+    static ROOTS: LazyLock<HashSet<&str>> = LazyLock::new(|| known::RUNTIME_ROOTS.iter().copied().collect());
+    ROOTS.contains(root)
+}
+
 /// Whether a package under `io` or `net` is part of Go's standard library.
 fn is_go_package(package: &str) -> bool {
     let second = package.split('/').nth(1).unwrap_or_default();
     ["fs", "http", "internal", "ioutil", "mail", "netip", "rpc", "smtp", "textproto", "url"].contains(&second)
 }
 
-/// Every function of a program is tested, so the libraries are looked up by their first letter.
+/// Every function of a program is tested, so the libraries are grouped by their first letter.
 fn is_known_library(package: &str) -> bool {
-    static SORTED: LazyLock<Vec<&str>> =
-        LazyLock::new(|| BTreeSet::from_iter(known::LIBRARIES.iter().copied()).into_iter().collect());
-    let letter = package.bytes().next();
-    let first = SORTED.partition_point(|library| library.bytes().next() < letter);
-    let mut alike = SORTED[first..].iter().take_while(|library| library.bytes().next() == letter);
+    static BY_LETTER: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
+        let starting_with =
+            |letter| known::LIBRARIES.iter().copied().filter(move |it| it.bytes().next() == Some(letter));
+        (0..=u8::MAX).map(|letter| starting_with(letter).collect()).collect()
+    });
+    let mut alike = package.bytes().next().into_iter().flat_map(|letter| &BY_LETTER[usize::from(letter)]);
     alike.any(|library| starts_with_path(package, library))
 }
 

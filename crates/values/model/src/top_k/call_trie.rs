@@ -229,14 +229,15 @@ impl CallTrie {
     pub(super) fn recursive_calls(&self) -> &NodeSet {
         self.recursive_calls.get_or_init(|| {
             let mut depths = vec![0_u32; self.name_count()];
-            let mut current = 0;
+            let mut callers: Vec<(NodeId, NameId)> = Vec::new();
             let is_recursive = |node: &u32| {
-                while current != self.parent_of(*node) {
-                    depths[self.name_id_of(current) as usize] -= 1;
-                    current = self.parent_of(current);
+                let parent = self.parent_of(*node);
+                while let Some((_, name)) = callers.pop_if(|(caller, _)| *caller > parent) {
+                    depths[name as usize] -= 1;
                 }
-                current = *node;
-                let depth = &mut depths[self.name_id_of(current) as usize];
+                let name = self.name_id_of(*node);
+                callers.push((*node, name));
+                let depth = &mut depths[name as usize];
                 *depth += 1;
                 *depth > 1
             };

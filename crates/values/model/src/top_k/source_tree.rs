@@ -119,6 +119,11 @@ impl DataSourceCallTree {
         Self { keeper: Some(cache_entry), ..self }
     }
 
+    /// Whether a cache accounts for the tree's memory.
+    pub fn is_cached(&self) -> bool {
+        self.keeper.is_some()
+    }
+
     /// Drops the tree's reference to the cache entry that holds its call trie. Call this before the tree is stored in another cache entry.
     pub(super) fn release_keeper(&mut self) {
         self.keeper = None;
@@ -253,6 +258,30 @@ impl DataSourceCallTree {
         sink: impl FnMut(&str, SelfAndTotalPair),
     ) {
         visit_selected(&self.trie, functions_to_include, |name| self.sums_by_name()[name as usize], sink);
+    }
+
+    /// Calls `sink` with the name's id, the name and the sums of each function that has a value. Unlike the order of the names, that of the
+    /// ids reads the memory from start to end.
+    #[inline]
+    pub(crate) fn visit_function_sums_by_id(&self, mut sink: impl FnMut(NameId, &[u8], SelfAndTotalPair)) {
+        let names = self.trie.names();
+        for (name, sums) in (0..).zip(self.sums_by_name()).filter(|(_, sums)| **sums != [0; 2]) {
+            sink(name, names.bytes(name), *sums);
+        }
+    }
+
+    /// Lists the sums of those `ascending_names` that have a value.
+    pub fn find_function_sums<'a>(
+        &self,
+        ascending_names: impl Iterator<Item = &'a str>,
+    ) -> impl Iterator<Item = (&'a str, SelfAndTotalPair)> {
+        let found = self.trie.names().find_ascending(ascending_names);
+        found.map(|(text, name)| (text, self.sums_by_name()[name as usize])).filter(|(_, sums)| *sums != [0; 2])
+    }
+
+    /// Computes the sums of all functions now, so that later reads are quick.
+    pub fn prepare_function_sums(&self) {
+        self.sums_by_name();
     }
 
     /// Returns the sums that the functions would have if the hidden ones were removed from all stacks. That changes no total. The self

@@ -48,6 +48,12 @@ impl NameInterner {
         self.index.find(self.hasher.hash_one(name), |id| self.get(*id) == name).copied()
     }
 
+    /// Makes room in the index for `count` more names.
+    pub fn reserve(&mut self, count: usize) {
+        let Self { text, ends, index, hasher } = self;
+        index.reserve(count, |id| hasher.hash_one(slice(text, ends, *id)));
+    }
+
     /// Returns the id of a name, adding it if it is new.
     pub fn intern(&mut self, name: &str) -> u32 {
         let Self { text, ends, index, hasher } = self;

@@ -1,0 +1,97 @@
+//! Numbers the functions of many tables and call trees, without copying their names.
+
+use hashbrown::HashTable;
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::{SelfAndTotalByFunction, SelfAndTotalPair};
+use crate::top_k::DataSourceCallTree;
+
+/// Gives each function name a number, counting from 0. A name is recognised by a hash of 128 bits, as call tries are between processes.
+/// Comparing the text too would miss the CPU's cache for each name.
+#[derive(Debug, Default)]
+pub struct FunctionNumbering {
+    /// The tables and trees in which a name was first seen.
+    sources: Vec<Source>,
+    functions: Vec<Function>,
+    /// The low bits of each function's hash, and its number.
+    index: HashTable<(u32, u32)>,
+    table_bytes: usize,
+}
+
+#[derive(Debug)]
+enum Source {
+    Table(SelfAndTotalByFunction),
+    Tree(DataSourceCallTree),
+}
+
+#[derive(Debug)]
+struct Function {
+    hash: [u64; 2],
+    source: u32,
+    /// The row of the table, or the id of the name in the tree.
+    name: u32,
+}
+
+impl FunctionNumbering {
+    /// Calls `sink` with the number and the sums of each function of `table`.
+    #[inline]
+    pub fn add_table(&mut self, table: SelfAndTotalByFunction, mut sink: impl FnMut(usize, SelfAndTotalPair)) {
+        let known = self.functions.len();
+        self.index.reserve(table.len().saturating_sub(known), |(tag, _)| widen(*tag));
+        for (row, sums) in table.sums.iter().enumerate() {
+            sink(self.number(table.name_bytes(row), row as u32), *sums);
+        }
+        if self.functions.len() > known {
+            self.table_bytes += table.memory_bytes();
+            self.sources.push(Source::Table(table));
+        }
+    }
+
+    /// Calls `sink` with the number and the sums of each function that has a value in `tree`.
+    #[inline]
+    pub fn add_tree(&mut self, tree: DataSourceCallTree, mut sink: impl FnMut(usize, SelfAndTotalPair)) {
+        let known = self.functions.len();
+        tree.visit_function_sums_by_id(|id, name, sums| sink(self.number(name, id), sums));
+        if self.functions.len() > known {
+            self.sources.push(Source::Tree(tree));
+        }
+    }
+
+    /// `id` says where the source that is being added has the name.
+    #[inline]
+    fn number(&mut self, name: &[u8], id: u32) -> usize {
+        let hash = xxh3_128(name);
+        let tag = hash as u32;
+        let hash = [hash as u64, (hash >> 64) as u64];
+        let is_same = |&(known, number): &(u32, u32)| known == tag && self.functions[number as usize].hash == hash;
+        if let Some((_, number)) = self.index.find(widen(tag), is_same) {
+            return *number as usize;
+        }
+        let number = self.functions.len();
+        self.index.insert_unique(widen(tag), (tag, number as u32), |(tag, _)| widen(*tag));
+        self.functions.push(Function { hash, source: self.sources.len() as u32, name: id });
+        number
+    }
+
+    /// Returns the name of the function with this number.
+    #[inline]
+    pub fn name(&self, number: usize) -> &str {
+        let Function { source, name, .. } = self.functions[number];
+        match &self.sources[source as usize] {
+            Source::Table(table) => table.name(name as usize),
+            Source::Tree(tree) => tree.trie().name_text(name),
+        }
+    }
+
+    /// The memory in bytes, without that of the trees, which belong to a cache.
+    pub fn memory_bytes(&self) -> usize {
+        let lists = size_of_val(&self.functions[..]) + size_of_val(&self.sources[..]);
+        self.table_bytes + lists + self.index.allocation_size()
+    }
+}
+
+/// The hash table takes a position from the low bits of a hash, and a tag from the high bits.
+#[inline]
+fn widen(tag: u32) -> u64 {
+    u64::from(tag) << 32 | u64::from(tag)
+}

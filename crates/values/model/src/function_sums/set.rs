@@ -1,0 +1,46 @@
+//! The result of a query for the sums of functions.
+//!
+//! Joining the functions of thousands of partitions copies their names again and again. Within one process that is needless, because the
+//! partitions' call trees are in a cache anyway. So such trees can be *deferred*: they are handed on as they are, and read only once.
+
+use std::sync::Arc;
+
+use super::SelfAndTotalByFunction;
+use crate::top_k::DataSourceCallTree;
+
+/// The sums of functions in a table, and the call trees whose functions are not in that table yet.
+#[derive(Clone, Debug, Default)]
+pub struct FunctionSumSet {
+    /// The selected functions of all trees that were not deferred.
+    pub table: SelfAndTotalByFunction,
+    /// The deferred trees, which still have all their functions. There are none unless the query allows that.
+    pub deferred: Vec<TreeOfService>,
+}
+
+/// The call tree of one partition.
+#[derive(Clone, Debug)]
+pub struct TreeOfService {
+    /// The name of the partition's service.
+    pub service: Arc<str>,
+    /// The summed samples.
+    pub tree: DataSourceCallTree,
+}
+
+impl FunctionSumSet {
+    /// Adds another set. The order of the parts does not matter.
+    pub fn merge(&mut self, mut part: Self) {
+        self.table.merge(part.table);
+        self.deferred.append(&mut part.deferred);
+    }
+
+    /// The memory in bytes that no cache accounts for.
+    pub fn memory_bytes(&self) -> usize {
+        self.table.memory_bytes() + size_of_val(&self.deferred[..])
+    }
+}
+
+impl From<SelfAndTotalByFunction> for FunctionSumSet {
+    fn from(table: SelfAndTotalByFunction) -> Self {
+        Self { table, deferred: Vec::new() }
+    }
+}
