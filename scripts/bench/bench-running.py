@@ -96,9 +96,9 @@ def measure(program: pathlib.Path, fleet: Fleet, minutes: int, memory: str) -> N
         rows: list[list[str | float]] = []
         for name, server, cpu_ms in zip(flags, servers, before):
             millicores = (measuring.cpu_ms(server) - cpu_ms) / (minutes * 60)
-            held = [measuring.metric(server, series) / 1e6 for series in (r"flamelake_ingester_head_bytes\b", r"flamelake_(?:ingester|store_gateway)\w*_cache_bytes\b")]
-            rows.append([name, millicores, read_peak_mb(server), *held])
-        measuring.print_table(["process", "millicores", "peak memory, MB", "head, MB", "caches, MB"], rows)
+            head_mb = measuring.metric(server, r"flamelake_ingester_head_bytes\b") / 1e6
+            rows.append([name, millicores, read_peak_mb(server), head_mb])
+        measuring.print_table(["process", "millicores", "peak memory, MB", "head, MB"], rows)
 
 
 def main() -> None:

@@ -87,7 +87,7 @@ class Ledger(threading.Thread):
         if len(expected) < 2:
             return
         before, after = ({"query": "{}", "from": str(start), "until": str(end)} for start, end in [(now - 3 * DAY, now - DAY), (now - DAY, now + 60)])
-        request = {"profile_type": "cpu", "baseline": before, "candidate": after, "limit": 1000}
+        request = {"profile_type": "cpu", "baseline": before, "candidate": after, "all_functions": True, "limit": 1000}
         found = json.loads(self.ask(turn, tenant, "/api/v1/compare", json.dumps(request).encode()))
         names = {row["function"] for row in found["functions"]} - {"main"}
         assert names == expected and found["baseline"]["profiles"] + found["candidate"]["profiles"] == len(expected), f"{tenant}: {names ^ expected}"

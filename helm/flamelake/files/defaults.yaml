@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.4.0-5c079409
+defaultsOf: 0.5.0-5c079409
 nameOverride: ""
 fullnameOverride: ""
 architecture:

@@ -137,7 +137,7 @@ impl std::fmt::Display for AlreadyLogged {
     }
 }
 
-fn load(mut flags: CommandLineFlags) -> Result<(ServerSettings, ConfiguredValues), ConfigError> {
+pub(crate) fn load(mut flags: CommandLineFlags) -> Result<(ServerSettings, ConfiguredValues), ConfigError> {
     let mut values = ConfiguredValues::new(ServerSettings::keys());
     // This flag is accepted for compatibility and has no effect, because variables are always expanded.
     let _ = flags.take_flag_value("config.expand-env");

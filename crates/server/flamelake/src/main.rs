@@ -45,6 +45,8 @@ mod greeting;
 mod build_kind;
 mod server;
 mod server_for_files;
+#[cfg(test)]
+mod query_work_tests;
 
 use std::process::ExitCode;
 
