@@ -46,7 +46,7 @@ def fill(front: measuring.Server, ingesters: list[str], end: int, recordings: li
         measuring.loadgen([front], *shape, measuring.age_flag(end - later * 60), "--push-only")
         pushed += profiles
         for url in ingesters if later else []:
-            status, text = exercised.ask(url + "/ingester/flush", "POST")
+            status, text = exercised.ask(url + "/ingester/flush", "POST", timeout_seconds=measuring.TIMEOUT_SECONDS)
             assert status == 204, text
     return (measuring.cpu_ms(front) - began) / pushed
 
