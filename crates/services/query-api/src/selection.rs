@@ -22,7 +22,7 @@ use flamelake_analysis::weighted_tree::{
     tree_view_to_flame_graph,
 };
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
-use flamelake_model::function_sums::FunctionSumSet;
+use flamelake_model::function_sum_set::FunctionSumSet;
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
 use flamelake_model::selector::MatchOp;

@@ -4,7 +4,8 @@
 use std::sync::Arc;
 
 use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::function_sums::{FunctionSumSet, FunctionSumsBuilder, TreeOfService};
+use flamelake_model::function_sum_set::{FunctionSumSet, TreeOfService};
+use flamelake_model::function_sums::FunctionSumsBuilder;
 use flamelake_model::query::QueryStats;
 use flamelake_model::top_k::{CallTreeSet, DataSourceCallTree, HeaviestNodesRequest};
 use flamelake_model::tree::Tree;

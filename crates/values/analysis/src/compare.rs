@@ -361,7 +361,7 @@ impl RowWriter<'_> {
 
     fn list_all(&self) -> Vec<FunctionCostShares> {
         let estimate = |function: usize| self.work.estimate(function, position(self.options.by));
-        let mut all = Vec::from_iter(self.work.table.rank(TOTAL, usize::MAX).rows.into_iter().map(estimate));
+        let mut all = Vec::from_iter(self.work.table.rank(TOTAL, usize::MAX).0.into_iter().map(estimate));
         if self.options.limit < all.len() {
             all.select_nth_unstable_by(self.options.limit, order);
             all.truncate(self.options.limit);

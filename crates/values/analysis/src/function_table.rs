@@ -6,9 +6,8 @@ mod services;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
-use flamelake_model::function_sums::{
-    self, FunctionNumbering, FunctionSumSet, SelfAndTotalByFunction, SelfAndTotalPair,
-};
+use flamelake_model::function_sum_set::{FunctionNumbering, FunctionSumSet};
+use flamelake_model::function_sums::{self, SelfAndTotalByFunction, SelfAndTotalPair};
 use flamelake_model::package::package_of;
 use foldhash::HashSet;
 
@@ -218,7 +217,8 @@ fn find_binary(frame: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::function_sums::{FunctionSumsBuilder, TreeOfService};
+    use flamelake_model::function_sum_set::TreeOfService;
+    use flamelake_model::function_sums::FunctionSumsBuilder;
     use flamelake_model::top_k::DataSourceCallTree;
     use flamelake_model::tree::Tree;
     use rand::rngs::StdRng;

@@ -4,15 +4,11 @@
 //! three flat arrays sorted by name, so that two tables are added in one pass without an allocation per row.
 
 mod builder;
-mod numbering;
-mod set;
 
 use std::cmp::Ordering;
 use std::ops::Range;
 
 pub use self::builder::FunctionSumsBuilder;
-pub use self::numbering::FunctionNumbering;
-pub use self::set::{FunctionSumSet, TreeOfService};
 use crate::StatusError;
 use crate::function_series::FunctionSeriesResult;
 
@@ -26,7 +22,7 @@ pub struct SelfAndTotalByFunction {
     text: String,
     /// Where each name ends in `text`.
     ends: Vec<usize>,
-    sums: Vec<SelfAndTotalPair>,
+    pub(crate) sums: Vec<SelfAndTotalPair>,
 }
 
 impl SelfAndTotalByFunction {
@@ -120,7 +116,7 @@ impl SelfAndTotalByFunction {
 
     /// Like [`Self::name`], but without the check of character boundaries.
     #[inline]
-    fn name_bytes(&self, index: usize) -> &[u8] {
+    pub(crate) fn name_bytes(&self, index: usize) -> &[u8] {
         &self.text.as_bytes()[self.name_start(index)..self.ends[index]]
     }
 

@@ -44,6 +44,7 @@ pub mod hourly;
 mod function_regex;
 pub mod function_series;
 pub mod function_sums;
+pub mod function_sum_set;
 pub mod function_index;
 pub mod heatmap;
 pub mod merge;

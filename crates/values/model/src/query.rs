@@ -13,7 +13,8 @@ pub use crate::function_series::{
     AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult,
     FunctionTimeSeries,
 };
-use crate::function_sums::{FunctionSumSet, SelfAndTotalByFunction};
+use crate::function_sum_set::FunctionSumSet;
+use crate::function_sums::SelfAndTotalByFunction;
 use crate::heatmap::{HeatmapDotGroup, HeatmapQuery};
 use crate::process::ProcessFilter;
 pub use crate::selection::{ProfileSelectionCriteria, SampleFilter};

@@ -10,7 +10,7 @@ use flamelake_model::coverage::ProfilingActivity;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::function_index::FunctionSearchResult;
 use flamelake_model::function_series::FunctionSeriesResult;
-use flamelake_model::function_sums::FunctionSumSet;
+use flamelake_model::function_sum_set::FunctionSumSet;
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, ProfileSelectionCriteria, TimeSpan};
 use flamelake_model::selector::Selector;

@@ -60,7 +60,7 @@ impl HiddenFunctions {
         StackFilterProgress::Finished
     }
 
-    /// Lists the functions of the locations up to `end`. They are tested in the order of their ids, in which their names lie in memory.
+    /// Lists the functions of the locations up to `end`. They are tested in the order of their ids, in which their names are stored.
     fn list_functions(&mut self, symbols: &dyn SymbolSource, end: u32) {
         let mut first_mappings = Vec::new();
         for location in (self.locations..end).map(|location| symbols.location(location)) {

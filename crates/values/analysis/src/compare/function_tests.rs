@@ -5,7 +5,6 @@ use super::outcome::count_profiles_factor;
 use super::table::{ComparisonRowScope, ComparisonTable, OWN, TESTED_MAX};
 use super::work::{Estimate, Work, WorkSource};
 use crate::amount::format_count_with_noun;
-use crate::function_table::TopRows;
 use crate::judge::noise::{Variance, WeightedLevels, quantile};
 use crate::judge::significance::{TestResult, adjust_by_holm};
 
@@ -141,7 +140,7 @@ impl<'a> Noise<'a> {
         let mut tests = FunctionTests::default();
         let table = self.work.table;
         let too_few = explain_too_few(self.sides, table, self.of_total.is_some());
-        let TopRows { rows: ranked, found } = table.rank(by, TESTED_MAX);
+        let (ranked, found) = table.rank(by, TESTED_MAX);
         tests.left_out = found - ranked.len();
         for function in ranked {
             let cost = &table.functions[function].1[by];

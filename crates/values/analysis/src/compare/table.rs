@@ -11,7 +11,6 @@ use flamelake_model::top_k::{CallPathId, CallPathInterner, CallTreeSet, ROOT_PAT
 
 use self::function_trie::{FunctionTrie, NumberedPaths};
 use self::functions::FunctionNumbers;
-use crate::function_table::TopRows;
 use crate::judge::call_paths::{CallPaths, CostColumn, NodePlace};
 use crate::judge::own_code::ApplicationFunctions;
 use crate::judge::replaced::Replacements;
@@ -180,7 +179,7 @@ impl ComparisonTable {
     }
 
     fn choose_tested_functions(&mut self) {
-        let ranked = [OWN, TOTAL].map(|by| self.rank(by, TESTED_MAX).rows);
+        let ranked = [OWN, TOTAL].map(|by| self.rank(by, TESTED_MAX).0);
         self.tested = ranked.concat();
         self.tested.sort_unstable();
         self.tested.dedup();
@@ -274,8 +273,8 @@ impl ComparisonTable {
     }
 
     /// Returns the indexes of up to `limit` functions that have a cost, costliest first. A function is ranked by its share in the baseline or in the
-    /// candidate, whichever is larger. Ties are ordered by name.
-    pub(super) fn rank(&self, by: usize, limit: usize) -> TopRows<usize> {
+    /// candidate, whichever is larger. Ties are ordered by name. Also returns how many functions have a cost.
+    pub(super) fn rank(&self, by: usize, limit: usize) -> (Vec<usize>, usize) {
         let size = |at: usize| {
             let FunctionCost { shares, samples, .. } = &self.functions[at].1[by];
             let judged = [0, 1].map(|side| samples[side] / self.totals[side].max(f64::MIN_POSITIVE));
@@ -288,7 +287,7 @@ impl ComparisonTable {
             ranked.truncate(limit);
         }
         ranked.sort_unstable();
-        TopRows { rows: ranked.into_iter().map(|(_, at)| at).collect(), found }
+        (ranked.into_iter().map(|(_, at)| at).collect(), found)
     }
 
     /// Estimates how many independent t-tests the functions of an average stack amount to. Functions in a call chain without branches have

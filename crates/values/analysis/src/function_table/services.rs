@@ -1,7 +1,7 @@
 //! Counts the services that run the listed functions and packages of a table.
 
 use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::function_sums::{FunctionSumSet, TreeOfService};
+use flamelake_model::function_sum_set::{FunctionSumSet, TreeOfService};
 use flamelake_model::package::package_of;
 use foldhash::{HashMap, HashSet};
 

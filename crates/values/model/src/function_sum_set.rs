@@ -3,9 +3,12 @@
 //! Joining the functions of thousands of partitions copies their names again and again. Within one process that is needless, because the
 //! partitions' call trees are in a cache anyway. So such trees can be *deferred*: they are handed on as they are, and read only once.
 
+mod numbering;
+
 use std::sync::Arc;
 
-use super::SelfAndTotalByFunction;
+pub use self::numbering::FunctionNumbering;
+use crate::function_sums::SelfAndTotalByFunction;
 use crate::top_k::DataSourceCallTree;
 
 /// The sums of functions in a table, and the call trees whose functions are not in that table yet.
@@ -13,7 +16,7 @@ use crate::top_k::DataSourceCallTree;
 pub struct FunctionSumSet {
     /// The selected functions of all trees that were not deferred.
     pub table: SelfAndTotalByFunction,
-    /// The deferred trees, which still have all their functions. There are none unless the query allows that.
+    /// The deferred trees, which still have all their functions. The list is empty unless the query allows them.
     pub deferred: Vec<TreeOfService>,
 }
 

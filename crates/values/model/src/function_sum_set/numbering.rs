@@ -3,7 +3,7 @@
 use hashbrown::HashTable;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{SelfAndTotalByFunction, SelfAndTotalPair};
+use crate::function_sums::{SelfAndTotalByFunction, SelfAndTotalPair};
 use crate::top_k::DataSourceCallTree;
 
 /// Gives each function name a number, counting from 0. A name is recognised by a hash of 128 bits, as call tries are between processes.
@@ -78,7 +78,7 @@ impl FunctionNumbering {
     pub fn name(&self, number: usize) -> &str {
         let Function { source, name, .. } = self.functions[number];
         match &self.sources[source as usize] {
-            Source::Table(table) => table.name(name as usize),
+            Source::Table(table) => table.row(name as usize).0,
             Source::Tree(tree) => tree.trie().name_text(name),
         }
     }
