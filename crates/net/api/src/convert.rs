@@ -4,6 +4,7 @@ mod answer;
 mod flamegraph;
 mod heatmap;
 mod function_series;
+mod function_sums;
 mod function_index;
 mod coverage;
 mod local_top_k;
@@ -13,6 +14,7 @@ mod query;
 use flamelake_model::{Labels, ProfileType, StatusError};
 
 pub use answer::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
+pub use function_sums::FunctionSumsEncoding;
 pub use query::parse_tenant_id;
 
 use crate::types::v1;

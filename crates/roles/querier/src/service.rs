@@ -183,6 +183,7 @@ impl QueryExecutor for Querier {
         work: RequestWork<'_>,
     ) -> Result<(), StatusError> {
         let started = self.shared.clock.monotonic();
+        let _removal_watch = self.shared.paths.watch_for_removal(self.shared.limits.lives(), tenants);
         let queue_key = Vec::from_iter(tenants.iter().map(TenantId::as_str)).join("|");
         // The wait in the queue is inside this future, so it counts towards the timeout.
         let in_turn = async {

@@ -324,6 +324,7 @@ impl<'a> ResolvedSelection<'a> {
                 };
                 table = add_charged(table, &mut charge, add).await?;
             }
+            charge.resize_to_bytes(table.memory_bytes() + part.table.unpacked_bytes()).await;
             let add = move |table: &mut FunctionCostTable| {
                 table.add_to_group(part);
                 table.end_group(factor);
@@ -348,7 +349,7 @@ impl<'a> ResolvedSelection<'a> {
             let part: FunctionSumSet = self.api.execute(self.caller, query).await?;
             let add = move |sums: &mut FunctionSumSet| {
                 sums.merge(part);
-                sums.memory_bytes()
+                sums.memory_bytes() + sums.table.unpacked_bytes()
             };
             sums = add_charged(sums, &mut charge, add).await?;
         }

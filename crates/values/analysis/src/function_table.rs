@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
 use flamelake_model::function_sum_set::{FunctionNumbering, FunctionSumSet};
-use flamelake_model::function_sums::{self, SelfAndTotalByFunction, SelfAndTotalPair};
+use flamelake_model::function_sums::{self, PackedFunctionSums, SelfAndTotalPair};
 use flamelake_model::package::package_of;
 use foldhash::HashSet;
 
@@ -46,7 +46,7 @@ pub struct TopRows<T> {
 impl FunctionCostTable {
     /// Adds the self and total cost of each function in `sums_by_function` to the table. `profile_weight` is the factor that converts
     /// these sums of stored values to a rate or an average, such as cores.
-    pub fn add_function_costs(&mut self, sums_by_function: SelfAndTotalByFunction, profile_weight: f64) {
+    pub fn add_function_costs(&mut self, sums_by_function: PackedFunctionSums, profile_weight: f64) {
         self.add_to_group(sums_by_function.into());
         self.end_group(profile_weight);
     }
@@ -58,7 +58,7 @@ impl FunctionCostTable {
             Some(known) => *known = function_sums::add(*known, sums),
             None => group_sums.push(sums),
         };
-        functions.add_table(sums.table, &mut add);
+        functions.add_table(&sums.table, &mut add);
         sums.deferred.into_iter().for_each(|deferred| functions.add_tree(deferred.tree, &mut add));
     }
 
@@ -228,7 +228,7 @@ mod tests {
     use crate::report::tests::cores;
 
     /// Builds a table from entries of service, function, own sum and total.
-    fn sums(rows: &[(&str, &str, i64, i64)], is_by_service: bool) -> SelfAndTotalByFunction {
+    fn sums(rows: &[(&str, &str, i64, i64)], is_by_service: bool) -> PackedFunctionSums {
         let mut table = FunctionSumsBuilder::default();
         for &(service, function, own, total) in rows {
             if is_by_service {

@@ -8,14 +8,14 @@ mod numbering;
 use std::sync::Arc;
 
 pub use self::numbering::FunctionNumbering;
-use crate::function_sums::SelfAndTotalByFunction;
+use crate::function_sums::PackedFunctionSums;
 use crate::top_k::DataSourceCallTree;
 
 /// The sums of functions in a table, and the call trees whose functions are not in that table yet.
 #[derive(Clone, Debug, Default)]
 pub struct FunctionSumSet {
     /// The selected functions of all trees that were not deferred.
-    pub table: SelfAndTotalByFunction,
+    pub table: PackedFunctionSums,
     /// The deferred trees, which still have all their functions. The list is empty unless the query allows them.
     pub deferred: Vec<TreeOfService>,
 }
@@ -42,8 +42,8 @@ impl FunctionSumSet {
     }
 }
 
-impl From<SelfAndTotalByFunction> for FunctionSumSet {
-    fn from(table: SelfAndTotalByFunction) -> Self {
+impl From<PackedFunctionSums> for FunctionSumSet {
+    fn from(table: PackedFunctionSums) -> Self {
         Self { table, deferred: Vec::new() }
     }
 }

@@ -1,14 +1,13 @@
 //! The self value and the total of each function over a whole range.
 //!
-//! A large program has tens of thousands of functions, and a query gets one table of them from each block. A table is therefore stored as
-//! three flat arrays sorted by name, so that two tables are added in one pass without an allocation per row.
+//! A large program has tens of thousands of functions, and a query gets one table of them from each block. So a table has no allocation
+//! per row. It is three flat arrays sorted by name, or [packed](PackedFunctionSums) into one.
 
 mod builder;
-
-use std::cmp::Ordering;
-use std::ops::Range;
+mod packed;
 
 pub use self::builder::FunctionSumsBuilder;
+pub use self::packed::PackedFunctionSums;
 use crate::StatusError;
 use crate::function_series::FunctionSeriesResult;
 
@@ -22,7 +21,7 @@ pub struct SelfAndTotalByFunction {
     text: String,
     /// Where each name ends in `text`.
     ends: Vec<usize>,
-    pub(crate) sums: Vec<SelfAndTotalPair>,
+    sums: Vec<SelfAndTotalPair>,
 }
 
 impl SelfAndTotalByFunction {
@@ -33,9 +32,7 @@ impl SelfAndTotalByFunction {
         let table = Self::from_sorted(rows_sorted_by_name);
         match table.iter().is_sorted_by(|left, right| left.0 < right.0) {
             true => Ok(table),
-            false => Err(StatusError::internal(
-                "internal error: the functions in a partial query result are not sorted by name; please report this",
-            )),
+            false => Err(malformed_table()),
         }
     }
 
@@ -43,24 +40,16 @@ impl SelfAndTotalByFunction {
         Self { text: String::with_capacity(text_bytes), ends: Vec::with_capacity(rows), sums: Vec::with_capacity(rows) }
     }
 
+    fn shrink_to_fit(&mut self) {
+        self.text.shrink_to_fit();
+        self.ends.shrink_to_fit();
+        self.sums.shrink_to_fit();
+    }
+
     pub(crate) fn from_sorted<'a>(rows: impl Iterator<Item = (&'a str, SelfAndTotalPair)>) -> Self {
         let mut table = Self::default();
         rows.for_each(|(name, sums)| table.push(name, sums));
         table
-    }
-
-    /// Converts the answer of a release that has no tables by service. It must have one time bucket, and be grouped by service.
-    pub(crate) fn from_series_by_service(result: &FunctionSeriesResult) -> Self {
-        let mut table = FunctionSumsBuilder::default();
-        for series in &result.functions {
-            table.start_service(series.group.first().and_then(Option::as_deref).unwrap_or_default());
-            table.start_run();
-            table.add(
-                &series.function,
-                series.points.iter().map(|point| [point.self_value, point.total]).fold([0; 2], add),
-            );
-        }
-        table.finish()
     }
 
     /// Lists the rows of a table [by service](FunctionSumsBuilder::start_service), as `(service, function, sums)`. The rows of a service are
@@ -116,7 +105,7 @@ impl SelfAndTotalByFunction {
 
     /// Like [`Self::name`], but without the check of character boundaries.
     #[inline]
-    pub(crate) fn name_bytes(&self, index: usize) -> &[u8] {
+    fn name_bytes(&self, index: usize) -> &[u8] {
         &self.text.as_bytes()[self.name_start(index)..self.ends[index]]
     }
 
@@ -124,74 +113,28 @@ impl SelfAndTotalByFunction {
     fn name_start(&self, index: usize) -> usize {
         index.checked_sub(1).map_or(0, |previous| self.ends[previous])
     }
+}
 
-    /// Adds another table. The order of the parts does not matter.
-    pub fn merge(&mut self, mut part: Self) {
-        if self.len() < part.len() {
-            std::mem::swap(self, &mut part);
+impl PackedFunctionSums {
+    /// Converts the answer of a release that has no tables by service. It must have one time bucket, and be grouped by service.
+    pub(crate) fn from_series_by_service(result: &FunctionSeriesResult) -> Self {
+        let mut table = FunctionSumsBuilder::default();
+        for series in &result.functions {
+            table.start_service(series.group.first().and_then(Option::as_deref).unwrap_or_default());
+            table.start_run();
+            table.add(
+                &series.function,
+                series.points.iter().map(|point| [point.self_value, point.total]).fold([0; 2], add),
+            );
         }
-        // The parts of one query have mostly the same names, whose sums are added in place. For each other row of `part`, `new_rows` has
-        // the row of `self` before which it belongs.
-        let mut new_rows = Vec::new();
-        let mut cursor = 0;
-        for row in 0..part.len() {
-            match seek(cursor..self.len(), part.name_bytes(row), |at| self.name_bytes(at)) {
-                Ok(at) => {
-                    self.sums[at] = add(self.sums[at], part.sums[row]);
-                    cursor = at + 1;
-                }
-                Err(at) => {
-                    new_rows.push((at, row));
-                    cursor = at;
-                }
-            }
-        }
-        if !new_rows.is_empty() {
-            *self = self.insert_rows(&part, &new_rows);
-        }
-        if self.sums.contains(&[0; 2]) {
-            *self = Self::from_sorted(self.iter());
-        }
-    }
-
-    /// Returns a copy with some rows of `other`. Each of `new_rows` is a position in `self`, and the row of `other` to insert there.
-    fn insert_rows(&self, other: &Self, new_rows: &[(usize, usize)]) -> Self {
-        let new_bytes: usize = new_rows.iter().map(|(_, row)| other.name_bytes(*row).len()).sum();
-        let mut all = Self::with_capacity(self.len() + new_rows.len(), self.text.len() + new_bytes);
-        let mut copied = 0;
-        for adjacent in new_rows.chunk_by(|left, right| left.0 == right.0) {
-            let (at, first) = adjacent[0];
-            all.copy_rows(self, copied..at);
-            all.copy_rows(other, first..first + adjacent.len());
-            copied = at;
-        }
-        all.copy_rows(self, copied..self.len());
-        all
-    }
-
-    fn copy_rows(&mut self, other: &Self, rows: Range<usize>) {
-        let old_start = other.name_start(rows.start);
-        let new_start = self.text.len();
-        self.text.push_str(&other.text[old_start..other.name_start(rows.end)]);
-        self.ends.extend(other.ends[rows.clone()].iter().map(|end| end - old_start + new_start));
-        self.sums.extend_from_slice(&other.sums[rows]);
+        table.finish()
     }
 }
 
-/// Like a binary search for `name` among the sorted names at `positions`, but fastest if it is near the start. The steps grow, so the
-/// functions of other services are skipped with few comparisons.
-#[inline]
-fn seek<'a>(mut positions: Range<usize>, name: &[u8], name_at: impl Fn(usize) -> &'a [u8]) -> Result<usize, usize> {
-    let first = positions.start;
-    while !positions.is_empty() {
-        let probe = positions.start + (positions.start - first).min(positions.len()) / 2;
-        match name_at(probe).cmp(name) {
-            Ordering::Less => positions.start = probe + 1,
-            Ordering::Equal => return Ok(probe),
-            Ordering::Greater => positions.end = probe,
-        }
-    }
-    Err(positions.start)
+fn malformed_table() -> StatusError {
+    StatusError::internal(
+        "internal error: the functions in a partial query result are malformed, or not sorted by name; please report this",
+    )
 }
 
 /// Adds two pairs of sums. They wrap on overflow.
@@ -210,18 +153,19 @@ mod tests {
 
     proptest! {
         #[test]
-        fn tables_add_up_by_name(parts in prop::collection::vec(prop::collection::btree_map("[aä]{0,3}", [-1..2_i64, -1..2_i64], 0..15), 0..7)) {
-            let mut all = SelfAndTotalByFunction::default();
+        fn tables_add_up_by_name(parts in prop::collection::vec(prop::collection::btree_map("(a|ä|ö|aaaaaaa){0,3}", [-1..2_i64, -1..2_i64], 0..15), 0..7)) {
+            let mut all = PackedFunctionSums::default();
             let mut model = BTreeMap::<&str, [i64; 2]>::new();
             for part in &parts {
-                all.merge(SelfAndTotalByFunction::try_from_sorted(part.iter().map(|(name, sums)| (name.as_str(), *sums))).unwrap());
+                all.merge(PackedFunctionSums::from_sorted(part.iter().map(|(name, sums)| (name.as_bytes(), *sums))));
                 for (name, sums) in part {
                     let known = model.entry(name).or_default();
                     *known = [known[0] + sums[0], known[1] + sums[1]];
                 }
             }
             model.retain(|_, sums| *sums != [0; 2]);
-            prop_assert_eq!(Vec::from_iter(all.iter()), Vec::from_iter(model));
+            let table = all.unpack();
+            prop_assert_eq!(Vec::from_iter(table.iter()), Vec::from_iter(model));
 
             let mut built = FunctionSumsBuilder::default();
             for part in &parts {
@@ -241,7 +185,7 @@ mod tests {
                 built.add(function, [0, *value]);
                 model.entry((service, function)).or_default()[1] += value;
             }
-            let table = built.finish();
+            let table = built.finish().unpack();
             let found = table.iter_by_service().map(|(service, function, sums)| ((service, function), sums));
             prop_assert_eq!(table.len(), model.len());
             prop_assert_eq!(BTreeMap::from_iter(found), model);

@@ -14,7 +14,7 @@ pub use crate::function_series::{
     FunctionTimeSeries,
 };
 use crate::function_sum_set::FunctionSumSet;
-use crate::function_sums::SelfAndTotalByFunction;
+use crate::function_sums::PackedFunctionSums;
 use crate::heatmap::{HeatmapDotGroup, HeatmapQuery};
 use crate::process::ProcessFilter;
 pub use crate::selection::{ProfileSelectionCriteria, SampleFilter};
@@ -82,7 +82,7 @@ pub enum PartialQuery {
         filter: SampleFilter,
         /// The functions to list.
         functions: FunctionSelector,
-        /// Whether each service gets rows of its own, for [`SelfAndTotalByFunction::iter_by_service`].
+        /// Whether each service gets rows of its own, for [`iter_by_service`](crate::function_sums::SelfAndTotalByFunction::iter_by_service).
         is_by_service: bool,
         /// Whether the result may have [deferred trees](FunctionSumSet::deferred). This is never sent to another process.
         may_defer: bool,
@@ -299,7 +299,7 @@ impl PartialResult {
     }
 
     /// Returns the result of a `FunctionSums` query that defers no trees, or `None` for another kind of result.
-    pub fn into_function_sums(self) -> Option<SelfAndTotalByFunction> {
+    pub fn into_function_sums(self) -> Option<PackedFunctionSums> {
         self.into_function_sum_set().filter(|sums| sums.deferred.is_empty()).map(|sums| sums.table)
     }
 
@@ -308,7 +308,7 @@ impl PartialResult {
         match self {
             Self::FunctionSums(sums) => Some(sums),
             Self::FunctionSeries(series) if series.functions.iter().all(|series| series.group.len() == 1) => {
-                Some(SelfAndTotalByFunction::from_series_by_service(&series).into())
+                Some(PackedFunctionSums::from_series_by_service(&series).into())
             }
             _ => None,
         }

@@ -2,7 +2,7 @@
 //! called a partial answer. This module also splits it into chunks for streaming between processes.
 
 use bytes::{Buf as _, Bytes};
-use flamelake_model::function_sums::SelfAndTotalByFunction;
+use flamelake_model::function_sums::{PackedFunctionSums, SelfAndTotalByFunction};
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{
     ExemplarCandidate, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, PartialTimeSeriesPoint,
@@ -14,6 +14,7 @@ use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, Timestam
 use prost::Message as _;
 
 use super::bytes16;
+use super::function_sums::FunctionSumsEncoding;
 use super::whole_trees::{decode_trees, encode_trees};
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_result as kind;
@@ -23,8 +24,11 @@ const CHUNK_BYTES: usize = 1 << 20;
 
 /// Encodes the query result of one process as a sequence of chunks for streaming. The last chunk carries an end marker with the total size
 /// and the query's statistics.
-pub fn encode_answer_as_chunks(answer: PartialResultWithStats) -> impl Iterator<Item = v1::AnswerChunk> {
-    let mut rest = Bytes::from(v1::PartialResult::from(answer.result).encode_to_vec());
+pub fn encode_answer_as_chunks(
+    answer: PartialResultWithStats,
+    sums_encoding: FunctionSumsEncoding,
+) -> impl Iterator<Item = v1::AnswerChunk> {
+    let mut rest = Bytes::from(encode_result(answer.result, sums_encoding).encode_to_vec());
     let end = v1::AnswerEnd { bytes: rest.len() as u64, stats: Some(answer.stats.into()) };
     let mut end = Some(end);
     std::iter::from_fn(move || {
@@ -102,40 +106,38 @@ fn incomplete_answer(what: &str) -> StatusError {
     StatusError::new(ErrorCode::Unavailable, format!("a partial answer was cut off: {what}"))
 }
 
-impl From<PartialResult> for v1::PartialResult {
-    fn from(result: PartialResult) -> Self {
-        let result = match result {
-            PartialResult::Strings(strings) => {
-                kind::Result::Strings(kind::Strings { strings: strings.into_iter().collect() })
-            }
-            PartialResult::LabelSets(sets) => {
-                kind::Result::LabelSets(kind::LabelSets { sets: sets.iter().map(v1::LabelSet::from).collect() })
-            }
-            PartialResult::Tree(tree) => kind::Result::Tree(tree.encode().into()),
-            PartialResult::TreeSet(tree_set) => match tree_set.into_response() {
-                CallTreeResponse::Top(top) => kind::Result::Treetop((&top).into()),
-                CallTreeResponse::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
-                CallTreeResponse::Whole(tree) => kind::Result::Tree(tree.encode().into()),
-            },
-            PartialResult::LocalTopK(top) => kind::Result::Treetop((&top).into()),
-            PartialResult::FunctionSums(sums) => kind::Result::FunctionSums((&sums.table).into()),
-            PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.into()),
-            PartialResult::TimeSeries(series) => kind::Result::TimeSeries(kind::TimeSeriesList {
-                series: series.into_iter().map(v1::TimeSeries::from).collect(),
-            }),
-            PartialResult::FunctionSeries(series) => kind::Result::FunctionSeries(series.into()),
-            PartialResult::Coverage(coverage) => kind::Result::Coverage(coverage.into()),
-            PartialResult::Functions(index) => kind::Result::Functions(index.into()),
-            PartialResult::Heatmap(groups) => {
-                kind::Result::Heatmap(kind::Heatmap { groups: groups.into_iter().map(v1::HeatmapDots::from).collect() })
-            }
-            PartialResult::TimeSpan(span) => kind::Result::TimeSpan(kind::TimeSpan {
-                min_ns: span.map(|span| span.min.0),
-                max_ns: span.map(|span| span.max.0),
-            }),
-        };
-        Self { result: Some(result) }
-    }
+fn encode_result(result: PartialResult, sums_encoding: FunctionSumsEncoding) -> v1::PartialResult {
+    let result = match result {
+        PartialResult::Strings(strings) => {
+            kind::Result::Strings(kind::Strings { strings: strings.into_iter().collect() })
+        }
+        PartialResult::LabelSets(sets) => {
+            kind::Result::LabelSets(kind::LabelSets { sets: sets.iter().map(v1::LabelSet::from).collect() })
+        }
+        PartialResult::Tree(tree) => kind::Result::Tree(tree.encode().into()),
+        PartialResult::TreeSet(tree_set) => match tree_set.into_response() {
+            CallTreeResponse::Top(top) => kind::Result::Treetop((&top).into()),
+            CallTreeResponse::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
+            CallTreeResponse::Whole(tree) => kind::Result::Tree(tree.encode().into()),
+        },
+        PartialResult::LocalTopK(top) => kind::Result::Treetop((&top).into()),
+        PartialResult::FunctionSums(sums) => sums_encoding.encode(sums.table),
+        PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.into()),
+        PartialResult::TimeSeries(series) => kind::Result::TimeSeries(kind::TimeSeriesList {
+            series: series.into_iter().map(v1::TimeSeries::from).collect(),
+        }),
+        PartialResult::FunctionSeries(series) => kind::Result::FunctionSeries(series.into()),
+        PartialResult::Coverage(coverage) => kind::Result::Coverage(coverage.into()),
+        PartialResult::Functions(index) => kind::Result::Functions(index.into()),
+        PartialResult::Heatmap(groups) => {
+            kind::Result::Heatmap(kind::Heatmap { groups: groups.into_iter().map(v1::HeatmapDots::from).collect() })
+        }
+        PartialResult::TimeSpan(span) => kind::Result::TimeSpan(kind::TimeSpan {
+            min_ns: span.map(|span| span.min.0),
+            max_ns: span.map(|span| span.max.0),
+        }),
+    };
+    v1::PartialResult { result: Some(result) }
 }
 
 fn decode_result(result: v1::PartialResult, demand: HeaviestNodesRequest) -> Result<PartialResult, StatusError> {
@@ -152,7 +154,13 @@ fn decode_result(result: v1::PartialResult, demand: HeaviestNodesRequest) -> Res
         }
         kind::Result::Treetop(top) => PartialResult::LocalTopK(top.try_into()?),
         kind::Result::Trees(trees) => PartialResult::TreeSet(Box::new(decode_trees(trees, demand)?)),
-        kind::Result::FunctionSums(sums) => PartialResult::FunctionSums(SelfAndTotalByFunction::try_from(sums)?.into()),
+        kind::Result::FunctionSums(sums) => {
+            let table = SelfAndTotalByFunction::try_from(sums)?;
+            PartialResult::FunctionSums(PackedFunctionSums::from(&table).into())
+        }
+        kind::Result::PackedFunctionSums(bytes) => {
+            PartialResult::FunctionSums(PackedFunctionSums::try_from_bytes(bytes.into())?.into())
+        }
         kind::Result::Pprof(bytes) => PartialResult::Pprof(bytes.into()),
         kind::Result::TimeSeries(list) => PartialResult::TimeSeries(
             list.series.into_iter().map(PartialTimeSeries::try_from).collect::<Result<_, _>>()?,

@@ -6,7 +6,6 @@ use flamelake_model::function_series::{
     AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery,
     FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
-use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::{StatusError, TimestampMs};
 
 use crate::flamelake::query::v1;
@@ -28,6 +27,7 @@ impl From<&FunctionSeriesQuery> for partial_query::FunctionSeries {
             functions,
             as_sums: false,
             as_sums_by_service: false,
+            packs_sums: false,
         }
     }
 }
@@ -58,36 +58,6 @@ impl TryFrom<partial_result::FunctionSeries> for FunctionSeriesResult {
             functions: series.functions.into_iter().map(FunctionTimeSeries::try_from).collect::<Result<_, _>>()?,
             totals: series.totals.into_iter().map(AllFunctionsTotalSeries::try_from).collect::<Result<_, _>>()?,
         })
-    }
-}
-
-impl From<&SelfAndTotalByFunction> for partial_result::FunctionSums {
-    fn from(table: &SelfAndTotalByFunction) -> Self {
-        Self {
-            names: table.iter().map(|(name, _)| name).collect(),
-            name_lengths: table.iter().map(|(name, _)| name.len() as u32).collect(),
-            self_values: table.iter().map(|(_, [own, _])| own).collect(),
-            totals: table.iter().map(|(_, [_, total])| total).collect(),
-        }
-    }
-}
-
-impl TryFrom<partial_result::FunctionSums> for SelfAndTotalByFunction {
-    type Error = StatusError;
-
-    fn try_from(columns: partial_result::FunctionSums) -> Result<Self, StatusError> {
-        let partial_result::FunctionSums { names, name_lengths, self_values, totals } = columns;
-        let mut rest = names.as_str();
-        let mut rows = Vec::with_capacity(name_lengths.len());
-        if [self_values.len(), totals.len()] != [name_lengths.len(); 2] {
-            return Err(malformed_columns());
-        }
-        for (length, (own, total)) in name_lengths.into_iter().zip(self_values.into_iter().zip(totals)) {
-            let name;
-            (name, rest) = rest.split_at_checked(length as usize).ok_or_else(malformed_columns)?;
-            rows.push((name, [own, total]));
-        }
-        Self::try_from_sorted(rows.into_iter())
     }
 }
 
@@ -173,7 +143,7 @@ fn timestamps(columns: &v1::FunctionPoints) -> Result<Vec<TimestampMs>, StatusEr
     if fits { Ok(times) } else { Err(malformed_columns()) }
 }
 
-fn malformed_columns() -> StatusError {
+pub(super) fn malformed_columns() -> StatusError {
     StatusError::internal(
         "another Flamelake process sent a malformed query result: the timestamps and values of a function's time series are inconsistent. Check that all Flamelake processes run the same release; if they do, report this as a bug",
     )

@@ -56,6 +56,7 @@ impl From<&PartialQuery> for v1::PartialQuery {
                 let details = kind::FunctionSeries {
                     as_sums: !is_by_service,
                     as_sums_by_service: *is_by_service,
+                    packs_sums: true,
                     ..(&in_one_bucket).into()
                 };
                 (Some(&in_one_bucket.filter), Kind::FunctionSeries(details))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, WalFlushWatermark};
-use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
+use flamelake_api::{FunctionSumsEncoding, QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_model::coverage::{
     ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, ProfilingActivityQuery,
     SampleSumsOfLabelGroup,
@@ -14,7 +14,7 @@ use flamelake_model::function_series::{
     AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery,
     FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
-use flamelake_model::function_sums::SelfAndTotalByFunction;
+use flamelake_model::function_sums::{PackedFunctionSums, SelfAndTotalByFunction};
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey, HeatmapQuery};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::{
@@ -217,15 +217,19 @@ fn results() -> Vec<PartialResult> {
         PartialResult::LocalTopK(local_top_k()),
         PartialResult::TimeSeries(vec![series]),
         PartialResult::FunctionSeries(function_series()),
-        PartialResult::FunctionSums(
-            SelfAndTotalByFunction::try_from_sorted([("", [1, 1]), ("größe", [0, -7])].into_iter()).unwrap().into(),
-        ),
+        function_table(),
         PartialResult::Functions(function_index()),
         PartialResult::Heatmap(vec![dots(true), dots(false)]),
         PartialResult::Coverage(coverage()),
         PartialResult::TimeSpan(None),
         PartialResult::TimeSpan(Some(TimeSpan { min: TimestampNs(-1), max: TimestampNs(1) })),
     ]
+}
+
+fn function_table() -> PartialResult {
+    let rows = [("", [1, 1]), ("größe", [0, -7]), ("grün", [2, 3])];
+    let table = SelfAndTotalByFunction::try_from_sorted(rows.into_iter()).unwrap();
+    PartialResult::FunctionSums(PackedFunctionSums::from(&table).into())
 }
 
 fn function_index() -> FunctionSearchResult {
@@ -330,12 +334,31 @@ fn answers_survive_in_pieces() {
     for result in results() {
         let sent = answer(result);
         let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 16 << 20);
-        for chunk in encode_answer_as_chunks(sent.clone()) {
+        for chunk in encode_answer_as_chunks(sent.clone(), FunctionSumsEncoding::Packed) {
             assert!(chunk.encoded_len() < 2 << 20);
             assembler.add_chunk(chunk).unwrap();
         }
         assert_eq!(text(&assembler.finish().unwrap()), text(&sent));
     }
+}
+
+#[test]
+fn a_table_is_packed_only_for_a_querier_that_asks_for_it() {
+    use query::v1::partial_result::Result as Sent;
+    let send = |asked: &query::v1::PartialQuery| {
+        let encoding = FunctionSumsEncoding::accepted_by(Some(asked));
+        let chunk = encode_answer_as_chunks(answer(function_table()), encoding).next().unwrap();
+        let sent = query::v1::PartialResult::decode(chunk.data.clone()).unwrap();
+        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 1 << 20);
+        assembler.add_chunk(chunk).unwrap();
+        assert_eq!(text(&assembler.finish().unwrap()), text(&answer(function_table())));
+        sent.result.unwrap()
+    };
+    let mut asked = query::v1::PartialQuery::from(&function_sums(false));
+    assert!(matches!(send(&asked), Sent::PackedFunctionSums(_)));
+    let Some(query::v1::partial_query::Kind::FunctionSeries(series)) = &mut asked.kind else { panic!("{asked:?}") };
+    series.packs_sums = false;
+    assert!(matches!(send(&asked), Sent::FunctionSums(_)));
 }
 
 #[test]
@@ -356,7 +379,10 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
         let mut trees = CallTreeSet::new(demand);
         let mut assembler = QueryAnswerChunkAssembler::new(assembled_for, 1 << 20);
         trees.add(source.clone());
-        let chunk = encode_answer_as_chunks(answer(PartialResult::TreeSet(Box::new(trees)))).next().unwrap();
+        let chunk =
+            encode_answer_as_chunks(answer(PartialResult::TreeSet(Box::new(trees))), FunctionSumsEncoding::Packed)
+                .next()
+                .unwrap();
         let bytes = chunk.data.len();
         assembler.add_chunk(chunk).unwrap();
         (bytes, assembler.finish().map(|answer| answer.result.into_tree_set().unwrap()))
@@ -402,7 +428,7 @@ fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
 
 #[test]
 fn an_answer_counts_only_whole() {
-    let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3))).collect();
+    let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3)), FunctionSumsEncoding::Packed).collect();
     assert_eq!(chunks.len(), 3);
     for missing in 0..3 {
         let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 16 << 20);

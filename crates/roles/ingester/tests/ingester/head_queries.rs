@@ -36,7 +36,7 @@ async fn read_table(process: &Process, stacks: &str) -> String {
         may_defer: false,
     };
     let answer = process.ingester.query(IngesterQuery { query, ..request }).await.unwrap();
-    let table = answer.result.into_function_sums().unwrap();
+    let table = answer.result.into_function_sums().unwrap().unpack();
     Vec::from_iter(table.iter().map(|(name, [own, total])| format!("{name} {own}/{total}"))).join(", ")
 }
 

@@ -9,8 +9,8 @@ use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
 use flamelake_api::roles::ComparedPaths;
-use flamelake_model::TenantId;
 use flamelake_model::top_k::{CallTreeSet, CallTrie, CallTriesKnownToQuerier};
+use flamelake_model::{TenantId, TenantLives};
 use parking_lot::Mutex;
 
 /// Each query walks through all entries. This charge keeps tiny comparisons from adding very many.
@@ -100,6 +100,30 @@ impl PathCache {
     pub(super) fn forget(&self, tenant: &TenantId) {
         self.entries.lock().retain(|(tenants, _)| !tenants.contains(tenant));
     }
+
+    /// Returns a guard for the duration of a request. The request may cache paths after its tenant was removed and forgotten.
+    pub(super) fn watch_for_removal<'a>(&'a self, lives: TenantLives, tenants: &'a [TenantId]) -> RemovalWatch<'a> {
+        let removals = tenants.iter().map(|tenant| (tenant, lives.tenant_removals_since_startup(tenant))).collect();
+        RemovalWatch { cache: self, lives, removals }
+    }
+}
+
+/// When it is dropped, it forgets the paths of those tenants that were removed during its lifetime.
+pub(super) struct RemovalWatch<'a> {
+    cache: &'a PathCache,
+    lives: TenantLives,
+    /// How often each tenant had been removed at the start.
+    removals: Vec<(&'a TenantId, u64)>,
+}
+
+impl Drop for RemovalWatch<'_> {
+    fn drop(&mut self) {
+        for (tenant, removals) in &self.removals {
+            if self.lives.tenant_removals_since_startup(tenant) != *removals {
+                self.cache.forget(tenant);
+            }
+        }
+    }
 }
 
 #[cfg(test)]
@@ -150,5 +174,20 @@ mod tests {
         assert_eq!(["a", "large", "b", "b"].map(|subject| take(&shop, subject)), [false, false, true, false]);
         kept.forget(&shop[0]);
         assert!(!take(&shop, "c"));
+    }
+
+    #[test]
+    fn a_request_that_outlasts_its_tenant_leaves_no_paths() {
+        let shop = [TenantId::parse("shop").unwrap()];
+        let lives = TenantLives::default();
+        lives.mark_tenant_removal_history_loaded();
+        let kept = PathCache::new(10 * ENTRY_BYTES);
+        for is_removed in [false, true] {
+            let request = kept.watch_for_removal(lives.clone(), &shop);
+            lives.set_life_number(&shop[0], u64::from(is_removed));
+            kept.insert_from(&shop, &answer("a", true));
+            drop(request);
+            assert_eq!(kept.known_tries(&shop) == CallTriesKnownToQuerier::default(), is_removed);
+        }
     }
 }

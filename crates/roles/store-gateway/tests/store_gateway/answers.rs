@@ -408,6 +408,7 @@ async fn add_answer(world: &World, query: &PartialQuery, blocks: &[u64], sums: &
         PartialResult::Tree(tree) => tree.folded_stacks().into_iter().collect(),
         PartialResult::FunctionSums(sums) => sums
             .table
+            .unpack()
             .iter()
             .flat_map(|(name, [own, total])| [(name.to_owned(), own), (format!("{name} total"), total)])
             .collect(),

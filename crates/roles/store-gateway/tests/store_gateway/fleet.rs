@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_api::flamelake::query::v1;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
-use flamelake_api::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
+use flamelake_api::{FunctionSumsEncoding, QueryAnswerChunkAssembler, encode_answer_as_chunks};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
@@ -160,7 +160,7 @@ impl World {
             exclude_missing: false,
         };
         let mut assembler = QueryAnswerChunkAssembler::new(query, usize::MAX);
-        for chunk in encode_answer_as_chunks(self.gateway.query(request).await.unwrap()) {
+        for chunk in encode_answer_as_chunks(self.gateway.query(request).await.unwrap(), FunctionSumsEncoding::Packed) {
             self.bytes_sent += chunk.data.len();
             assembler.add_chunk(chunk).unwrap();
         }
@@ -255,6 +255,34 @@ async fn a_whole_block_is_summed_once_for_flame_graphs_tables_and_totals() {
         );
     }
     assert_eq!(world.computed_sums(), before);
+}
+
+#[tokio::test]
+async fn filters_of_processes_that_differ_only_outside_whole_blocks_share_an_answer() {
+    let mut world = World::new(SMALL).await;
+    world.refresh("{}", 15).await;
+    let table_since = |minute: i64| {
+        let sample_labels = SampleLabelNamesByService::default();
+        let process = fingerprint_process(&sample_labels.process_labels(&labels(1, 0)));
+        let ranges = [(process, vec![(minute * MINUTE_MS, i64::MAX)])].into();
+        let processes = Some(Arc::new(ProcessFilter { sample_labels, ranges }));
+        PartialQuery::FunctionSums {
+            selection: select("{}", 60, 999),
+            filter: SampleFilter { processes, ..SampleFilter::default() },
+            functions: FunctionSelector::All,
+            is_by_service: false,
+            may_defer: false,
+        }
+    };
+    // The blocks of the range have their first profiles at minute 70.
+    for (minute, is_read) in [(61, true), (62, false), (80, true)] {
+        let query = table_since(minute);
+        let blocks_read = world.metric("blocks_read_total");
+        let found = world.query(&query).await.into_function_sums();
+        assert_eq!(found, world.query_without_cache(&query).await.into_function_sums(), "{minute}");
+        // The first block is outside the range, and is opened each time.
+        assert_eq!(world.metric("blocks_read_total") - blocks_read > 1, is_read, "{minute}");
+    }
 }
 
 #[tokio::test]

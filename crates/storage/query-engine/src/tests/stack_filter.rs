@@ -55,7 +55,7 @@ proptest! {
         let table = ask(&fleet, &PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: false, may_defer: false });
         let PartialResult::Tree(tree) = graph.result else { panic!("expected a tree") };
         let expected = DataSourceCallTree::from(&tree).function_sums(&FunctionSelector::All);
-        prop_assert_eq!((table.result.into_function_sums(), table.stats), (Some(expected), graph.stats));
+        prop_assert_eq!((table.result.into_function_sums().map(|sums| sums.unpack()), table.stats), (Some(expected), graph.stats));
     }
 
     /// Release 0.4.0 answers a table by service with the time series of one bucket.

@@ -2,6 +2,7 @@
 
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::function_sum_set::{FunctionSumSet, TreeOfService};
+use flamelake_model::function_sums::SelfAndTotalByFunction;
 use flamelake_model::package::package_of;
 use foldhash::{HashMap, HashSet};
 
@@ -18,10 +19,11 @@ pub fn add_service_counts_to_rows(
     functions: &mut [FunctionRow],
     packages: &mut [PackageRow],
 ) {
+    let table = sums_by_service.table.unpack();
     let mut of_functions = HashMap::<&str, usize>::default();
     let mut of_packages = HashMap::<&str, usize>::default();
     let mut package_of_function = HashMap::<&str, &str>::default();
-    for run in list_by_service(sums_by_service, counted, !packages.is_empty()).into_values() {
+    for run in list_by_service(&table, &sums_by_service.deferred, counted, !packages.is_empty()).into_values() {
         let mut run_packages = HashSet::default();
         for (function, has_own) in run {
             *of_functions.entry(function).or_default() += 1;
@@ -38,17 +40,18 @@ pub fn add_service_counts_to_rows(
 /// A deferred tree is searched only for the functions that its service has not shown yet. With `needs_own`, a function must have shown a
 /// self value.
 fn list_by_service<'a>(
-    sums: &'a FunctionSumSet,
+    table: &'a SelfAndTotalByFunction,
+    deferred: &'a [TreeOfService],
     counted: &'a FunctionSelector,
     needs_own: bool,
 ) -> HashMap<&'a str, RunFunctions<'a>> {
     let mut services = HashMap::<&str, RunFunctions<'_>>::default();
-    for (service, function, [own, _]) in sums.table.iter_by_service() {
+    for (service, function, [own, _]) in table.iter_by_service() {
         services.entry(service).or_default().insert(function, own != 0);
     }
     let FunctionSelector::Names(names) = counted else { return services };
     let mut missing_by_service = HashMap::<&str, Vec<&str>>::default();
-    for TreeOfService { service, tree } in &sums.deferred {
+    for TreeOfService { service, tree } in deferred {
         let run = services.entry(service).or_default();
         let missing = missing_by_service.entry(service).or_insert_with(|| names.iter().map(String::as_str).collect());
         missing.retain(|name| run.get(name).is_none_or(|has_own| needs_own && !has_own));

@@ -1,9 +1,9 @@
-//! Numbers the functions of many tables and call trees, without copying their names.
+//! Numbers the functions of many tables and call trees, and copies only the names that no call tree holds.
 
 use hashbrown::HashTable;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::function_sums::{SelfAndTotalByFunction, SelfAndTotalPair};
+use crate::function_sums::{PackedFunctionSums, SelfAndTotalByFunction, SelfAndTotalPair};
 use crate::top_k::DataSourceCallTree;
 
 /// Gives each function name a number, counting from 0. A name is recognised by a hash of 128 bits, as call tries are between processes.
@@ -20,6 +20,7 @@ pub struct FunctionNumbering {
 
 #[derive(Debug)]
 enum Source {
+    /// The rows of a table that had new names.
     Table(SelfAndTotalByFunction),
     Tree(DataSourceCallTree),
 }
@@ -35,15 +36,20 @@ struct Function {
 impl FunctionNumbering {
     /// Calls `sink` with the number and the sums of each function of `table`.
     #[inline]
-    pub fn add_table(&mut self, table: SelfAndTotalByFunction, mut sink: impl FnMut(usize, SelfAndTotalPair)) {
+    pub fn add_table(&mut self, table: &PackedFunctionSums, mut sink: impl FnMut(usize, SelfAndTotalPair)) {
         let known = self.functions.len();
-        self.index.reserve(table.len().saturating_sub(known), |(tag, _)| widen(*tag));
-        for (row, sums) in table.sums.iter().enumerate() {
-            sink(self.number(table.name_bytes(row), row as u32), *sums);
-        }
-        if self.functions.len() > known {
-            self.table_bytes += table.memory_bytes();
-            self.sources.push(Source::Table(table));
+        let new_at_least = table.len().saturating_sub(known);
+        self.index.reserve(new_at_least, |(tag, _)| widen(*tag));
+        self.functions.reserve(new_at_least);
+        let new_rows = table.unpack_where(|name, sums| {
+            let next_number = self.functions.len();
+            let number = self.number(xxh3_128(name), (next_number - known) as u32);
+            sink(number, sums);
+            number == next_number
+        });
+        if !new_rows.is_empty() {
+            self.table_bytes += new_rows.memory_bytes();
+            self.sources.push(Source::Table(new_rows));
         }
     }
 
@@ -51,16 +57,18 @@ impl FunctionNumbering {
     #[inline]
     pub fn add_tree(&mut self, tree: DataSourceCallTree, mut sink: impl FnMut(usize, SelfAndTotalPair)) {
         let known = self.functions.len();
-        tree.visit_function_sums_by_id(|id, name, sums| sink(self.number(name, id), sums));
+        // With the hashes at hand, the CPU can wait for several places of the index at once.
+        let mut hashed = Vec::with_capacity(tree.trie().name_count());
+        tree.visit_function_sums_by_id(|id, name, sums| hashed.push((xxh3_128(name), id, sums)));
+        hashed.into_iter().for_each(|(hash, id, sums)| sink(self.number(hash, id), sums));
         if self.functions.len() > known {
             self.sources.push(Source::Tree(tree));
         }
     }
 
     /// `id` says where the source that is being added has the name.
-    #[inline]
-    fn number(&mut self, name: &[u8], id: u32) -> usize {
-        let hash = xxh3_128(name);
+    #[inline(always)]
+    fn number(&mut self, hash: u128, id: u32) -> usize {
         let tag = hash as u32;
         let hash = [hash as u64, (hash >> 64) as u64];
         let is_same = |&(known, number): &(u32, u32)| known == tag && self.functions[number as usize].hash == hash;

@@ -4,9 +4,12 @@
 //! *run*. A run is therefore added by walking through the rows that are already sorted. A hash table would be slower, because each lookup
 //! misses the CPU's cache.
 
-use super::{SelfAndTotalByFunction, SelfAndTotalPair, add, seek};
+use std::cmp::Ordering;
+use std::ops::Range;
 
-/// Builds a [`SelfAndTotalByFunction`] from sorted runs of rows.
+use super::{PackedFunctionSums, SelfAndTotalByFunction, SelfAndTotalPair, add};
+
+/// Builds a table of functions from sorted runs of rows.
 #[derive(Debug, Default)]
 pub struct FunctionSumsBuilder {
     /// The rows in the order in which they came. A name can have several.
@@ -90,26 +93,33 @@ impl FunctionSumsBuilder {
         merged
     }
 
-    /// Estimates the peak memory in bytes, which is reached when [`finish`](Self::finish) copies the rows in sorted order.
+    /// Estimates the peak memory in bytes, which is reached when [`finish`](Self::finish) packs the rows. Packing may save nothing.
     pub fn memory_bytes(&self) -> usize {
         2 * (self.rows.memory_bytes() + self.rows.len() * size_of::<u32>())
     }
 
     /// Returns the table.
-    pub fn finish(mut self) -> SelfAndTotalByFunction {
+    pub fn finish(mut self) -> PackedFunctionSums {
         self.start_run();
         let lists = std::mem::take(&mut self.lists);
-        let mut order = lists.iter().rev().fold(Vec::new(), |later, list| self.merge_lists(list, &later));
-        let rows = self.rows;
-        order.retain(|row| rows.sums[*row as usize] != [0; 2]);
-        if order.len() == rows.len() && order.is_sorted() {
-            return rows;
-        }
-        let mut sorted = SelfAndTotalByFunction::with_capacity(order.len(), rows.text.len());
-        for adjacent in order.chunk_by(|row, next| row + 1 == *next) {
-            let first = adjacent[0] as usize;
-            sorted.copy_rows(&rows, first..first + adjacent.len());
-        }
-        sorted
+        let order = lists.iter().rev().fold(Vec::new(), |later, list| self.merge_lists(list, &later));
+        let read_row = |row: &u32| (self.rows.name_bytes(*row as usize), self.rows.sums[*row as usize]);
+        PackedFunctionSums::from_sorted(order.iter().map(read_row))
     }
+}
+
+/// Like a binary search for `name` among the sorted names at `positions`, but fastest if it is near the start. The steps grow, so the
+/// functions of other services are skipped with few comparisons.
+#[inline]
+fn seek<'a>(mut positions: Range<usize>, name: &[u8], name_at: impl Fn(usize) -> &'a [u8]) -> Result<usize, usize> {
+    let first = positions.start;
+    while !positions.is_empty() {
+        let probe = positions.start + (positions.start - first).min(positions.len()) / 2;
+        match name_at(probe).cmp(name) {
+            Ordering::Less => positions.start = probe + 1,
+            Ordering::Equal => return Ok(probe),
+            Ordering::Greater => positions.end = probe,
+        }
+    }
+    Err(positions.start)
 }

@@ -14,7 +14,7 @@ use crate::coverage::{
 };
 use crate::function_index::{FunctionOccurrence, FunctionSearchQuery};
 use crate::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, TotalOfAllFunctionsAtTime};
-use crate::function_sums::SelfAndTotalByFunction;
+use crate::function_sums::{PackedFunctionSums, SelfAndTotalByFunction};
 use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey, HeatmapQuery};
 use crate::query::{
     AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult,
@@ -135,7 +135,10 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
             PartialResult::Tree(tree)
         }
         PartialQuery::FunctionSums { .. } => PartialResult::FunctionSums(
-            SelfAndTotalByFunction::from_sorted([(&*format!("f{name}"), [0, value])].into_iter()).into(),
+            PackedFunctionSums::from(&SelfAndTotalByFunction::from_sorted(
+                [(&*format!("f{name}"), [0, value])].into_iter(),
+            ))
+            .into(),
         ),
         PartialQuery::Pprof { .. } => PartialResult::Pprof(if pod == 0 { Vec::new() } else { vec![name] }),
         PartialQuery::TimeSeries(_) => {

@@ -4,6 +4,8 @@ use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
+use xxhash_rust::xxh3::xxh3_64;
+
 /// In a mapping between the ids of two name lists, marks a name that the other list does not have.
 pub(super) const MISSING: u32 = u32::MAX;
 /// The number of names that are sampled to compare two lists. The lists count as similar if most of the sampled names are in both.
@@ -19,6 +21,8 @@ pub(super) struct NameList {
     is_sorted: bool,
     /// The ids sorted by name. They are computed on first use, and only if the list is not already sorted.
     order: OnceLock<Vec<u32>>,
+    /// A short hash of each name. They are computed when many names are first searched.
+    tags: OnceLock<Box<[u16]>>,
     kinship: Mutex<Kinship>,
 }
 
@@ -38,7 +42,14 @@ enum Kinship {
 
 impl NameList {
     pub(super) fn new(text: String, ends: Vec<usize>) -> Self {
-        let names = Self { text, ends, is_sorted: false, order: OnceLock::new(), kinship: Mutex::default() };
+        let names = Self {
+            text,
+            ends,
+            is_sorted: false,
+            order: OnceLock::new(),
+            tags: OnceLock::new(),
+            kinship: Mutex::default(),
+        };
         let is_sorted = (1..names.len() as u32).all(|name| names.text(name - 1) < names.text(name));
         Self { is_sorted, ..names }
     }
@@ -58,6 +69,7 @@ impl NameList {
     pub(super) fn memory_bytes(&self) -> usize {
         self.text.len()
             + size_of_val(&self.ends[..])
+            + self.len() * size_of::<u16>()
             + (1 + usize::from(!self.is_sorted)) * self.len() * size_of::<u32>()
     }
 
@@ -120,48 +132,50 @@ impl NameList {
         matches!(*self.kinship.lock().unwrap_or_else(PoisonError::into_inner), Kinship::First)
     }
 
-    /// Finds the id of a name.
-    fn find(&self, name: &[u8]) -> Option<u32> {
-        let place = self.count_below(name, 0..self.len() as u32);
-        self.id_if_at(place, name)
+    /// Whether the list has this name.
+    fn contains(&self, name: &[u8]) -> bool {
+        let mut places = 0..self.len() as u32;
+        while !places.is_empty() {
+            let middle = places.start.midpoint(places.end);
+            match self.bytes(self.id_at(middle)).cmp(name) {
+                Ordering::Less => places.start = middle + 1,
+                Ordering::Equal => return true,
+                Ordering::Greater => places.end = middle,
+            }
+        }
+        false
     }
 
-    /// Finds the ids of names that are in ascending order, and leaves out those that the list lacks. Each search starts where the last one
-    /// ended and doubles its steps, so it stays within memory that the CPU has cached.
-    pub(super) fn find_ascending<'a>(
-        &self,
-        names: impl Iterator<Item = &'a str>,
-    ) -> impl Iterator<Item = (&'a str, u32)> {
-        let count = self.len() as u32;
-        let mut place = 0;
-        names.filter_map(move |name| {
-            let mut step = 1;
-            while place + step < count && self.bytes(self.id_at(place + step)) < name.as_bytes() {
-                place += step;
-                step *= 2;
-            }
-            place = self.count_below(name.as_bytes(), place..count.min(place + step));
-            Some((name, self.id_if_at(place, name.as_bytes())?))
+    /// Finds the ids of names, and leaves out those that the list lacks. One pass over the tags is faster than a binary search for each
+    /// name, whose steps would miss the CPU's cache one after the other.
+    pub(super) fn find_all<'a>(&self, names: impl Iterator<Item = &'a str>) -> impl Iterator<Item = (&'a str, u32)> {
+        let wanted = Vec::from_iter(names.map(|name| (name, hash_to_tag(name.as_bytes()))));
+        let candidates =
+            if wanted.is_empty() { Vec::new() } else { self.list_tagged(wanted.iter().map(|(_, tag)| *tag)) };
+        wanted.into_iter().filter_map(move |(name, tag)| {
+            let first = candidates.partition_point(|(own, _)| *own < tag);
+            let mut alike = candidates[first..].iter().take_while(|(own, _)| *own == tag);
+            alike.find(|(_, id)| self.bytes(*id) == name.as_bytes()).map(|(_, id)| (name, *id))
         })
     }
 
-    /// Returns the first position in sort order whose name is not below `name`. It must be within `places`, or be their end.
-    fn count_below(&self, name: &[u8], mut places: Range<u32>) -> u32 {
-        while !places.is_empty() {
-            let middle = places.start.midpoint(places.end);
-            places = if self.bytes(self.id_at(middle)) < name { middle + 1..places.end } else { places.start..middle };
-        }
-        places.start
-    }
-
-    fn id_if_at(&self, place: u32, name: &[u8]) -> Option<u32> {
-        (place < self.len() as u32).then(|| self.id_at(place)).filter(|id| self.bytes(*id) == name)
+    /// Lists the tag and the id of each name that has one of these tags, in ascending order.
+    fn list_tagged(&self, wanted: impl Iterator<Item = u16>) -> Vec<(u16, u32)> {
+        let mut bits = [0_u64; 1 << 10];
+        wanted.for_each(|tag| bits[usize::from(tag / 64)] |= 1 << (tag % 64));
+        let is_wanted = |tag: u16| bits[usize::from(tag / 64)] >> (tag % 64) & 1 == 1;
+        let tags = self.tags.get_or_init(|| (0..self.len() as u32).map(|id| hash_to_tag(self.bytes(id))).collect());
+        let mut tagged = Vec::from_iter(tags.iter().copied().zip(0..).filter(|(tag, _)| is_wanted(*tag)));
+        // Prefetch these names, which the caller compares next.
+        let last_bytes = tagged.iter().filter_map(|(_, id)| self.bytes(*id).last());
+        std::hint::black_box(last_bytes.fold(0, |all, byte| all ^ byte));
+        tagged.sort_unstable();
+        tagged
     }
 
     fn is_like(&self, other: &Self) -> bool {
-        let has = |name: &[u8]| other.find(name).is_some();
         let probes = (0..self.len()).step_by(self.len().div_ceil(PROBES).max(1));
-        2 * probes.clone().filter(|name| has(self.bytes(*name as u32))).count() > probes.len()
+        2 * probes.clone().filter(|name| other.contains(self.bytes(*name as u32))).count() > probes.len()
     }
 
     /// Maps each id of this list to the id of the same name in `other`, or to `MISSING`, by walking both lists in sort order.
@@ -182,18 +196,31 @@ impl NameList {
     }
 }
 
+fn hash_to_tag(name: &[u8]) -> u16 {
+    xxh3_64(name) as u16
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     proptest::proptest! {
         #[test]
-        fn ascending_names_are_found(names in proptest::collection::hash_set("[a-d]{0,3}", 0..60), wanted in proptest::collection::btree_set("[a-d]{0,3}", 0..20)) {
+        fn names_are_found(names in proptest::collection::hash_set("[a-d]{0,3}", 0..60), wanted in proptest::collection::btree_set("[a-d]{0,3}", 0..20)) {
             let names = Vec::from_iter(names.iter().map(String::as_str));
             let wanted = || wanted.iter().map(String::as_str);
             let expected = wanted().filter_map(|name| Some((name, names.iter().position(|it| *it == name)? as u32)));
-            assert!(NameList::from_names(&names).find_ascending(wanted()).eq(expected));
+            assert!(NameList::from_names(&names).find_all(wanted()).eq(expected));
         }
+    }
+
+    #[test]
+    fn names_with_the_same_tag_are_told_apart() {
+        let names = (0..).map(|at| format!("f{at}"));
+        let alike = Vec::from_iter(names.filter(|name| hash_to_tag(name.as_bytes()) == 0).take(3));
+        let list = NameList::from_names(&[alike[1].as_str(), alike[0].as_str()]);
+        let ids = list.find_all(alike.iter().map(String::as_str)).map(|(_, id)| id);
+        assert_eq!(Vec::from_iter(ids), [1, 0]);
     }
 
     #[test]

@@ -270,12 +270,12 @@ impl DataSourceCallTree {
         }
     }
 
-    /// Lists the sums of those `ascending_names` that have a value.
+    /// Lists the sums of those `names` that have a value.
     pub fn find_function_sums<'a>(
         &self,
-        ascending_names: impl Iterator<Item = &'a str>,
+        names: impl Iterator<Item = &'a str>,
     ) -> impl Iterator<Item = (&'a str, SelfAndTotalPair)> {
-        let found = self.trie.names().find_ascending(ascending_names);
+        let found = self.trie.names().find_all(names);
         found.map(|(text, name)| (text, self.sums_by_name()[name as usize])).filter(|(_, sums)| *sums != [0; 2])
     }
 

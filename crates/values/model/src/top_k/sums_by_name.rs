@@ -7,10 +7,6 @@ use crate::function_series::FunctionSelector;
 use crate::function_sums::SelfAndTotalPair;
 use crate::tree::NameId;
 
-/// The functions that a query lists by name are searched for if they are at most an eighth of the trie's functions. Otherwise all names
-/// are scanned.
-const SEARCHED_SHARE: usize = 8;
-
 /// The self value and the total of each function of a call trie. Unlike a table of functions, it does not copy their names.
 #[derive(Debug)]
 pub struct FunctionSumsOfTrie {
@@ -44,10 +40,11 @@ pub(super) fn visit_selected(
     mut sink: impl FnMut(&str, SelfAndTotalPair),
 ) {
     let names = trie.names();
+    // Walk through the shorter list, and search in the longer one.
     if let FunctionSelector::Names(wanted) = selected
-        && wanted.len() <= names.len() / SEARCHED_SHARE
+        && wanted.len() <= names.len()
     {
-        for (text, name) in names.find_ascending(wanted.iter().map(String::as_str)) {
+        for (text, name) in names.find_all(wanted.iter().map(String::as_str)) {
             let sums = sums_of(name);
             if sums != [0; 2] {
                 sink(text, sums);
