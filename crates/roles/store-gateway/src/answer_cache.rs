@@ -278,12 +278,19 @@ pub(crate) async fn choose_subqueries(
     if !is_round || lasting.iter().any(is_whole) {
         lasting.retain(is_whole);
     }
-    newer.retain(is_whole);
+    newer.retain(|outline| is_whole(outline) && !is_cut_by_weights(outline, query));
     let mut subqueries = Vec::new();
     for outlines in [lasting, newer] {
         subqueries.extend(Subquery::new(&outlines, query, names).await?);
     }
     Ok(subqueries)
+}
+
+/// Whether a weight group of a table has only some of a process's profiles in the block. That is usual near the ends of the range, and
+/// moves with it. Such a block would change the cache key of all others with each refresh.
+fn is_cut_by_weights(outline: &BlockOutline, query: &PartialQuery) -> bool {
+    let PartialQuery::FunctionSums { filter, .. } = query else { return false };
+    filter.processes.as_ref().is_some_and(|processes| processes.changes_within((outline.first.0, outline.last.0)))
 }
 
 /// Removes the oldest and the newest blocks from the set whose answer is cached, if enough blocks remain. As a dashboard's range moves,

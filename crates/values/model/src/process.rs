@@ -92,6 +92,12 @@ impl ProcessFilter {
         self.ranges.get(&fingerprint).map_or(&[], Vec::as_slice)
     }
 
+    /// Whether the filter starts or stops passing some process between two times.
+    pub fn changes_within(&self, (first_ms, last_ms): InclusiveRangeMs) -> bool {
+        let is_inner = |ms: i64| first_ms < ms && ms <= last_ms;
+        self.ranges.values().flatten().any(|(from_ms, to_ms)| is_inner(*from_ms) || is_inner(to_ms.saturating_add(1)))
+    }
+
     /// Returns a filter that passes the same profiles between two times, and ends there. Filters that differ only outside these times
     /// become equal.
     #[must_use]

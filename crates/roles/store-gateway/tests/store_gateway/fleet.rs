@@ -258,7 +258,7 @@ async fn a_whole_block_is_summed_once_for_flame_graphs_tables_and_totals() {
 }
 
 #[tokio::test]
-async fn filters_of_processes_that_differ_only_outside_whole_blocks_share_an_answer() {
+async fn a_moving_filter_of_processes_reuses_the_answer_of_the_blocks_that_it_does_not_cut() {
     let mut world = World::new(SMALL).await;
     world.refresh("{}", 15).await;
     let table_since = |minute: i64| {
@@ -274,14 +274,13 @@ async fn filters_of_processes_that_differ_only_outside_whole_blocks_share_an_ans
             may_defer: false,
         }
     };
-    // The blocks of the range have their first profiles at minute 70.
-    for (minute, is_read) in [(61, true), (62, false), (80, true)] {
+    // The first block is outside the range, and is opened each time. The profiles of the second begin at minute 70.
+    for (minute, expected_blocks) in [(61, 3), (62, 1), (80, 3), (100, 2)] {
         let query = table_since(minute);
         let blocks_read = world.metric("blocks_read_total");
         let found = world.query(&query).await.into_function_sums();
         assert_eq!(found, world.query_without_cache(&query).await.into_function_sums(), "{minute}");
-        // The first block is outside the range, and is opened each time.
-        assert_eq!(world.metric("blocks_read_total") - blocks_read > 1, is_read, "{minute}");
+        assert_eq!(world.metric("blocks_read_total") - blocks_read, expected_blocks, "{minute}");
     }
 }
 

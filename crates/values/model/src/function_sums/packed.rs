@@ -4,17 +4,20 @@
 //! it. That makes a table several times smaller, and two tables can be merged without restoring their names.
 //!
 //! ```text
-//! per row: varint(shared bytes) varint(length of the rest) rest zigzag(self value) zigzag(total)
+//! per row: varint(shared bytes) varint(length of the rest) rest sizes self-value total
 //! ```
+//!
+//! The two sums are little-endian, without their high zero bytes. The low and the high half of the byte `sizes` are their lengths. Unlike
+//! varints, they are read and skipped without a branch that the CPU cannot predict.
 
 use std::cmp::Ordering;
 
 use super::{SelfAndTotalByFunction, SelfAndTotalPair, add, malformed_table};
 use crate::StatusError;
-use crate::varint::{put_varint, read_varint, unzigzag, zigzag};
+use crate::varint::{put_varint, read_varint};
 
-/// The rows of a [`SelfAndTotalByFunction`], which can be read only from the first to the last. Equal tables have equal bytes, because a
-/// row shares all that it can.
+/// The rows of a [`SelfAndTotalByFunction`], which can be read only from the first to the last. Each row shares all that it can with
+/// the one before it, which merging relies on.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct PackedFunctionSums {
     bytes: Vec<u8>,
@@ -35,13 +38,14 @@ impl<'a> Row<'a> {
     /// Takes a row from the start of `bytes`. Returns `None` if they have no whole row.
     #[inline(always)]
     fn take_from(bytes: &mut &'a [u8]) -> Option<Self> {
-        let (shared, unread) = read_varint(bytes).ok()?;
-        let (length, unread) = read_varint(unread).ok()?;
-        let (rest, unread) = unread.split_at_checked(length as usize)?;
-        let (own, unread) = read_varint(unread).ok()?;
-        let (total, unread) = read_varint(unread).ok()?;
+        let (shared, unread) = read_length(bytes)?;
+        let (length, unread) = read_length(unread)?;
+        let (rest, unread) = unread.split_at_checked(length)?;
+        let (sizes, unread) = unread.split_first()?;
+        let (own, unread) = read_sum(unread, sizes & 15)?;
+        let (total, unread) = read_sum(unread, sizes >> 4)?;
         *bytes = unread;
-        Some(Self { shared: shared as usize, rest, sums: [unzigzag(own), unzigzag(total)] })
+        Some(Self { shared, rest, sums: [own, total] })
     }
 
     /// Orders two rows that follow the same name. The later row is changed so that it follows the earlier one.
@@ -78,6 +82,7 @@ impl PackedFunctionSums {
     pub fn try_from_bytes(bytes: Vec<u8>) -> Result<Self, StatusError> {
         let mut table = Self::default();
         let mut name = Vec::new();
+        let mut is_ascii = true;
         let mut unread = &bytes[..];
         while !unread.is_empty() {
             let Row { shared, rest, sums } = Row::take_from(&mut unread).ok_or_else(malformed_table)?;
@@ -85,7 +90,8 @@ impl PackedFunctionSums {
             let ascends = table.is_empty() || rest.first() > replaced.first();
             name.truncate(shared);
             name.extend_from_slice(rest);
-            if !ascends || sums == [0; 2] || str::from_utf8(&name).is_err() {
+            is_ascii = (is_ascii && rest.is_ascii()) || name.is_ascii();
+            if !ascends || sums == [0; 2] || !(is_ascii || str::from_utf8(&name).is_ok()) {
                 return Err(malformed_table());
             }
             table.row_count += 1;
@@ -104,19 +110,31 @@ impl PackedFunctionSums {
         put_varint(&mut self.bytes, shared as u64);
         put_varint(&mut self.bytes, rest.len() as u64);
         self.bytes.extend_from_slice(rest);
-        put_varint(&mut self.bytes, zigzag(own));
-        put_varint(&mut self.bytes, zigzag(total));
+        let [own_size, total_size] = [own, total].map(|sum| 8 - sum.leading_zeros() as usize / 8);
+        let mut sums = [0; 17];
+        sums[0] = (own_size | total_size << 4) as u8;
+        sums[1..9].copy_from_slice(&own.to_le_bytes());
+        sums[1 + own_size..][..8].copy_from_slice(&total.to_le_bytes());
+        // A copy of a fixed length needs no call.
+        let end = self.bytes.len() + 1 + own_size + total_size;
+        self.bytes.extend_from_slice(&sums);
+        self.bytes.truncate(end);
         self.row_count += 1;
         self.text_bytes += shared + rest.len();
     }
 
-    #[inline]
-    fn rows(&self) -> impl Iterator<Item = Row<'_>> {
-        let mut unread = &self.bytes[..];
-        std::iter::from_fn(
-            #[inline(always)]
-            move || Row::take_from(&mut unread),
-        )
+    /// Moves rows from the start of `unread` to this table, as they are, while they share at least `shared_min` bytes.
+    #[inline(always)]
+    fn copy_rows(&mut self, unread: &mut &[u8], shared_min: usize) {
+        let mut rest = *unread;
+        let mut next = rest;
+        while let Some(row) = Row::take_from(&mut next).filter(|row| row.shared >= shared_min) {
+            self.row_count += 1;
+            self.text_bytes += row.shared + row.rest.len();
+            rest = next;
+        }
+        self.bytes.extend_from_slice(&unread[..unread.len() - rest.len()]);
+        *unread = rest;
     }
 
     /// Number of functions.
@@ -149,7 +167,8 @@ impl PackedFunctionSums {
     pub(crate) fn unpack_where(&self, mut keep: impl FnMut(&[u8], SelfAndTotalPair) -> bool) -> SelfAndTotalByFunction {
         let mut table = SelfAndTotalByFunction::with_capacity(self.row_count, self.text_bytes);
         let mut name = Vec::new();
-        for Row { shared, rest, sums } in self.rows() {
+        let mut unread = &self.bytes[..];
+        while let Some(Row { shared, rest, sums }) = Row::take_from(&mut unread) {
             name.truncate(shared);
             name.extend_from_slice(rest);
             if keep(&name, sums) {
@@ -172,29 +191,35 @@ impl PackedFunctionSums {
     fn add_rows_of(&self, part: &Self) -> Self {
         let mut all = Self { bytes: Vec::with_capacity(self.bytes.len() + part.bytes.len()), ..Self::default() };
         let mut has_zero = false;
-        let mut left_rows = self.rows();
-        let mut right_rows = part.rows();
+        let mut left_bytes = &self.bytes[..];
+        let mut right_bytes = &part.bytes[..];
         // Both of these rows always follow the last row of `all`.
-        let mut left = left_rows.next();
-        let mut right = right_rows.next();
+        let mut left = Row::take_from(&mut left_bytes);
+        let mut right = Row::take_from(&mut right_bytes);
         while let (Some(one), Some(other)) = (&mut left, &mut right) {
-            let order = one.put_in_order(other);
-            let row = match order {
-                Ordering::Less => *one,
-                Ordering::Greater => *other,
-                Ordering::Equal => Row { sums: add(one.sums, other.sums), ..*one },
-            };
-            has_zero |= row.sums == [0; 2];
-            all.push(row);
-            if order.is_le() {
-                left = left_rows.next();
-            }
-            if order.is_ge() {
-                right = right_rows.next();
+            match one.put_in_order(other) {
+                Ordering::Less => {
+                    all.push(*one);
+                    all.copy_rows(&mut left_bytes, other.shared + 1);
+                    left = Row::take_from(&mut left_bytes);
+                }
+                Ordering::Greater => {
+                    all.push(*other);
+                    all.copy_rows(&mut right_bytes, one.shared + 1);
+                    right = Row::take_from(&mut right_bytes);
+                }
+                Ordering::Equal => {
+                    let sums = add(one.sums, other.sums);
+                    has_zero |= sums == [0; 2];
+                    all.push(Row { sums, ..*one });
+                    left = Row::take_from(&mut left_bytes);
+                    right = Row::take_from(&mut right_bytes);
+                }
             }
         }
-        left.into_iter().chain(left_rows).for_each(|row| all.push(row));
-        right.into_iter().chain(right_rows).for_each(|row| all.push(row));
+        left.or(right).into_iter().for_each(|row| all.push(row));
+        all.copy_rows(&mut left_bytes, 0);
+        all.copy_rows(&mut right_bytes, 0);
         all.bytes.shrink_to_fit();
         // A row cannot just be skipped, because the next one may need a part of its name.
         if has_zero { Self::from(&all.unpack()) } else { all }
@@ -211,6 +236,29 @@ impl std::fmt::Debug for PackedFunctionSums {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_map().entries(self.unpack().iter()).finish()
     }
+}
+
+/// Reads a varint that nearly always has one byte.
+#[inline(always)]
+fn read_length(bytes: &[u8]) -> Option<(usize, &[u8])> {
+    match bytes {
+        [length @ ..0x80, unread @ ..] => Some((usize::from(*length), unread)),
+        _ => read_varint(bytes).ok().map(|(length, unread)| (length as usize, unread)),
+    }
+}
+
+/// Reads a sum of `size` bytes.
+#[inline(always)]
+fn read_sum(bytes: &[u8], size: u8) -> Option<(i64, &[u8])> {
+    const MASKS: [i64; 9] =
+        [0, 0xff, 0xffff, (1 << 24) - 1, (1 << 32) - 1, (1 << 40) - 1, (1 << 48) - 1, (1 << 56) - 1, -1];
+    let mask = MASKS.get(usize::from(size))?;
+    let unread = bytes.get(usize::from(size)..)?;
+    let word = match bytes.first_chunk() {
+        Some(word) => i64::from_le_bytes(*word),
+        None => bytes.iter().rev().fold(0, |word, byte| word << 8 | i64::from(*byte)),
+    };
+    Some((word & mask, unread))
 }
 
 /// Counts the equal bytes at the start of two names, eight at a time.
@@ -235,23 +283,24 @@ mod tests {
 
     #[test]
     fn a_row_holds_only_what_it_does_not_share() {
-        let rows = [("main.parse", [1, 2]), ("main.print", [0, -1])];
+        let rows = [("main.parse", [1, 2]), ("main.print", [0, 256])];
         let table = SelfAndTotalByFunction::try_from_sorted(rows.into_iter()).unwrap();
         let packed = PackedFunctionSums::from(&table);
         assert_eq!(packed.unpacked_bytes(), table.memory_bytes());
-        assert_eq!(packed.into_bytes(), b"\0\x0amain.parse\x02\x04\x06\x04rint\0\x01");
+        assert_eq!(packed.into_bytes(), b"\0\x0amain.parse\x11\x01\x02\x06\x04rint\x20\x00\x01");
     }
 
     #[test]
     fn malformed_rows_are_refused() {
-        let cases: [(&str, &[u8]); 7] = [
-            ("cut", b"\0\x02ab\x02"),
-            ("shares more than there is", b"\0\x01a\x02\x02\x02\x01b\x02\x02"),
-            ("shares less than it could", b"\0\x01a\x02\x02\0\x02ab\x02\x02"),
-            ("repeated", b"\0\x01a\x02\x02\x01\0\x02\x02"),
-            ("descending", b"\0\x01b\x02\x02\0\x01a\x02\x02"),
-            ("without a value", b"\0\x01a\0\0"),
-            ("half a character", b"\0\x02\xc3\xa4\x02\x02\x01\x01\xff\x02\x02"),
+        let cases: [(&str, &[u8]); 8] = [
+            ("cut", b"\0\x02ab\x20\x01"),
+            ("a sum of nine bytes", b"\0\x01a\x90123456789"),
+            ("shares more than there is", b"\0\x01a\x10\x01\x02\x01b\x10\x01"),
+            ("shares less than it could", b"\0\x01a\x10\x01\0\x02ab\x10\x01"),
+            ("repeated", b"\0\x01a\x10\x01\x01\0\x10\x01"),
+            ("descending", b"\0\x01b\x10\x01\0\x01a\x10\x01"),
+            ("without a value", b"\0\x01a\0"),
+            ("half a character", b"\0\x02\xc3\xa4\x10\x01\x01\x01\xff\x10\x01"),
         ];
         for (case, bytes) in cases {
             assert!(PackedFunctionSums::try_from_bytes(bytes.to_vec()).is_err(), "{case}");
