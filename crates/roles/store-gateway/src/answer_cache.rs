@@ -151,11 +151,9 @@ impl Subquery {
             PartialQuery::TreeSet { demand, .. } => {
                 is_lasting && (outlines.len() >= TREES_MIN || demand.requests_all_nodes())
             }
-            // The weights and the listed functions of a table change with each refresh, so an answer would seldom be used again. Handing
-            // on the trees of a few blocks costs nothing.
-            PartialQuery::FunctionSums { filter, is_by_service, may_defer: true, .. } => {
-                is_lasting || (filter.processes.is_none() && !is_by_service)
-            }
+            // The listed functions of a table change with each refresh, so an answer would seldom be used again. Handing on the trees of a
+            // few blocks costs nothing.
+            PartialQuery::FunctionSums { is_by_service: true, may_defer: true, .. } => is_lasting,
             _ => true,
         };
         let Some(kept_query) = is_worth.then(|| restrict(query.clone(), range)).flatten() else { return Ok(None) };
