@@ -22,6 +22,7 @@ impl FunctionSumsEncoding {
     pub fn accepted_by(query: Option<&v1::PartialQuery>) -> Self {
         match query.and_then(|query| query.kind.as_ref()) {
             Some(Kind::FunctionSeries(series)) if series.packs_sums => Self::Packed,
+            Some(Kind::Filtered(filtered)) => Self::accepted_by(filtered.query.as_deref()),
             _ => Self::Columns,
         }
     }

@@ -354,7 +354,10 @@ fn a_table_is_packed_only_for_a_querier_that_asks_for_it() {
         assert_eq!(text(&assembler.finish().unwrap()), text(&answer(function_table())));
         sent.result.unwrap()
     };
-    let mut asked = query::v1::PartialQuery::from(&function_sums(false));
+    let asked = query::v1::PartialQuery::from(&function_sums(false));
+    assert!(matches!(send(&asked), Sent::PackedFunctionSums(_)));
+    let Some(query::v1::partial_query::Kind::Filtered(filtered)) = asked.kind else { panic!("{asked:?}") };
+    let mut asked = *filtered.query.unwrap();
     assert!(matches!(send(&asked), Sent::PackedFunctionSums(_)));
     let Some(query::v1::partial_query::Kind::FunctionSeries(series)) = &mut asked.kind else { panic!("{asked:?}") };
     series.packs_sums = false;
