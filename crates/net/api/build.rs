@@ -5,8 +5,9 @@ use std::path::{Path, PathBuf};
 
 use prost_types::{FileDescriptorSet, method_options::IdempotencyLevel};
 
-/// The protobuf message that is not generated, because `src/generated/stack_trace_selector.rs` implements it manually.
+/// The protobuf messages that are not generated, because files in `src/generated` implement them manually.
 const SELECTOR: &str = ".types.v1.StackTraceSelector";
+const TRIE_VALUES: &str = ".flamelake.query.v1.TrieValues";
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
@@ -53,7 +54,10 @@ fn compile(root: &Path, files: &[PathBuf], descriptors: &Path) -> Result<FileDes
 fn internal_services(descriptors: FileDescriptorSet) -> Result<()> {
     let mut config = tonic_prost_build::Config::new();
     config.bytes(["."]);
-    tonic_prost_build::configure().emit_rerun_if_changed(false).compile_fds_with_config(descriptors, config)?;
+    tonic_prost_build::configure()
+        .extern_path(TRIE_VALUES, "crate::flamelake::query::v1::TrieValues")
+        .emit_rerun_if_changed(false)
+        .compile_fds_with_config(descriptors, config)?;
     Ok(())
 }
 

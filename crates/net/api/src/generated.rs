@@ -12,6 +12,8 @@
 
 #[warn(clippy::all, reason = "it is written by hand")]
 mod stack_trace_selector;
+#[warn(clippy::all, reason = "it is written by hand")]
+mod trie_values;
 
 /// Packages `adhocprofiles.*`.
 pub mod adhocprofiles {
@@ -74,6 +76,7 @@ pub mod flamelake {
     pub mod query {
         /// Package `flamelake.query.v1`.
         pub mod v1 {
+            pub use crate::generated::trie_values::{SentTrie, TrieValues};
             include!(concat!(env!("OUT_DIR"), "/flamelake.query.v1.rs"));
         }
     }

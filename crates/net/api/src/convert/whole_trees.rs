@@ -9,12 +9,12 @@ use flamelake_model::top_k::{
     CallTreeSet, CallTrie, CallTrieHash, CallTriesKnownToQuerier, DataSourceCallTree, HeaviestNodesRequest,
     UnprunedResponseOptions,
 };
+use flamelake_model::varint::{VarintWriter, read_varint, unzigzag};
 use flamelake_model::{FastDivisorForMultiples, StatusError, greatest_common_divisor};
 
 use super::bytes16;
 use crate::flamelake::query::v1;
-use crate::flamelake::query::v1::trie_values::Trie;
-use crate::flamelake::query::v1::{partial_query, partial_result};
+use crate::flamelake::query::v1::{SentTrie, partial_query, partial_result};
 
 impl From<&UnprunedResponseOptions> for partial_query::WholeTrees {
     fn from(whole: &UnprunedResponseOptions) -> Self {
@@ -38,20 +38,25 @@ pub(super) fn encode_trees(trees: &[DataSourceCallTree], known: &CallTriesKnownT
 
 fn encode_tree(tree: &DataSourceCallTree, known: &CallTriesKnownToQuerier) -> v1::TrieValues {
     let trie = match known.contains(tree.trie()) {
-        true => Trie::Known(tree.trie().id().0.to_vec().into()),
-        false => Trie::Encoded(tree.trie().encode().into()),
+        true => SentTrie::Known(tree.trie().id().0.to_vec().into()),
+        false => SentTrie::Encoded(tree.trie().encode().into()),
     };
     // Make the numbers small, because small varints are shorter. Values are divided by their common divisor, and each node ID is sent as
     // the difference from the previous ID.
     let unit = FastDivisorForMultiples::new(greatest_common_divisor(tree.self_values()));
-    let values = Vec::from_iter(tree.self_values().map(|value| unit.divide_exact(value)));
-    let mut node_distances = Vec::with_capacity(values.len());
-    let mut previous = 0;
-    tree.ids_of_nodes_with_values().for_each(|node| {
-        node_distances.push(node - previous);
-        previous = node;
+    let mut values = Vec::with_capacity(tree.self_values().size_hint().0);
+    VarintWriter::append(&mut values, |writer| {
+        tree.self_values().for_each(|value| writer.put_signed(unit.divide_exact(value)));
     });
-    v1::TrieValues { trie: Some(trie), node_distances, values, unit: unit.value() }
+    let mut distances = Vec::with_capacity(values.len());
+    VarintWriter::append(&mut distances, |writer| {
+        let mut previous = 0;
+        tree.ids_of_nodes_with_values().for_each(|node| {
+            writer.put(u64::from(node - previous));
+            previous = node;
+        });
+    });
+    v1::TrieValues { trie: Some(trie), node_distances: distances.into(), values: values.into(), unit: unit.value() }
 }
 
 /// Decodes the call trees that another server process has sent. `demand` says which tree nodes were requested from that process.
@@ -70,20 +75,17 @@ pub(super) fn decode_trees(
 fn decode_tree(sent: v1::TrieValues, known: &Arc<CallTriesKnownToQuerier>) -> Result<DataSourceCallTree, StatusError> {
     let malformed =
         || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
-    let is_known = matches!(sent.trie, Some(Trie::Known(_)));
+    let is_known = matches!(sent.trie, Some(SentTrie::Known(_)));
     let trie = match sent.trie.ok_or_else(malformed)? {
-        Trie::Known(id) => Arc::clone(known.get(CallTrieHash(bytes16(&id)?)).ok_or_else(malformed)?),
-        Trie::Encoded(bytes) => {
+        SentTrie::Known(id) => Arc::clone(known.get(CallTrieHash(bytes16(&id)?)).ok_or_else(malformed)?),
+        SentTrie::Encoded(bytes) => {
             Arc::new(CallTrie::decode(&bytes).map_err(|error| StatusError::internal(error.to_string()))?)
         }
     };
-    let nodes = distances_to_nodes(sent.node_distances, trie.node_count()).ok_or_else(malformed)?;
-    let mut values = sent.values;
+    let nodes = distances_to_nodes(&sent.node_distances, trie.node_count()).ok_or_else(malformed)?;
+    let values = read_list(&sent.values, |value| unzigzag(value).checked_mul(sent.unit)).ok_or_else(malformed)?;
     if nodes.len() != values.len() {
         return Err(malformed());
-    }
-    for value in &mut values {
-        *value = value.checked_mul(sent.unit).ok_or_else(malformed)?;
     }
     let tree = DataSourceCallTree::from_sorted_nodes(trie, &nodes, &values);
     Ok(if is_known { tree.with_trie_owned_by_cache(Arc::<CallTriesKnownToQuerier>::clone(known)) } else { tree })
@@ -91,14 +93,68 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<CallTriesKnownToQuerier>) -> Re
 
 /// Decodes delta-encoded node IDs: `[2, 3]` becomes `[2, 5]`. Returns `None` if an ID is 0 (the root), occurs twice, or is not below
 /// `node_count`.
-fn distances_to_nodes(mut distances: Vec<u32>, node_count: usize) -> Option<Vec<u32>> {
+fn distances_to_nodes(distances: &[u8], node_count: usize) -> Option<Vec<u32>> {
     let mut node = 0_u32;
-    for distance in &mut distances {
-        if *distance == 0 {
-            return None;
-        }
-        node = node.checked_add(*distance)?;
-        *distance = node;
+    let nodes = read_list(distances, |distance| {
+        node = node.checked_add(u32::try_from(distance).ok().filter(|distance| *distance > 0)?)?;
+        Some(node)
+    })?;
+    ((node as usize) < node_count).then_some(nodes)
+}
+
+/// Converts each varint of `bytes`. Returns `None` if one is malformed, or if `convert` refuses it.
+fn read_list<T>(mut bytes: &[u8], mut convert: impl FnMut(u64) -> Option<T>) -> Option<Vec<T>> {
+    let mut list = Vec::with_capacity(bytes.len());
+    while let [first, later @ ..] = bytes {
+        let number;
+        (number, bytes) = if *first < 0x80 { (u64::from(*first), later) } else { read_varint(bytes).ok()? };
+        list.push(convert(number)?);
     }
-    ((node as usize) < node_count).then_some(distances)
+    Some(list)
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_model::tree::Tree;
+    use prost::Message as _;
+
+    use super::*;
+
+    /// The lists of the message as `query.proto` declares them, and as release 0.4.0 reads and writes them.
+    #[derive(Clone, PartialEq, prost::Message)]
+    struct Declared {
+        #[prost(bytes = "vec", tag = "2")]
+        encoded: Vec<u8>,
+        #[prost(uint32, repeated, tag = "3")]
+        node_distances: Vec<u32>,
+        #[prost(sint64, repeated, tag = "4")]
+        values: Vec<i64>,
+        #[prost(int64, tag = "5")]
+        unit: i64,
+    }
+
+    #[test]
+    fn the_lists_have_their_declared_encoding_and_must_fit_the_trie() {
+        let mut tree = Tree::new();
+        tree.add(["main"], -3);
+        tree.add(std::iter::repeat_n("main", 201), 3000);
+        let tree = DataSourceCallTree::from(&tree);
+        let declared =
+            Declared { encoded: tree.trie().encode(), node_distances: vec![1, 200], values: vec![-1, 1000], unit: 3 };
+        let known = Arc::<CallTriesKnownToQuerier>::default();
+        assert_eq!(encode_tree(&tree, &known).encode_to_vec(), declared.encode_to_vec());
+        let read = |sent: &Declared| decode_tree(v1::TrieValues::decode(&sent.encode_to_vec()[..]).unwrap(), &known);
+        assert!(read(&declared).unwrap().node_values().eq(tree.node_values()));
+        let changes: [fn(&mut Declared); 4] = [
+            |sent| sent.node_distances[1] = 0,
+            |sent| sent.node_distances[1] = 201,
+            |sent| sent.values.truncate(1),
+            |sent| sent.unit = i64::MAX,
+        ];
+        for change in changes {
+            let mut sent = declared.clone();
+            change(&mut sent);
+            assert!(read(&sent).is_err(), "{sent:?}");
+        }
+    }
 }
