@@ -56,8 +56,10 @@ groups:
           summary: "Much of a tenant's history has passed its retention at once, and will be destroyed."
           runbook_url: docs/runbooks/compactor.md#flamelakesuddenexpiry
       - alert: FlamelakeHistoryShortened
-        expr: sum by (namespace) (increase(flamelake_compactor_blocks_evicted_total[6h])) > 0
+        expr: |-
+          label_replace(sum by (namespace) (increase(flamelake_compactor_blocks_evicted_for_disk_total[6h])) > 0, "cause", "disk", "", "")
+            or on (namespace) label_replace(sum by (namespace) (increase(flamelake_compactor_blocks_evicted_total[6h])) > 0, "cause", "size", "", "")
         labels: {severity: warning}
         annotations:
-          summary: 'The data has reached compactor.retention-size, so profiles are destroyed before their retention ends.'
+          summary: '{{ if eq $labels.cause "disk" }}The disk is full before compactor.retention-size is reached{{ else }}The data has reached compactor.retention-size{{ end }}, so profiles are destroyed before their retention ends.'
           runbook_url: docs/runbooks/compactor.md#flamelakehistoryshortened

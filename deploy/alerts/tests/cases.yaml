@@ -445,7 +445,15 @@ FlamelakeHistoryShortened:
   event: 6h
   at: 15m
   fires: {'flamelake_compactor_blocks_evicted_total{namespace="p", instance="a"}': '0x10 3x20'}
-  labels: {namespace: p}
+  labels: {namespace: p, cause: size}
+  annotations: {summary: 'The data has reached compactor.retention-size, so profiles are destroyed before their retention ends.'}
+  fires_with_other_labels:
+    - # other files have filled the disk
+      series:
+        'flamelake_compactor_blocks_evicted_total{namespace="p", instance="a"}': '0x10 3x20'
+        'flamelake_compactor_blocks_evicted_for_disk_total{namespace="p", instance="a"}': '0x10 3x20'
+      labels: {namespace: p, cause: disk}
+      annotations: {summary: 'The disk is full before compactor.retention-size is reached, so profiles are destroyed before their retention ends.'}
   silent: [{'flamelake_compactor_blocks_evicted_total{namespace="p", instance="a"}': '3x30'}]
 FlamelakeDiskFilling:
   healthy:

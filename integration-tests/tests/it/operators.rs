@@ -7,6 +7,7 @@
 //! - A command that exits with 0 has done what it printed. Its counts and the server's state must both match the model.
 //! - An action for one tenant does not change any other tenant. `neighbours` checks the state that the model does not track.
 //! - On a server at its size limit, old profiles make room only for new ones. `history` fills the server of every fourth story.
+//! - A setting that is changed back within the grace period has destroyed nothing that would have stayed. `typos` tries that between actions.
 //!
 //! A failing story prints its actions. `FLAMELAKE_SEED` sets the seed of the first story, and `FLAMELAKE_STORIES` the number of stories.
 
@@ -18,17 +19,22 @@ mod copies;
 mod neighbours;
 mod checks;
 mod history;
+mod typos;
 
 use anyhow::ensure;
 use flamelake_testkit::{seed_for_test, test_iteration_count};
 use futures::{StreamExt as _, stream};
+use rand::SeedableRng as _;
+use rand::rngs::StdRng;
 
 use self::history::History;
 use self::installation::Installation;
 use self::model::Model;
 use self::story::StepGenerator;
+use self::typos::Typo;
 
 const STEPS: usize = 40;
+const STEPS_PER_TYPO: usize = 10;
 /// How many action sequences run concurrently. They spend most of their time waiting for the compactor, so they need little CPU.
 const STORIES_AT_ONCE: usize = 3;
 
@@ -40,12 +46,19 @@ async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
         true => Some(History::fill(&mut installation).await?),
         false => None,
     };
-    for _ in 0..STEPS {
+    let mut typos = StdRng::seed_from_u64(seed);
+    for number in 1..=STEPS {
         let step = story.next_step(&model);
         played.push(format!("{step:?}"));
         let before = installation.observe_neighbour(&step.action, &model.live).await?;
         installation.play(&step, &mut model).await?;
         installation.compare(&model.live).await?;
+        if number % STEPS_PER_TYPO == 0 {
+            let typo = Typo::draw(&mut typos);
+            played.push(format!("{typo:?}"));
+            installation.mistype_and_correct(typo, &model, history.as_ref()).await?;
+            installation.compare(&model.live).await?;
+        }
         if let Some(history) = &mut history {
             history.check_losses(&installation).await?;
         }

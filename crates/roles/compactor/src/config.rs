@@ -11,11 +11,12 @@ flamelake_config::section! {
         /// not changed are listed less often.
         "compactor.cleanup-interval" => pub cleanup_interval: Duration = Duration::from_secs(15 * 60),
         /// How long a block stays on the storage after it has passed the retention. Queries do not show it. If you raise the retention within
-        /// this time, its profiles return. Only time during which a compactor runs counts. 0 = remove the block at once.
+        /// this time, its profiles return. A smaller `compactor.retention-size` waits equally long. Only time during which a compactor runs
+        /// counts. 0 = remove the block at once.
         "compactor.retention-grace" => pub retention_grace: Duration = Duration::from_secs(48 * 3600),
         /// Maximum size of the profiles, uploads and write-ahead log of a single server, or a share of its disk such as `80%`. At that
-        /// size, new profiles displace the oldest ones of all tenants, whatever their retention. If you lower it, the excess is destroyed
-        /// after `compactor.retention-grace`. 0 = no limit.
+        /// size, new profiles displace the oldest ones of all tenants, whatever their retention. They also do if the disk is full
+        /// sooner. A smaller size, or the first size of a server with profiles, applies after `compactor.retention-grace`. 0 = no limit.
         "compactor.retention-size" => pub retention_size: RetentionSize = RetentionSize::Bytes(ByteSize(0)),
         /// How often the compactor looks for blocks to merge. A tenant that has not changed is checked less often.
         "compactor.compaction-interval" => pub compaction_interval: Duration = Duration::from_secs(60),

@@ -1,7 +1,7 @@
 //! The compactor merges blocks, removes whole blocks past their retention, runs deletes by selector, and sweeps files that no catalog
 //! version needs.
 //!
-//! The compactor has no state of its own. Work that it does twice or too late is wasted but never loses data, because the catalog decides
+//! The compactor has no local state. Work that it does twice or too late is wasted but never loses data, because the catalog decides
 //! which commits take effect (docs/design/catalog.md#merging).
 //!
 //! Terms that the modules use:

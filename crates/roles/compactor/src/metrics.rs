@@ -12,7 +12,9 @@ flamelake_runtime::metrics! {
         cleanup_failures_total: IntCounter = "flamelake_compactor_cleanup_failures_total", "Tenants whose cleanup failed.";
         blocks_expired_total: IntCounter = "flamelake_compactor_blocks_expired_total", "Blocks removed by retention.";
         blocks_evicted_total: IntCounter = "flamelake_compactor_blocks_evicted_total",
-            "Blocks destroyed or replaced with hourly sums before the end of their retention, to stay below `compactor.retention-size`.";
+            "Blocks that `compactor.retention-size` has destroyed or replaced with hourly sums, before their retention and its grace period had ended.";
+        blocks_evicted_for_disk_total: IntCounter = "flamelake_compactor_blocks_evicted_for_disk_total",
+            "The part of the evicted blocks that made room because the disk was full before `compactor.retention-size` was reached.";
         expired_bytes: IntGauge = "flamelake_compactor_expired_bytes",
             "Size of the blocks that have passed the retention or exceed `compactor.retention-size`, and wait for `compactor.retention-grace`.";
         sudden_expiries: IntGauge = "flamelake_compactor_sudden_expiry_tenants",

@@ -56,7 +56,7 @@ impl Compactor {
         state: &CatalogState,
     ) -> Result<RetentionReport, CatalogError> {
         let retention = self.deps.limits.for_tenant(tenant).longest_retention_period();
-        let is_disk_full = self.deps.bucket.free_disk_space_level() < FreeSpaceLevel::Enough;
+        let is_disk_full = self.must_skip_grace_periods();
         let (due, expiry) = self
             .find_overdue_blocks(tenant, state, BlockRemovalCondition::Expired, retention, self.grace_period())
             .await?;
@@ -67,13 +67,15 @@ impl Compactor {
         Ok(expiry)
     }
 
-    /// Returns how long a block stays after it has passed its retention. The grace period is zero if the disk is nearly full.
+    /// Whether the disk is nearly full, and only the retention can free space. With `compactor.retention-size`, the oldest blocks make room
+    /// instead, so a mistyped retention keeps its grace period.
+    pub(crate) fn must_skip_grace_periods(&self) -> bool {
+        self.size_account.is_none() && self.deps.bucket.free_disk_space_level() < FreeSpaceLevel::Enough
+    }
+
+    /// Returns how long a block stays after it has passed its retention.
     pub(crate) fn grace_period(&self) -> Duration {
-        if self.deps.bucket.free_disk_space_level() < FreeSpaceLevel::Enough {
-            Duration::ZERO
-        } else {
-            self.config.retention_grace
-        }
+        if self.must_skip_grace_periods() { Duration::ZERO } else { self.config.retention_grace }
     }
 
     /// Returns the blocks that have been older than `retention` for the whole `grace` period, oldest first. It also notifies the usage

@@ -65,8 +65,8 @@ pub struct Compactor {
     /// The stores of data that is derived from profiles, such as detected problems and usage counts. A delete request also erases the
     /// matching data in these stores. They are notified when blocks are removed.
     pub(crate) derived: Vec<Arc<dyn ProfileRemovalListener>>,
-    /// The lock lets only one task at a time make room below `compactor.retention-size`.
-    pub(crate) size_account: tokio::sync::Mutex<SizeAccount>,
+    /// `None` without `compactor.retention-size`. The lock lets only one task at a time make room.
+    pub(crate) size_account: Option<tokio::sync::Mutex<SizeAccount>>,
     /// The size of the uploaded files of each tenant that has a limit on its stored bytes, at its last cleanup.
     pub(crate) upload_bytes: Mutex<BTreeMap<TenantId, u64>>,
     /// The blocks that are excluded from merging until a restart, because merging them failed permanently.
@@ -105,7 +105,7 @@ impl Compactor {
             deps,
             metrics,
             derived: Vec::new(),
-            size_account: tokio::sync::Mutex::default(),
+            size_account: None,
             upload_bytes: Mutex::default(),
             shared: SharedTenants::default(),
             excluded: Mutex::default(),
@@ -121,6 +121,15 @@ impl Compactor {
     #[must_use]
     pub fn with_removal_listener(mut self, listener: Arc<dyn ProfileRemovalListener>) -> Self {
         self.derived.push(listener);
+        self
+    }
+
+    /// Lets the compactor keep the bucket within its size limit. Call this on every single server before it accepts pushes, also if there
+    /// is no limit, because the server must remember that.
+    #[boxed]
+    pub async fn with_retention_by_size(mut self) -> Self {
+        let CompactorDeps { bucket, clock, .. } = &self.deps;
+        self.size_account = SizeAccount::open(bucket, clock.monotonic()).await.map(tokio::sync::Mutex::new);
         self
     }
 
@@ -171,8 +180,9 @@ impl Compactor {
             () = deleting => {}
             () = merging => {}
         }
-        // A stopping server has just flushed its last profiles. The next process would not know that they still need room.
-        self.try_to_make_room().await;
+        // A stopping server has just flushed its last profiles. The next process would not know that they still need room, nor how long a
+        // smaller size has waited since the last round of cleanup.
+        self.close_size_account().await;
     }
 
     /// Removes expired blocks and unused files, once for each tenant that this compactor is responsible for. A tenant that fails is retried
@@ -202,7 +212,7 @@ impl Compactor {
             })
             .await;
         let mut findings = findings.into_inner();
-        let held = self.hold_back_excess().await;
+        let held = self.review_size_in_force().await;
         findings.expired_bytes += held.bytes;
         findings.sudden_expiries += held.tenants;
         self.metrics.blocks_kept.set(i64::try_from(findings.blocks_kept).unwrap_or(i64::MAX));

@@ -1,67 +1,159 @@
-//! What the retention by size remembers from one check to the next.
+//! What the retention by size remembers from one check to the next, and across restarts
+//! (docs/design/catalog.md#the-account-of-the-size).
+//!
+//! If the stored account is missing or unreadable, the configured size counts as the first one. So a failure can only make a wait longer.
 
-use std::collections::BTreeMap;
+mod in_force;
+mod debts;
+mod failures;
 
-use flamelake_model::TenantId;
+use std::time::Duration;
 
-/// How many times in a row the catalog of a tenant may fail to load before space is freed without that tenant.
-const TRIES_BEFORE_SKIPPING: u32 = 3;
+use flamelake_block::meta::{add_checksum_to_json, has_valid_json_checksum};
+use flamelake_object_storage::{Bucket, StorageError};
+use serde::{Deserialize, Serialize};
+use tracing::warn;
 
-/// The account of the room that new profiles have taken and old ones have made.
-#[derive(Debug, Default)]
+pub(crate) use self::debts::{Cause, Debts, Pressure};
+pub(crate) use self::failures::CatalogFailures;
+pub(crate) use self::in_force::SizeInForce;
+
+const KEY: &str = "grace/size.json";
+const FORMAT: u32 = 1;
+
+/// The size that applies, and the room that old profiles have to make for new ones.
+#[derive(Debug)]
 pub(crate) struct SizeAccount {
-    /// How much room old profiles still have to make. It is negative if the last displaced block was larger than needed.
-    pub(crate) owed_bytes: i64,
-    /// The value of `CatalogStore::flushed_bytes` up to which `owed_bytes` includes the new profiles.
-    pub(crate) flushed_bytes: u64,
+    pub(crate) size: SizeInForce,
+    pub(crate) debts: Debts,
     pub(crate) failures: CatalogFailures,
+    /// The value of `CatalogStore::flushed_bytes` up to which `debts` includes the new profiles.
+    pub(crate) flushed_bytes: u64,
+    /// The value of `Bucket::count_pushes_in_disk_shortage` at the last check.
+    pub(crate) pushes_in_shortage: u64,
+    /// The monotonic time up to which `size` has counted its wait.
+    counted_until: Duration,
+    saved: Option<StoredAccount>,
 }
 
-/// For each tenant, how many times in a row its catalog failed to load.
-///
-/// A count is reset only when that tenant's catalog loads. So a permanently damaged catalog delays freeing space only the first time.
-#[derive(Debug, Default)]
-pub(crate) struct CatalogFailures(BTreeMap<TenantId, u32>);
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct StoredAccount {
+    format: u32,
+    size: SizeInForce,
+    debts: Debts,
+}
 
-impl CatalogFailures {
-    pub(crate) fn record(&mut self, tenant: &TenantId) {
-        *self.0.entry(tenant.clone()).or_default() += 1;
+impl SizeAccount {
+    /// Continues the stored account with the limit of `bucket` as the configured size, and gives the bucket the size in force. Without a
+    /// limit, it removes the stored account, so that a later size counts as the first.
+    pub(crate) async fn open(bucket: &Bucket, now: Duration) -> Option<Self> {
+        let Some(configured) = bucket.size_limit() else {
+            remove(bucket).await.unwrap_or_else(|error| report_failure(&error));
+            return None;
+        };
+        let saved = read(bucket).await.inspect_err(report_failure).ok().flatten();
+        let size = match saved {
+            Some(saved) => saved.size.change_to(configured),
+            None if is_without_blocks(bucket).await => SizeInForce::new(configured),
+            None => SizeInForce::first(configured),
+        };
+        let mut account = Self {
+            size,
+            debts: saved.map(|saved| saved.debts).unwrap_or_default(),
+            failures: CatalogFailures::default(),
+            flushed_bytes: 0,
+            pushes_in_shortage: 0,
+            counted_until: now,
+            saved,
+        };
+        bucket.change_size_limit(size.limit());
+        account.save(bucket).await;
+        Some(account)
     }
 
-    pub(crate) fn reset(&mut self, tenant: &TenantId) {
-        self.0.remove(tenant);
+    /// Adds the time since the last call to the wait of a smaller size.
+    pub(crate) fn count_wait(&mut self, now: Duration) {
+        self.size.add_wait(now.saturating_sub(self.counted_until));
+        self.counted_until = now;
     }
 
-    /// Whether the tenant's catalog has failed so often that space may be freed without it.
-    pub(crate) fn may_skip(&self, tenant: &TenantId) -> bool {
-        self.0.get(tenant).is_some_and(|count| *count >= TRIES_BEFORE_SKIPPING)
+    /// Stores the account if it has changed. A failure is only logged, because room must also be made on a full disk.
+    pub(crate) async fn save(&mut self, bucket: &Bucket) {
+        let stored = StoredAccount { format: FORMAT, size: self.size, debts: self.debts };
+        if self.saved == Some(stored) {
+            return;
+        }
+        let json = serde_json::to_vec(&stored).expect("numbers only");
+        match bucket.put(KEY, add_checksum_to_json(&json).into()).await {
+            Ok(()) => self.saved = Some(stored),
+            Err(error) => report_failure(&error),
+        }
     }
+}
+
+async fn read(bucket: &Bucket) -> Result<Option<StoredAccount>, StorageError> {
+    let bytes = match bucket.get(KEY).await {
+        Err(StorageError::NotFound { .. }) => return Ok(None),
+        read => read?,
+    };
+    let stored = serde_json::from_slice::<StoredAccount>(&bytes).ok();
+    Ok(stored.filter(|stored| stored.format == FORMAT && has_valid_json_checksum(&bytes)))
+}
+
+async fn remove(bucket: &Bucket) -> Result<(), StorageError> {
+    // Most servers never had a size, and should not send a delete request at each start.
+    if bucket.get_object_metadata(KEY).await?.is_some() {
+        bucket.delete(KEY).await?;
+    }
+    Ok(())
+}
+
+/// Whether the bucket certainly has no history that a mistyped size could destroy.
+async fn is_without_blocks(bucket: &Bucket) -> bool {
+    let is_block = |folder: &String| folder.split('/').nth(2) == Some("blocks");
+    bucket.measure_folders().await.is_ok_and(|sizes| !sizes.keys().any(is_block))
+}
+
+fn report_failure(error: &StorageError) {
+    warn!(
+        key = KEY,
+        error = error as &dyn std::error::Error,
+        "cannot read or update the record of compactor.retention-size. The server goes on, but the size may wait for compactor.retention-grace again"
+    );
 }
 
 #[cfg(test)]
 mod tests {
+    use flamelake_object_storage::SizeLimit;
+
     use super::*;
 
-    #[test]
-    fn a_failing_tenant_is_skipped_until_its_own_catalog_loads() {
-        let damaged = TenantId::parse("damaged").unwrap();
-        let healthy = TenantId::parse("healthy").unwrap();
-        let mut failures = CatalogFailures::default();
-        for _ in 0..TRIES_BEFORE_SKIPPING {
-            assert!(!failures.may_skip(&damaged));
-            failures.record(&damaged);
-            failures.reset(&healthy);
-        }
-        assert!(failures.may_skip(&damaged));
+    const HOUR: Duration = Duration::from_secs(3600);
 
-        // The first failure of another tenant is still retried.
-        failures.record(&healthy);
-        assert!(!failures.may_skip(&healthy));
+    /// Starts a server with the size, lets it run for an hour, and returns the size in force and how long a smaller one has waited.
+    async fn run_for_an_hour(bucket: &Bucket, bytes_max: u64) -> (u64, Option<Duration>) {
+        let bucket = bucket.clone().with_size_limit("tenants/", SizeLimit { bytes_max });
+        let mut account = SizeAccount::open(&bucket, 5 * HOUR).await.unwrap();
+        account.count_wait(6 * HOUR);
+        account.save(&bucket).await;
+        (bucket.size_limit().unwrap().bytes_max, account.size.waited())
+    }
 
-        failures.reset(&healthy);
-        assert!(failures.may_skip(&damaged));
+    #[tokio::test]
+    async fn the_wait_goes_on_after_a_restart_and_begins_again_if_the_account_is_unknown() {
+        let bucket = Bucket::in_memory();
+        assert_eq!(run_for_an_hour(&bucket, 100).await, (100, None), "a new server has nothing to lose");
+        bucket.put("tenants/a/blocks/1/block.json", "{}".into()).await.unwrap();
+        assert_eq!(run_for_an_hour(&bucket, 100).await, (100, None));
+        assert_eq!(run_for_an_hour(&bucket, 10).await, (100, Some(HOUR)));
+        assert_eq!(run_for_an_hour(&bucket, 10).await, (100, Some(2 * HOUR)));
 
-        failures.reset(&damaged);
-        assert!(!failures.may_skip(&damaged));
+        let text = String::from_utf8(bucket.get(KEY).await.unwrap().to_vec()).unwrap();
+        bucket.put(KEY, text.replace("7200000", "9200000").into()).await.unwrap();
+        assert_eq!(run_for_an_hour(&bucket, 10).await, (u64::MAX, Some(HOUR)), "a changed byte");
+
+        bucket.put(KEY, text.into()).await.unwrap();
+        assert!(SizeAccount::open(&bucket, HOUR).await.is_none());
+        assert_eq!(run_for_an_hour(&bucket, 100).await, (u64::MAX, Some(HOUR)), "the last start had no size");
     }
 }

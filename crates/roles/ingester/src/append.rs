@@ -77,7 +77,7 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
     if shared.stopping.is_cancelled() {
         return Err(to_status(IngesterError::ShuttingDown));
     }
-    shared.bucket.check_free_space().map_err(|error| StatusError::from_error_with_code(&error))?;
+    shared.bucket.check_free_space_for_push().map_err(|error| StatusError::from_error_with_code(&error))?;
     let head = shared.open_tenant(&request.tenant).await.map_err(to_status)?;
     let journal = shared.journal();
     // Before writing, make sure that the tenant's catalog directs queries to this ingester. Without that entry (a mark), a query could miss

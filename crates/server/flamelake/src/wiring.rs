@@ -76,7 +76,8 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let (ingester, ownership) = ingester.map(|built| (built.ingester, built.ownership)).unzip();
     let (admin, operating) =
         admin::build(&deps, &store, &local, ingester.clone(), tokens.clone(), serving.meters.clone()).await;
-    let contribution = Contribution::from_iter([serving, operating, compactor::build(&deps, &store, &local, admin)]);
+    let compacting = compactor::build(&deps, &store, &local, admin).await;
+    let contribution = Contribution::from_iter([serving, operating, compacting]);
     Ok(BuiltRoles {
         contribution,
         ingester,

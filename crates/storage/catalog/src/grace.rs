@@ -27,8 +27,6 @@ pub enum BlockRemovalCondition {
     Expired,
     /// The block is live, and is old enough for its profiles to be replaced by one sum per hour.
     Summable,
-    /// The block is live, but does not fit into `compactor.retention-size`, although no new profiles have displaced it.
-    Oversize,
     /// A file that a user has uploaded is older than the retention period. Unlike the other conditions, this one does not apply to blocks.
     ExpiredUpload,
     /// The block's files are in the bucket, but the catalog does not list the block for queries.
@@ -40,7 +38,6 @@ impl BlockRemovalCondition {
         let name = match self {
             Self::Expired => "expired",
             Self::ExpiredUpload => "uploads",
-            Self::Oversize => "oversize",
             Self::Summable => "summable",
             Self::Unlisted => "unlisted",
         };
@@ -163,7 +160,6 @@ impl CatalogStore {
         for condition in [
             BlockRemovalCondition::Expired,
             BlockRemovalCondition::ExpiredUpload,
-            BlockRemovalCondition::Oversize,
             BlockRemovalCondition::Summable,
             BlockRemovalCondition::Unlisted,
         ] {

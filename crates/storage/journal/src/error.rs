@@ -28,8 +28,8 @@ pub enum JournalError {
     },
     /// The disk is full or the quota is exhausted.
     #[error(
-        "no space left for the write-ahead log {log}: free some space, and pushes resume automatically; to let a single server delete its oldest profiles \
-         instead, set compactor.retention-size below the size of the disk"
+        "no space left for the write-ahead log {log}: free some space, and pushes resume automatically; a single server with \
+         compactor.retention-size deletes its oldest profiles to make room for new ones, but not for the files of other programs"
     )]
     OutOfSpace {
         /// The name of the log as `<ingester>/<epoch>`, or the path of its file or folder.

@@ -10,7 +10,7 @@ pub(crate) mod upload;
 use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -28,7 +28,7 @@ use self::arbiter::ConcurrentWriteArbiter;
 use self::local_cache::ObjectDiskCache;
 use self::size_limit::SizeLedger;
 use self::upload::ObjectUpload;
-use crate::disk::{Disk, FreeSpaceLevel};
+use crate::disk::{Disk, DiskShortage, FreeSpaceLevel};
 use crate::error::StorageError;
 use crate::hedge::{HedgeBudget, hedged};
 use crate::leftovers::is_file_of_finder;
@@ -247,7 +247,26 @@ impl Bucket {
 
     /// Returns how much free space the disk has. A bucket that is not a folder always has enough.
     pub fn free_disk_space_level(&self) -> FreeSpaceLevel {
-        self.inner.disk.as_ref().map_or(FreeSpaceLevel::Enough, |disk| disk.free_space(&self.inner.clock))
+        self.measure_disk_shortage().into()
+    }
+
+    /// Returns the state of the disk, unless it has enough free space.
+    pub fn measure_disk_shortage(&self) -> Option<DiskShortage> {
+        self.inner.disk.as_ref()?.measure_shortage(&self.inner.clock)
+    }
+
+    /// Does what [`Self::check_free_space`] does, and counts the push if space is short. The retention by size then makes room for it.
+    pub fn check_free_space_for_push(&self) -> Result<(), StorageError> {
+        let Some(disk) = self.inner.disk.as_ref().filter(|_| self.measure_disk_shortage().is_some()) else {
+            return Ok(());
+        };
+        disk.pushes_in_shortage.fetch_add(1, Ordering::Relaxed);
+        self.check_free_space()
+    }
+
+    /// Returns how many pushes have arrived while the disk was short of space, whether they were accepted or not.
+    pub fn count_pushes_in_disk_shortage(&self) -> u64 {
+        self.inner.disk.as_ref().map_or(0, |disk| disk.pushes_in_shortage.load(Ordering::Relaxed))
     }
 
     /// Fails if the disk has only its reserve left (`storage.filesystem.reserve-bytes`). That space is kept for flushes, deletes and

@@ -21,10 +21,41 @@ const PLENTY_FOR_MS: u64 = 1000;
 pub enum FreeSpaceLevel {
     /// The free space is below the reserve (`storage.filesystem.reserve-bytes`). New data is refused.
     Reserve,
-    /// The free space is below twice the reserve. Expired data is deleted without waiting for its grace period.
+    /// The free space is below twice the reserve. Merges stop, and the compactor tries to free space.
     Little,
     /// At least twice the reserve is free, or the bucket is not a local folder.
     Enough,
+}
+
+/// The state of a disk that has less than twice its reserve free.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiskShortage {
+    /// The free space.
+    pub available_bytes: u64,
+    /// The free space below which new data is refused.
+    pub reserve_bytes: u64,
+}
+
+impl DiskShortage {
+    /// The free space at which the shortage ends.
+    pub fn enough_bytes(self) -> u64 {
+        2 * self.reserve_bytes
+    }
+
+    /// How much must be freed to end the shortage.
+    pub fn missing_bytes(self) -> u64 {
+        self.enough_bytes().saturating_sub(self.available_bytes)
+    }
+}
+
+impl From<Option<DiskShortage>> for FreeSpaceLevel {
+    fn from(shortage: Option<DiskShortage>) -> Self {
+        match shortage {
+            Some(shortage) if shortage.available_bytes < shortage.reserve_bytes => Self::Reserve,
+            Some(_) => Self::Little,
+            None => Self::Enough,
+        }
+    }
 }
 
 /// The disk that holds the bucket's folder.
@@ -34,43 +65,51 @@ pub(crate) struct Disk {
     reserve_bytes_max: u64,
     /// Until when, in monotonic milliseconds, the last measurement is reused.
     has_plenty_until_ms: AtomicU64,
+    /// How many pushes have arrived during a shortage.
+    pub(crate) pushes_in_shortage: AtomicU64,
 }
 
 impl Disk {
     pub(crate) fn new(folder: PathBuf, reserve_bytes_max: u64) -> Self {
-        Self { folder, reserve_bytes_max, has_plenty_until_ms: AtomicU64::new(0) }
+        Self {
+            folder,
+            reserve_bytes_max,
+            has_plenty_until_ms: AtomicU64::new(0),
+            pushes_in_shortage: AtomicU64::new(0),
+        }
     }
 
-    pub(crate) fn free_space(&self, clock: &SharedClock) -> FreeSpaceLevel {
+    pub(crate) fn measure_shortage(&self, clock: &SharedClock) -> Option<DiskShortage> {
         let now_ms = u64::try_from(clock.monotonic().as_millis()).unwrap_or(u64::MAX);
         if now_ms < self.has_plenty_until_ms.load(Ordering::Relaxed) {
-            return FreeSpaceLevel::Enough;
+            return None;
         }
         // If the free space cannot be measured, assume that there is enough. Reporting low space would make the compactor delete expired
         // blocks without their grace period.
-        let Ok(stats) = fs4::statvfs(&self.folder) else { return FreeSpaceLevel::Enough };
+        let stats = fs4::statvfs(&self.folder).ok()?;
         let available = stats.available_space();
         let size = stats.total_space();
         if available.saturating_sub(self.reserve_bytes_max.saturating_mul(2)) > PLENTY_BYTES {
             self.has_plenty_until_ms.store(now_ms + PLENTY_FOR_MS, Ordering::Relaxed);
         }
-        classify_free_space(available, size, self.reserve_bytes_max)
+        find_shortage(available, size, self.reserve_bytes_max)
     }
 }
 
-/// Classifies the free disk space by comparing it with the reserve, the space that must stay free. The reserve is capped at a share of the
-/// disk's size, so it is 0 on network file systems that report no size.
-fn classify_free_space(available: u64, size: u64, reserve_bytes_max: u64) -> FreeSpaceLevel {
-    match reserve_bytes_max.min(size / RESERVE_SHARE) {
-        reserve if available < reserve => FreeSpaceLevel::Reserve,
-        reserve if available < 2 * reserve => FreeSpaceLevel::Little,
-        _ => FreeSpaceLevel::Enough,
-    }
+/// Compares the free disk space with the reserve, the space that must stay free. The reserve is capped at a share of the disk's size, so it
+/// is 0 on network file systems that report no size.
+fn find_shortage(available_bytes: u64, size: u64, reserve_bytes_max: u64) -> Option<DiskShortage> {
+    let shortage = DiskShortage { available_bytes, reserve_bytes: reserve_bytes_max.min(size / RESERVE_SHARE) };
+    (shortage.missing_bytes() > 0).then_some(shortage)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn classify_free_space(available: u64, size: u64, reserve_bytes_max: u64) -> FreeSpaceLevel {
+        find_shortage(available, size, reserve_bytes_max).into()
+    }
 
     #[test]
     fn the_reserve_is_the_smaller_of_the_key_and_a_twentieth() {

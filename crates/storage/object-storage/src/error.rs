@@ -5,8 +5,8 @@ use flamelake_model::{ErrorCode, HasErrorCode};
 
 use crate::failure::{Failure, RootCause};
 
-const RETENTION_ADVICE: &str = "To let a single server delete its oldest profiles instead, set `compactor.retention-size` below the size of \
-    the disk";
+const RETENTION_ADVICE: &str = "A single server with `compactor.retention-size` deletes its oldest profiles to make room for new ones, but not \
+    for the files of other programs";
 
 /// A failed operation on an object. `key` is relative to the bucket's prefix.
 #[derive(Debug, thiserror::Error)]

@@ -33,7 +33,7 @@ pub use bucket::size_limit::{BytesByFolder, DISK_PAGE_BYTES, RoomClaim, RoomPurp
 pub use bucket::upload::ObjectUpload;
 pub use bucket::{Bucket, BucketDependencies, PutOutcome, StoredObjectMetadata};
 pub use config::{AzureConfig, FilesystemConfig, GcsConfig, S3Config, StorageConfig, StorageFaultInjectionConfig};
-pub use disk::FreeSpaceLevel;
+pub use disk::{DiskShortage, FreeSpaceLevel};
 pub use error::StorageError;
 pub use leftovers::{is_file_of_finder, remove_emptied_folder, remove_unfinished_files};
 pub use numbered::{DocumentUpdate, DocumentVersionId, VersionWriteOutcome, VersionedTenantDocument};

@@ -10,7 +10,7 @@ use super::model::{Delete, Model, Name, Profile, Retention, Selection, Tenant, o
 use super::story::{Action, Step};
 use crate::delete::wait_for_receipt;
 
-fn to_limits(Retention { days, hourly_days }: Retention) -> String {
+pub(super) fn to_limits(Retention { days, hourly_days }: Retention) -> String {
     format!("retention_period={days}d hourly_retention_period={hourly_days}d")
 }
 

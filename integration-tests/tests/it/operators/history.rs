@@ -47,6 +47,15 @@ impl History {
         Ok(Self { blocks: AGES_DAYS.count() as u64, flushes_at_last_loss: 0 })
     }
 
+    /// Pushes a profile of yesterday that is as large as an old one, so that it needs room.
+    pub(super) async fn push_new_block(&self, installation: &mut Installation) -> anyhow::Result<()> {
+        let stacks = random_stacks(AGES_DAYS.end as u64 + installation.flushes, STACKS);
+        push_cpu(&installation.as_tenant(TENANT), "new", &stacks, installation.hour_ms(1) * 1_000_000).await?;
+        ensure!(installation.operator().post_status("/ingester/flush").await? < 300);
+        installation.flushes += 1 + BLOCK_BYTES.div_ceil(PUSH_BYTES);
+        Ok(())
+    }
+
     /// Checks that no more was destroyed than new profiles have brought since the last loss, plus one block.
     pub(super) async fn check_losses(&mut self, installation: &Installation) -> anyhow::Result<()> {
         let range = TimeRange {

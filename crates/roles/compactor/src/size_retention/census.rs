@@ -4,10 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_block::writer::block_folder;
-use flamelake_catalog::{BlockMeta, CatalogError, CatalogState};
+use flamelake_catalog::{BlockMeta, CatalogError, CatalogState, estimate_disk_bytes};
 use flamelake_model::TenantId;
+use flamelake_object_storage::SizeLimit;
 use tracing::warn;
 
+use super::choice::{Candidate, line_up};
 use crate::Compactor;
 use crate::size_account::CatalogFailures;
 
@@ -18,6 +20,23 @@ pub(super) struct Census {
     pub(super) states: BTreeMap<TenantId, Arc<CatalogState>>,
     /// The size of all files, except the blocks that are being written or have been replaced.
     pub(super) lasting_bytes: u64,
+}
+
+impl Census {
+    /// Lists the blocks of all tenants in the order in which they make room.
+    pub(super) fn line_up_blocks(&self, limit: SizeLimit) -> Vec<Candidate> {
+        let mut candidates = Vec::new();
+        for (tenant, state) in &self.states {
+            candidates.extend(state.blocks.values().map(|meta| Candidate {
+                tenant: tenant.clone(),
+                block: meta.ulid,
+                newest_ns: meta.max_time_ns,
+                bytes: estimate_disk_bytes(meta),
+                is_hourly: meta.is_hourly,
+            }));
+        }
+        line_up(candidates, limit)
+    }
 }
 
 impl Compactor {

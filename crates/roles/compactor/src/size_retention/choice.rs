@@ -14,12 +14,10 @@ pub(super) struct Candidate {
     pub(super) block: Ulid,
     pub(super) newest_ns: i64,
     pub(super) bytes: u64,
-    /// Whether the block has passed its tenant's retention, so that queries no longer show it.
-    pub(super) is_expired: bool,
     pub(super) is_hourly: bool,
 }
 
-/// Returns the blocks that may make room, in the order in which they do: expired blocks first, and then the oldest.
+/// Returns the blocks that may make room, oldest first. The retention plays no part, because it may be mistyped.
 ///
 /// The newest blocks are left out. Other files that fill the storage could otherwise displace all profiles.
 pub(super) fn line_up(mut candidates: Vec<Candidate>, limit: SizeLimit) -> Vec<Candidate> {
@@ -33,33 +31,12 @@ pub(super) fn line_up(mut candidates: Vec<Candidate>, limit: SizeLimit) -> Vec<C
         newer_bytes += candidate.bytes;
         sums_bytes += if candidate.is_hourly { candidate.bytes } else { 0 };
         let is_spared_sum = candidate.is_hourly && sums_bytes <= limit.bytes_max / SUMS_SHARE;
-        let rank = if candidate.is_expired { 0 } else { 1 + u8::from(is_spared_sum) };
-        if candidate.is_expired || !is_among_newest {
-            ranked.push((rank, candidate));
+        if !is_among_newest {
+            ranked.push((is_spared_sum, candidate));
         }
     }
-    ranked.sort_by_key(|(rank, candidate)| (*rank, candidate.newest_ns, candidate.block));
+    ranked.sort_by_key(|(is_spared_sum, candidate)| (*is_spared_sum, candidate.newest_ns, candidate.block));
     ranked.into_iter().map(|(_, candidate)| candidate).collect()
-}
-
-/// Returns how many blocks of the `line` are displaced by new profiles of `owed_bytes`, if `lasting_bytes` are stored.
-///
-/// Only whole blocks can go. Usually the last one frees more than is owed, which keeps the data below the limit. Above the limit, the size
-/// may be mistyped, so a block goes only once new profiles have outweighed it.
-pub(super) fn count_displaced(
-    line: &[Candidate],
-    mut owed_bytes: u64,
-    mut lasting_bytes: u64,
-    limit: SizeLimit,
-) -> usize {
-    let must_go = |candidate: &&Candidate| {
-        let needed_bytes = if lasting_bytes > limit.bytes_max { candidate.bytes } else { 1 };
-        let is_displaced = owed_bytes >= needed_bytes;
-        owed_bytes = owed_bytes.saturating_sub(candidate.bytes);
-        lasting_bytes = lasting_bytes.saturating_sub(candidate.bytes);
-        is_displaced
-    };
-    line.iter().take_while(must_go).count()
 }
 
 /// Returns how many blocks of the `line` it takes to free `bytes`.
@@ -76,14 +53,13 @@ pub(super) fn count_needed(line: &[Candidate], mut bytes: u64) -> usize {
 mod tests {
     use super::*;
 
-    /// Creates a block of 10 bytes. Its `kind` is `single`, `expired` or `sums`.
+    /// Creates a block of 10 bytes. Its `kind` is `single` or `sums`.
     fn candidate((newest_ns, kind): (i64, &str)) -> Candidate {
         Candidate {
             tenant: TenantId::parse(if newest_ns % 2 == 0 { "a" } else { "b" }).unwrap(),
             block: Ulid(newest_ns as u128),
             newest_ns,
             bytes: 10,
-            is_expired: kind == "expired",
             is_hourly: kind == "sums",
         }
     }
@@ -94,11 +70,11 @@ mod tests {
     }
 
     #[test]
-    fn expired_blocks_go_first_and_the_newest_never() {
-        let blocks = [(5, "single"), (1, "single"), (2, "single"), (3, "expired"), (4, "single")];
-        assert_eq!(order(&blocks, 10), [3, 1, 2, 4]);
-        assert_eq!(order(&blocks, 250), [3, 1, 2]);
-        assert_eq!(order(&blocks, 350), [3, 1]);
+    fn the_oldest_blocks_go_first_and_the_newest_never() {
+        let blocks = [(5, "single"), (1, "single"), (2, "single"), (3, "single"), (4, "single")];
+        assert_eq!(order(&blocks, 10), [1, 2, 3, 4]);
+        assert_eq!(order(&blocks, 250), [1, 2]);
+        assert_eq!(order(&blocks, 350), [1]);
         let line = blocks.map(candidate);
         assert_eq!([0, 10, 21, 1000].map(|bytes| count_needed(&line, bytes)), [0, 1, 3, 5]);
     }
@@ -108,14 +84,5 @@ mod tests {
         let blocks = [(1, "sums"), (2, "sums"), (3, "sums"), (4, "single"), (5, "single"), (6, "single")];
         assert_eq!(order(&blocks, 60), [4, 5, 1, 2, 3]);
         assert_eq!(order(&blocks, 40), [1, 4, 5, 2, 3]);
-    }
-
-    #[test]
-    fn only_new_profiles_displace_and_above_the_limit_never_more_than_they_bring() {
-        let line = [1, 2, 3, 4].map(|newest_ns| candidate((newest_ns, "single")));
-        let count =
-            |owed_bytes, lasting_bytes| count_displaced(&line, owed_bytes, lasting_bytes, SizeLimit { bytes_max: 100 });
-        assert_eq!([count(0, 95), count(1, 95), count(10, 100), count(11, 101)], [0, 1, 1, 2]);
-        assert_eq!([count(0, 5000), count(9, 5000), count(10, 5000), count(29, 5000)], [0, 0, 1, 2]);
     }
 }

@@ -9,87 +9,103 @@ use flamelake_catalog::{
 };
 use flamelake_config::format_duration;
 use flamelake_model::TenantId;
-use flamelake_object_storage::SizeLimit;
+use flamelake_object_storage::DiskShortage;
 use tracing::{info, warn};
 
 use super::census::Census;
-use super::choice::{Candidate, line_up};
+use super::choice::Candidate;
 use crate::Compactor;
 use crate::compact::MergeOutcome;
 use crate::error::MergeError;
 use crate::removals::describe_blocks_to_remove;
-use crate::retention::time_past_retention;
+use crate::size_account::Cause;
+
+/// The result of an attempt to replace a block with hourly sums.
+#[derive(Clone, Copy, Debug)]
+enum Summing {
+    /// The block is replaced, by its sums or by a merge that came first.
+    Done { freed_bytes: u64 },
+    /// The block should become sums, but cannot yet, for this reason.
+    Later(&'static str),
+    /// The block will never become sums.
+    Never,
+}
 
 impl Compactor {
-    /// Lists the blocks of all tenants in the order in which they make room.
-    pub(super) fn line_up_blocks(&self, census: &Census, limit: SizeLimit) -> Vec<Candidate> {
-        let now_ns = self.deps.clock.unix_nanos();
-        let mut candidates = Vec::new();
-        for (tenant, state) in &census.states {
-            let retention = self.deps.limits.for_tenant(tenant).longest_retention_period();
-            candidates.extend(state.blocks.values().map(|meta| Candidate {
-                tenant: tenant.clone(),
-                block: meta.ulid,
-                newest_ns: meta.max_time_ns,
-                bytes: estimate_disk_bytes(meta),
-                is_expired: time_past_retention(meta.max_time_ns, retention, now_ns).is_some(),
-                is_hourly: meta.is_hourly,
-            }));
-        }
-        line_up(candidates, limit)
-    }
-
     /// Evicts the blocks, and adds the space that this frees to `freed_bytes`. That count is also right after an error.
     pub(super) async fn evict_blocks(
         &self,
         census: &Census,
         chosen: &[Candidate],
+        cause: Cause,
         freed_bytes: &mut u64,
     ) -> Result<(), CatalogError> {
+        let mut missing_bytes = self.deps.bucket.measure_disk_shortage().map_or(0, DiskShortage::missing_bytes);
         let mut doomed: BTreeMap<&TenantId, Vec<&Candidate>> = BTreeMap::new();
+        let mut waiting = BTreeMap::new();
         for candidate in chosen {
-            match self.try_to_sum(candidate).await {
-                Ok(Some(bytes)) => *freed_bytes += bytes,
-                Ok(None) => doomed.entry(&candidate.tenant).or_default().push(candidate),
-                // Pushes must go on, so the block makes room all the same.
-                Err(error) => {
-                    warn!(tenant = %candidate.tenant, block = %candidate.block, error = &error as &dyn std::error::Error, "cannot replace the oldest profiles with hourly sums, so they are destroyed to stay below compactor.retention-size");
-                    doomed.entry(&candidate.tenant).or_default().push(candidate);
+            let Candidate { tenant, block, .. } = candidate;
+            let summing = self.try_to_sum(candidate, cause).await.unwrap_or_else(|error| {
+                self.metrics.cleanup_failures_total.inc();
+                warn!(%tenant, %block, error = &error as &dyn std::error::Error, "cannot replace the oldest profiles with hourly sums");
+                Summing::Later("the last attempt failed")
+            });
+            match summing {
+                Summing::Done { freed_bytes: bytes } => {
+                    *freed_bytes += bytes;
+                    missing_bytes = missing_bytes.saturating_sub(bytes);
+                }
+                Summing::Later(why) if missing_bytes == 0 => _ = waiting.insert(tenant, why),
+                // Pushes must go on, so blocks wait for their sums only once the disk has room.
+                Summing::Later(_) | Summing::Never => {
+                    doomed.entry(tenant).or_default().push(candidate);
+                    missing_bytes = missing_bytes.saturating_sub(candidate.bytes);
                 }
             }
         }
+        for (tenant, why) in waiting {
+            warn!(%tenant, why, "compactor.retention-size is reached, but the oldest profiles stay until they can become hourly sums, or until the disk is nearly full");
+        }
         for (tenant, blocks) in doomed {
-            *freed_bytes += self.destroy_blocks(tenant, &census.states[tenant], &blocks).await?;
+            *freed_bytes += self.destroy_blocks(tenant, &census.states[tenant], &blocks, cause).await?;
         }
         Ok(())
     }
 
-    /// Replaces a block with hourly sums, and returns the space that this frees. Returns `None` if the block cannot become sums.
-    async fn try_to_sum(&self, candidate: &Candidate) -> Result<Option<u64>, MergeError> {
+    async fn try_to_sum(&self, candidate: &Candidate, cause: Cause) -> Result<Summing, MergeError> {
         let Candidate { tenant, block, .. } = candidate;
         let keeps_sums = self.deps.limits.for_tenant(tenant).profile_age_for_hourly_sums().is_some();
-        if !keeps_sums || candidate.is_hourly || candidate.is_expired {
-            return Ok(None);
+        if !keeps_sums || candidate.is_hourly {
+            return Ok(Summing::Never);
         }
         let before = self.deps.catalog.load_without_periodic_listing(tenant).await?;
-        let Some(meta) = before.blocks.get(block) else { return Ok(Some(0)) };
-        let is_held = self.blocks_held_by_deletes(tenant, &before).await?.is_none_or(|held| held.contains(block));
-        let has_format = before.supports_sharded_blocks() && self.may_write_version_3(&before);
-        if is_held || !has_format || is_non_final_block_of_flush(meta) {
-            return Ok(None);
+        let Some(meta) = before.blocks.get(block) else { return Ok(Summing::Done { freed_bytes: 0 }) };
+        if is_non_final_block_of_flush(meta) || self.excluded_blocks(tenant, &before).contains(block) {
+            return Ok(Summing::Never);
+        }
+        if !before.supports_sharded_blocks() || !self.may_write_version_3(&before) {
+            return Ok(Summing::Later("their format waits for catalog.upgrade-delay, or is above catalog.format-max"));
+        }
+        if self.blocks_held_by_deletes(tenant, &before).await?.is_none_or(|held| held.contains(block)) {
+            return Ok(Summing::Later("a delete is unfinished"));
         }
         self.begin_removal(tenant, &describe_blocks_to_remove([&**meta])).await;
         let task = self.plan_hourly_sum(tenant, *block);
-        if self.replace_blocks(tenant, &before, &task, RemovalReason::Expired).await? == MergeOutcome::Conflict {
-            return Ok(Some(0));
+        match self.replace_blocks(tenant, &before, &task, RemovalReason::Expired).await {
+            Ok(MergeOutcome::Committed) => {}
+            Ok(MergeOutcome::Conflict) => return Ok(Summing::Done { freed_bytes: 0 }),
+            Err(failed) => {
+                // This returns the errors that may pass. After any other, the block is damaged or gone.
+                self.handle_failure(tenant, &task.job, failed).await?;
+                return Ok(Summing::Never);
+            }
         }
+        self.report_eviction(candidate, cause, "replaced with hourly sums");
         self.deps.catalog.delete_expired_blocks_now(tenant, &[]).await?;
-        self.metrics.blocks_evicted_total.inc();
-        info!(%tenant, %block, "compactor.retention-size is reached: the oldest profiles were replaced with hourly sums");
         let after = self.deps.catalog.load_without_periodic_listing(tenant).await?;
         let is_result = |meta: &&Arc<BlockMeta>| meta.is_hourly && !before.blocks.contains_key(&meta.ulid);
         let sums_bytes = after.blocks.values().filter(is_result).map(|meta| estimate_disk_bytes(meta)).sum();
-        Ok(Some(candidate.bytes.saturating_sub(sums_bytes)))
+        Ok(Summing::Done { freed_bytes: candidate.bytes.saturating_sub(sums_bytes) })
     }
 
     /// Destroys blocks of one tenant, and returns the space that this frees.
@@ -98,6 +114,7 @@ impl Compactor {
         tenant: &TenantId,
         state: &CatalogState,
         oldest: &[&Candidate],
+        cause: Cause,
     ) -> Result<u64, CatalogError> {
         let blocks = Vec::from_iter(oldest.iter().map(|candidate| candidate.block));
         let leaving = describe_blocks_to_remove(blocks.iter().map(|block| &*state.blocks[block]));
@@ -108,14 +125,26 @@ impl Compactor {
         if removed? == 0 {
             return Ok(0);
         }
-        let early = Vec::from_iter(oldest.iter().filter(|candidate| !candidate.is_expired));
-        self.metrics.blocks_expired_total.inc_by((oldest.len() - early.len()) as u64);
-        self.metrics.blocks_evicted_total.inc_by(early.len() as u64);
-        if let Some(newest_ns) = early.iter().map(|candidate| candidate.newest_ns).max() {
-            let age_seconds = self.deps.clock.unix_nanos().saturating_sub(newest_ns).max(0) / 1_000_000_000;
-            let history = format_duration(Duration::from_secs(age_seconds.unsigned_abs()));
-            info!(%tenant, blocks = early.len(), %history, "compactor.retention-size is reached: the oldest blocks were destroyed");
+        for candidate in oldest {
+            self.report_eviction(candidate, cause, "destroyed");
         }
         Ok(oldest.iter().map(|candidate| candidate.bytes).sum())
+    }
+
+    /// Logs and counts one displaced block. The block's age is the history that its tenant has left.
+    fn report_eviction(&self, candidate: &Candidate, cause: Cause, fate: &str) {
+        let Candidate { tenant, block, bytes, newest_ns, .. } = candidate;
+        let age_seconds = self.deps.clock.unix_nanos().saturating_sub(*newest_ns).max(0) / 1_000_000_000;
+        let history = format_duration(Duration::from_secs(age_seconds.unsigned_abs()));
+        self.metrics.blocks_evicted_total.inc();
+        match cause {
+            Cause::Size => {
+                info!(%tenant, %block, bytes, %history, "compactor.retention-size is reached: the oldest block was {fate}");
+            }
+            Cause::Disk => {
+                self.metrics.blocks_evicted_for_disk_total.inc();
+                warn!(%tenant, %block, bytes, %history, "the disk is nearly full, although the server stores less than the compactor.retention-size in force: the oldest block was {fate}. Check what else fills the disk");
+            }
+        }
     }
 }

@@ -19,7 +19,12 @@ use super::{Deps, LocalRoles};
 use crate::backup_gauges;
 use crate::contribution::Contribution;
 
-pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: Arc<AdminService>) -> Contribution {
+pub(super) async fn build(
+    deps: &Deps<'_>,
+    store: &Store,
+    local: &LocalRoles,
+    admin: Arc<AdminService>,
+) -> Contribution {
     if !deps.roles.has(ClusterRole::Compactor) {
         return Contribution::default();
     }
@@ -37,6 +42,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
             registry: deps.registry.clone(),
         },
     );
+    let compactor = if deps.settings.has_peers() { compactor } else { compactor.with_retention_by_size().await };
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
     let compactor = Arc::new(compactor.with_removal_listener(Arc::new(findings)).with_removal_listener(admin));
     deps.inquiries.register_topic_handler(ClusterBroadcastTopic::StoredBytes, &compactor);

@@ -22,13 +22,21 @@ const FREE_SHARE: u64 = 10;
 pub type BytesByFolder = BTreeMap<String, u64>;
 
 /// The maximum size of the limited objects, and how it is divided.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SizeLimit {
     /// The size of all objects together.
     pub bytes_max: u64,
 }
 
 impl SizeLimit {
+    /// A limit that is never reached.
+    pub const UNLIMITED: Self = Self { bytes_max: u64::MAX };
+
+    /// Returns the limit that a history of `bytes` has just reached.
+    pub fn reached_by(bytes: u64) -> Self {
+        Self { bytes_max: bytes.saturating_add(bytes / (FREE_SHARE - 1)) }
+    }
+
     /// The room that new profiles never take.
     pub fn free_bytes(self) -> u64 {
         self.bytes_max / FREE_SHARE
@@ -74,7 +82,7 @@ impl Drop for RoomClaim {
 #[derive(Debug)]
 pub(super) struct SizeLedger {
     root: &'static str,
-    limit: SizeLimit,
+    limit: Mutex<SizeLimit>,
     /// The last measurement, or `None` if the next one must list everything. The lock lets only one measurement or claim run at a time.
     measured: tokio::sync::Mutex<Option<BytesByFolder>>,
     changed_folders: Mutex<BTreeSet<String>>,
@@ -86,7 +94,7 @@ impl Bucket {
     pub fn with_size_limit(self, root: &'static str, limit: SizeLimit) -> Self {
         let ledger = SizeLedger {
             root,
-            limit,
+            limit: Mutex::new(limit),
             measured: tokio::sync::Mutex::default(),
             changed_folders: Mutex::default(),
             claimed_bytes: AtomicU64::default(),
@@ -96,7 +104,14 @@ impl Bucket {
 
     /// Returns the size limit, if there is one.
     pub fn size_limit(&self) -> Option<SizeLimit> {
-        self.inner.sizes.as_ref().map(|ledger| ledger.limit)
+        self.inner.sizes.as_ref().map(|ledger| *ledger.limit.lock())
+    }
+
+    /// Replaces the size limit of this bucket and its clones. A bucket without a limit stays without one.
+    pub fn change_size_limit(&self, limit: SizeLimit) {
+        if let Some(ledger) = &self.inner.sizes {
+            *ledger.limit.lock() = limit;
+        }
     }
 
     /// Makes the next measurement list all objects, so that it sees what other processes have written.
@@ -120,9 +135,10 @@ impl Bucket {
         let Some(ledger) = &self.inner.sizes else { return Ok(RoomClaim { ledger: None, bytes }) };
         let mut measured = ledger.measured.lock().await;
         let stored_bytes: u64 = self.update_measurement(ledger, &mut measured).await?.values().sum();
-        let spared_bytes = if purpose == RoomPurpose::Addition { ledger.limit.merge_bytes() } else { 0 };
+        let limit = *ledger.limit.lock();
+        let spared_bytes = if purpose == RoomPurpose::Addition { limit.merge_bytes() } else { 0 };
         let taken_bytes = stored_bytes + spared_bytes + ledger.claimed_bytes.load(Ordering::Relaxed);
-        let free_bytes = ledger.limit.bytes_max.saturating_sub(taken_bytes);
+        let free_bytes = limit.bytes_max.saturating_sub(taken_bytes);
         if bytes > free_bytes {
             return Err(StorageError::NoRoom { needed_bytes: bytes, free_bytes });
         }
@@ -212,5 +228,9 @@ mod tests {
         bucket.claim_room(1, RoomPurpose::Replacement).await.unwrap_err();
         drop((upload, merge));
         drop(bucket.claim_room(10 * PAGE, RoomPurpose::Replacement).await.unwrap());
+
+        bucket.clone().change_size_limit(SizeLimit::UNLIMITED);
+        drop(bucket.claim_room(1000 * PAGE, RoomPurpose::Addition).await.unwrap());
+        assert_eq!(SizeLimit::reached_by(90 * PAGE).history_bytes(), 90 * PAGE);
     }
 }
