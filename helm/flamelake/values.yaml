@@ -3,7 +3,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.5.0-5c079409
+defaultsOf: 0.5.0-6209f8b6
 
 nameOverride: ""
 fullnameOverride: ""
@@ -292,7 +292,8 @@ gateway:
   enabled: false
   image: nginxinc/nginx-unprivileged:1.29-alpine
   replicaCount: 2
-  resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 256Mi}}
+  # Enough for 10,000 agents per pod. With tls.public, each takes 30 kB.
+  resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 512Mi}}
 
 ingress:
   enabled: false

@@ -23,8 +23,13 @@ else
   python3 scripts/check/runbooks-check.py || failed=1
   python3 scripts/check/docs-check.py || failed=1
   python3 scripts/generate/metrics-page.py --check || failed=1
+  bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
+  if command -v helm >/dev/null && [ -x "$bin/../conda/nginx/bin/nginx" ]; then
+    "$python" helm/tests/gateway_limits.py || failed=1
+  else
+    echo "helm-test: helm or nginx is missing (scripts/lib/install-tools.sh chart): the limits of the gateway are not tested"
+  fi
   if [ -n "${CHART_PODS:-}" ]; then
-    bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
     if command -v helm >/dev/null && [ -x "$bin/etcd" ] && [ -x "$bin/versitygw" ]; then
       "$python" helm/tests/pods.py || failed=1
       if [ -x "$bin/../conda/nginx/bin/nginx" ] && [ -x "$bin/grpcurl" ]; then

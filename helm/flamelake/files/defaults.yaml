@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.5.0-5c079409
+defaultsOf: 0.5.0-6209f8b6
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -213,7 +213,7 @@ gateway:
   enabled: false
   image: nginxinc/nginx-unprivileged:1.29-alpine
   replicaCount: 2
-  resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 256Mi}}
+  resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 512Mi}}
 ingress:
   enabled: false
   className: ""

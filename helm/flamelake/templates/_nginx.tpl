@@ -9,20 +9,27 @@
 pid /tmp/nginx.pid;
 error_log stderr;
 worker_processes 2;
-events { worker_connections 16384; }
+# An agent needs one file, and a second one during a push. Container runtimes start nginx with a soft limit of 1,024.
+worker_rlimit_nofile 16384;
+events { worker_connections 16000; }
 http {
   client_body_temp_path /tmp/body; proxy_temp_path /tmp/proxy; fastcgi_temp_path /tmp/f; uwsgi_temp_path /tmp/u; scgi_temp_path /tmp/s;
   client_header_timeout 10s; client_body_timeout 30s; server_tokens off;
+  # Agents keep their connections. These are renewed between two requests, so that a new pod gets its share.
+  keepalive_timeout 120s; keepalive_time 5m;
+  # The servers accept addresses of up to 64 KiB, and repeat them in redirects and in the errors of gRPC.
+  large_client_header_buffers 4 72k; proxy_buffer_size 72k; proxy_buffers 4 72k; grpc_buffer_size 72k;
   # The servers give each request its own deadline.
   proxy_read_timeout 1h; grpc_read_timeout 1h;
   proxy_http_version 1.1;
   proxy_set_header Connection "";
   map $content_type $is_grpc { "~^application/grpc($|\+proto)" 1; }
   # Kubernetes balances connections, not requests, so a connection is not used for long. gRPC has its own upstreams, because nginx would
-  # otherwise send HTTP/1.1 over an idle HTTP/2 connection.
+  # otherwise send HTTP/1.1 over an idle HTTP/2 connection. The servers acknowledge hundreds of pushes at once. If nginx closed all those
+  # connections, it would run out of local ports.
   {{- range $service := $services }}
   {{- range list $service (printf "%s-grpc" $service) }}
-  upstream {{ . }} { server {{ $service }}:{{ $root.Values.flamelake.service.port }}; keepalive 32; keepalive_requests 100; keepalive_timeout 4s; }
+  upstream {{ . }} { server {{ $service }}:{{ $root.Values.flamelake.service.port }}; keepalive 512; keepalive_requests 100; keepalive_timeout 4s; }
   {{- end }}
   {{- end }}
   {{- if .hasUsers }}

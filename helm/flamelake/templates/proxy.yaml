@@ -12,7 +12,8 @@
 {{- if and $hasTls (eq $tls.clientAuth "require") }}{{ fail "the gateway cannot forward client certificates (tls.public.clientAuth: require): set gateway.enabled=false" }}{{ end }}
 {{- /* The network policy lets clients reach the servers' port only if there is no authProxy. */}}
 {{- $port := ternary 8080 4040 $hasUsers }}
-{{- $listen := printf "%d%s" $port (ternary " ssl" "" $hasTls) }}
+{{- /* Without reuseport, one worker would accept nearly all connections. */}}
+{{- $listen := printf "%d%s reuseport backlog=4096" $port (ternary " ssl" "" $hasTls) }}
 {{- $config := include "flamelake.nginx" (dict "root" . "name" $name "hasUsers" $hasUsers "hasTls" $hasTls "listen" $listen) }}
 {{- $probe := dict "path" "/proxy-health" "port" "http" "scheme" (ternary "HTTPS" "HTTP" $hasTls) }}
 apiVersion: v1
