@@ -3,7 +3,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.5.0-6209f8b6
+defaultsOf: 0.5.0-097f5a82
 
 nameOverride: ""
 fullnameOverride: ""
@@ -57,7 +57,7 @@ flamelake:
   replicaCount: 1
   # {server.request-bodies-bytes-max: 2GiB} becomes --server.request-bodies-bytes-max=2GiB
   extraArgs: {}
-  # [{name: A, value: b}] as in Kubernetes, or {A: b}
+  # [{name: A, value: b}] as in Kubernetes, or {A: b}. Here and in extraArgs, quote 007 and 1.10, which Helm reads as 7 and 1.1.
   extraEnvVars:
   extraEnvFrom: []
   extraVolumes: []
@@ -234,7 +234,7 @@ etcd:
   podAnnotations: {}
   podLabels: {}
 
-# Or use your own etcd, version 3.4 or newer.
+# Or use your own etcd, version 3.4 or newer. It must compact its history, for example with --auto-compaction-retention=1m.
 externalEtcd:
   endpoints: []
   prefix: flamelake/ring/
@@ -306,6 +306,7 @@ ingress:
   tls: []
   # Limits for ingress-nginx, whose defaults refuse large profiles and long queries. Other controllers have their own annotations.
   bodySizeMax: 64m
+  # Keep it above `querier.timeout`. `route` uses it too.
   timeoutSeconds: 150
   # A second Ingress for OTLP over gRPC.
   grpc: true
@@ -319,6 +320,8 @@ route:
   labels: {}
   parentRefs: []
   hostnames: []
+  # If true, requests may take `ingress.timeoutSeconds`, and uploads and deletes an hour. Turn it off if your gateway does not support timeouts.
+  timeouts: true
   grpc: true
   # If true, /metrics and all other paths of the public port are reachable too.
   exposeAll: false

@@ -897,6 +897,41 @@ def what_users_add_is_there():
     assert pod["metadata"]["labels"]["team"] == "x" and {"name": "v", "mountPath": "/v"} in container["volumeMounts"]
 
 
+def numbers_arrive_as_they_were_typed() -> None:
+    given = {"A": 5000000, "B": 123456789012, "C": 0.00001, "D": -1234567, "E": True, "F": 0, "G": "007", "H": "a: b # c", "I": ""}
+    texts = {name: str(value) for name, value in given.items()} | {"C": "0.00001", "E": "true"}
+    as_list = [{"name": name, "value": value} for name, value in given.items()]
+    objects = render("values-microservices.yaml", {
+        "flamelake": {"extraArgs": given, "extraEnvVars": given, "terminationGracePeriodSeconds": 1000000,
+                      "components": {"querier": {"extraEnvVars": as_list, "terminationGracePeriodSeconds": 2000000}},
+                      "structuredConfig": {"limits": {"max_query_samples": 200000000000}}, "tenantOverrides": {"a": {"max_stored_bytes": 5000000000}}},
+        "backup": {"enabled": True, "to": {"backend": "s3", "s3.bucket-name": 20240101}, "activeDeadlineSeconds": 1000000},
+        "alloy": {"enabled": True, "alloy": {"extraEnv": as_list}},
+        "ingress": ALL_ON["ingress"] | {"timeoutSeconds": 1000000}, "route": ALL_ON["route"]})
+    assert not re.search(r"\de[+-]\d\d\b", json.dumps([each for each in objects if "alloy" not in each["metadata"]["name"] or each["kind"] != "ConfigMap"]))
+    backup = of(objects, "CronJob")[0]["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"][0]
+    assert "--backup.s3.bucket-name=20240101" in backup["args"]
+    servers = [backup, *(pod["spec"]["containers"][0] for name, _, pod in pods(objects) if name.endswith(("-querier", "-ingester")))]
+    assert len(servers) == 3
+    for container in servers:
+        assert {f"--{name}={text}" for name, text in texts.items()} <= set(container["args"]), container["args"]
+    for container in (*servers, of(objects, "DaemonSet")[0]["spec"]["template"]["spec"]["containers"][0]):
+        assert {each["name"]: each["value"] for each in container["env"] if each["name"] in texts} == texts, container["env"]
+
+
+def every_rule_of_the_route_has_a_timeout() -> None:
+    def read_timeouts(**values: object) -> dict[str, str | None]:
+        objects = render("values-microservices.yaml", {"route": ALL_ON["route"] | values, "ingress": {"timeoutSeconds": 400}})
+        rules = of(objects, "HTTPRoute")[0]["spec"]["rules"]
+        return {match["path"]["value"] + "#grpc" * ("headers" in match): rule.get("timeouts", {}).get("request") for rule in rules for match in rule["matches"]}
+
+    for timeouts in (read_timeouts(), read_timeouts(exposeAll=True)):
+        assert set(timeouts.values()) == {"400s", "3600s"}, timeouts
+        assert {timeouts[path] for path in ("/", "/ingest", "/querier.v1.QuerierService#grpc")} == {"400s"}
+        assert {timeouts[path] for path in ("/debuginfo.v1alpha1.DebuginfoService", "/api/v1/delete", "/prometheus")} == {"3600s"}
+    assert set(read_timeouts(timeouts=False).values()) == {None}
+
+
 def identity_instead_of_keys():
     values = {"storage": {"backend": "gcs", "gcs": {"bucketName": "b"}},
               "serviceAccount": {"annotations": {"iam.gke.io/gcp-service-account": "a@b"}}}
@@ -1119,11 +1154,13 @@ def main():
                  the_backup_ends_and_is_missed, only_the_backup_reaches_its_place, agents_reach_a_closed_server, alloy_scrapes_each_address_once,
                  both_agents_give_a_pod_the_same_service, a_configuration_of_the_user_runs_as_in_the_chart_of_alloy, what_a_cluster_cannot_run_is_said,
                  the_values_of_every_release_render, services_keep_their_names, rights_in_one_namespace_are_enough, the_notes_give_advice_that_works,
-                 the_tag_of_a_role_is_reported_and_can_be_removed, the_manual_gives_the_requests_of_each_size, a_restore_has_all_that_the_backup_has):
+                 the_tag_of_a_role_is_reported_and_can_be_removed, the_manual_gives_the_requests_of_each_size, a_restore_has_all_that_the_backup_has,
+                 numbers_arrive_as_they_were_typed, every_rule_of_the_route_has_a_timeout):
         check(test.__name__, test)
 
     refused("additional ?propert.*flamelak", {"flamelak": {}})
     refused("replicaCount", {"flamelake": {"replicaCount": "many"}})
+    refused("ACCOUNT is a number with more digits", {"flamelake": {"extraEnvVars": {"ACCOUNT": 12345678901234567891}}})
     refused("ingestion_rat['\" ]", {"flamelake": {"tenantOverrides": {"a": {"ingestion_rat": 1}}}})
     refused("'a/b' does not match", {"flamelake": {"tenantOverrides": {"a/b": {}}}})
     refused("http_listen_prot", {"flamelake": {"structuredConfig": {"server": {"http_listen_prot": 1}}}})

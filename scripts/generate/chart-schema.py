@@ -183,7 +183,7 @@ def schema() -> dict[str, Any]:
                         "pathType": enum("Prefix", "Exact", "ImplementationSpecific"), "hosts": TEXTS, "tls": OBJECTS,
                         "bodySizeMax": TEXT, "timeoutSeconds": COUNT, "grpc": BOOL, "exposeAll": BOOL}),
         "route": obj({"enabled": BOOL, "annotations": TEXT_MAP, "labels": TEXT_MAP, "parentRefs": OBJECTS, "hostnames": TEXTS, "grpc": BOOL,
-                      "exposeAll": BOOL}),
+                      "timeouts": BOOL, "exposeAll": BOOL}),
         "gateway": obj({"enabled": BOOL, "image": TEXT, "replicaCount": COUNT, "resources": RESOURCES}),
         "clusterChecks": obj({"enabled": BOOL}),
         "authProxy": obj({"enabled": BOOL, "image": TEXT, "replicaCount": COUNT, "existingSecret": secret("key"),

@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.5.0-6209f8b6
+defaultsOf: 0.5.0-097f5a82
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -232,6 +232,7 @@ route:
   labels: {}
   parentRefs: []
   hostnames: []
+  timeouts: true
   grpc: true
   exposeAll: false
 authProxy:

@@ -101,7 +101,7 @@ spec:
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext: {{- toYaml (default (ternary (dict "privileged" true "runAsUser" 0) $root.Values.flamelake.securityContext .usesEbpf) $own.securityContext) | nindent 12 }}
           args: {{- toYaml .args | nindent 12 }}
-          env: {{- toYaml (concat $env $client.env $givenEnv) | nindent 12 }}
+          env: {{- include "flamelake.env" (concat $env $client.env $givenEnv) | nindent 12 }}
           resources: {{- toYaml $own.resources | nindent 12 }}
           volumeMounts:
             - {name: config, mountPath: /etc/agent, readOnly: true}

@@ -146,15 +146,37 @@ unless `own` has its own. */}}
 {{- toYaml $workloads -}}
 {{- end }}
 
-{{/* Variables of a container: a list as Kubernetes has it, or a map of names and values. */}}
-{{- define "flamelake.env" -}}
-{{- if kindIs "map" . -}}
-{{- range $name, $value := . }}
-- {{ if kindIs "map" $value }}{{ merge (dict "name" $name) $value | toJson }}{{ else }}{{ dict "name" $name "value" (toString $value) | toJson }}{{ end }}
-{{- end }}
+{{/* A user's value as text. Helm reads every number as a float, which it would print as 5e+06. Called with {name, value}. */}}
+{{- define "flamelake.text" -}}
+{{- if not (kindIs "float64" .value) -}}
+{{- .value -}}
+{{- else if or (ge .value 9007199254740992.0) (le .value -9007199254740992.0) -}}
+{{- fail (printf "%s is a number with more digits than Helm keeps: put it in quotes, or use --set-string" .name) -}}
 {{- else -}}
-{{- toYaml . -}}
+{{- toJson .value -}}
 {{- end -}}
+{{- end }}
+
+{{/* A map of keys and values as flags, in {flags: […]}. Called with {prefix, values}. */}}
+{{- define "flamelake.flags" -}}
+{{- $flags := list -}}
+{{- range $key, $value := .values -}}
+{{- $flags = append $flags (printf "--%s%s=%s" $.prefix $key (include "flamelake.text" (dict "name" $key "value" $value))) -}}
+{{- end -}}
+{{- dict "flags" $flags | toJson -}}
+{{- end }}
+
+{{/* Variables of a container, from a list as Kubernetes has it, or from a map of names and values. Kubernetes accepts only text as a value. */}}
+{{- define "flamelake.env" -}}
+{{- $variables := list -}}
+{{- range $key, $given := . -}}
+{{- $variable := dict "value" $given -}}
+{{- if kindIs "map" $given }}{{ $variable = deepCopy $given }}{{ end -}}
+{{- if kindIs "string" $key }}{{ $_ := set $variable "name" $key }}{{ end -}}
+{{- if not (kindIs "invalid" $variable.value) }}{{ $_ := set $variable "value" (include "flamelake.text" $variable) }}{{ end -}}
+{{- $variables = append $variables $variable -}}
+{{- end -}}
+{{- toYaml $variables -}}
 {{- end }}
 
 {{/* Name of a workload's objects: the bare name for `all`. */}}

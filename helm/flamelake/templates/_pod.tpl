@@ -25,7 +25,7 @@ spec:
   serviceAccountName: {{ include "flamelake.serviceAccountName" $root }}
   automountServiceAccountToken: false
   enableServiceLinks: false
-  terminationGracePeriodSeconds: {{ $w.terminationGracePeriodSeconds }}
+  terminationGracePeriodSeconds: {{ int $w.terminationGracePeriodSeconds }}
   {{- with $root.Values.global.imagePullSecrets }}
   imagePullSecrets: {{- toYaml . | nindent 4 }}
   {{- end }}
@@ -83,8 +83,8 @@ spec:
         {{- if and (has $w.target (list "all" "ingester" "write")) (not (include "flamelake.shutdownTimeout" $root)) }}
         - --ingester.shutdown-timeout={{ div (sub (int $w.terminationGracePeriodSeconds) (int $w.preStopSleepSeconds)) 2 }}s
         {{- end }}
-        {{- range $key, $value := $w.extraArgs }}
-        - --{{ $key }}={{ $value }}
+        {{- range (include "flamelake.flags" (dict "prefix" "" "values" $w.extraArgs) | fromJson).flags }}
+        - {{ quote . }}
         {{- end }}
       env:
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -114,7 +114,7 @@ spec:
       {{- $ready := ternary "admin" "http" (eq $root.Values.tls.public.clientAuth "require") }}
       readinessProbe: {{- toYaml (merge (dict "httpGet" (dict "path" "/ready" "port" $ready "scheme" (include "flamelake.scheme" (dict "root" $root "port" $ready)))) $w.probes.readiness) | nindent 8 }}
       {{- if and (gt (int $w.preStopSleepSeconds) 0) (semverCompare ">=1.30.0-0" $root.Capabilities.KubeVersion.Version) }}
-      lifecycle: {preStop: {sleep: {seconds: {{ $w.preStopSleepSeconds }}}}}
+      lifecycle: {preStop: {sleep: {seconds: {{ int $w.preStopSleepSeconds }}}}}
       {{- end }}
       resources: {{- toYaml $w.resources | nindent 8 }}
       volumeMounts:

@@ -16,7 +16,7 @@
 {{- if $values.architecture.microservices.enabled }}-{{ ternary $group .role (get $values.flamelake.components $group).enabled }}{{ end -}}
 {{- end }}
 
-{{/* The paths that clients may call, as {routes: [{path, role, service, isGrpc}]}. The querier also gets the paths that any process serves. */}}
+{{/* The paths that clients may call, as {routes: [{path, role, service, isGrpc, isLong}]}. The querier also gets the paths that any process serves. */}}
 {{- define "flamelake.routes" -}}
 {{- $routes := list -}}
 {{- $components := .Values.flamelake.components -}}
@@ -27,11 +27,21 @@
 {{- $role := first $words | replace "any" "querier" -}}
 {{- if or $hasCompactor (ne $role "compactor") -}}
 {{- $service := include "flamelake.serviceOf" (dict "root" $ "role" $role) -}}
-{{- $routes = append $routes (dict "path" (index $words 1) "role" $role "service" $service "isGrpc" (has "grpc" $words)) -}}
+{{- $routes = append $routes (dict "path" (index $words 1) "role" $role "service" $service "isGrpc" (has "grpc" $words) "isLong" (has "long" $words)) -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
 {{- dict "routes" $routes | toJson -}}
+{{- end }}
+
+{{/* The timeout of a rule of the HTTPRoute, without which Envoy ends a request after 15 s. It covers the whole request, whereas that of the Ingress
+covers only a silence, so long requests get the server's hour. The API takes five digits at most. Called with {root, isLong}. */}}
+{{- define "flamelake.routeTimeouts" -}}
+{{- $seconds := int .root.Values.ingress.timeoutSeconds -}}
+{{- if and .isLong $seconds }}{{ $seconds = max $seconds 3600 }}{{ end -}}
+{{- if .root.Values.route.timeouts }}
+      timeouts: {request: {{ min $seconds 99999 }}s}
+{{- end -}}
 {{- end }}
 
 {{/* The service of the gateway, or nothing if there is none. A single kind of process needs none, and the authProxy does its work too. */}}

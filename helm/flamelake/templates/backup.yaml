@@ -12,12 +12,12 @@ configuration, identity and secrets. */}}
 {{- end }}
 {{- /* These flags locate the storage and the backup, for both commands. */}}
 {{- $args := list "--config.file=/etc/flamelake/config/flamelake.yaml" }}
-{{- range $key, $value := .Values.flamelake.extraArgs }}{{ $args = append $args (printf "--%s=%v" $key $value) }}{{ end }}
-{{- range $key, $value := $own.to }}
+{{- $args = concat $args (include "flamelake.flags" (dict "prefix" "" "values" .Values.flamelake.extraArgs) | fromJson).flags }}
+{{- $args = concat $args (include "flamelake.flags" (dict "prefix" "backup." "values" $own.to) | fromJson).flags }}
+{{- range $key, $_ := $own.to }}
 {{- if has (printf "storage.%s" $key | replace "_" "-") ($.Files.Lines "files/secret-keys.txt") }}
 {{- fail (printf "backup.to.%s would be readable in the CronJob: put it into the file of backup.existingSecret" $key) }}
 {{- end }}
-{{- $args = append $args (printf "--backup.%s=%v" $key $value) }}
 {{- end }}
 {{- $w := deepCopy (omit .Values.flamelake "components" "structuredConfig" "tenantOverrides") }}
 {{- $_ := set $w "target" "compactor" }}

@@ -68,7 +68,7 @@ spec:
           readinessProbe: {httpGet: {{ toJson $probe }}}
           livenessProbe: {httpGet: {{ toJson $probe }}, failureThreshold: 6}
           {{- if and (gt (int .Values.flamelake.preStopSleepSeconds) 0) (semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version) }}
-          lifecycle: {preStop: {sleep: {seconds: {{ .Values.flamelake.preStopSleepSeconds }}}}}
+          lifecycle: {preStop: {sleep: {seconds: {{ int .Values.flamelake.preStopSleepSeconds }}}}}
           {{- end }}
           resources: {{- toYaml $own.resources | nindent 12 }}
           volumeMounts:

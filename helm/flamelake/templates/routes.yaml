@@ -9,12 +9,13 @@
 {{- if ne .path "/" }}{{ $routes = append $routes (set . "service" (default .service $proxy)) }}{{ end }}
 {{- end }}
 {{- $port := .Values.flamelake.service.port }}
+{{- $timeout := int .Values.ingress.timeoutSeconds }}
 {{- $isTls := eq (include "flamelake.scheme" (dict "root" . "port" "http")) "HTTPS" }}
 {{- $hasGrpc := and .Values.ingress.enabled .Values.ingress.grpc (not .Values.authProxy.enabled) }}
 {{- if .Values.ingress.enabled }}
 {{- /* Those of ingress-nginx; other controllers ignore them. What is given wins. */}}
 {{- $limits := dict "nginx.ingress.kubernetes.io/proxy-body-size" .Values.ingress.bodySizeMax
-  "nginx.ingress.kubernetes.io/proxy-read-timeout" (toString .Values.ingress.timeoutSeconds) "nginx.ingress.kubernetes.io/proxy-send-timeout" (toString .Values.ingress.timeoutSeconds) }}
+  "nginx.ingress.kubernetes.io/proxy-read-timeout" (toString $timeout) "nginx.ingress.kubernetes.io/proxy-send-timeout" (toString $timeout) }}
 {{- $http := merge (deepCopy .Values.ingress.annotations) $limits (ternary (dict "nginx.ingress.kubernetes.io/backend-protocol" "HTTPS") dict (and $isTls (not .Values.authProxy.enabled))) }}
 ---
 apiVersion: networking.k8s.io/v1
@@ -98,9 +99,12 @@ spec:
   hostnames: {{- toYaml . | nindent 4 }}
   {{- end }}
   rules:
-    {{- range $role := ternary (list "distributor" "compactor") (list "distributor" "compactor" "querier") .Values.route.exposeAll }}
+    {{- range $role := list "distributor" "compactor" "querier" }}
+    {{- range $isLong := list false true }}
     {{- $own := list }}
-    {{- range $routes }}{{ if eq .role $role }}{{ $own = append $own . }}{{ end }}{{ end }}
+    {{- range $routes }}{{ if and (eq .role $role) (eq .isLong $isLong) }}{{ $own = append $own . }}{{ end }}{{ end }}
+    {{- /* The rule for `/` below covers these. */}}
+    {{- if and $.Values.route.exposeAll (eq $role "querier") (not $isLong) }}{{ $own = list }}{{ end }}
     {{- /* Older gateways accept at most eight matches per rule. */}}
     {{- range $part := chunk 8 $own }}
     - matches:
@@ -108,10 +112,13 @@ spec:
         - path: {type: PathPrefix, value: {{ trimSuffix "/" .path }}}
         {{- end }}
       backendRefs: [{name: {{ (first $part).service }}, port: {{ $port }}}]
+      {{- include "flamelake.routeTimeouts" (dict "root" $ "isLong" $isLong) }}
+    {{- end }}
     {{- end }}
     {{- end }}
     - matches: [{path: {type: {{ ternary "PathPrefix" "Exact" .Values.route.exposeAll }}, value: /}}]
       backendRefs: [{name: {{ $query }}, port: {{ $port }}}]
+      {{- include "flamelake.routeTimeouts" (dict "root" $ "isLong" false) }}
     {{- if and .Values.route.grpc (not .Values.authProxy.enabled) }}
     {{- /* A GRPCRoute may not share its host names with an HTTPRoute, and Connect has the same paths. So the content type decides. */}}
     {{- range $route := $routes }}
@@ -121,6 +128,7 @@ spec:
         - {path: {type: PathPrefix, value: {{ trimSuffix "/" $route.path }}}, headers: [{name: content-type, value: {{ $type }}}]}
         {{- end }}
       backendRefs: [{name: {{ .service }}, port: 4042}]
+      {{- include "flamelake.routeTimeouts" (dict "root" $ "isLong" .isLong) }}
     {{- end }}
     {{- end }}
     {{- end }}
