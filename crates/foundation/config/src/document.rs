@@ -74,6 +74,34 @@ impl Node {
         }
     }
 
+    /// Writes the node as YAML on one line. It looks like JSON, except that numbers keep their spelling.
+    pub(crate) fn to_line(&self) -> String {
+        let quote = |text: &str| serde_json::Value::from(text).to_string();
+        match self {
+            Self::Nothing => "null".to_owned(),
+            Self::Scalar { value: Value::String(text), .. } => quote(text),
+            Self::Scalar { written, .. } => written.clone(),
+            Self::List(items) => format!("[{}]", Vec::from_iter(items.iter().map(Self::to_line)).join(",")),
+            Self::Map(entries) => {
+                let entries = entries.iter().map(|(key, node)| format!("{}:{}", quote(key), node.to_line()));
+                format!("{{{}}}", Vec::from_iter(entries).join(","))
+            }
+        }
+    }
+
+    /// Makes each scalar the text that it was written as, except below the keys in `number_keys`.
+    pub(crate) fn make_scalars_text(&mut self, number_keys: &[&str]) {
+        match self {
+            Self::Nothing => {}
+            Self::Scalar { written, value } => *value = Value::from(written.as_str()),
+            Self::List(items) => items.iter_mut().for_each(|item| item.make_scalars_text(number_keys)),
+            Self::Map(entries) => {
+                let of_text = entries.iter_mut().filter(|(key, _)| !number_keys.contains(&key.as_str()));
+                of_text.for_each(|(_, node)| node.make_scalars_text(number_keys));
+            }
+        }
+    }
+
     /// Resolves merge keys recursively. A block's own keys override merged ones, and earlier blocks in a merge list override later ones.
     fn merge(&mut self, merged: &mut Vec<Self>) -> Result<(), &'static str> {
         let entries = match self {

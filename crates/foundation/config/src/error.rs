@@ -5,6 +5,8 @@ use std::path::PathBuf;
 
 use flamelake_model::{ErrorCode, HasErrorCode};
 
+use crate::KeyAdvice;
+
 /// Why a configuration is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
@@ -132,15 +134,15 @@ pub struct UnknownKey {
     pub key: String,
     /// The file or flag that set it.
     pub origin: String,
-    /// The most similar existing key, as a suggestion.
-    pub nearest: Option<String>,
+    /// What to do about it, if that is known.
+    pub advice: Option<KeyAdvice>,
 }
 
 impl fmt::Display for UnknownKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "unknown key {} in {}", self.key, self.origin)?;
-        match &self.nearest {
-            Some(nearest) => write!(f, "; did you mean {nearest}?"),
+        match &self.advice {
+            Some(advice) => write!(f, "; {advice}"),
             None => f.write_str("; see --help-all for the keys that exist"),
         }
     }

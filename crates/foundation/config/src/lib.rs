@@ -20,12 +20,15 @@ mod document;
 mod yaml;
 mod environment;
 mod nearest;
+mod pyroscope;
+mod advice;
 mod reference;
 mod limits;
 mod tenant_limits;
 mod max_nodes;
 mod error;
 
+pub use advice::KeyAdvice;
 pub use byte_size::ByteSize;
 pub use duration::{format_duration, parse_duration};
 pub use environment::EnvVariableSource;

@@ -6,7 +6,7 @@ use flamelake_model::recording_rule::{ConfiguredRecordingRules, RecordingRuleSpe
 use serde::{Deserialize, Serialize};
 
 use crate::ConfigValueType;
-use crate::yaml::parse_with_underscores;
+use crate::yaml::parse_rules;
 
 /// A rule in the configuration's syntax, which rejects unknown fields.
 #[derive(Debug, Serialize, Deserialize)]
@@ -46,7 +46,7 @@ impl ConfigValueType for ConfiguredRecordingRules {
         if text.trim().is_empty() {
             return Some(Self::default());
         }
-        let config: Vec<RuleConfig> = serde_yaml_ng::from_value(parse_with_underscores(text)?).ok()?;
+        let config: Vec<RuleConfig> = serde_yaml_ng::from_value(parse_rules(text, &[])?).ok()?;
         Self::new(config.into_iter().map(RecordingRuleSpec::from)).ok()
     }
 

@@ -1,9 +1,10 @@
 //! Relabelling rules as a configuration value: a list in YAML, or JSON in a flag.
 
 use flamelake_model::relabel::{RelabelConfig, RelabelRules};
+use serde_yaml_ng::Value;
 
 use crate::ConfigValueType;
-use crate::yaml::parse_with_underscores;
+use crate::yaml::parse_rules;
 
 impl ConfigValueType for RelabelRules {
     const STRUCTURED: bool = true;
@@ -15,7 +16,14 @@ impl ConfigValueType for RelabelRules {
         if text.trim().is_empty() {
             return Some(Self::default());
         }
-        Self::new(serde_yaml_ng::from_value::<Vec<RelabelConfig>>(parse_with_underscores(text)?).ok()?).ok()
+        let mut rules = parse_rules(text, &["modulus"])?;
+        // Prometheus accepts actions in any case, and its operator writes `labelDrop`.
+        for rule in rules.as_sequence_mut().into_iter().flatten() {
+            if let Some(Value::String(action)) = rule.get_mut("action") {
+                action.make_ascii_lowercase();
+            }
+        }
+        Self::new(serde_yaml_ng::from_value::<Vec<RelabelConfig>>(rules).ok()?).ok()
     }
 
     fn to_text(&self) -> String {

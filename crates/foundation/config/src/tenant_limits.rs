@@ -125,11 +125,8 @@ impl TenantLimits {
         new_value: Option<&str>,
     ) -> Result<LimitShortName, String> {
         let Some(spec) = NO_VALUES.spec_of(limit_name) else {
-            let near = crate::find_most_similar(limit_name, NO_VALUES.key_specs().iter().map(|spec| spec.field));
-            return Err(format!(
-                "{limit_name:?} is not a limit that can be set for a tenant{}",
-                near.map(|near| format!("; did you mean {near}?")).unwrap_or_default()
-            ));
+            let advice = NO_VALUES.advise(limit_name).map(|advice| format!("; {advice}")).unwrap_or_default();
+            return Err(format!("{limit_name:?} is not a limit that can be set for a tenant{advice}"));
         };
         if spec.secret {
             return Err(format!(
@@ -258,8 +255,8 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
     if let Some((key, _)) = top.iter().find(|(key, node)| key != "overrides" && !holds_tiers(node)) {
         let key = key.clone();
         let origin = origin.to_owned();
-        let nearest = Some("overrides".to_owned());
-        return Err(ConfigError::UnknownKeys(vec![crate::UnknownKey { key, origin, nearest }]));
+        let advice = Some(crate::KeyAdvice::Typo("overrides".to_owned()));
+        return Err(ConfigError::UnknownKeys(vec![crate::UnknownKey { key, origin, advice }]));
     }
     // An empty or truncated file must not silently reset every tenant's retention.
     if !matches!(overrides, Node::Map(_)) {

@@ -176,7 +176,7 @@ fn errors_say_what_where_and_what_instead() {
     check("", &["-oven.plates"], "flag --oven.plates needs a value: --oven.plates=number");
     check("", &["plates"], "\"plates\" is not a flag; flags are written --key=value, see --help-all");
     check("room: 1\noven: {room: 2}", &[], "oven.room is given twice in oven.yaml: as room and as oven.room; keep one");
-    check("oven: [1]", &[], "unknown key oven in oven.yaml; did you mean oven.room?");
+    check("oven: [1]", &[], "unknown key oven in oven.yaml; see --help-all for the keys that exist");
     check(
         "oven: {plates: '${NONE}'}",
         &[],
@@ -338,4 +338,47 @@ fn what_is_left_empty_is_refused() {
         "limits.retention_period in oven.yaml is nothing, expected a value; leave the key out to get its default"
     );
     assert_eq!(load("limits:\noven:\n  dishes:\n", &[]), Ok(Oven::default()), "an empty list or section is a value");
+}
+
+#[test]
+fn text_in_rules_does_not_need_quotes() {
+    let selector = r#"'{__profile_type__="process_cpu:cpu:nanoseconds:cpu:nanoseconds"}'"#;
+    let write = |text: &str| {
+        let relabel = format!(
+            "[{{action: Keep, source_labels: [a], regex: {text}}}, {{target_label: b, replacement: {text}}}, \
+             {{action: hashMod, source_labels: [a], separator: {text}, modulus: 4, target_label: c}}]"
+        );
+        let recording = format!("[{{metric_name: m, matchers: [{selector}], external_labels: {{version: {text}}}}}]");
+        let file = format!("limits: {{ingestion_relabeling_rules: {relabel}, recording_rules: {recording}}}");
+        (
+            file,
+            [
+                format!("--distributor.ingestion-relabeling-rules={relabel}"),
+                format!("--recording-rules.static={recording}"),
+            ],
+        )
+    };
+    for text in ["true", "False", "200", "1.10", "007", "0x1F", "1e3", "-1", ".inf"] {
+        let expected = load(&write(&format!("'{text}'")).0, &[]).unwrap();
+        assert_eq!(expected.limits.ingestion_relabeling_rules.configs().next().unwrap().regex, text);
+        let (file, [relabel, recording]) = write(text);
+        assert_eq!(load(&file, &[]).as_ref(), Ok(&expected), "{text}");
+        assert_eq!(load("", &[&relabel, &recording]), Ok(expected), "{text}");
+    }
+    // An empty value usually comes from a template with an unset variable, and this rule would then drop every profile.
+    assert!(load("limits: {ingestion_relabeling_rules: [{action: keep, source_labels: [a], regex: }]}", &[]).is_err());
+}
+
+#[test]
+fn a_limit_of_pyroscope_is_named_as_it_must_be_written_in_each_place() {
+    let of_file = load("limits: {compactor_blocks_retention_period: 90d}", &[]).unwrap_err();
+    assert!(of_file.ends_with("; use limits.retention_period instead"), "{of_file}");
+    let of_flag = load("", &["-compactor.blocks-retention-period=90d"]).unwrap_err();
+    assert!(of_flag.ends_with("; use retention-period instead"), "{of_flag}");
+
+    let of_overrides = retentions("overrides: {a: {compactor_blocks_retention_period: 90d}}").unwrap_err();
+    assert!(of_overrides.ends_with("; use retention_period instead"), "{of_overrides}");
+    let limits = TenantLimits::open(Limits::default(), None).unwrap();
+    let of_api = limits.validate_override_and_resolve_name("compactor_blocks_retention_period", None).unwrap_err();
+    assert!(of_api.ends_with("; use retention_period instead"), "{of_api}");
 }

@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
+use crate::advice::KeysByName;
 use crate::document::{Document, Node};
 use crate::yaml::{self, Entry};
 use crate::{
-    CommandLineFlags, ConfigError, ConfigKeySpec, ConfigValueType, EnvVariableSource, UnknownKey, find_most_similar,
+    CommandLineFlags, ConfigError, ConfigKeySpec, ConfigValueType, EnvVariableSource, KeyAdvice, UnknownKey,
     normalise_key, read_text,
 };
 
@@ -14,8 +15,7 @@ use crate::{
 #[derive(Clone, Debug)]
 pub struct ConfiguredValues {
     specs: Vec<ConfigKeySpec>,
-    /// Maps every accepted name, normalised, to its key.
-    names: BTreeMap<String, &'static str>,
+    names: KeysByName,
     given: BTreeMap<&'static str, Setting>,
 }
 
@@ -120,7 +120,7 @@ impl ConfiguredValues {
             let name = normalise_key(&path);
             let origin = origin(&name);
             let Some(key) = self.names.get(&name).copied() else {
-                unknown.push(UnknownKey { nearest: self.nearest(&name), key: path, origin });
+                unknown.push(UnknownKey { advice: self.advise(&path), key: path, origin });
                 continue;
             };
             let in_file = name.ends_with(FILE_SUFFIX) && self.is_secret(key);
@@ -141,10 +141,9 @@ impl ConfiguredValues {
         self.specs.iter().any(|spec| spec.secret && spec.key == key)
     }
 
-    fn nearest(&self, name: &str) -> Option<String> {
-        // Suggest the most similar name among the canonical keys and all their aliases.
-        find_most_similar(name, self.specs.iter().map(|spec| spec.key).chain(self.names.keys().map(String::as_str)))
-            .map(str::to_owned)
+    /// Says what to do about a key that does not exist.
+    pub(crate) fn advise(&self, unknown: &str) -> Option<KeyAdvice> {
+        KeyAdvice::find(unknown, &self.names)
     }
 
     /// Parses the value of `key`, or returns `default` if the key is not set.

@@ -2,7 +2,7 @@
 
 use serde_yaml_ng::{Mapping, Value};
 
-use crate::document::Node;
+use crate::document::{Document, Node};
 use crate::environment::ExpandError;
 use crate::{ConfigError, ConfigKeySpec, EnvVariableSource};
 
@@ -63,8 +63,7 @@ impl Reader<'_> {
             Node::Nothing | Node::Scalar { .. } => false,
         };
         if is_value {
-            let text = serde_json::to_string(&node.to_value()).map_err(|_| self.shape(&path, node, "plain blocks"))?;
-            self.entries.push(Entry { path, text, template: None, as_number: None });
+            self.entries.push(Entry { path, text: node.to_line(), template: None, as_number: None });
             return Ok(());
         }
         let takes_text = spec.is_none_or(|spec| matches!(spec.kind, "text" | "list" | "secret"));
@@ -109,25 +108,35 @@ impl Reader<'_> {
     }
 }
 
-/// Parses a structured value, replacing dashes with underscores in its top-level keys, or in those of each list item. Deeper keys are left
-/// alone, because they may be names that users chose.
+/// Parses a structured value, and gives its keys underscores.
 pub(crate) fn parse_with_underscores(text: &str) -> Option<Value> {
-    fn rename(value: Value) -> Option<Value> {
-        match value {
-            Value::Sequence(items) => items.into_iter().map(rename).collect::<Option<_>>().map(Value::Sequence),
-            Value::Mapping(map) => {
-                let mut renamed = Mapping::new();
-                for (key, value) in map {
-                    let key = key.as_str().map(|key| Value::from(key.replace('-', "_"))).unwrap_or(key);
-                    // Reject a key that appears both with dashes and with underscores, because it is unclear which value applies.
-                    if renamed.insert(key, value).is_some() {
-                        return None;
-                    }
+    put_underscores(serde_yaml_ng::from_str(text).ok()?)
+}
+
+/// Like [`parse_with_underscores`], for rules whose fields are text except for `number_keys`. As in Prometheus, `true` and `1.10` do not
+/// need quotes there.
+pub(crate) fn parse_rules(text: &str, number_keys: &[&str]) -> Option<Value> {
+    let mut root = Document::parse(text, "the rules").ok()?.root;
+    root.make_scalars_text(number_keys);
+    put_underscores(root.to_value())
+}
+
+/// Replaces dashes with underscores in the top-level keys, or in those of each list item. Deeper keys are left alone, because they may be
+/// names that users chose.
+fn put_underscores(value: Value) -> Option<Value> {
+    match value {
+        Value::Sequence(items) => items.into_iter().map(put_underscores).collect::<Option<_>>().map(Value::Sequence),
+        Value::Mapping(map) => {
+            let mut renamed = Mapping::new();
+            for (key, value) in map {
+                let key = key.as_str().map(|key| Value::from(key.replace('-', "_"))).unwrap_or(key);
+                // Reject a key that appears both with dashes and with underscores, because it is unclear which value applies.
+                if renamed.insert(key, value).is_some() {
+                    return None;
                 }
-                Some(Value::Mapping(renamed))
             }
-            other => Some(other),
+            Some(Value::Mapping(renamed))
         }
+        other => Some(other),
     }
-    rename(serde_yaml_ng::from_str(text).ok()?)
 }

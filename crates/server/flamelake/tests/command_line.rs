@@ -175,6 +175,51 @@ fn errors_name_the_right_key() {
 }
 
 #[test]
+fn keys_of_pyroscope_get_their_counterpart_and_only_typos_get_a_guess() {
+    const NO_GUESS: &str = "see --help-all for the keys that exist";
+    let cases = [
+        ("limits.compactor_blocks_retention_period", "use limits.retention_period instead"),
+        ("pyroscopedb.data_path", "use storage.filesystem.dir instead"),
+        ("server.log_level", "use log.level instead"),
+        ("analytics.reporting_enabled", "it is not needed, so remove it: Flamelake never sends usage reports"),
+        ("tracing.enabled", "it is not needed"),
+        ("memberlist.join_members", "it is not needed"),
+        ("limits.max_local_series_per_tenant", "it is not needed"),
+        ("limits.max_query_parallelism", "it is not needed"),
+        ("pyroscopedb.min_free_disk_gb", "it is not supported: a full disk"),
+        ("storage.s3.http.insecure_skip_verify", "it is not supported: certificates are always checked"),
+        ("storage.cos.endpoint", "it is not supported"),
+        ("limits.retension_period", "did you mean limits.retention_period?"),
+        ("storage.s3.secret_access_key_fil", "did you mean storage.s3.secret_access_key_file?"),
+        ("server_http_listen_port", "did you mean server.http_listen_port?"),
+        ("s3.bucket_name", "did you mean storage.s3.bucket_name?"),
+        ("server.storage.backend", "did you mean storage.backend?"),
+        ("bucket_name", NO_GUESS),
+        ("auth_enabled", NO_GUESS),
+        ("ruler.retention_period", NO_GUESS),
+        ("limits.blocks_retention_period", NO_GUESS),
+    ];
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, cases.map(|(key, _)| format!("{key}: x\n")).concat()).unwrap();
+    let path = file.path().display();
+    let text = stderr(&["--config.check", &format!("--config.file={path}")]);
+    for (key, advice) in cases {
+        assert!(text.contains(&format!("unknown key {key} in {path}; {advice}")), "{key}: {text}");
+    }
+}
+
+#[test]
+fn the_table_of_pyroscope_names_only_keys_that_exist() {
+    let table = std::fs::read_to_string(package_dir().join("../../foundation/config/src/pyroscope.rs")).unwrap();
+    let keys = Vec::from_iter(table.split("Key(\"").skip(1).filter_map(|rest| rest.split('"').next()));
+    let page = stdout(&["--config.docs"]).replace('_', "-");
+    assert!(keys.len() > 20, "{keys:?}");
+    for key in keys {
+        assert!(page.contains(&format!("| `{key}` |")) || page.contains(&format!("Also `{key}`")), "{key}");
+    }
+}
+
+#[test]
 fn settings_that_cannot_work_are_refused_and_doubtful_ones_warned_of() {
     for (flag, expected) in [
         ("--storage.backend=s3", "storage.s3.bucket-name"),
