@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,9 +28,13 @@ use super::unusable;
 use crate::StorageError;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
-/// The token lifetime that is requested for a service account. It is also assumed if a response does not state a
+/// The token lifetime that is requested for a service account by default. It is also assumed if a response does not state a
 /// lifetime.
 const LIFETIME_SECONDS: u64 = 3600;
+/// The lifetimes that Google grants.
+const LIFETIMES_SECONDS: RangeInclusive<u64> = 600..=43_200;
+/// Fields of the credentials that do not matter for access to a bucket.
+const IRRELEVANT_FIELDS: [&str; 2] = ["type", "token_info_url"];
 /// How long a token that is still valid stays in use after its renewal has failed, before the next attempt.
 const RENEWAL_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum length of a response body in a message.
@@ -44,7 +49,31 @@ struct ExternalAccount {
     subject_token_type: String,
     token_url: String,
     service_account_impersonation_url: Option<String>,
+    #[serde(default)]
+    service_account_impersonation: Impersonation,
+    /// The project that is billed for the requests of a workforce pool.
+    workforce_pool_user_project: Option<String>,
     credential_source: TokenSource,
+    #[serde(flatten)]
+    other_fields: BTreeMap<String, Value>,
+}
+
+impl ExternalAccount {
+    fn lifetime_seconds(&self) -> u64 {
+        self.service_account_impersonation.token_lifetime_seconds.unwrap_or(LIFETIME_SECONDS)
+    }
+
+    /// Lists the fields that would change something in Google's own libraries, but not here.
+    fn list_ignored_fields(&self) -> Vec<&str> {
+        let is_default = |name: &str, value: &Value| name == "universe_domain" && value == "googleapis.com";
+        let fields = self.other_fields.iter().filter(|(name, value)| !is_default(name, value));
+        fields.map(|(name, _)| name.as_str()).filter(|name| !IRRELEVANT_FIELDS.contains(name)).collect()
+    }
+}
+
+#[derive(Default, Deserialize)]
+struct Impersonation {
+    token_lifetime_seconds: Option<u64>,
 }
 
 /// The file or URL from which the other identity provider's token is read.
@@ -101,6 +130,14 @@ impl Federation {
                        service account, or the key of a Google service account";
             return Err(wrong(&why));
         }
+        if !LIFETIMES_SECONDS.contains(&account.lifetime_seconds()) {
+            let (least, most) = LIFETIMES_SECONDS.into_inner();
+            return Err(wrong(&format!("token_lifetime_seconds must be from {least} to {most}")));
+        }
+        let fields = account.list_ignored_fields().join(", ");
+        if !fields.is_empty() {
+            tracing::warn!(fields, "these fields of the Google credentials are not supported, and have no effect");
+        }
         // Allow plain HTTP, because the metadata services that issue a machine's token do not use TLS.
         let http =
             ReqwestConnector::default().connect(&options.with_allow_http(true)).map_err(|error| wrong(&error))?;
@@ -125,29 +162,36 @@ impl Federation {
         }
     }
 
-    /// Returns a token for the bucket, and its lifetime in seconds.
-    async fn fetch_token(&self) -> Result<(String, u64), Failure> {
-        let subject_token = self.read_subject_token().await?;
-        let form = Serializer::new(String::new())
+    /// Returns the form that asks Google for a token in exchange for `subject_token`.
+    fn write_exchange_form(&self, subject_token: &str) -> String {
+        let project = self.account.workforce_pool_user_project.as_ref().filter(|project| !project.is_empty());
+        Serializer::new(String::new())
             .append_pair("grant_type", "urn:ietf:params:oauth:grant-type:token-exchange")
             .append_pair("requested_token_type", "urn:ietf:params:oauth:token-type:access_token")
             .append_pair("scope", SCOPE)
             .append_pair("audience", &self.account.audience)
             .append_pair("subject_token_type", &self.account.subject_token_type)
-            .append_pair("subject_token", &subject_token)
-            .finish();
+            .append_pair("subject_token", subject_token)
+            .extend_pairs(project.map(|project| ("options", json!({"userProject": project}).to_string())))
+            .finish()
+    }
+
+    /// Returns a token for the bucket, and its lifetime in seconds.
+    async fn fetch_token(&self) -> Result<(String, u64), Failure> {
+        let form = self.write_exchange_form(&self.read_subject_token().await?);
         let request = Request::post(&self.account.token_url).header(CONTENT_TYPE, "application/x-www-form-urlencoded");
         let exchanged: Value = serde_json::from_slice(&self.send(request.body(form.into())?).await?)?;
         let token = text_of(&exchanged, "access_token")?;
         let Some(url) = &self.account.service_account_impersonation_url else {
             return Ok((token, exchanged["expires_in"].as_u64().unwrap_or(LIFETIME_SECONDS)));
         };
-        let body = json!({"scope": [SCOPE], "lifetime": format!("{LIFETIME_SECONDS}s")}).to_string();
+        let lifetime_seconds = self.account.lifetime_seconds();
+        let body = json!({"scope": [SCOPE], "lifetime": format!("{lifetime_seconds}s")}).to_string();
         let request = Request::post(url)
             .header(CONTENT_TYPE, "application/json")
             .header(AUTHORIZATION, format!("Bearer {token}"));
         let impersonated: Value = serde_json::from_slice(&self.send(request.body(body.into())?).await?)?;
-        Ok((text_of(&impersonated, "accessToken")?, LIFETIME_SECONDS))
+        Ok((text_of(&impersonated, "accessToken")?, lifetime_seconds))
     }
 
     async fn send(&self, request: HttpRequest) -> Result<Bytes, Failure> {
@@ -212,6 +256,15 @@ mod tests {
     use flamelake_runtime::clock::SystemClock;
 
     use super::*;
+
+    #[test]
+    fn fields_without_an_effect_are_listed() {
+        let account = ExternalAccount::deserialize(json!({
+            "type": "external_account", "audience": "a", "subject_token_type": "jwt", "token_url": "u", "token_info_url": "u",
+            "credential_source": {"file": "f"}, "universe_domain": "googleapis.com", "quota_project_id": "p", "client_id": "c",
+        }));
+        assert_eq!(account.unwrap().list_ignored_fields(), ["client_id", "quota_project_id"]);
+    }
 
     #[tokio::test]
     async fn a_token_stays_in_use_while_it_is_valid_and_cannot_be_renewed() {

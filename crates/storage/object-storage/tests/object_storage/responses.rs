@@ -160,3 +160,40 @@ async fn an_external_account_is_exchanged_for_a_token_of_google() {
     let error = federated(&url, &json!({"credential_source": {"executable": {"command": "x"}}}), &clock).unwrap_err();
     assert!(error.to_string().contains("must be a file or a URL"), "{error}");
 }
+
+#[tokio::test]
+async fn the_project_and_the_lifetime_of_an_external_account_reach_google() {
+    let impersonations = Arc::new(AtomicUsize::new(0));
+    let counted = Arc::clone(&impersonations);
+    let url = serve(move |head, body| match head.split(' ').nth(1).unwrap() {
+        "/token" if body.ends_with("&options=%7B%22userProject%22%3A%22billed%22%7D") => {
+            ("200 OK", r#"{"access_token": "pool"}"#)
+        }
+        "/impersonate" if body.contains(r#""lifetime":"600s""#) => {
+            counted.fetch_add(1, Ordering::Relaxed);
+            ("200 OK", r#"{"accessToken": "account"}"#)
+        }
+        "/b/key" if head.contains("Bearer account") => ("200 OK", ""),
+        _ => ("400 Bad Request", "invalid_request"),
+    })
+    .await;
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, "outside").unwrap();
+    let account = |seconds: u64| {
+        json!({
+            "credential_source": {"file": file.path()},
+            "workforce_pool_user_project": "billed",
+            "service_account_impersonation_url": format!("{url}/impersonate"),
+            "service_account_impersonation": {"token_lifetime_seconds": seconds},
+        })
+    };
+    let clock = FakeClock::default();
+    let bucket = federated(&url, &account(600), &clock).unwrap();
+    for renewals in 1..=2 {
+        bucket.put("key", Bytes::new()).await.unwrap();
+        assert_eq!(impersonations.load(Ordering::Relaxed), renewals);
+        clock.advance(Duration::from_secs(301));
+    }
+    let error = federated(&url, &account(60), &clock).unwrap_err();
+    assert!(error.to_string().contains("token_lifetime_seconds must be from 600 to 43200"), "{error}");
+}
