@@ -210,6 +210,28 @@ mod tests {
     }
 
     #[test]
+    fn a_folder_in_the_name_of_a_bucket_is_sent_to_the_prefix() {
+        let divided = r#"set it to "shared", and put the folder "apm/data" into storage.prefix"#;
+        for (name, advice) in [
+            ("shared/apm/data", divided),
+            ("/shared/apm/data/", divided),
+            ("s3://shared/apm/data", divided),
+            ("gs://shared/", r#"set it to "shared""#),
+            ("https://account.blob.example.org/shared", "give only the name, and put a folder into storage.prefix"),
+        ] {
+            for backend in ["s3", "gcs", "azure"] {
+                let mut config = StorageConfig { backend: backend.into(), ..StorageConfig::default() };
+                config.s3 = s3_config("127.0.0.1:1");
+                config.s3.bucket_name = name.to_owned();
+                config.gcs.bucket_name = name.to_owned();
+                config.azure.container_name = name.to_owned();
+                let error = Bucket::validate_config(&config).unwrap_err().to_string();
+                assert!(error.contains(&format!("storage.{backend}.")) && error.ends_with(advice), "{error}");
+            }
+        }
+    }
+
+    #[test]
     fn a_wrong_backend_is_named() {
         let config = StorageConfig { backend: "floppy".into(), ..StorageConfig::default() };
         let error = Bucket::open(&config, BucketDependencies::default()).unwrap_err();

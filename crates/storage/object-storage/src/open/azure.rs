@@ -14,7 +14,7 @@ pub(super) fn open(
     timeout: Duration,
     retry: RetryConfig,
 ) -> Result<MicrosoftAzure, StorageError> {
-    endpoint::check_name("storage.azure.container-name", &config.container_name)?;
+    endpoint::check_bucket_name("storage.azure.container-name", &config.container_name)?;
     let mut builder = MicrosoftAzureBuilder::from_env()
         .with_container_name(&config.container_name)
         .with_client_options(client_options(timeout))

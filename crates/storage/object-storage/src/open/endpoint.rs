@@ -42,6 +42,28 @@ pub(super) fn check_name(key: &str, name: &str) -> Result<(), StorageError> {
     }
 }
 
+/// Like [`check_name`], for a bucket or a container. Other programs accept a folder or a URL there, so the error says how to divide those.
+pub(super) fn check_bucket_name(key: &str, name: &str) -> Result<(), StorageError> {
+    if !name.contains('/') {
+        return check_name(key, name);
+    }
+    let path = match name.split_once("://") {
+        Some(("s3" | "s3a" | "gs" | "gcs" | "az", path)) => Some(path),
+        Some(_) => None,
+        None => Some(name).filter(|name| !name.starts_with("arn:")),
+    };
+    let path = path.map(|path| path.trim_matches('/')).filter(|path| !path.is_empty());
+    let advice = match path.map(|path| path.split_once('/').ok_or(path)) {
+        Some(Ok((bucket, folder))) => {
+            format!("set it to {bucket:?}, and put the folder {folder:?} into storage.prefix")
+        }
+        Some(Err(bucket)) => format!("set it to {bucket:?}"),
+        None => "give only the name, and put a folder into storage.prefix".to_owned(),
+    };
+    let name = flamelake_config::mask_url_credentials(name);
+    Err(unusable(format!("{key} is {name:?}, but a name cannot contain '/': {advice}")))
+}
+
 /// Checks that a header can contain `value`. The message does not show the value, which may be a secret.
 pub(super) fn check_header(key: &str, value: &str) -> Result<(), StorageError> {
     if value.chars().all(|char| char == ' ' || char.is_ascii_graphic()) {

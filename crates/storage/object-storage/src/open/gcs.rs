@@ -51,7 +51,7 @@ fn builder(
     timeout: Duration,
     environment: &[(String, String)],
 ) -> Result<GoogleCloudStorageBuilder, StorageError> {
-    endpoint::check_name("storage.gcs.bucket-name", &config.bucket_name)?;
+    endpoint::check_bucket_name("storage.gcs.bucket-name", &config.bucket_name)?;
     let mut builder = from_environment(config, environment).with_bucket_name(&config.bucket_name);
     let mut options = client_options(timeout);
     if !config.service_account.is_empty() {

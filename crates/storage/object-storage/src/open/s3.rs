@@ -130,7 +130,7 @@ fn builder(
     timeout: Duration,
     environment: &[(String, String)],
 ) -> Result<AmazonS3Builder, StorageError> {
-    endpoint::check_name("storage.s3.bucket-name", &config.bucket_name)?;
+    endpoint::check_bucket_name("storage.s3.bucket-name", &config.bucket_name)?;
     let url = endpoint_of(config, environment)?;
     let is_http = url.as_ref().is_some_and(|url| url.scheme() == "http");
     // With plain HTTP and explicit credentials, no request uses TLS, so the machine does not need CA certificates.
