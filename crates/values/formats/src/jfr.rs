@@ -31,6 +31,7 @@ use crate::jfr::reader::invalid_recording;
 use crate::jfr::schedule::Schedule;
 use crate::{DecodeLimits, DecodedRequestBody, FormatError, IngestQueryParams};
 
+pub(crate) use kind::Kind;
 pub(crate) use labels_snapshot::LabelsSnapshot;
 
 /// Decodes a JFR recording into one profile for each chunk and each kind of profile, such as CPU or allocations. [`Schedule`] may combine

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use super::index::at;
 use super::wire::{Dictionary, Profile, Sample, ValueType};
+use crate::jfr;
 
 const NANOSECONDS: &str = "nanoseconds";
 
@@ -60,6 +61,9 @@ impl ProfileKind {
     }
 
     fn new(sample: (String, String), period: (String, String, i64)) -> Self {
+        if let Some(kind) = Self::from_async_profiler(&sample) {
+            return kind;
+        }
         let time = nanoseconds_of(&sample.1);
         let period_time = nanoseconds_of(&period.1).filter(|_| period.0 == "cpu");
         match (sample.0.as_str(), time, period_time) {
@@ -76,7 +80,7 @@ impl ProfileKind {
                 let between = period_time.map_or(0, |period_unit| period.2.saturating_mul(period_unit));
                 Self::time("process_cpu", "cpu", between, unit)
             }
-            ("wall", Some(unit), _) => {
+            ("wall" | "j9_wall", Some(unit), _) => {
                 let between = nanoseconds_of(&period.1).map_or(0, |period_unit| period.2.saturating_mul(period_unit));
                 Self::time("wall", "wall", between, unit)
             }
@@ -89,6 +93,26 @@ impl ProfileKind {
                 Self { name: name.clone(), sample, period, factor: 1 }
             }
         }
+    }
+
+    /// async-profiler names a profile after the engine that recorded it. Such a profile gets the type that it has in a JFR recording.
+    fn from_async_profiler((engine, unit): &(String, String)) -> Option<Self> {
+        let kind = match engine.as_str() {
+            "object_sampler" | "j9_object_sampler" | "alloc_tracer" => jfr::Kind::InTlab,
+            "lock_tracer" | "native_lock_tracer" => jfr::Kind::Lock,
+            "malloc_tracer" => jfr::Kind::Malloc,
+            _ => return None,
+        };
+        let (unit, factor) = nanoseconds_of(unit).map_or((unit.as_str(), 1), |factor| (NANOSECONDS, factor));
+        let names = kind.naming("");
+        let (sample_type, _) = names.types.into_iter().find(|(_, own_unit)| *own_unit == unit)?;
+        let (period_type, period_unit) = names.period;
+        Some(Self {
+            name: names.name.to_owned(),
+            sample: (sample_type.to_owned(), unit.to_owned()),
+            period: (period_type.to_owned(), period_unit.to_owned(), 0),
+            factor,
+        })
     }
 
     /// Describes a profile that measures time. `period` is the number of nanoseconds between samples, or 0 if that is not known. `factor`
@@ -151,6 +175,22 @@ mod tests {
             kind(("off_cpu", "nanoseconds"), ("off_cpu", "nanoseconds", 3)),
             "off_cpu:off_cpu:nanoseconds:: 0 1"
         );
+    }
+
+    /// The first two are what the Java agent 2.9.2 sends with `PYROSCOPE_FORMAT=otlp`.
+    #[test]
+    fn the_engines_of_async_profiler_get_the_types_of_jfr() {
+        for (engine, unit, expected) in [
+            ("object_sampler", "bytes", "memory:alloc_in_new_tlab_bytes:bytes:space:bytes 0 1"),
+            ("lock_tracer", "ns", "mutex:delay:nanoseconds:mutex:count 0 1"),
+            ("alloc_tracer", "count", "memory:alloc_in_new_tlab_objects:count:space:bytes 0 1"),
+            ("native_lock_tracer", "count", "mutex:contentions:count:mutex:count 0 1"),
+            ("malloc_tracer", "bytes", "memory:malloc_bytes:bytes:: 0 1"),
+            ("j9_wall", "ns", "wall:wall:nanoseconds:cpu:nanoseconds 7 1"),
+            ("lock_tracer", "bytes", "lock_tracer:lock_tracer:bytes:lock_tracer:bytes 7 1"),
+        ] {
+            assert_eq!(kind((engine, unit), (engine, unit, 7)), expected);
+        }
     }
 
     #[test]
