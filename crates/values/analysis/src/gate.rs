@@ -30,6 +30,10 @@ use crate::reading::{AggregatedProfileValue, AggregationMethod};
 
 /// How often `flamelake gate --record` judges its runs at most. It doubles their number from one look to the next.
 pub const LOOKS_MAX: usize = 6;
+/// A new build that takes less than this share of the old build's time has probably not done the work.
+const WORK_SHARE_MIN: f64 = 0.1;
+/// If the old build has fewer samples than this, the new one can fall below that share by chance.
+const WORK_SAMPLES_MIN: f64 = 20.0;
 
 /// One run of a benchmark: the profile that was read from one file.
 #[derive(Clone, Debug)]
@@ -126,7 +130,7 @@ pub fn compare_benchmark_runs(
 
     let all = sort_into_benchmarks(old_and_new_runs, comparison_setup.typical_value_per_sample());
     let count = all.len();
-    let common = report.keep_comparable(all);
+    let common = report.keep_comparable(all, &comparison_setup);
     report.unjudged_benchmarks = count - common.len();
     comparison_setup.other_comparisons = common.len().saturating_sub(1);
     for mut benchmark in common {
@@ -151,7 +155,7 @@ pub fn compare_benchmark_runs(
 impl BenchmarkCheckReport {
     /// Returns the benchmarks that can be compared between the two builds. The others are recorded in this report as added, removed or
     /// skipped.
-    fn keep_comparable(&mut self, all: Vec<Benchmark>) -> Vec<Benchmark> {
+    fn keep_comparable(&mut self, all: Vec<Benchmark>, setup: &ComparisonParameters) -> Vec<Benchmark> {
         let count_runs = |benchmark: &Benchmark| benchmark.runs[0].len().min(benchmark.runs[1].len());
         let has_repeated_runs = all.iter().any(|benchmark| count_runs(benchmark) > 1);
         let mut comparable = Vec::new();
@@ -169,7 +173,9 @@ impl BenchmarkCheckReport {
                 _ if benchmark.is_mixed => "it includes the cost of added or removed benchmarks",
                 // With only one run, the noise of this benchmark cannot be measured, so it could fail the check by chance.
                 _ if has_repeated_runs && count_runs(&benchmark) == 1 => "a build has only one run of it",
-                runs if !runs.iter().all(has_cost) => "a build has no samples of it that pass the filter",
+                [old, new] if !(has_cost(old) && (has_cost(new) || lacks_work(&benchmark, setup))) => {
+                    "a build has no samples of it that pass the filter"
+                }
                 _ => {
                     comparable.push(benchmark);
                     continue;
@@ -225,8 +231,22 @@ fn compare_runs(
     // The result states the confidence of the whole procedure, not that of one look.
     Comparison {
         confidence: usual.confidence,
+        lacks_work: lacks_work(benchmark, comparison_setup),
         ..compare_profile_sets(sides.each_ref(), &table, comparison_setup, &options)
     }
+}
+
+/// Whether the new build took so little time that its benchmark has probably failed or skipped its work. Allocations, waits and garbage
+/// collection are not judged in this way, because an ordinary change can remove them all.
+fn lacks_work(benchmark: &Benchmark, setup: &ComparisonParameters) -> bool {
+    let is_time = matches!(setup.cost, Some(MeasuredResource::Cpu | MeasuredResource::Wall));
+    let sum = |runs: &[BenchmarkRun]| runs.iter().map(|run| run.whole.total() as f64).sum::<f64>();
+    let mean = |runs: &[BenchmarkRun]| sum(runs) / runs.len() as f64;
+    let [old, new] = &benchmark.runs;
+    is_time
+        && !benchmark.name.ends_with(go_frames::OUTSIDE)
+        && sum(old) >= WORK_SAMPLES_MIN * setup.typical_value_per_sample()
+        && mean(new) < WORK_SHARE_MIN * mean(old)
 }
 
 /// Converts the benchmark runs of one build into the input of a comparison. Each run counts as a separate process with one profile.

@@ -36,7 +36,10 @@ Exit codes: 0 not slower or cannot tell, 4 slower, 3 cannot tell with --fail-und
 Examples:
   flamelake gate profiles/main profiles/branch > comment.md
   flamelake gate old new --type alloc --fail-over 2% --output table
-  flamelake gate old new --record 'py-spy record -f raw -o \"$PROFILE\" -- python \"../$BUILD/bench.py\"'"
+  flamelake gate old new --record 'cd \"../$BUILD\" && python bench.py &&
+    py-spy record -f raw -o \"$PROFILE\" -- python bench.py'
+
+The command of --record must fail if the benchmark does. py-spy hides that, so the example runs the benchmark without it first."
 )]
 pub(crate) struct Gate {
     /// Folder with the profiles of the old build, in any format that flamelake push supports, or one such file.

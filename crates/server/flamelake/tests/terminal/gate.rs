@@ -127,6 +127,46 @@ fn a_gate_records_more_runs_of_the_undecided_benchmarks_only() {
     assert!(code == Some(1) && errors.contains("failed with BUILD=old BENCHMARK=steady"), "{errors}");
 }
 
+/// Like py-spy 0.4, this keeps what the program did until it ended, and always succeeds. The benchmarks print their own samples.
+const PY_SPY: &str = r#"
+py_spy() {
+  while [ "$1" != -- ]; do if [ "$1" = -o ]; then out=$2; fi; shift; done
+  shift
+  "$@" >"$out" || true
+}
+python() { sh "$@"; }
+"#;
+
+#[test]
+fn the_recipes_for_py_spy_do_not_pass_a_build_that_fails_or_does_nothing() {
+    const WHOLE: &str = "echo 'main;price 100'; echo 'main;tax 200'";
+    let help = read(Command::new(BINARY).args(["gate", "--help"]).output().unwrap()).1;
+    let manual = std::fs::read_to_string(cargo_package_dir().join("../../../docs/comparisons.md")).unwrap();
+    for text in [help, manual] {
+        let text = Vec::from_iter(text.split_whitespace()).join(" ");
+        let recipe = text.split("--record '").nth(1).unwrap().split('\'').next().unwrap();
+        let command = format!("{PY_SPY}{}", recipe.replace("py-spy", "py_spy"));
+        for (new, code, said) in [
+            (WHOLE, 0, "### Flamelake: not slower"),
+            ("echo 'main;price 100'; exit 1", 1, "failed with BUILD=new"),
+            ("true", 1, "wrote an empty profile with BUILD=new"),
+            ("echo 'main;import 3'", 3, "took less than a tenth of the time"),
+        ] {
+            let folder = tempfile::tempdir().unwrap();
+            for (name, script) in [("old", WHOLE), ("new", new), ("job", "")] {
+                std::fs::create_dir(folder.path().join(name)).unwrap();
+                std::fs::write(folder.path().join(name).join("bench.py"), script).unwrap();
+            }
+            let mut gate = Command::new(BINARY);
+            gate.args(["gate", "old", "new", "--runs", "5", "--fail-undecided", "--record", &command]);
+            let (found, out, errors) = read(gate.current_dir(folder.path().join("job")).output().unwrap());
+            let output = out + &errors;
+            assert!(found == Some(code) && output.contains(said), "{recipe}, {new}: {found:?}\n{output}");
+            assert!(!output.contains("Recording more"), "{output}");
+        }
+    }
+}
+
 const BENCHMARK: &str = r#"package shop
 
 import (
@@ -199,6 +239,12 @@ fn the_script_for_pull_requests_finds_a_slower_go_benchmark() {
     assert!(code == Some(4) && out.starts_with("### Flamelake: slower"), "{code:?}\n{out}\n{errors}");
     assert!(out.contains(" profiles before") && out.contains("not judged: `BenchmarkHash/n=(1)`"), "{out}");
     assert_eq!(run("git worktree list").1.lines().count(), 1, "the base commit's tree is removed");
+    let start = "func BenchmarkCheckout(b *testing.B) {";
+    std::fs::write(&file, BENCHMARK.replace(start, &format!("{start}\nb.Fatal()"))).unwrap();
+    assert_eq!(run(r#""$0" HEAD ./cart"#).0, Some(1), "a benchmark that fails");
+    std::fs::write(&file, BENCHMARK.replace("i < b.N", "i < 0")).unwrap();
+    let (code, out, errors) = run(r#"RUNS=2 "$0" HEAD ./cart --fail-undecided"#);
+    assert!(matches!(code, Some(1..=3)), "a benchmark that does nothing: {code:?}\n{out}\n{errors}");
     std::fs::write(&file, "package shop\nbroken").unwrap();
     assert_eq!(run(r#""$0" HEAD ./cart"#).0, Some(1));
 }

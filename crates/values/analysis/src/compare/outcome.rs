@@ -44,6 +44,8 @@ pub enum RegressionCheckOutcome<'a> {
     InDoubt(&'a SlowdownOrMoreTraffic),
     /// Cannot tell: the total cost grew by this fraction, and it is unknown how much of that is due to more requests.
     UnknownWork(f64),
+    /// Cannot tell: the new build took so little time that its benchmark has probably failed or skipped its work.
+    LacksWork,
 }
 
 impl RegressionCheckOutcome<'_> {
@@ -119,6 +121,9 @@ impl Comparison {
         if let Some(failure) = self.find_cost_growth_above(max_growth_fraction) {
             return RegressionCheckOutcome::Slower(failure);
         }
+        if self.lacks_work {
+            return RegressionCheckOutcome::LacksWork;
+        }
         if let Some(doubt) = self.doubt.as_ref().filter(|doubt| doubt.growth > max_growth_fraction) {
             return RegressionCheckOutcome::InDoubt(doubt);
         }
@@ -174,6 +179,9 @@ impl Comparison {
             }
             RegressionCheckOutcome::InDoubt(it) => {
                 format!("Cannot tell: {}", describe_doubt(&quote_function_name(&it.function), it.relative))
+            }
+            RegressionCheckOutcome::LacksWork => {
+                "Cannot tell: the new build took less than a tenth of the time. Check that its benchmark still does all the work.".to_owned()
             }
             RegressionCheckOutcome::UnknownWork(total) => {
                 format!("Cannot tell whether {} in total is more work or slower code.", format_percent_change(total))

@@ -296,4 +296,7 @@ pub struct Comparison {
     pub release: Option<RegressionVerdict>,
     /// Caveats that help to interpret the result.
     pub notes: Vec<QueryResultCaveat>,
+    /// Whether the candidate is a build whose benchmark took so little time that it has probably not done its work.
+    #[serde(skip)]
+    pub lacks_work: bool,
 }

@@ -315,3 +315,21 @@ fn more_rounds_decide_and_keep_the_chance_of_a_false_alarm() {
     println!("of {builds} equal builds, {passed} pass and {alarms} fail; of {builds} slower ones, {found} fail");
     assert!(passed * 10 >= builds * 9 && alarms * 20 <= builds && found * 10 >= builds * 9);
 }
+
+#[test]
+fn a_build_that_does_next_to_nothing_is_not_passed() {
+    let judge = |stacks: &[(&str, i64)], setup: &BenchmarkRegressionSettings| {
+        let old = [checkout("cart/#.pb", 100), checkout("pay/#.pb", 100)].concat();
+        let new = [checkout("cart/#.pb", 100), write_runs("pay/#.pb", stacks)].concat();
+        compare_benchmark_runs(old, new, setup)
+    };
+    for stacks in [&[][..], &[("runtime.main;runtime.init", 2)], &[("main.main;main.price", 20)]] {
+        let text = judge(stacks, &setup()).to_markdown();
+        assert!(text.starts_with("### Flamelake: cannot tell") && !text.contains("NaN"), "{text}");
+        assert!(text.contains("`pay`: Cannot tell: the new build took less than a tenth of the time."), "{text}");
+    }
+    assert_eq!(judge(&[("main.main;main.price", 60)], &setup()).benchmarks[0].outcome, "not slower");
+    let profile_type = "memory:alloc_space:bytes:space:bytes".to_owned();
+    let allocations = BenchmarkRegressionSettings { unit: "bytes".to_owned(), profile_type, ..setup() };
+    assert_eq!(judge(&[("main.main;main.price", 20)], &allocations).benchmarks[0].outcome, "not slower");
+}

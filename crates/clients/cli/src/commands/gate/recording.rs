@@ -84,19 +84,18 @@ impl RecordingArgs {
                 let folder = std::path::absolute(folders[side])?.join(to_folder(benchmark));
                 std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {}", folder.display()))?;
                 let variables = [("BUILD", BUILDS[side]), ("BENCHMARK", benchmark)];
+                let profile = folder.join(format!("{round}.profile"));
                 let mut command = tokio::process::Command::new("sh");
-                command
-                    .arg("-c")
-                    .args(&self.record)
-                    .envs(variables)
-                    .env("PROFILE", folder.join(format!("{round}.profile")));
+                command.arg("-c").args(&self.record).envs(variables).env("PROFILE", &profile);
                 // Standard output is kept for the verdict.
                 command.stdin(Stdio::null()).stdout(std::io::stderr()).kill_on_drop(true);
                 let status = command.status().await.context("cannot start sh for the command of --record")?;
+                let run = format!("BUILD={} BENCHMARK={benchmark}", BUILDS[side]);
+                ensure!(status.success(), "the command of --record failed with {run}: {status}");
+                // A missing file is not an error: it means that this build does not have the benchmark.
                 ensure!(
-                    status.success(),
-                    "the command of --record failed with BUILD={} BENCHMARK={benchmark}: {status}",
-                    BUILDS[side]
+                    !std::fs::metadata(&profile).is_ok_and(|file| file.len() == 0),
+                    "the command of --record wrote an empty profile with {run}: the benchmark has failed, or is too short for the profiler"
                 );
             }
         }
@@ -107,7 +106,8 @@ impl RecordingArgs {
 fn is_undecided(report: &BenchmarkCheckReport, name: &str) -> bool {
     let folder = to_folder(name);
     let mut own = report.benchmarks.iter().filter(|benchmark| Path::new(&benchmark.path).parent() == Some(&folder));
-    own.any(|benchmark| benchmark.outcome == "cannot tell")
+    // More runs do not help a benchmark that does not do its work.
+    own.any(|benchmark| benchmark.outcome == "cannot tell" && !benchmark.comparison.lacks_work)
 }
 
 /// Returns the folder of a benchmark's runs. A leading dot would hide it, or lead out of the build's folder.
