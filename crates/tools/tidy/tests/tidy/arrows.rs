@@ -31,7 +31,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "outgoing" => &[],
         "auth" => &["config", "model", "outgoing", "runtime", "wire"],
         "rpc" => &["auth", "config", "model", "runtime", "telemetry", "wire"],
-        "ring" => &["config", "model", "runtime", "wire"],
+        "ring" => &["config", "model", "outgoing", "runtime", "wire"],
         // Crates in the `services` layer call the roles only through the traits in `api::roles`.
         "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry", "wire"],
         "debuginfo" => &["api", "config", "model", "object-storage", "outgoing", "query-engine", "rpc", "runtime", "symbols"],
