@@ -245,6 +245,19 @@ def etcd_is_away(cluster: Cluster, _: drills.Users) -> Undo:
     return cluster.etcd
 
 
+@Cause({"FlamelakeEtcdFilling": "flamelake_ring_etcd_quota_bytes 16777216"}, where="compactor-0")
+def etcd_keeps_its_history(cluster: Cluster, _: drills.Users) -> Undo:
+    def call(method: str, **request: object) -> Any:
+        status, text = exercised.ask(f"{cluster.url('etcd')}/v3/kv/{method}", "POST", json.dumps(request).encode())
+        assert status == 200, text
+        return json.loads(text)
+
+    # These versions of one key take 60 % of the quota. etcd takes keys and values in Base64.
+    for _round in range(1500):
+        call("put", key="AAAA", value="AAAA" * 2000)
+    return lambda: call("compaction", revision=call("put", key="AAAA", value="AAAA")["header"]["revision"], physical=True)
+
+
 @Cause({"FlamelakeRingWiped": "flamelake_ring_snapshots_refused_total"})
 def etcd_sleeps(cluster: Cluster, _: drills.Users) -> Undo:
     # Pause etcd for longer than the lease time, so that all leases expire when it resumes.
@@ -784,7 +797,8 @@ def main() -> None:
         print(f"alerts: FAILED: this drill has no fault that triggers {name}")
     with tempfile.TemporaryDirectory() as folder:
         try:
-            with Cluster(folder, flags=["--compactor.cleanup-interval=5s", "--ingester.flush-interval=30s"]) as cluster:
+            with Cluster(folder, flags=["--compactor.cleanup-interval=5s", "--ingester.flush-interval=30s"],
+                         etcd_flags=[f"--quota-backend-bytes={16 << 20}"]) as cluster:
                 drill = Drill(cluster)
                 with drills.Users(cluster) as users:
                     time.sleep(60)  # Wait until the first blocks have been written.

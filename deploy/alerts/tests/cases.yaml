@@ -174,6 +174,13 @@ FlamelakeRingDisconnected:
   fires: {'flamelake_ring_connected{instance="a"}': '0x30'}
   labels: {instance: a}
   silent: [{'flamelake_ring_connected{instance="a"}': '1 1 1 1 1 0 0 1x30'}]
+FlamelakeEtcdFilling:
+  at: 15m
+  fires: {'flamelake_ring_etcd_used_bytes{namespace="p", instance="a"}': '1200x30', 'flamelake_ring_etcd_quota_bytes{namespace="p", instance="a"}': '2000x30'}
+  labels: {namespace: p}
+  silent:
+    - {'flamelake_ring_etcd_used_bytes{namespace="p", instance="a"}': '900x30', 'flamelake_ring_etcd_quota_bytes{namespace="p", instance="a"}': '2000x30'}
+    - {'flamelake_ring_etcd_used_bytes{namespace="p", instance="a"}': '0x30', 'flamelake_ring_etcd_quota_bytes{namespace="p", instance="a"}': '0x30'}
 FlamelakeLeasesLost:
   healthy: {'flamelake_ring_leases_lost_total{instance="a"}': '0x60'}
   event: 30m

@@ -27,6 +27,7 @@ mod dedup;
 mod delete;
 mod disk_full;
 mod duckdb;
+mod etcd_quota;
 mod files;
 mod findings;
 mod functions;

@@ -19,12 +19,13 @@ class Cluster(Processes):
 
     def __init__(self, folder: str | pathlib.Path, roles: Mapping[str, str] = ROLES, flags: Sequence[str] = (), *, binary: str | None = None,
                  flags_of: Callable[["Cluster", str], list[str]] = lambda _, _name: [], etcds: int = 1, ports: Mapping[str, int] | None = None,
-                 s3_server: str = "versitygw") -> None:
+                 s3_server: str = "versitygw", etcd_flags: Sequence[str] = ()) -> None:
         """`flags` apply to all Flamelake processes, and `flags_of` returns the initial flags of one process. Ports that are not in `ports` are chosen
         automatically. `s3_server` can also be "minio"."""
         super().__init__(folder, ports)
         self.roles, self.flags, self.flags_of = dict(roles), list(flags), flags_of
         self.s3_server = s3_server
+        self.etcd_flags = list(etcd_flags)
         self.binary = binary or exercised.binary()
         self.etcds = ["etcd"] if etcds == 1 else [f"etcd-{n}" for n in range(etcds)]
 
@@ -54,7 +55,7 @@ class Cluster(Processes):
         client, peer = self.url(name), self.url(f"{name}/peer")
         self.start(name, TOOLS / "etcd", f"--name=n{self.etcds.index(name)}", "--log-level=warn", f"--data-dir={self.folder / name}",
                    f"--listen-client-urls={client}", f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
-                   f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={members}")
+                   f"--initial-advertise-peer-urls={peer}", f"--initial-cluster={members}", *self.etcd_flags)
 
     def s3(self) -> None:
         if not (TOOLS / self.s3_server).exists():

@@ -4,6 +4,7 @@ mod connect;
 mod endpoints;
 mod keys;
 mod names;
+mod space;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -25,6 +26,7 @@ use crate::store::{
 use endpoints::Endpoints;
 use keys::Keys;
 pub use names::EtcdUniqueNameRegistry;
+pub use space::EtcdSpaceWatch;
 
 /// Maximum size of a response from etcd. It must fit a listing of thousands of members with a thousand hash-ring positions each.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
@@ -70,6 +72,11 @@ fn store_error(action: &'static str, error: &Error) -> MemberStoreError {
     match error {
         Error::GRpcStatus(status) if TRANSIENT_ERRORS.iter().any(|text| has_message(error, text)) => {
             MemberStoreError::Unavailable { action, message: status.message().to_owned() }
+        }
+        Error::GRpcStatus(_) if has_message(error, "database space exceeded") => {
+            let message =
+                "etcd has reached its quota, and refuses all writes (docs/runbooks/members.md#flamelakeetcdfilling)";
+            MemberStoreError::Unavailable { action, message: message.to_owned() }
         }
         // These gRPC status codes mean that access is denied: 3 InvalidArgument (wrong password), 7 PermissionDenied, 9 FailedPrecondition
         // (authentication is disabled) and 16 Unauthenticated.

@@ -40,7 +40,7 @@ mod fixtures;
 
 pub use config::{EtcdConfig, RingConfig};
 pub use error::{MemberStoreError, RingError};
-pub use etcd::{EtcdMemberStore, EtcdUniqueNameRegistry, open_member_store};
+pub use etcd::{EtcdMemberStore, EtcdSpaceWatch, EtcdUniqueNameRegistry, open_member_store};
 pub use key::HashRingPosition;
 pub use member::{
     ClusterMemberRecord, ClusterRole, MEMBER_FORMAT_VERSION, MemberId, MemberLeaseRecord, MemberLifecycleState,

@@ -21,6 +21,7 @@ use flamelake_auth::TokensFile;
 use flamelake_cluster::{Cluster, ClusterRequestBroadcaster, member_list_grpc_service};
 use flamelake_config::{LimitsSource, TenantLimits};
 use flamelake_ingester::Ingester;
+use flamelake_ring::{ClusterRole, EtcdSpaceWatch};
 use flamelake_rpc::RouterBuilder;
 use flamelake_rpc::peer::PeerChannels;
 use flamelake_runtime::clock::SharedClock;
@@ -65,6 +66,7 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let local = LocalRoles { ingester: ingester.as_ref().map(|built| Arc::clone(&built.api)), gateway };
     let serving = Contribution::from_iter([
         membership(&deps),
+        watch_etcd_space(&deps),
         ingesting,
         answering_for_blocks,
         querier::build(&deps, &store, &local)?,
@@ -145,6 +147,15 @@ fn membership(deps: &Deps<'_>) -> Contribution {
         members: RouterBuilder::new().with_grpc_service(member_list_grpc_service(ring, Arc::clone(deps.clock))),
         ..Contribution::default()
     }
+}
+
+/// Watches the space that etcd uses. Only compactors do that, because every cluster has them, and has only few.
+fn watch_etcd_space(deps: &Deps<'_>) -> Contribution {
+    let watch = EtcdSpaceWatch::new(Arc::clone(deps.clock), deps.registry);
+    if !deps.settings.has_peers() || !deps.roles.has(ClusterRole::Compactor) {
+        return Contribution::default();
+    }
+    Contribution::default().with_finite_task("space of etcd", watch.run(deps.settings.ring.clone()))
 }
 
 /// Resolves `log.url`. By default the log is stored beside the blocks, so that one folder or bucket holds all state.

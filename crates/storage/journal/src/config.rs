@@ -12,7 +12,8 @@ flamelake_config::section! {
         "log.url" => pub url: String = String::new(),
         /// What decides which writer wins when two create the same object, for catalogs and for a log in a bucket. Empty: the object store,
         /// through conditional creates; the server does not start if the store lacks them. `etcd`: the etcd in `ring.etcd.endpoints`, for
-        /// stores without conditional creates. Must be the same in all processes.
+        /// stores without conditional creates. That etcd must compact its history (`--auto-compaction-retention=1m`), or it fills up and
+        /// all pushes fail. Must be the same in all processes.
         "log.arbiter" => pub arbiter: CaseInsensitiveKeyword = CaseInsensitiveKeyword::default(),
         /// Minimum time between the starts of two writes to the log. Longer intervals need fewer requests, but each push is acknowledged
         /// later. 0 = 2 ms on a disk, 250 ms on a bucket.

@@ -27,6 +27,7 @@ pub struct EtcdProcess {
     tls: Option<Tls>,
     /// Whether this member joins an existing cluster instead of forming a new one.
     joins_existing_cluster: bool,
+    further_flags: Vec<String>,
     child: Option<Child>,
 }
 
@@ -88,6 +89,7 @@ impl EtcdProcess {
                 health_port,
                 tls,
                 joins_existing_cluster,
+                further_flags: Vec::new(),
                 child: None,
             });
         }
@@ -120,6 +122,7 @@ impl EtcdProcess {
             health_port,
             tls: None,
             joins_existing_cluster: true,
+            further_flags: Vec::new(),
             child: None,
         };
         learner.restart();
@@ -150,6 +153,16 @@ impl EtcdProcess {
     pub fn restart(&mut self) {
         self.spawn();
         self.until_healthy();
+    }
+
+    /// Kills etcd and restarts it with one more flag, which also applies to later restarts.
+    ///
+    /// # Panics
+    /// If etcd does not become healthy.
+    pub fn restart_with_flag(&mut self, flag: &str) {
+        self.kill();
+        self.further_flags.push(flag.to_owned());
+        self.restart();
     }
 
     /// Restarts etcd with the same folder and ports, without waiting. Use this when it cannot become healthy until
@@ -185,6 +198,7 @@ impl EtcdProcess {
             .arg(format!("--initial-cluster-state={}", if self.joins_existing_cluster { "existing" } else { "new" }))
             .arg(format!("--listen-metrics-urls=http://127.0.0.1:{}", self.health_port))
             .args(tls)
+            .args(&self.further_flags)
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("share the log"))
             .stderr(log)

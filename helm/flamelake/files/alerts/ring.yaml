@@ -23,6 +23,13 @@ groups:
         annotations:
           summary: 'A process has lost etcd. It keeps using the last member list, but no process can join, leave or restart.'
           runbook_url: docs/runbooks/members.md#flamelakeringdisconnected
+      - alert: FlamelakeEtcdFilling
+        expr: max by (namespace) (flamelake_ring_etcd_used_bytes / (flamelake_ring_etcd_quota_bytes > 0)) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: 'etcd uses more than half of its quota. At the quota, it refuses all writes.'
+          runbook_url: docs/runbooks/members.md#flamelakeetcdfilling
       - alert: FlamelakeLeasesLost
         expr: increase(flamelake_ring_leases_lost_total[30m]) >= 2
         labels: {severity: warning}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use etcd_client::{Certificate, Client, ConnectOptions, Error, Identity, TlsOptions};
 use flamelake_config::Secret;
+use flamelake_outgoing::HttpClientCertificates;
 
 use crate::config::EtcdConfig;
 use crate::error::MemberStoreError;
@@ -17,6 +18,8 @@ pub(super) struct Settings {
     endpoints: Vec<String>,
     user: Option<(String, Secret)>,
     tls: Option<TlsOptions>,
+    /// The same certificates, for requests that are not gRPC. `None` if the HTTP client cannot use them.
+    http_certificates: Option<HttpClientCertificates>,
     timeout: Duration,
 }
 
@@ -40,7 +43,8 @@ impl Settings {
         if tls.is_some() && config.endpoints.iter().any(|endpoint| endpoint.starts_with("http://")) {
             return invalid("ring.etcd.endpoints has an http:// URL, but ring.etcd.tls-* asks for TLS: use https://");
         }
-        Ok(Self { endpoints: config.endpoints.clone(), user, tls, timeout: config.timeout })
+        let http_certificates = http_certificates(config);
+        Ok(Self { endpoints: config.endpoints.clone(), user, tls, http_certificates, timeout: config.timeout })
     }
 
     /// Whether a user name is configured.
@@ -51,6 +55,19 @@ impl Settings {
     /// The number of endpoints, which is at least one.
     pub(super) fn endpoint_count(&self) -> usize {
         self.endpoints.len()
+    }
+
+    /// The URL of each endpoint, without a final slash.
+    pub(super) fn endpoint_urls(&self) -> Vec<String> {
+        let scheme = if self.tls.is_some() { "https" } else { "http" };
+        let addresses =
+            self.endpoints.iter().map(|text| text.split_once("://").map_or(&**text, |(_, address)| address));
+        addresses.map(|address| format!("{scheme}://{}", address.trim_end_matches('/'))).collect()
+    }
+
+    /// The certificates for requests to those URLs.
+    pub(super) fn http_certificates(&self) -> Option<HttpClientCertificates> {
+        self.http_certificates.clone()
     }
 
     /// The timeout for one request, and for connecting.
@@ -104,6 +121,14 @@ fn tls(config: &EtcdConfig) -> Result<TlsOptions, MemberStoreError> {
         tls = tls.domain_name(&config.tls_server_name);
     }
     Ok(tls)
+}
+
+fn http_certificates(config: &EtcdConfig) -> Option<HttpClientCertificates> {
+    // `tls` has reported the files that are configured and cannot be read.
+    let [authority, certificate, key] =
+        [&config.tls_ca_path, &config.tls_cert_path, &config.tls_key_path].map(|path| std::fs::read(path).ok());
+    let identity = certificate.zip(key).map(|(certificate, key)| [certificate, key].join(&b'\n'));
+    HttpClientCertificates::from_pem(authority.as_deref(), identity.as_deref()).ok()
 }
 
 fn read_file(key: &str, path: &str) -> Result<Vec<u8>, MemberStoreError> {
