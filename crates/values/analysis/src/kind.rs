@@ -242,6 +242,10 @@ pub fn resolve_profile_types(
                 found.push(having(&|id| matches!(parts(id), ["memory", _, "bytes"])));
             }
             found.push(having(&is_part));
+            // Some profilers, such as Vernier, count allocated objects but do not know their sizes.
+            if known.names[0] == "alloc" && found.iter().all(Vec::is_empty) {
+                return resolve_profile_types("alloc_objects", stored_types);
+            }
             found
         }
         None => vec![

@@ -121,7 +121,8 @@ struct Measure {
 
 impl Measure {
     /// Chooses the profile type from the unit in the file. The request can also name a type, as in `shop.cpu`, which is passed in `stated`.
-    /// That type is used only if it has the same unit as the file, or if the file's unit is `none`.
+    /// That type is used only if it has the same unit as the file, or if the file's unit is `none`. A type of memory applies to both the
+    /// bytes and the objects of a file, because these describe the same allocations.
     fn of(
         profile: &Profile<'_>,
         exporter: &str,
@@ -130,7 +131,10 @@ impl Measure {
     ) -> Result<Self, FormatError> {
         let unit = profile.unit(exporter);
         let is_snapshot = exporter.starts_with(MEMRAY);
-        let measured_in = |unit: &str| stated.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
+        let measured_in = |unit: &str| {
+            let mut kinds = stated.into_iter().chain(stated.and_then(SuffixProfileType::in_other_unit));
+            kinds.find(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit)
+        };
         let (unit, default, factor) = match &*unit.trim().to_ascii_lowercase() {
             "nanoseconds" => ("nanoseconds", "wall", 1.0),
             "microseconds" => ("nanoseconds", "wall", 1e3),

@@ -62,6 +62,18 @@ impl SuffixProfileType {
         }
     }
 
+    /// Returns the type that measures the same memory in the other unit, such as `alloc_objects` for `alloc_space`.
+    pub(crate) fn in_other_unit(self) -> Option<Self> {
+        let suffix = match self.kind {
+            "alloc_space" => "alloc_objects",
+            "alloc_objects" => "alloc_space",
+            "inuse_space" => "inuse_objects",
+            "inuse_objects" => "inuse_space",
+            _ => return None,
+        };
+        Self::from_suffix(suffix).ok()
+    }
+
     /// Returns the profile's header, and the factor by which its values must be multiplied. For a profile that measures time, `scale` is
     /// the number of nanoseconds that one sample represents.
     pub(crate) fn head(self, source: &IngestQueryParams, scale: Option<i64>) -> (ProfileHeader, i64) {

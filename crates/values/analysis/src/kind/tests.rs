@@ -163,3 +163,17 @@ fn the_types_of_jfrconv_austin_and_julia_are_found_by_their_kind() {
         assert_eq!(resolve_profile_types(kind, &[other.to_owned(), id.to_owned()]), Ok(vec![id.to_owned()]));
     }
 }
+
+#[test]
+fn allocations_are_counted_in_objects_only_if_their_bytes_are_unknown() {
+    let wall = "wall:wall:nanoseconds:cpu:nanoseconds".to_owned();
+    for objects in ["memory:alloc_objects:count::", "memory:alloc_in_new_tlab_objects:count:space:bytes"] {
+        let mut types = vec![wall.clone(), objects.to_owned()];
+        for name in ["alloc", "allocs", "Allocations"] {
+            assert_eq!(resolve_profile_types(name, &types), Ok(vec![objects.to_owned()]), "{name}");
+        }
+        types.push(GO_ALLOC.to_owned());
+        assert_eq!(resolve_profile_types("alloc", &types), Ok(vec![GO_ALLOC.to_owned()]));
+    }
+    assert_eq!(resolve_profile_types("alloc", &[wall, "memory:inuse_objects:count::".to_owned()]), Ok(Vec::new()));
+}

@@ -195,6 +195,16 @@ fn the_bytes_of_memray_are_in_use_unless_the_request_says_otherwise() {
 }
 
 #[test]
+fn the_stated_kind_of_memory_applies_to_bytes_and_objects() {
+    let profiles = [sampled_in("bytes", "[[0]]", "[64]"), sampled_in("none", "[[0]]", "[2]")].join(",");
+    let memray = file(&profiles).replacen('{', r#"{"exporter":"memray@1.21.0","#, 1);
+    for (name, kind) in [("s.alloc_space", "alloc"), ("s.alloc_objects", "alloc"), ("s.inuse_space", "inuse")] {
+        let stored = render(&series(memray.as_bytes(), &source(name), limits()).unwrap());
+        assert_eq!(stored, format!("s memory:{kind}_space:bytes t\n  a 64\ns memory:{kind}_objects:count t\n  a 2\n"));
+    }
+}
+
+#[test]
 fn the_file_says_when_and_how_often() {
     let now = 1_795_359_600.0;
     let profile = sampled_in("seconds", "[[0],[0]]", "[0.002,0.004]");
