@@ -14,6 +14,7 @@ use tower::ServiceExt as _;
 
 use crate::error::{CallError, hint, parse_error};
 use crate::options::ClientOptions;
+use crate::redirects::{HttpClients, check_arrival};
 
 /// The content types of requests.
 pub(crate) const FORM_TYPE: &str = "application/x-www-form-urlencoded";
@@ -37,7 +38,7 @@ pub struct Client {
 
 #[derive(Clone, Debug)]
 enum Transport {
-    Network(reqwest::Client),
+    Network(Arc<HttpClients>),
     InProcess(Router),
 }
 
@@ -57,7 +58,7 @@ impl Client {
         let url = &options.url;
         let base = if url.contains("://") { url.clone() } else { format!("http://{url}") };
         let base = base.trim_end_matches('/').to_owned();
-        let transport = Transport::Network(options.http_client()?);
+        let transport = Transport::Network(Arc::new(HttpClients::new(options)?));
         Ok(Self { base, tenant: options.tenant.clone(), basic: None, transport, warnings: Arc::default() })
     }
 
@@ -183,9 +184,9 @@ impl Client {
         let headers = headers.iter().copied().chain(self.tenant.as_deref().map(|tenant| ("x-scope-orgid", tenant)));
         let response = match &self.transport {
             Transport::Network(http) => {
-                let request = http.request(method, format!("{}/{path}", self.base)).body(body);
-                self.send_over_network(headers.fold(request, |request, (name, value)| request.header(name, value)))
-                    .await?
+                let request = http.first().request(method, format!("{}/{path}", self.base)).body(body);
+                let request = headers.fold(request, |request, (name, value)| request.header(name, value));
+                self.send_over_network(http, path, request).await?
             }
             Transport::InProcess(routes) => {
                 let request = Request::builder().method(method).uri(format!("/{path}"));
@@ -210,11 +211,26 @@ impl Client {
         Ok(response)
     }
 
-    async fn send_over_network(&self, mut request: reqwest::RequestBuilder) -> anyhow::Result<Response<Bytes>> {
+    async fn send_over_network(
+        &self,
+        http: &HttpClients,
+        path: &str,
+        mut request: reqwest::RequestBuilder,
+    ) -> anyhow::Result<Response<Bytes>> {
         if let Some((user, password)) = &self.basic {
             request = request.basic_auth(user, Some(password.expose()));
         }
-        let received = request.send().await.map_err(|error| self.connection_error(&error))?;
+        let request = request.build().map_err(|error| self.connection_error(&error))?;
+        let requested = request.url().clone();
+        let has_credentials = http.has_token() || request.headers().contains_key(header::AUTHORIZATION);
+        let copy = request.try_clone();
+        let mut received = http.first().execute(request).await.map_err(|error| self.connection_error(&error))?;
+        if let Some(request) = copy
+            && let Some(second) = http.for_second_attempt(request.method(), &received)?
+        {
+            received = second.execute(request).await.map_err(|error| self.connection_error(&error))?;
+        }
+        check_arrival(&requested, path, has_credentials, &received)?;
         let mut response = Response::new(Bytes::new());
         *response.status_mut() = received.status();
         *response.headers_mut() = received.headers().clone();

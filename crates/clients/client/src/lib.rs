@@ -5,6 +5,7 @@
 
 mod options;
 mod error;
+mod redirects;
 mod http;
 mod retry;
 pub mod push;

@@ -31,7 +31,11 @@ pub struct ClientOptions {
 impl ClientOptions {
     /// Builds an HTTP client with the token and the certificates. This reads the TLS files, but does not connect yet.
     pub fn http_client(&self) -> anyhow::Result<reqwest::Client> {
-        let mut options = HttpOptions { redirects: RedirectPolicy::Anywhere, ..HttpOptions::new(TIMEOUT) };
+        self.http_client_with(RedirectPolicy::Anywhere)
+    }
+
+    pub(crate) fn http_client_with(&self, redirects: RedirectPolicy) -> anyhow::Result<reqwest::Client> {
+        let mut options = HttpOptions { redirects, ..HttpOptions::new(TIMEOUT) };
         if let Some(token) = &self.token {
             let value = header::HeaderValue::from_str(&format!("Bearer {}", token.expose()));
             let mut value = value.map_err(|_| {

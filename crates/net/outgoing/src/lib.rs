@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use reqwest::header::HeaderMap;
 use reqwest::redirect::{Attempt, Policy};
-use reqwest::{Client, ClientBuilder, NoProxy, Proxy, Response};
+use reqwest::{Client, ClientBuilder, NoProxy, Proxy, Response, StatusCode};
 
 pub use certificates::HttpClientCertificates;
 
@@ -44,6 +44,9 @@ pub enum RedirectPolicy {
     Never,
     /// Follow redirects within the same origin, so that a server cannot send the client to another server.
     SameOrigin,
+    /// Like [`Self::Anywhere`], but only with the statuses 307 and 308. After the others, a POST would be repeated as a GET without its
+    /// body.
+    KeepingMethod,
     /// Follow all redirects. This is for URLs that a user gives to a command. Credentials are not forwarded to another
     /// host.
     Anywhere,
@@ -72,6 +75,10 @@ impl HttpOptions {
             RedirectPolicy::SameOrigin => Policy::custom(|attempt: Attempt<'_>| {
                 let is_same = attempt.previous().first().is_some_and(|first| first.origin() == attempt.url().origin());
                 if is_same && attempt.previous().len() <= REDIRECTS_MAX { attempt.follow() } else { attempt.stop() }
+            }),
+            RedirectPolicy::KeepingMethod => Policy::custom(|attempt: Attempt<'_>| match attempt.status() {
+                StatusCode::TEMPORARY_REDIRECT | StatusCode::PERMANENT_REDIRECT => Policy::default().redirect(attempt),
+                _ => attempt.stop(),
             }),
             RedirectPolicy::Anywhere => Policy::default(),
         };

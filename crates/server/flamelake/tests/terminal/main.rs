@@ -8,6 +8,7 @@ mod person;
 mod json_logs;
 mod scrape;
 mod networks;
+mod redirects;
 mod profilers;
 mod gate;
 
