@@ -240,6 +240,13 @@ pub struct TraceReport {
     pub notes: Vec<QueryResultCaveat>,
 }
 
+impl TraceReport {
+    /// Names the id that the report is about: `trace 4bf9…` or `span 00f0…`.
+    pub fn describe_id(&self) -> String {
+        if self.span_id.is_empty() { format!("trace {}", self.trace_id) } else { format!("span {}", self.span_id) }
+    }
+}
+
 /// The samples of a request in one service and one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "TracePart")]

@@ -41,7 +41,8 @@ pub(crate) fn draw_overview(
 }
 
 pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
-    let mut parts = vec![screen.paragraph(&report.summary, 0)];
+    let title = heading(&format!("Result for {}", report.describe_id()), screen);
+    let mut parts = vec![title + &screen.paragraph(&report.summary, 0)];
     for part in &report.parts {
         let facts = [&part.to.service, &part.endpoint, &part.pod].map(String::as_str).into_iter();
         let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(", ");

@@ -7,6 +7,7 @@ use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
 use flamelake_analysis::overview::request_id::{RequestIds, TraceOrSpanId};
+use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_rpc::{HttpError, TenancyMode};
 use http::HeaderMap;
@@ -76,7 +77,16 @@ pub(super) async fn trace(
     let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &params)?;
     let readings = TraceOrSpanId::list_readings(params.get("id"))?;
     let find = Box::pin(routes.api.find_trace(&caller, &readings, &selector, range));
-    let report = routes.api.run(&caller, "trace", find).await?;
+    let mut report = routes.api.run(&caller, "trace", find).await?;
+    let RequestIds { traces, spans } = RequestIds::find(params.get("id"));
+    let count = traces.len() + spans.len();
+    if count > 1 {
+        let used = report.value.describe_id();
+        let text = format!(
+            "The text has {count} ids. This is the result for {used}. To search for another id, give it alone."
+        );
+        report.value.notes.push(QueryResultCaveat::new("several_ids", text));
+    }
     json(report.map(|report| move || Ok(report))).await
 }
 

@@ -180,15 +180,14 @@ impl QueryApi {
         let range = (selection.range.start().0, selection.range.end().0);
         let service = service_of(&selection.selector);
         let mut trace = Box::pin(self.find_trace(caller, std::slice::from_ref(id), "{}", range)).await?;
-        if trace
-            .parts
-            .iter()
-            .any(|part| part.to.kind == kind.name && service.as_ref().is_none_or(|it| *it == part.to.service))
-        {
-            return Ok(EmptyResultReason::default());
-        }
-        let mut text =
-            format!("This request has no {} samples here. {}", profile_kind_title(&kind.name), trace.summary);
+        let mut parts = trace.parts.iter();
+        let here =
+            parts.find(|part| part.to.kind == kind.name && service.as_ref().is_none_or(|it| *it == part.to.service));
+        let mut text = match here {
+            Some(part) if part.first_ms >= range.0 => return Ok(EmptyResultReason::default()),
+            Some(_) => "This request has samples in a profile that began before the range.".to_owned(),
+            None => format!("This request has no {} samples here. {}", profile_kind_title(&kind.name), trace.summary),
+        };
         if trace.parts.is_empty() {
             trace = Box::pin(self.find_trace(caller, std::slice::from_ref(id), &selection.selector.to_string(), range))
                 .await?;

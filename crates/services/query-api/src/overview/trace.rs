@@ -9,14 +9,17 @@ use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory};
 use flamelake_analysis::overview::{ServiceTraceSummary, TraceReport};
 use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
 use flamelake_analysis::type_name::sample_unit_of;
+use flamelake_model::coverage::CONTINUOUS_PROFILING_GAP_MAX_MS;
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
 use flamelake_model::label_meaning::WellKnownLabelKind;
+use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
-use flamelake_model::{SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
 
 use super::source::{KindProfiles, widen_to_service};
 use super::waits::find_waits;
 use crate::QueryApi;
+use crate::coverage::CoverageInput;
 use crate::selection::missing_data_notes;
 use crate::service::Caller;
 
@@ -27,6 +30,9 @@ const FUNCTIONS_MAX: usize = 3;
 const SERVICES_MAX: usize = 8;
 /// Profiles within this many milliseconds before or after the profiles of a traced request count as concurrent with that request.
 const MOMENT_MS: i64 = 30 * SECOND_MS;
+/// A profile has the time at which it began, so the samples of a request can be in a profile from before the range. This is how long
+/// before the range such a profile may begin.
+const PROFILE_DURATION_MAX_MS: i64 = 15 * MINUTE_MS;
 
 const NOT_FOUND: &str = "No sample in the range has this id. A profile of CPU time has samples of a request only while it runs on a CPU, \
     usually one per 10 ms.";
@@ -34,6 +40,8 @@ const NOT_FOUND: &str = "No sample in the range has this id. A profile of CPU ti
 impl QueryApi {
     /// Finds the samples of a trace or span in the services that match a selector, and what these services were waiting for. The first
     /// of `readings` that has samples counts. There must be at least one.
+    ///
+    /// Unlike other queries, it also reads the profiles that began before the range and lasted into it.
     pub(crate) async fn find_trace(
         &self,
         caller: &Caller,
@@ -43,7 +51,7 @@ impl QueryApi {
     ) -> Result<TraceReport, StatusError> {
         let mut report = start_report(&readings[0]);
         if let Some(selection) = self.check_selection(caller, selector, range.0, range.1).await? {
-            let (sources, _) = Box::pin(self.list_sources(caller, &selection)).await?;
+            let (sources, _) = Box::pin(self.list_sources(caller, &self.begin_earlier(caller, &selection))).await?;
             let mut places = Vec::new();
             for id in readings {
                 let mut attempt = start_report(id);
@@ -54,6 +62,8 @@ impl QueryApi {
                 }
             }
             if places.is_empty() {
+                let (start, end) = (selection.range.start().0, selection.range.end().0);
+                let sources = Vec::from_iter(sources.iter().map(|source| source.within(start, end)));
                 places = Box::pin(self.list_waiting_services(caller, &sources, &selection)).await?;
                 report.notes.extend(Box::pin(self.note_missing_ids(caller, &places)).await?);
             }
@@ -63,6 +73,41 @@ impl QueryApi {
         }
         report.notes.extend(missing_data_notes(self.range_cut(caller, range, selector, &[]), &caller.list_excluded()));
         Ok(report)
+    }
+
+    /// Widens a selection to the profiles that can last into its range, as far as the look-back limit allows.
+    fn begin_earlier(&self, caller: &Caller, selection: &ProfileSelectionCriteria) -> ProfileSelectionCriteria {
+        let start = selection.range.start().0;
+        let oldest = self.now().retained_range(self.limits(caller).lookback).start().0;
+        let earlier = start.saturating_sub(PROFILE_DURATION_MAX_MS).max(oldest).max(0).min(start);
+        let range = TimeRange::new(TimestampMs(earlier), selection.range.end()).unwrap_or(selection.range);
+        ProfileSelectionCriteria { range, ..selection.clone() }
+    }
+
+    /// Returns when the first of the profiles `dots` began that lasted until `start_ms`. Returns `start_ms` if none began before it.
+    async fn find_overlap_start(
+        &self,
+        caller: &Caller,
+        source: &KindProfiles<'_>,
+        dots: &[HeatmapDot],
+        start_ms: i64,
+    ) -> Result<i64, StatusError> {
+        let earlier = dots.iter().filter(|dot| dot.key.time.to_ms().0 < start_ms);
+        let profile_ids = Vec::from_iter(earlier.map(|dot| dot.key.profile_id));
+        if profile_ids.is_empty() {
+            return Ok(start_ms);
+        }
+        let selections = source.within(source.range().0, start_ms - 1).selections();
+        let input = CoverageInput { selections, profile_ids, group_by: Vec::new(), step_ms: None, may_pool: false };
+        // In cells of one millisecond, each profile has a summary of its own.
+        let coverage = self.fetch_coverage(caller, &input, 1, &mut SampleLabelNamesByService::default()).await?;
+        let profiles = coverage.iter().flat_map(|part| &part.processes).flat_map(|process| &process.summaries);
+        let overlapping = profiles.filter(|profile| match profile.timed_pushes {
+            // A profile without a duration can have lasted until the next one.
+            0 => profile.first_ms + CONTINUOUS_PROFILING_GAP_MAX_MS >= start_ms,
+            _ => profile.end_ms >= start_ms,
+        });
+        Ok(overlapping.map(|profile| profile.first_ms).fold(start_ms, i64::min))
     }
 
     /// Adds the samples of the trace or span to the report. For each service that has such samples, it returns a selection of the pod and
@@ -77,13 +122,21 @@ impl QueryApi {
     ) -> Result<Vec<ProfileSelectionCriteria>, StatusError> {
         let (label, value) = id.label_name_and_value();
         let mut found = Vec::new();
-        for source in sources.iter().filter(|source| can_have_ids(source)) {
-            let source = source.with_label(label, value);
+        let start_ms = selection.range.start().0;
+        for all_requests in sources.iter().filter(|source| can_have_ids(source)) {
+            let source = all_requests.with_label(label, value);
             let mut by_service = BTreeMap::<String, Vec<HeatmapDot>>::new();
             for dot in self.read_dots(caller, &source, HeatmapDotKind::Profile).await? {
                 by_service.entry(dot.labels.value_or_empty(label_name::SERVICE_NAME).to_owned()).or_default().push(dot);
             }
-            found.extend(by_service.into_iter().map(|(service, dots)| (source.clone(), service, dots)));
+            for (service, mut dots) in by_service {
+                let of_service = all_requests.with_label(label_name::SERVICE_NAME, &service);
+                let overlap_ms = Box::pin(self.find_overlap_start(caller, &of_service, &dots, start_ms)).await?;
+                dots.retain(|dot| dot.key.time.to_ms().0 >= overlap_ms);
+                if !dots.is_empty() {
+                    found.push((source.clone(), service, dots));
+                }
+            }
         }
         let sum_of = |dots: &[HeatmapDot]| dots.iter().fold(0_i64, |sum, dot| sum.wrapping_add(dot.value));
         found.sort_by_key(|(source, _, dots)| {
@@ -111,7 +164,7 @@ impl QueryApi {
             let Some(largest) = dots.iter().max_by_key(|dot| dot.value) else { continue };
             let times = || dots.iter().map(|dot| dot.key.time.to_ms().0);
             let first_ms = times().min().unwrap_or_default();
-            let from_ms = (first_ms - MOMENT_MS).max(selection.range.start().0);
+            let from_ms = (first_ms - MOMENT_MS).max(start_ms.min(first_ms));
             let until_ms = times().max().unwrap_or_default() + MOMENT_MS;
             let source = source.with_label(label_name::SERVICE_NAME, service).within(from_ms, until_ms);
             let spans = self.read_dots(caller, &source, HeatmapDotKind::Span).await?;

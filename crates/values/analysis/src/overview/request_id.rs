@@ -1,11 +1,15 @@
 //! Reads the id of a request as people paste it from a tracing system, a header, a log or an address.
 
+use std::cmp::Reverse;
+
 use flamelake_model::StatusError;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// A shorter word is not taken for an id whose leading zeros were removed, because it is more likely a time or a count.
 const DIGITS_MIN: usize = 14;
+/// How many ids of one text are searched. Each costs several queries.
+const SEARCHED_IDS_MAX: usize = 3;
 
 /// A trace id or a span id, in lower-case hexadecimal digits.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,12 +29,30 @@ pub struct RequestIds {
     pub spans: Vec<String>,
 }
 
+/// A word that can be an id.
+struct IdWord {
+    /// The digits, in lower case.
+    digits: String,
+    role: IdRole,
+    is_uuid: bool,
+}
+
+/// What the text around an id says about it. The ids of a text are searched in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum IdRole {
+    Trace,
+    Span,
+    Unknown,
+    /// The id of something else, as in `request_id=` or `parent_span_id=`. Some systems use it as the trace id too.
+    Other,
+}
+
 impl RequestIds {
     /// Finds all ids in a text.
     pub fn find(text: &str) -> Self {
         let mut ids = Self::default();
         for word in list_id_words(text) {
-            let (list, id) = match list_readings_of_word(&word).swap_remove(0) {
+            let (list, id) = match word.list_readings().swap_remove(0) {
                 TraceOrSpanId::Trace(id) => (&mut ids.traces, id),
                 TraceOrSpanId::Span(id) => (&mut ids.spans, id),
             };
@@ -50,15 +72,26 @@ impl TraceOrSpanId {
 
     /// Lists the ids that a text can mean, the most likely first. The list is never empty.
     ///
-    /// Only the longest id in the text counts.
+    /// A line of a log can have several ids. One that is marked as a trace id comes first, and then one that is marked as a span id.
     pub fn list_readings(text: &str) -> Result<Vec<Self>, StatusError> {
-        let word = list_id_words(text).into_iter().rev().max_by_key(String::len).ok_or_else(|| {
-            StatusError::invalid_argument(
+        let mut words = list_id_words(text);
+        // Among equals, a UUID is more likely a request id, and a decimal number a time.
+        words.sort_by_key(|word| {
+            (word.role, word.is_uuid, word.digits.parse::<u64>().is_ok(), Reverse(word.digits.len()))
+        });
+        let mut readings = Vec::new();
+        for reading in words.iter().take(SEARCHED_IDS_MAX).flat_map(IdWord::list_readings) {
+            if !readings.contains(&reading) {
+                readings.push(reading);
+            }
+        }
+        if readings.is_empty() {
+            return Err(StatusError::invalid_argument(
                 "invalid trace or span id: the id must be a trace id (32 hex digits), a span id (16 hex digits) or a W3C traceparent \
                  header, and must not be all zeros",
-            )
-        })?;
-        Ok(list_readings_of_word(&word))
+            ));
+        }
+        Ok(readings)
     }
 
     /// Returns the name and the value of the label that selects the samples of this request.
@@ -70,7 +103,41 @@ impl TraceOrSpanId {
     }
 }
 
-/// Lists the ids that one word can mean, the most likely first.
+impl IdWord {
+    /// Lists the ids that this word can mean, the most likely first.
+    fn list_readings(&self) -> Vec<TraceOrSpanId> {
+        let mut readings = list_readings_of_word(&self.digits);
+        match self.role {
+            IdRole::Trace => readings.sort_by_key(|id| matches!(id, TraceOrSpanId::Span(_))),
+            IdRole::Span => readings.sort_by_key(|id| matches!(id, TraceOrSpanId::Trace(_))),
+            IdRole::Unknown | IdRole::Other => {}
+        }
+        readings
+    }
+}
+
+impl IdRole {
+    /// Reads the key at the end of the words `before` an id: `trace_id`, `traceId`, `X-B3-SpanId`, `dd.span_id` or `/traces/`.
+    fn from_key(before: &[&str]) -> Self {
+        let key = match before {
+            [.., "parent", "span", "id"] => return Self::Other,
+            [.., name, "id"] => format!("{name}id"),
+            [.., name] => (*name).to_owned(),
+            [] => return Self::Unknown,
+        };
+        if key.contains("trace") {
+            Self::Trace
+        } else if key.contains("span") && !key.contains("parent") {
+            Self::Span
+        } else if key.ends_with("id") || key.contains("parent") {
+            Self::Other
+        } else {
+            Self::Unknown
+        }
+    }
+}
+
+/// Lists the ids that some digits can mean, the most likely first.
 fn list_readings_of_word(word: &str) -> Vec<TraceOrSpanId> {
     use TraceOrSpanId::{Span, Trace};
     // Tempo and Jaeger remove leading zeros, and Zipkin's trace ids have only 64 bits.
@@ -90,30 +157,42 @@ fn list_readings_of_word(word: &str) -> Vec<TraceOrSpanId> {
     readings
 }
 
-/// Lists the words of a text that can be an id, in lower case. It removes `0x` and the escapes of addresses, and joins the parts of a UUID or
-/// an id of AWS X-Ray.
-fn list_id_words(text: &str) -> Vec<String> {
-    let text = text.to_ascii_lowercase();
-    let unescaped =
-        text.split('%').enumerate().map(|(at, piece)| if at == 0 { piece } else { piece.get(2..).unwrap_or_default() });
+/// Lists the words of a text that can be an id, in the order of the text. It removes `0x`, and joins the parts of a UUID or an id of AWS
+/// X-Ray.
+fn list_id_words(text: &str) -> Vec<IdWord> {
+    let text = remove_escapes(&text.to_ascii_lowercase());
+    let groups =
+        text.split(|char: char| !char.is_ascii_alphanumeric() && char != '-').filter(|group| !group.is_empty());
+    let groups = Vec::from_iter(groups);
     let mut words = Vec::new();
-    for group in unescaped.flat_map(|piece| piece.split(|char: char| !char.is_ascii_alphanumeric() && char != '-')) {
+    for (at, group) in groups.iter().enumerate() {
+        let stated = IdRole::from_key(&groups[..at]);
         let parts = Vec::from_iter(group.split('-').map(|part| part.strip_prefix("0x").unwrap_or(part)));
+        let word = |digits: String, role: IdRole| IdWord { digits, role, is_uuid: false };
         match Vec::from_iter(parts.iter().map(|part| part.len()))[..] {
-            [8, 4, 4, 4, 12] => words.push(parts.concat()),
-            [1, 8, 24] => words.push(parts[1..].concat()),
+            [8, 4, 4, 4, 12] => words.push(IdWord { is_uuid: true, ..word(parts.concat(), stated) }),
+            [1, 8, 24] => words.push(word(parts[1..].concat(), IdRole::Trace)),
             // The span in a `traceparent` or a `b3` header belongs to the caller, and has no samples.
-            [2, 32, 16, ..] => words.push(parts[1].to_owned()),
-            [32, 16, ..] => words.push(parts[0].to_owned()),
-            _ => words.extend(parts.into_iter().map(str::to_owned)),
+            [2, 32, 16, ..] => words.push(word(parts[1].to_owned(), IdRole::Trace)),
+            [32, 16, ..] => words.push(word(parts[0].to_owned(), IdRole::Trace)),
+            _ => words.extend(parts.into_iter().map(|part| word(part.to_owned(), stated))),
         }
     }
-    words.retain(|word| {
-        (DIGITS_MIN..=32).contains(&word.len())
-            && word.bytes().all(|byte| byte.is_ascii_hexdigit())
-            && word.contains(|char| char != '0')
+    words.retain(|IdWord { digits, .. }| {
+        (DIGITS_MIN..=32).contains(&digits.len())
+            && digits.bytes().all(|byte| byte.is_ascii_hexdigit())
+            && digits.contains(|char| char != '0')
     });
     words
+}
+
+/// Replaces the escapes of addresses, such as `%22`, with spaces.
+fn remove_escapes(text: &str) -> String {
+    let pieces = text.split('%').enumerate().map(|(at, piece)| match piece.split_at_checked(2) {
+        Some((code, rest)) if at > 0 && code.bytes().all(|byte| byte.is_ascii_hexdigit()) => rest,
+        _ => piece,
+    });
+    Vec::from_iter(pieces).join(" ")
 }
 
 #[cfg(test)]
@@ -140,6 +219,37 @@ mod tests {
         for text in ["", "checkout", "0000000000000000", "1795359600000"] {
             assert!(TraceOrSpanId::parse(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn a_line_of_a_log_says_which_id_is_the_trace() {
+        let uuid = "0b7f3c52-91de-4a68-b3c4-5e2d8a907f11";
+        let other = uuid.replace('-', "");
+        for text in [
+            format!(r#"level=warn msg="slow" request_id={uuid} trace_id={TRACE}"#),
+            format!(r#"{{"requestId":"{other}","spanId":"b7ad6b7169203331","traceId":"{TRACE}"}}"#),
+            format!("cpu=100% trace.id={TRACE} session={other}"),
+            format!("etag {other} X-B3-TraceId: {TRACE}"),
+            format!("{other} projects/shop/traces/{TRACE}"),
+            format!("{other} 00-{TRACE}-00f067aa0ba902b7-01"),
+            format!("TRACE {uuid} trace_id={TRACE}"),
+            format!("1795359600123456789 {uuid} [shop,{TRACE},b7ad6b7169203331] slow"),
+            format!("user_id={other} {TRACE}"),
+        ] {
+            assert_eq!(TraceOrSpanId::parse(&text).unwrap().label_name_and_value(), ("trace_id", TRACE), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_key_counts_more_than_the_length_of_an_id() {
+        let first = |text: String| TraceOrSpanId::parse(&text).unwrap();
+        let span = TraceOrSpanId::Span("b7ad6b7169203331".to_owned());
+        assert_eq!(first(format!("request_id={TRACE} parent_span_id=00f067aa0ba902b7 span_id=b7ad6b7169203331")), span);
+        let short_trace = TraceOrSpanId::Trace(format!("{:0>32}", "f067aa0ba902b7"));
+        assert_eq!(first(format!("request_id={TRACE} traceId=00f067aa0ba902b7")), short_trace);
+        assert_eq!(first(format!("request_id={TRACE} dd.trace_id=67667974448284343")), short_trace);
+        let readings = TraceOrSpanId::list_readings(&format!("span_id=b7ad6b7169203331 trace_id={TRACE}")).unwrap();
+        assert!(readings[1..].contains(&span), "some profilers send only span ids");
     }
 
     #[test]
