@@ -88,6 +88,7 @@ def call_queries(call: Api) -> None:
     assert call("list_marks")["marks"] == []
     assert call("find_trace", id="4bf92f3577b34da6a3ce929d0e0e4736")["summary"]
     assert call("read_ids", text="span=0xB7AD6B7169203331")["spans"] == ["b7ad6b7169203331"]
+    assert call("read_times", until="2026-11-22 16:00", zone="Europe/Berlin")["until"]["unix_ms"] == 1_795_359_600_000
     assert call("explain_empty", query='cpu{colour="red"}')["reason"] == "no_label"
     assert call("find_functions", q="pay", shares="true", **by_id)["functions"]
     assert call("get_function_series", groupBy="version", **by_id)["functions"]

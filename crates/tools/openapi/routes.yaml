@@ -164,9 +164,22 @@ tags:
       `alloc_objects` cover all types of the selection that have this meaning and unit. If a process stores two of them at the same time, only one is read for its
       service. The note `other_types` names related types that were left out. A name that matches nothing gives an empty `profile_types`, and that note lists the
       choices. An ambiguous name is `invalid_argument`. If no type measures bytes in use, as in most JFR recordings, `memory` means the allocated bytes, and that note says so.
+      If no type measures allocated bytes, `alloc` means the allocated objects.
 
       ```sh
       curl "$FLAMELAKE/api/v1/readings/types"
+      ```
+  - name: Times as people type them
+    routes:
+      GET /api/v1/times: {id: read_times, summary: Reads a range that a person has typed, returns: ParsedRange,
+        parameters: {from: "The start. Default: `now-1h`", until: "The end. Default: `now`", zone: "The person's time zone, such as `Europe/Berlin`. Default: UTC",
+          now: "The time that `now` means. Default: the server's clock"}}
+    description: |
+      `/api/v1/times` reads a range [as the command line does](terminal.md#which-profiles). A text with several readings is `invalid_argument`, and the
+      message lists them.
+
+      ```sh
+      curl "$FLAMELAKE/api/v1/times" --get --data-urlencode 'from=yesterday 3pm' -d zone=Asia/Shanghai
       ```
   - name: Overviews and traces
     routes:
@@ -175,7 +188,7 @@ tags:
       GET /api/v1/overview/marks: {id: list_marks, summary: Lists the services that differ from usual, query: ReadingsParameters, only: [from, until], returns: MarkList,
         parameters: {query: A selector. All services by default}}
       GET /api/v1/traces: {id: find_trace, summary: Finds the samples of a request, query: ReadingsParameters, only: [from, until], returns: TraceReport,
-        parameters: {id: "A trace id, a span id or a `traceparent`", query: A selector. All services by default}}
+        parameters: {id: "A trace id, a span id, or a text that has one, such as a `traceparent` or a line of a log", query: A selector. All services by default}}
       GET /api/v1/traces/ids: {id: read_ids, summary: Lists the trace ids and span ids in a text, returns: RequestIds, parameters: {text: "Any text, such as a line of a log"}}
       GET /api/v1/readings/why-empty: {id: explain_empty, summary: Explains an empty result, query: ReadingsParameters, only: [query, from, until], returns: EmptyReason}
     description: |
@@ -193,6 +206,7 @@ tags:
       ```
 
       `/api/v1/traces` looks for a request in all services. It also lists what these services waited for, because a request that waits has no CPU samples.
+      Unlike other queries, it also reads profiles that began up to 15 minutes before the range and lasted into it.
 
       ```sh
       curl "$FLAMELAKE/api/v1/traces?id=4bf92f3577b34da6a3ce929d0e0e4736"

@@ -32,6 +32,7 @@ const ROUTES: &[(&str, &str)] = &[
     ("GET /api/v1/tenant_limits", "query or admin"),
     ("GET /api/v1/overview", "query"),
     ("GET /api/v1/overview/marks", "query"),
+    ("GET /api/v1/times", "query"),
     ("GET /api/v1/traces", "query"),
     ("GET /api/v1/traces/ids", "query"),
     ("GET /api/v1/readings/why-empty", "query"),

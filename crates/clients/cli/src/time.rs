@@ -2,35 +2,55 @@
 //!
 //! Times without a zone are read in the local time zone. Ranges are shown in that zone too, with its offset.
 
+use std::sync::LazyLock;
+
 use anyhow::bail;
-use chrono::{DateTime, TimeZone as _};
-use flamelake_analysis::moment::{UtcOffsetFn, parse_typed_time};
-use flamelake_model::DAY_MS;
+use flamelake_analysis::moment::{RangeError, TimeError, go_back, parse_typed_range, parse_typed_time};
 use flamelake_runtime::clock::SystemClock;
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 
 use crate::exit::ErrorWithExitCode;
 
-/// A time zone, as a function from Unix milliseconds to the offset from UTC.
+static UTC: TimeZone = TimeZone::UTC;
+static LOCAL: LazyLock<TimeZone> = LazyLock::new(TimeZone::system);
+
+/// The time zone in which times are read and shown.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Zone(UtcOffsetFn);
+pub(crate) struct Zone(&'static TimeZone);
 
 /// Parses a time in the local zone into Unix milliseconds.
 pub fn parse_time_ms(text: &str, now_ms: i64) -> Result<i64, String> {
-    Zone::local().parse(text, now_ms)
+    Zone::local().parse(text, now_ms).map_err(|cause| format!("{text:?} {cause}"))
 }
 
 /// Parses the values of `--{prefix}from` and `--{prefix}until` into Unix milliseconds.
 pub(crate) fn range(prefix: &str, from: &str, until: &str) -> anyhow::Result<[i64; 2]> {
     let now = SystemClock::shared().unix_nanos() / 1_000_000;
-    let at = |flag: &str, text: &str| {
-        parse_time_ms(text, now).map_err(|error| ErrorWithExitCode::usage_error(format!("--{prefix}{flag}: {error}")))
-    };
-    let start = at("from", from)?;
-    let end = at("until", until)?;
+    let [start, end] = parse_ends(prefix, from, until, now)?;
     if start > end {
         bail!(ErrorWithExitCode::Usage(format!("--{prefix}from {from} is after --{prefix}until {until}")));
     }
     Ok([start, end])
+}
+
+/// Like [`range`], for a command whose range is open at an end without a flag.
+pub(crate) fn open_range(from: Option<&str>, until: Option<&str>) -> anyhow::Result<[Option<i64>; 2]> {
+    let now = SystemClock::shared().unix_nanos() / 1_000_000;
+    Ok(match (from, until) {
+        (Some(from), Some(until)) => range("", from, until)?.map(Some),
+        (Some(from), None) => [Some(parse_ends("", from, "now", now)?[0]), None],
+        (None, Some(until)) => [None, Some(parse_ends("", "now", until, now)?[1])],
+        (None, None) => [None, None],
+    })
+}
+
+fn parse_ends(prefix: &str, from: &str, until: &str, now_ms: i64) -> anyhow::Result<[i64; 2]> {
+    let range = parse_typed_range(from, until, now_ms, &LOCAL).map_err(|RangeError { end, cause }| {
+        let (flag, text) = end.name_and_text(from, until);
+        ErrorWithExitCode::usage_error(format!("--{prefix}{flag}: {text:?} {cause}"))
+    })?;
+    Ok([range.from.unix_ms, range.until.unix_ms])
 }
 
 /// Formats Unix milliseconds in UTC: `2026-11-22 15:00:00`.
@@ -51,42 +71,25 @@ pub(crate) fn duration(text: &str) -> Result<std::time::Duration, String> {
 }
 
 impl Zone {
-    pub(crate) const UTC: Self = Self(|_| 0);
+    pub(crate) const UTC: Self = Self(&UTC);
 
     /// The zone of the machine, or the one in `TZ`.
     pub(crate) fn local() -> Self {
-        Self(|ms| {
-            let moment = chrono::Local.timestamp_millis_opt(ms).single();
-            moment.map_or(0, |moment| i64::from(moment.offset().local_minus_utc()) * 1000)
-        })
+        Self(&LOCAL)
     }
 
-    /// Adds the zone's UTC offset to a time in Unix milliseconds. Formatting the result as UTC then gives the local date and time.
-    fn to_wall_time(self, ms: i64) -> i64 {
-        ms.saturating_add((self.0)(ms))
-    }
-
-    /// Converts local wall-clock time back to Unix time.
-    fn unix_time(self, wall: i64) -> i64 {
-        // Look up the offset twice, because the first estimate can be on the wrong side of a daylight saving change.
-        wall - (self.0)(wall - (self.0)(wall))
-    }
-
-    pub(crate) fn parse(self, text: &str, now_ms: i64) -> Result<i64, String> {
-        parse_typed_time(text, now_ms, self.0).ok_or_else(|| {
-            format!("{text:?} is not a time: write '2h ago', 10:30, yesterday, 2026-11-22T15:00:00Z or Unix seconds")
-        })
+    pub(crate) fn parse(self, text: &str, now_ms: i64) -> Result<i64, TimeError> {
+        parse_typed_time(text, now_ms, self.0)
     }
 
     /// Goes back by `span_ms`. A span of whole days keeps the local time of day, even across a daylight saving change.
     pub(crate) fn earlier(self, ms: i64, span_ms: i64) -> i64 {
-        if span_ms % DAY_MS == 0 { self.unix_time(self.to_wall_time(ms) - span_ms) } else { ms.saturating_sub(span_ms) }
+        go_back(ms, span_ms, self.0)
     }
 
     /// Formats Unix milliseconds in this zone: `2026-11-22 15:00:00`.
     pub(crate) fn show(self, ms: i64) -> String {
-        let shown = DateTime::from_timestamp_millis(self.to_wall_time(ms)).unwrap_or_default();
-        shown.format("%Y-%m-%d %H:%M:%S").to_string()
+        self.0.to_datetime(to_timestamp(ms)).strftime("%Y-%m-%d %H:%M:%S").to_string()
     }
 
     /// Formats Unix milliseconds without seconds, and with the zone: `2026-11-22 15:00 UTC`.
@@ -97,7 +100,7 @@ impl Zone {
 
     /// Formats the zone's offset at a given time: `UTC` or `+01:00`.
     pub(crate) fn name(self, ms: i64) -> String {
-        let minutes = (self.0)(ms) / 60_000;
+        let minutes = self.0.to_offset(to_timestamp(ms)).seconds() / 60;
         let sign = if minutes < 0 { '-' } else { '+' };
         match minutes.abs() {
             0 => "UTC".to_owned(),
@@ -111,19 +114,29 @@ impl Zone {
         // If the range starts and ends on the same day, show the date only once.
         let (day, clock) = until.split_once(' ').unwrap_or_default();
         let until = if from.starts_with(day) { clock } else { &until };
-        format!("{from} to {until} {}", self.name(end))
+        match [self.name(start), self.name(end)] {
+            [first, last] if first == last => format!("{from} to {until} {last}"),
+            [first, last] => format!("{from} {first} to {until} {last}"),
+        }
     }
+}
+
+/// A time beyond the years -9999 to 9999 becomes the nearest one within them.
+fn to_timestamp(ms: i64) -> Timestamp {
+    Timestamp::from_millisecond(ms).unwrap_or(if ms < 0 { Timestamp::MIN } else { Timestamp::MAX })
 }
 
 #[cfg(test)]
 mod tests {
+    use flamelake_model::DAY_MS;
+
     use super::*;
 
     const HOUR: i64 = 3_600_000;
     /// 2026-11-22 15:00 UTC.
     const NOW: i64 = 1_795_359_600_000;
-    /// The offset changes from two hours to one hour, as at the end of European summer time.
-    const CHANGING: Zone = Zone(|ms| if ms < NOW - 10 * HOUR { 2 * HOUR } else { HOUR });
+    /// The offset changes from two hours to one hour, ten hours before `NOW`.
+    static CHANGING: LazyLock<TimeZone> = LazyLock::new(|| TimeZone::posix("CET-1CEST,M3.5.0,M11.4.0/7").unwrap());
 
     #[test]
     fn times_are_read() {
@@ -171,15 +184,18 @@ mod tests {
 
     #[test]
     fn what_names_no_zone_is_local() {
+        let changing = Zone(&CHANGING);
         // `NOW` is 16:00 in that zone.
         for (text, hours_ago) in [("15:00", 1), ("today", 17), ("yesterday", 41), ("2026-11-22 15:00", 1), ("now", 0)] {
-            assert_eq!(CHANGING.parse(text, NOW), Ok(NOW - hours_ago * HOUR), "{text}");
+            assert_eq!(changing.parse(text, NOW), Ok(NOW - hours_ago * HOUR), "{text}");
         }
-        assert_eq!(CHANGING.parse("2026-11-22T15:00Z", NOW), Ok(NOW));
-        assert_eq!(CHANGING.show_range([NOW - HOUR, NOW]), "2026-11-22 15:00:00 to 16:00:00 +01:00");
+        assert_eq!(changing.parse("2026-11-22T15:00Z", NOW), Ok(NOW));
+        assert_eq!(changing.show_range([NOW - HOUR, NOW]), "2026-11-22 15:00:00 to 16:00:00 +01:00");
         assert_eq!(Zone::UTC.show_range([NOW - 24 * HOUR, NOW]), "2026-11-21 15:00:00 to 2026-11-22 15:00:00 UTC");
-        assert_eq!(CHANGING.earlier(NOW, DAY_MS), NOW - 25 * HOUR, "at 16:00 clocks were ahead by an hour more");
-        assert_eq!(CHANGING.earlier(NOW, HOUR), NOW - HOUR);
+        assert_eq!(changing.earlier(NOW, DAY_MS), NOW - 25 * HOUR, "at 16:00 clocks were ahead by an hour more");
+        let across = changing.show_range([NOW - 12 * HOUR, NOW]);
+        assert_eq!(across, "2026-11-22 05:00:00 +02:00 to 16:00:00 +01:00");
+        assert_eq!(changing.earlier(NOW, HOUR), NOW - HOUR);
     }
 
     proptest::proptest! {

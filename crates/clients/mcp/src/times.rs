@@ -1,21 +1,21 @@
 //! Parses and formats times for assistants, always in UTC.
 
 use chrono::DateTime;
-use flamelake_analysis::moment::parse_typed_time;
+use flamelake_analysis::moment::{RangeError, TimeZone, parse_typed_range};
 
 use crate::error::ToolError;
 use crate::quote::quote;
 
 /// Parses the start and end of a range into Unix milliseconds. Empty texts get their defaults.
 pub(crate) fn range([from, until]: [&str; 2], default_from: &str, now_ms: i64) -> Result<[i64; 2], ToolError> {
-    let at = |name: &str, text: &str, default: &str| {
-        let text = if text.trim().is_empty() { default } else { text };
-        parse_typed_time(text, now_ms, |_| 0).ok_or_else(|| {
-            ToolError(format!("{name} {} is not a time: use now-1h or 2026-11-22T15:00:00Z", quote(text)))
-        })
-    };
-    let start = at("from", from, default_from)?;
-    let end = at("until", until, "now")?;
+    let from = if from.trim().is_empty() { default_from } else { from };
+    let until = if until.trim().is_empty() { "now" } else { until };
+    let range = parse_typed_range(from, until, now_ms, &TimeZone::UTC).map_err(|RangeError { end, cause }| {
+        let (name, text) = end.name_and_text(from, until);
+        ToolError(format!("{name} {} {cause}", quote(text)))
+    })?;
+    let start = range.from.unix_ms;
+    let end = range.until.unix_ms;
     if start >= end {
         return Err(ToolError(format!("from ({}) must be before until ({})", show(start), show(end))));
     }
@@ -39,6 +39,8 @@ pub(crate) fn show_range([start, end]: [i64; 2]) -> String {
 
 #[cfg(test)]
 mod tests {
+    use flamelake_analysis::moment::parse_typed_time;
+
     use super::*;
 
     const HOUR: i64 = 3_600_000;
@@ -61,13 +63,14 @@ mod tests {
             ("2026-11-22 14:00:00", 1),
             ("2026-11-22", 15),
         ] {
-            assert_eq!(parse_typed_time(text, NOW, |_| 0), Some(NOW - hours_ago * HOUR), "{text}");
+            assert_eq!(parse_typed_time(text, NOW, &TimeZone::UTC).ok(), Some(NOW - hours_ago * HOUR), "{text}");
         }
         for text in ["", "soon", "2026-13-01", "99999999999999999999"] {
-            assert_eq!(parse_typed_time(text, NOW, |_| 0), None, "{text}");
+            assert_eq!(parse_typed_time(text, NOW, &TimeZone::UTC).ok(), None, "{text}");
         }
         assert_eq!(range(["", ""], "now-1h", NOW), Ok([NOW - HOUR, NOW]));
         assert!(range(["now", "now-1h"], "now-1h", NOW).unwrap_err().0.contains("before"));
+        assert!(range(["09:00 CST", ""], "now-1h", NOW).unwrap_err().0.contains("09:00:00+08:00"));
         assert_eq!(show_range([NOW - HOUR, NOW]), "2026-11-22T14:00:00Z to 15:00:00Z");
         assert_eq!(show_range([NOW - 24 * HOUR, NOW]), "2026-11-21T15:00:00Z to 2026-11-22T15:00:00Z");
     }

@@ -52,6 +52,7 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     ("/api/v1/pprof", QUERY),
     ("/api/v1/overview", QUERY),
     ("/api/v1/overview/marks", QUERY),
+    ("/api/v1/times", QUERY),
     ("/api/v1/traces", QUERY),
     ("/api/v1/traces/ids", QUERY),
     ("/api/v1/readings", QUERY),

@@ -4,7 +4,7 @@ use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_analysis::finding::{Finding, FindingKind, FindingList, FindingState, ReleasesResponse};
-use flamelake_analysis::moment::{TIME_EXAMPLES, parse_time_to_unix_ms};
+use flamelake_analysis::moment::parse_time_to_unix_ms;
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{HttpError, RequestTenants, TenancyMode};
@@ -99,9 +99,8 @@ fn given(text: &str) -> Option<&str> {
 
 fn parse_time(name: &str, text: &str, default_ms: i64, now_ms: i64) -> Result<i64, StatusError> {
     let Some(text) = given(text) else { return Ok(default_ms) };
-    let invalid =
-        || StatusError::invalid_argument(format!("the parameter {name} {text:?} is not a time: write {TIME_EXAMPLES}"));
-    parse_time_to_unix_ms(text, now_ms, |_| 0).map(|at_ms| at_ms.clamp(0, now_ms)).ok_or_else(invalid)
+    let invalid = |cause| StatusError::invalid_argument(format!("the parameter {name} {text:?} {cause}"));
+    parse_time_to_unix_ms(text, now_ms).map(|at_ms| at_ms.clamp(0, now_ms)).map_err(invalid)
 }
 
 async fn findings(

@@ -70,6 +70,7 @@ impl QueryApi {
             .route("/api/v1/readings/types", get(readings::types).post(readings::types))
             .route("/api/v1/readings/why-empty", get(overview::why_empty))
             .route("/api/v1/tenant_limits", get(tenant_limits))
+            .route("/api/v1/times", get(time::read_typed_range))
             .route("/api/v1/overview/marks", get(overview::marks))
             .route("/api/v1/traces", get(overview::trace))
             .route("/api/v1/traces/ids", get(overview::ids))

@@ -1,7 +1,7 @@
 //! The baseline of a comparison: another time range, or other series.
 
 use clap::Args;
-use flamelake_analysis::moment::parse_duration_ms;
+use flamelake_analysis::moment::{TimeError, parse_duration_ms};
 use flamelake_client::selector::{build_label_selector, override_label_matchers};
 use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
@@ -63,10 +63,11 @@ fn parse_against(
     if let Some(span) = earlier {
         return Ok((query.to_owned(), times.map(|ms| zone.earlier(ms, span))));
     }
-    if let Ok(start) = zone.parse(text, now_ms) {
-        return Ok((query.to_owned(), [start, start + (times[1] - times[0])]));
+    match zone.parse(text, now_ms) {
+        Ok(start) => Ok((query.to_owned(), [start, start.saturating_add(times[1] - times[0])])),
+        Err(TimeError::Invalid) => Ok((override_label_matchers(query, &build_label_selector([text])?)?, times)),
+        Err(cause) => Err(format!("{text:?} {cause}")),
     }
-    Ok((override_label_matchers(query, &build_label_selector([text])?)?, times))
 }
 
 #[cfg(test)]
@@ -88,5 +89,7 @@ mod tests {
         assert_eq!(of("version=1"), (r#"{service_name="shop",version="1"}"#.to_owned(), times));
         assert_eq!(of("cart").0, r#"{version="2",service_name="cart"}"#);
         assert!(parse_against("a~b", "{}", times, now, Zone::UTC).is_err());
+        let refusal = parse_against("10:05-10:20", "{}", times, now, Zone::UTC).unwrap_err();
+        assert!(refusal.contains("the range from 10:05 to 10:20"), "it is not the name of a service: {refusal}");
     }
 }

@@ -29,7 +29,7 @@ pub(crate) struct Overview {
   flamelake trace 4bf92f3577b34da6a3ce929d0e0e4736
   flamelake trace 00f067aa0ba902b7 shop --from 1d")]
 pub(crate) struct Trace {
-    /// Trace id, span id or traceparent.
+    /// Trace id or span id, or a text that has one, such as a traceparent or a line of a log.
     id: String,
     #[command(flatten)]
     common: CommonArgs,
@@ -102,7 +102,11 @@ impl Trace {
         self.common.print(&report, |screen| draw_trace(&report, screen))?;
         ensure!(
             !report.parts.is_empty(),
-            ErrorWithExitCode::Empty(format!("this trace or span has no samples from {}", time::show_range(range)))
+            ErrorWithExitCode::Empty(format!(
+                "{} has no samples from {}",
+                report.describe_id(),
+                time::show_range(range)
+            ))
         );
         Ok(())
     }

@@ -3,7 +3,7 @@
 use flamelake_analysis::compare::{
     Comparison, FunctionCostChange, FunctionWithTooFewProfiles, ProfileComparisonOptions, TrafficAdjustedCostChange,
 };
-use flamelake_analysis::moment::parse_typed_time;
+use flamelake_analysis::moment::{TimeError, TimeZone, parse_typed_time};
 use flamelake_client::compare::ComparisonSide;
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::SelfOrTotal;
@@ -104,11 +104,14 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
     let start = match (text, span) {
         ("", _) => start - length,
         (_, Some(span)) => start - span,
-        _ => parse_typed_time(text, now_ms, |_| 0).ok_or_else(|| {
+        _ => parse_typed_time(text, now_ms, &TimeZone::UTC).map_err(|cause| {
             let wrong = quote(text);
-            ToolError(format!(
-                "against {wrong} is neither a time nor a label: use 1d, 2026-11-21T15:00:00Z or version=\"1.4.1\""
-            ))
+            ToolError(match cause {
+                TimeError::Invalid => format!(
+                    "against {wrong} is neither a time nor a label: use 1d, 2026-11-21T15:00:00Z or version=\"1.4.1\""
+                ),
+                cause => format!("against {wrong} {cause}"),
+            })
         })?,
     };
     Ok(Profiles { range: [start, start + length], ..after.clone() })

@@ -79,7 +79,7 @@ impl ToolCall for ServiceOverview {
 #[derive(Debug, Default, Deserialize, JsonSchema)]
 #[serde(default)]
 pub(super) struct FindTrace {
-    /// Trace id, span id or traceparent.
+    /// Trace id, span id, traceparent or log line.
     id: String,
     /// Only this service.
     service: String,
@@ -105,7 +105,8 @@ impl ToolCall for FindTrace {
         let id = if report.span_id.is_empty() { &report.trace_id } else { &report.span_id };
         let mut page =
             Page::new(max_bytes, Link::for_profiles("services", &profiles).with("find", id).to_url(&context.site));
-        page.notes(&[QueryResultCaveat::new("summary", &report.summary)]);
+        let summary = format!("Result for {}. {}", report.describe_id(), report.summary);
+        page.notes(&[QueryResultCaveat::new("summary", summary)]);
         page.notes(&report.notes);
         add_rows(&mut page, "parts", report.parts.iter().map(part_row), 0.6);
         add_rows(&mut page, "waits", report.waits.iter().map(lead_row), 0.7);

@@ -435,7 +435,7 @@ async fn mistakes_come_back_with_a_way_out() {
         ("find_hotspots", json!({ "service": "shpo" }), "did you mean the service \"shop\"?"),
         ("find_hotspots", json!({ "servise": "shop" }), "did you mean service?"),
         ("find_hotspots", json!({ "service": "shop", "profile_type": "wall" }), "\"memory:inuse_space\""),
-        ("find_hotspots", json!({ "service": "shop", "from": "noon" }), "use now-1h"),
+        ("find_hotspots", json!({ "service": "shop", "from": "noon" }), "write now-1h"),
         ("find_hotspots", json!({ "service": "shop", "limit": "many" }), "cannot be read"),
         ("callers_and_callees", json!({ "service": "shop" }), "function is missing"),
         ("callers_and_callees", json!({ "service": "shop", "function": "xyz" }), "see find_hotspots"),

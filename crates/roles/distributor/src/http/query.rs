@@ -25,7 +25,7 @@ pub(crate) fn parse(
     let time_param = |key: &str| if is_now { "" } else { get(key) };
     // Use the current time if a time is missing or invalid, because a profile at an inexact time is better than a lost one.
     let time = |key: &str| {
-        Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| parse_time_to_unix_ns(text, now_ns))
+        Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| parse_time_to_unix_ns(text, now_ns).ok())
     };
     let from_ns = time("from").unwrap_or(now_ns);
     // Give the profile a duration only if both `from` and `until` are valid. A guessed duration would give a wrong rate.

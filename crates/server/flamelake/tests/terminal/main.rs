@@ -9,6 +9,7 @@ mod json_logs;
 mod scrape;
 mod networks;
 mod redirects;
+mod pasted;
 mod profilers;
 mod gate;
 

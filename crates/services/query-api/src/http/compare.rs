@@ -231,7 +231,7 @@ mod tests {
         let error = list_inputs(&request("").unwrap(), &side, "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(
             error.message,
-            "baseline.from \"soon\" is not a time: write now-1h, 2026-11-22T15:00:00Z or Unix seconds"
+            "baseline.from \"soon\" is not a time: write now-1h, '2h ago', 10:30, yesterday, 2026-11-22T15:00:00Z or Unix seconds"
         );
         assert!(form("pdf").is_err());
     }

@@ -159,12 +159,8 @@ impl Delete {
 impl Create {
     async fn run(self) -> anyhow::Result<()> {
         let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
-        let ms = |text: Option<&String>| {
-            text.map(|text| time::parse_time_ms(text, now_ms)).transpose().map_err(ErrorWithExitCode::usage_error)
-        };
         let selector = self.which.selector(self.query.as_deref().unwrap_or("{}"))?;
-        let start = ms(self.from.as_ref())?;
-        let end = ms(self.until.as_ref())?;
+        let [start, end] = time::open_range(self.from.as_deref(), self.until.as_deref())?;
         let client = self.target.client()?;
         let times = [start.unwrap_or(1), end.unwrap_or(now_ms)];
         let queries = open_queries(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
@@ -266,7 +262,9 @@ async fn preview(queries: &QueryClient, has_start: bool) -> String {
     let until = zone.show(end);
     let name = zone.name(end);
     let range = if has_start {
-        format!("from {} to {until} {name}", zone.show(start))
+        // The offsets differ if the range has a daylight saving change.
+        let first_name = if zone.name(start) == name { String::new() } else { format!(" {}", zone.name(start)) };
+        format!("from {}{first_name} to {until} {name}", zone.show(start))
     } else {
         format!("up to {until} {name}")
     };

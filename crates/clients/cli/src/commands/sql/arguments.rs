@@ -3,7 +3,6 @@
 use anyhow::{Context as _, bail, ensure};
 use flamelake_config::{ConfigKeySpec, flag_name, normalise_key};
 use flamelake_model::TenantId;
-use flamelake_runtime::clock::SystemClock;
 
 use crate::output::rows::CliOutputFormat;
 use crate::time;
@@ -54,7 +53,8 @@ impl SqlCommandArguments {
             url: None,
             flags: Vec::new(),
         };
-        let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
+        let mut from = None;
+        let mut until = None;
         let mut rest = arguments.iter();
         while let Some(argument) = rest.next() {
             let Some(name) = flag_name(argument) else {
@@ -69,16 +69,14 @@ impl SqlCommandArguments {
                 Some((_, value)) => Ok(value.to_owned()),
                 None => rest.next().cloned().with_context(|| format!("--{name} requires a value")),
             };
-            let time =
-                |text: &str| time::parse_time_ms(text, now_ms).map_err(|error| anyhow::anyhow!("--{name}: {error}"));
             match name.as_str() {
                 "help" | "h" => return Ok(SqlInvocation::ShowHelp),
                 "print" => all.print = true,
                 "tenant" => all.tenant = TenantId::parse(&value()?).context("--tenant")?,
                 "output" => all.output = output(&value()?)?,
-                "from" => all.from_ms = Some(time(&value()?)?),
+                "from" => from = Some(value()?),
                 "url" => all.url = Some(value()?),
-                "until" => all.until_ms = Some(time(&value()?)?),
+                "until" => until = Some(value()?),
                 _ => {
                     all.flags.push(argument.clone());
                     let spec = known_server_flags
@@ -91,6 +89,7 @@ impl SqlCommandArguments {
                 }
             }
         }
+        [all.from_ms, all.until_ms] = time::open_range(from.as_deref(), until.as_deref())?;
         Ok(SqlInvocation::Run(all))
     }
 }
