@@ -11,6 +11,7 @@ import { copyLink, showView } from './shell/navigation';
 import { TopBar } from './shell/top-bar';
 import { useClock } from './shell/use-clock';
 import { useDrop } from './shell/use-drop';
+import { useLinkTimes } from './shell/use-link-times';
 import { useDefaultChoices, useScope } from './shell/use-scope';
 import { useTenantSettings } from './shell/use-settings';
 import { useToast } from './shell/use-toast';
@@ -34,7 +35,7 @@ export function App() {
   // From this mark on, the page responds to keys and clicks.
   useEffect(() => void performance.mark('interactive'), []);
 
-  const scope = useScope(state, now);
+  const scope = useScope(state, now, useLinkTimes(state, update, now));
   const { kinds, isFleet } = scope;
   useDefaultChoices(state, update, scope);
   const page = useMemo<Page>(

@@ -65,11 +65,9 @@ describe('time', () => {
   it.each([
     ['now', NOW],
     ['now-1h', NOW - 3.6e6],
-    ['now-1h30m', NOW - 5.4e6],
-    ['1800000000', NOW],
+    ['now-90m', NOW - 5.4e6],
     ['1800000000000', NOW],
-    ['2027-01-15 08:00', Date.parse('2027-01-15T08:00')],
-    ['yesterday', new Date(NOW - 8.64e7).setHours(0, 0, 0, 0)],
+    ['yesterday', Number.NaN],
     ['yesteryear', Number.NaN],
     ['', Number.NaN],
   ])('%s', (text, wanted) => expect(parseTime(text, NOW)).toBe(wanted));
@@ -87,24 +85,25 @@ describe('time', () => {
   it.each([
     ['now-1h', 'now', 'Last hour'],
     ['now-20m', 'now', 'Last 20 minutes'],
-    ['now-1h30m', 'now', 'now-1h30m to now'],
+    ['now-1500ms', 'now', 'now-1500ms to now'],
     ['2027-01-15 07:00', '2027-01-15 08:00', '07:00 – 08:00'],
     ['2027-01-15 07:00:10', '2027-01-15 07:10', '07:00:10 – 07:10:00'],
     ['2027-01-13 23:30', '2027-01-14 00:30', '01-13 23:30 – 01-14 00:30'],
     ['2026-12-31 23:30', '2027-01-01 00:30', '2026-12-31 23:30 – 2027-01-01 00:30'],
-  ])('%s until %s is called %s', (from, until, wanted) =>
-    expect(describeRange({ from, until }, Date.parse('2027-01-15T12:00'))).toBe(wanted),
-  );
+  ])('%s until %s is called %s', (from, until, wanted) => {
+    const inLink = (text: string) => (text.startsWith('now') ? text : String(Date.parse(text)));
+    expect(describeRange({ from: inLink(from), until: inLink(until) }, Date.parse('2027-01-15T12:00'))).toBe(wanted);
+  });
   it.each([
-    [{ from: 'now-1h', until: 'now' }, '1d', { from: 'now-1h1d', until: 'now-1d' }],
-    [{ from: 'now-90m', until: 'now-30m' }, '', { from: 'now-90m3600s', until: 'now-30m3600s' }],
+    [{ from: 'now-1h', until: 'now' }, 1, { from: 'now-25h', until: 'now-1d' }],
+    [{ from: 'now-90m', until: 'now-30m' }, 0, { from: 'now-150m', until: 'now-90m' }],
     [
       { from: String(NOW - 1000), until: String(NOW) },
-      '1w',
+      7,
       { from: String(NOW - 1000 - 6.048e8), until: String(NOW - 6.048e8) },
     ],
-  ])('%j is earlier by %s as %j', (range, by, wanted) => {
-    expect(earlier(range, by, NOW)).toEqual(wanted);
+  ])('%j is earlier by %d days as %j', (range, days, wanted) => {
+    expect(earlier(range, days, NOW)).toEqual(wanted);
     const [now, then] = [resolve(range, NOW), resolve(wanted, NOW)];
     expect(then.end - then.start).toBe(now.end - now.start);
     expect(now.start - then.start).toBeGreaterThan(0);

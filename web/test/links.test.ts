@@ -1,32 +1,39 @@
-import { describe, expect, it } from 'vitest';
-import moments from '../../crates/values/analysis/testdata/moments.json?raw';
-import { findObstacle, ignoredParameters } from '../src/data/link';
-import { parseMoment, type AheadOfUtc } from '../src/data/moment';
+import { afterEach, describe, expect, it, vi } from 'vitest';
+import { findObstacle, findUnreadRange, ignoredParameters, withReadRange } from '../src/data/link';
 import { fixedLink, zoomedIn, zoomedOut } from '../src/data/state';
-import { describeRange, earlier, fixed, parseTime, PRESETS, resolve, timeText } from '../src/data/time';
+import { describeRange, distanceText, earlier, parseTime, PRESETS, resolve, timeText } from '../src/data/time';
 import { DEFAULTS, format, parse } from '../src/data/url';
 
-interface Case {
-  text: string;
-  ms: number | null;
-}
-
-const {
-  now_ms: NOW,
-  local,
-  ...inUtc
-} = JSON.parse(moments) as { now_ms: number } & Record<
-  'offsets' | 'numbers' | 'dates' | 'words' | 'local' | 'invalid',
-  Case[]
->;
+const NOW = Date.parse('2026-11-22T15:00Z');
 const HOUR = 3.6e6;
 const DAY = 24 * HOUR;
 
-describe('a time means what it means on the command line', () => {
-  it.each(Object.values(inUtc).flat())('$text', ({ text, ms }) => expect(parseMoment(text, NOW, () => 0)).toBe(ms));
-  // The offset changes from two hours to one hour, as at the end of European summer time.
-  const changing: AheadOfUtc = (ms) => (ms < NOW - 10 * HOUR ? 2 * HOUR : HOUR);
-  it.each(local)('$text in a local zone', ({ text, ms }) => expect(parseMoment(text, NOW, changing)).toBe(ms));
+afterEach(() => {
+  vi.unstubAllEnvs();
+});
+
+describe('a time that the web UI has not written', () => {
+  it.each([
+    ['from=yesterday', null, 'yesterday', 'now'],
+    ['from=now-1h1w&until=now-1w', null, 'now-1h1w', 'now-1w'],
+    ['from=2026-11-22T15:00+01:00&until=now+5m', null, '2026-11-22T15:00 01:00', 'now 5m'],
+    ['view=compare&right.from=2h ago', 'right', '2h ago', 'now'],
+  ])('is sent to the server: %s', (query, which, from, until) =>
+    expect(findUnreadRange(parse(query))).toEqual({ which, range: { from, until } }),
+  );
+  it.each(['', `from=now-90m&until=${NOW}`, 'view=files&from=x', 'left.from=x'])('is not in %j', (query) =>
+    expect(findUnreadRange(parse(query))).toBeNull(),
+  );
+  it('is replaced, and nothing else', () => {
+    const range = { from: 'now-2h', until: 'now' };
+    const state = parse('?view=compare&from=2h&left.from=2h&zoomed=now-1d~now');
+    expect(withReadRange(state, { which: null, range })).toEqual({ ...range, zoomed: 'now-1d~now', home: '' });
+    expect(withReadRange(state, { which: 'left', range })).toEqual({ left: { ...DEFAULTS.left, from: 'now-2h' } });
+  });
+  it('is refused in the words of the server', () =>
+    expect(findObstacle(parse('?view=compare&left.from=x'), NOW, 'from "x" is not a time')?.text).toBe(
+      'left.from "x" is not a time',
+    ));
 });
 
 describe('a range', () => {
@@ -35,36 +42,43 @@ describe('a range', () => {
     expect(resolve(state, NOW)).toEqual({ start: NOW - 1.5 * HOUR, end: NOW });
     expect(describeRange(state, NOW)).toBe('Last 1.5 hours');
   });
-  it('keeps a plus that the address turned into a space', () =>
-    expect(resolve(parse('?from=2026-11-22T15:00+01:00&until=now+5m'), NOW)).toEqual({
-      start: NOW - HOUR,
-      end: NOW + 3e5,
-    }));
   it('of 7 and of 30 days is offered', () =>
     expect(PRESETS.slice(-2).map(({ from }) => (NOW - parseTime(from, NOW)) / DAY)).toEqual([7, 30]));
   it.each([0, 51, 946_684_800_000, NOW])('reads %d back as milliseconds', (time) =>
     expect(parseTime(timeText(time), NOW)).toBe(time),
   );
-  it('that was typed stays relative only if it moves with the clock', () => {
-    expect(['2h ago', '-1d', 'NOW'].map((text) => fixed(text, NOW))).toEqual(['2h ago', '-1d', 'NOW']);
-    for (const text of ['yesterday', '10:30']) expect(fixed(text, NOW)).toBe(String(parseTime(text, NOW)));
-  });
+  it.each([0, -1, 3e5, -1.5 * HOUR, -7 * DAY])('reads the distance %d back', (distance) =>
+    expect(parseTime(distanceText(distance), NOW)).toBe(NOW + distance),
+  );
   it.each([
-    ['2h ago', 'now'],
+    ['now-2h', 'now'],
     ['now-1.5h', 'now+5m'],
-    ['now-2 hours', '-30m'],
-    ['2026-11-22T10:00Z', 'now'],
-    ['now-1500ms', 'NOW'],
+    ['now-2h', 'now-30m'],
+    [String(NOW - 5 * HOUR), 'now'],
+    ['now-1500ms', 'now'],
   ])('from %s until %s moves as a whole', (from, until) => {
     const { start, end } = resolve({ from, until }, NOW);
-    expect(resolve(earlier({ from, until }, '1w', NOW), NOW)).toEqual({ start: start - 7 * DAY, end: end - 7 * DAY });
-    expect(resolve(earlier({ from, until }, '', NOW), NOW)).toEqual({ start: 2 * start - end, end: start });
+    expect(resolve(earlier({ from, until }, 7, NOW), NOW)).toEqual({ start: start - 7 * DAY, end: end - 7 * DAY });
+    expect(resolve(earlier({ from, until }, 0, NOW), NOW)).toEqual({ start: 2 * start - end, end: start });
+  });
+  it('has the same time of day a week before, across a daylight saving change', () => {
+    vi.stubEnv('TZ', 'Europe/Berlin');
+    const now = Date.parse('2026-10-26T10:00+01:00');
+    for (const range of [
+      { from: 'now-1h', until: 'now' },
+      { from: timeText(now - HOUR), until: timeText(now) },
+    ]) {
+      expect(resolve(earlier(range, 7, now), now)).toEqual({
+        start: Date.parse('2026-10-19T09:00+02:00'),
+        end: Date.parse('2026-10-19T10:00+02:00'),
+      });
+    }
   });
   it('with a comma comes back after a zoom', () => {
     const state = { ...DEFAULTS, from: 'Sun, 22 Nov 2026 14:00:00 GMT' };
     const zoomed = parse(format({ ...state, ...zoomedIn(state, { from: 'now-2m', until: 'now-1m' }) }));
     expect(zoomedOut(zoomed)).toEqual({ from: state.from, until: 'now', zoomed: '' });
-    expect(parse(fixedLink(zoomed, NOW)).zoomed).toBe(`${NOW - HOUR}~${NOW}`);
+    expect(parse(fixedLink(zoomed, NOW)).zoomed).toBe(zoomed.zoomed);
   });
   it('of a side takes its missing end from the common range', () =>
     expect(parse(fixedLink(parse('?view=compare&left.from=now-3h&until=now-10m'), NOW)).left).toMatchObject({
@@ -99,10 +113,10 @@ describe('a link that selects nothing valid', () => {
   it.each([
     '',
     'from=&until=',
-    'from=yesterday&until=today',
+    'from=now-2d&until=now-1d',
     'view=files&from=x',
     'left.from=x',
-    'view=compare&left.from=2h ago',
+    'view=compare&left.from=now-2h',
   ])('%j is no such link', (query) => expect(findObstacle(parse(query), NOW)).toBeNull());
 });
 

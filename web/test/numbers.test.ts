@@ -12,7 +12,7 @@ import { chosenKind, fromWire, kindLabel, typeFields } from '../src/data/kinds';
 import { chartOf, stepsOf, unfinished } from '../src/data/lines';
 import { readings, type Amount, type CallRow, type Reading, type Report } from '../src/data/readings';
 import { rowsBelow, tableOf, treeOfCalls, type Source } from '../src/data/tables';
-import { fixed, step } from '../src/data/time';
+import { step } from '../src/data/time';
 import { formatValue, partTimeText, processesText, readingText } from '../src/data/units';
 import { changeOf } from '../src/data/comparison';
 import { lastReleases } from '../src/data/releases';
@@ -398,14 +398,6 @@ describe('what changed', () => {
 });
 
 describe('times', () => {
-  it('that were typed are moments in a link', () => {
-    expect(fixed('2027-01-15 08:00', T)).toBe(String(Date.parse('2027-01-15T08:00')));
-    expect([fixed('now-1h', T), fixed(' now ', T), fixed('1800000000000', T)]).toEqual([
-      'now-1h',
-      'now',
-      '1800000000000',
-    ]);
-  });
   it('on an axis have their day where it is not plain', () => {
     const at = (text: string) => Date.parse(text);
     const now = at('2027-01-15T12:00');

@@ -240,7 +240,7 @@ describe('a comparison', () => {
   it('may have ranges of its own', () => {
     const state = { left: { ...none, from: 'now-2h', until: 'now-1h' }, right: none, from: 'now-1h', until: 'now' };
     expect(rangesOf(state, 0)).toBe('own');
-    expect(withRanges(state, 'day', 0).left).toMatchObject({ from: 'now-1h1d', until: 'now-1d' });
+    expect(withRanges(state, 'day', 0).left).toMatchObject({ from: 'now-25h', until: 'now-1d' });
   });
   it('is called by what it compares', () => {
     const shop = { service: 'shop', type: 'process_cpu:cpu:nanoseconds:cpu:nanoseconds' };

@@ -3,7 +3,7 @@
 import { parseSpan } from '../flame/zoom';
 import { parseMatchers } from './selector';
 import { termsOfOldLink } from './stacks';
-import { parseTime, type Range } from './time';
+import { isLinkTime, parseTime, type Range } from './time';
 import { acceptedValues, isAccepted, isParameter, sideRangeOf, type State } from './url';
 
 /** Why the page cannot show what its address selects, and the change that repairs it. */
@@ -15,20 +15,54 @@ export interface Obstacle {
 
 /** How many characters of a name or value a message quotes. */
 const QUOTED_MAX = 80;
-const TIME_FORMS =
-  'Write it as on the command line: 2h ago, yesterday 14:00, now-1.5h, 2026-11-22T15:00:00Z or Unix seconds.';
+const UNREADABLE_TIME = 'A time in this link cannot be read';
 
 const clip = (text: string): string => (text.length > QUOTED_MAX ? `${text.slice(0, QUOTED_MAX)}…` : text);
 const quote = (name: string, value: string): string => `“${clip(name)}=${clip(value)}”`;
 
+/** A range of the address, and the side of a comparison to which it belongs. */
+export interface LinkRange {
+  which: 'left' | 'right' | null;
+  range: Range;
+}
+
+const usesRange = ({ view }: State): boolean => !['files', 'cardinality', 'usage', 'finding'].includes(view);
+
+/** The first range that the view uses, and that the server must read first. */
+export function findUnreadRange(state: State): LinkRange | null {
+  if (!usesRange(state)) return null;
+  const isUnread = ({ from, until }: Range) => !isLinkTime(from) || !isLinkTime(until);
+  if (isUnread(state)) return { which: null, range: { from: state.from, until: state.until } };
+  if (state.view !== 'compare') return null;
+  for (const which of ['left', 'right'] as const) {
+    const range = sideRangeOf(state[which], state);
+    if (range && isUnread(range)) return { which, range };
+  }
+  return null;
+}
+
+/** The change that puts a range into the address after the server has read it. All else stays as it is. */
+export function withReadRange(state: State, { which, range }: LinkRange): Partial<State> {
+  if (!which) return { ...range, zoomed: state.zoomed, home: state.home };
+  const side = state[which];
+  // An end that the side lacks goes on following the common range.
+  return { [which]: { ...side, from: side.from && range.from, until: side.until && range.until } };
+}
+
 /**
  * The first time or label filter that cannot be read. No view is shown then, because any substitute would show other
- * profiles.
+ * profiles. `refusal` is what the server has said about the range of `findUnreadRange`.
  */
-export function findObstacle(state: State, now: number): Obstacle | null {
-  if (state.view === 'files' || state.view === 'cardinality' || state.view === 'usage' || state.view === 'finding')
-    return null;
-  const whole = checkRange('', state, now, { text: 'Last hour', patch: { from: 'now-1h', until: 'now' } });
+export function findObstacle(state: State, now: number, refusal: string | null = null): Obstacle | null {
+  if (!usesRange(state)) return null;
+  const unread = findUnreadRange(state);
+  const check = (which: LinkRange['which'], range: Range, repair: Obstacle['repair']): Obstacle | null => {
+    const prefix = which ? `${which}.` : '';
+    if (!refusal || unread?.which !== which) return checkRange(prefix, range, now, repair);
+    // The server begins its message with the name of the parameter, which has a prefix in the link.
+    return { title: UNREADABLE_TIME, text: refusal.replace(/^(?=from |until )/, prefix), repair };
+  };
+  const whole = check(null, state, { text: 'Last hour', patch: { from: 'now-1h', until: 'now' } });
   const usesFilter = state.service !== '' && state.view !== 'services' && state.view !== 'functions';
   const common = whole ?? (usesFilter ? checkFilter('filter', state.filter, { filter: '' }) : null);
   if (common || state.view !== 'compare') return common;
@@ -37,7 +71,7 @@ export function findObstacle(state: State, now: number): Obstacle | null {
     const range = sideRangeOf(side, state);
     const repair = { text: 'Use the common range', patch: { [which]: { ...side, from: '', until: '' } } };
     const found =
-      (range && checkRange(`${which}.`, range, now, repair)) ??
+      (range && check(which, range, repair)) ??
       checkFilter(`${which}.filter`, side.filter, { [which]: { ...side, filter: '' } });
     if (found) return found;
   }
@@ -49,8 +83,8 @@ function checkRange(prefix: string, { from, until }: Range, now: number, repair:
   const [first, last] = [quote(`${prefix}from`, from), quote(`${prefix}until`, until)];
   if (Number.isNaN(start) || Number.isNaN(end))
     return {
-      title: 'A time in this link cannot be read',
-      text: `${Number.isNaN(start) ? first : last} is not a valid time. ${TIME_FORMS}`,
+      title: UNREADABLE_TIME,
+      text: `${Number.isNaN(start) ? first : last} is not a valid time.`,
       repair,
     };
   return Math.max(0, start) < end

@@ -4,7 +4,7 @@ import type { Call, Query } from './api';
 import { readings } from './readings';
 import { lastReleases, versionsOf } from './releases';
 import { formatMatcher, serviceLabel } from './selector';
-import { describeRange, earlier, fixedRange, resolve, type Instants, type Range } from './time';
+import { describeRange, earlier, fixedRange, parseTime, resolve, type Instants, type Range } from './time';
 import { typeLabel } from './types';
 import { DEFAULTS, sideRangeOf, type Side, type State } from './url';
 
@@ -86,9 +86,9 @@ export function swapped(state: Pick<State, Which>, whole: Instants, now: number)
 
 /** The earlier ranges with which the page's range can be compared. */
 export const BEFORE = [
-  { value: 'before', text: 'With the time before', by: '' },
-  { value: 'day', text: 'With a day before', by: '1d' },
-  { value: 'week', text: 'With a week before', by: '1w' },
+  { value: 'before', text: 'With the time before', days: 0 },
+  { value: 'day', text: 'With a day before', days: 1 },
+  { value: 'week', text: 'With a week before', days: 7 },
 ];
 
 /**
@@ -97,8 +97,9 @@ export const BEFORE = [
  */
 export function rangesOf({ left, right, ...whole }: Pick<State, Which | 'from' | 'until'>, now: number): string {
   if (!sideRangeOf(left, whole) && !sideRangeOf(right, whole)) return '';
-  const is = (side: Range, wanted: Range) => side.from === wanted.from && side.until === wanted.until;
-  return (is(right, whole) && BEFORE.find(({ by }) => is(left, earlier(whole, by, now)))?.value) || 'own';
+  const isSame = (text: string, wanted: string) => parseTime(text, now) === parseTime(wanted, now);
+  const is = (side: Range, wanted: Range) => isSame(side.from, wanted.from) && isSame(side.until, wanted.until);
+  return (is(right, whole) && BEFORE.find(({ days }) => is(left, earlier(whole, days, now)))?.value) || 'own';
 }
 
 /** Sets the ranges of the sides to a choice that `rangesOf` returns. */
@@ -109,7 +110,7 @@ export function withRanges(
 ): Pick<State, Which> {
   const before = BEFORE.find((each) => each.value === value);
   if (!before) return { left: { ...left, from: '', until: '' }, right: { ...right, from: '', until: '' } };
-  return { left: { ...left, ...earlier({ from, until }, before.by, now) }, right: { ...right, from, until } };
+  return { left: { ...left, ...earlier({ from, until }, before.days, now) }, right: { ...right, from, until } };
 }
 
 /** Returns the title of a comparison, such as `shop · CPU · diff` or `shop · CPU → cart · CPU`. */

@@ -1,7 +1,9 @@
-// Parses and writes time ranges. A range such as `now-1h` stays relative in links. Dragging on a chart gives absolute
-// milliseconds.
+// Computes with time ranges, and writes them. A range such as `now-1h` stays relative in links. Dragging on a chart
+// gives absolute milliseconds.
+//
+// These two are the only forms of times that this module reads. The server turns all others into them
+// (`typed-times.ts`).
 
-import { parseMoment } from './moment';
 import { setting } from './settings';
 
 export interface Range {
@@ -16,9 +18,14 @@ export interface Instants {
 
 const DAY_MS = 8.64e7;
 /** The start of the year 2286. A later time does not fit the 13 digits that mean milliseconds. */
-const LATEST = 9_972_028_800_000;
+export const LATEST = 9_972_028_800_000;
 
-const UNIT_NAMES: Record<string, string> = { s: 'second', m: 'minute', h: 'hour', d: 'day', w: 'week' };
+const ABSOLUTE_TIME = /^\d{13}$/;
+const RELATIVE_TIME = /^now(?:([-+]\d{1,15}(?:\.\d+)?)(d|h|m|s|ms))?$/;
+/** The units of relative times, the largest first. */
+const UNIT_MS: Record<string, number> = { d: DAY_MS, h: 3.6e6, m: 6e4, s: 1000, ms: 1 };
+
+const UNIT_NAMES: Record<string, string> = { s: 'second', m: 'minute', h: 'hour', d: 'day' };
 
 export const PRESETS: { label: string; from: string }[] = [
   { label: 'Last 5 minutes', from: 'now-5m' },
@@ -48,31 +55,33 @@ export function zoneName(time: number): string {
 /** How far the times on the page are ahead of UTC, in milliseconds. */
 const aheadOfUtc = (time: number): number => (isUtc() ? 0 : -new Date(time).getTimezoneOffset() * 6e4 || 0);
 
-/**
- * Parses a time as the command line does, into Unix milliseconds. Returns NaN if it is invalid or too far in the
- * future.
- */
+/** The name of the page's time zone for the server, such as `Europe/Berlin`. */
+export const zoneId = (): string => (isUtc() ? 'UTC' : new Intl.DateTimeFormat().resolvedOptions().timeZone || 'UTC');
+
+export const isAbsolute = (text: string): boolean => ABSOLUTE_TIME.test(text);
+
+/** Whether a time has one of the two forms that the web UI writes into links. */
+export const isLinkTime = (text: string): boolean => isAbsolute(text) || RELATIVE_TIME.test(text);
+
+/** Reads the time of a link as Unix milliseconds. Returns NaN if it has another form, or is too far in the future. */
 export function parseTime(text: string, now: number): number {
-  const time = parseMoment(text, now, aheadOfUtc);
-  return time !== null && time < LATEST ? time : Number.NaN;
+  if (!isLinkTime(text)) return Number.NaN;
+  const [, count = '0', unit = 'ms'] = RELATIVE_TIME.exec(text) ?? [];
+  const time = isAbsolute(text) ? Number(text) : now + Math.round(Number(count) * UNIT_MS[unit]);
+  return time < LATEST ? time : Number.NaN;
+}
+
+/** Writes a time that is `distance` milliseconds after now, such as `now-90m`. */
+export function distanceText(distance: number): string {
+  if (distance === 0) return 'now';
+  const unit = Object.keys(UNIT_MS).find((name) => distance % UNIT_MS[name] === 0) ?? 'ms';
+  return `now${distance < 0 ? '' : '+'}${distance / UNIT_MS[unit]}${unit}`;
 }
 
 /** Writes a time for a link or a request. Only a number of 13 digits is read as milliseconds. */
 export const timeText = (time: number): string => String(Math.max(0, Math.round(time))).padStart(13, '0');
 
 export const fixedRange = ({ start, end }: Instants): Range => ({ from: timeText(start), until: timeText(end) });
-
-/** Whether a time moves with the clock, as `now-1h` and `2h ago` do. `yesterday` does not. */
-const isRelative = (text: string, now: number): boolean => parseTime(text, now + 1) - parseTime(text, now) === 1;
-
-/**
- * Prepares a typed time for a link. A relative time stays as it is. A date becomes Unix milliseconds, which mean the
- * same in every time zone.
- */
-export function fixed(text: string, now: number): string {
-  const time = parseTime(text, now);
-  return isRelative(text, now) || Number.isNaN(time) ? text.trim() : timeText(time);
-}
 
 /**
  * The times of a range. An invalid range gives an hour, which no view shows: the page reports its `rangeProblem`
@@ -89,35 +98,30 @@ export function resolve(range: Range, now: number): Instants {
  * Goes back by whole days and keeps the time of day, even across a daylight saving change, as the command line does.
  */
 export function daysBefore(time: number, days: number): number {
-  const wall = time + aheadOfUtc(time) - days * DAY_MS;
-  return wall - aheadOfUtc(wall - aheadOfUtc(wall));
+  if (isUtc()) return time - days * DAY_MS;
+  const date = new Date(time);
+  return date.setDate(date.getDate() - days);
 }
 
-/**
- * Moves a range back by a duration such as `1d` or `1w`, or by its own length if `by` is ''. A relative range stays
- * relative.
- */
-export function earlier(range: Range, by: string, now: number): Range {
-  const ago = by || `${(parseTime(range.until, now) - parseTime(range.from, now)) / 1000}s`;
-  const span = now - parseTime(ago, now);
+/** Moves a range back by some days, or by its own length if `days` is 0. A relative range stays relative. */
+export function earlier(range: Range, days: number, now: number): Range {
+  const start = parseTime(range.from, now);
+  const end = parseTime(range.until, now);
   // If only one end moved with the clock, the length of the earlier range would no longer be that of its shift.
-  const staysRelative = isRelative(range.from, now) && isRelative(range.until, now);
-  const move = (text: string): string => {
-    const at = parseTime(text, now);
-    if (!staysRelative) return timeText(by && span % DAY_MS === 0 ? daysBefore(at, span / DAY_MS) : at - span);
-    const short = text === 'now' ? `now-${ago}` : `${text}${ago}`;
-    const seconds = (at - span - now) / 1000;
-    return parseTime(short, now) === at - span ? short : `now${seconds < 0 ? '' : '+'}${seconds}s`;
+  const staysRelative = !isAbsolute(range.from) && !isAbsolute(range.until);
+  const move = (time: number): string => {
+    const moved = days ? daysBefore(time, days) : time - (end - start);
+    return staysRelative ? distanceText(moved - now) : timeText(moved);
   };
-  return { from: move(range.from.trim()), until: move(range.until.trim()) };
+  return { from: move(start), until: move(end) };
 }
 
-/** Why a range is invalid, or null if it is valid. */
+/** Why the range of a link is invalid, or null if it is valid. */
 export function rangeProblem(from: string, until: string, now: number): string | null {
   const start = parseTime(from, now);
   const end = parseTime(until, now);
-  if (Number.isNaN(start)) return 'Start is not a time. Try now-1h, yesterday or 2026-11-23 08:30.';
-  if (Number.isNaN(end)) return 'End is not a time. Try now, 10:30 or 2026-11-23 09:00.';
+  if (Number.isNaN(start)) return 'Start is not a valid time.';
+  if (Number.isNaN(end)) return 'End is not a valid time.';
   return Math.max(0, start) < end ? null : 'Start must be before end.';
 }
 
@@ -126,7 +130,7 @@ export function describeRange(range: Range, now: number): string {
   if (range.until === 'now') {
     const preset = PRESETS.find((each) => each.from === range.from);
     if (preset) return preset.label;
-    const [, count, unit] = range.from.match(/^now-(\d+(?:\.\d+)?)([smhdw])$/) ?? [];
+    const [, count, unit] = range.from.match(/^now-(\d+(?:\.\d+)?)([smhd])$/) ?? [];
     if (count) return `Last ${Number(count) === 1 ? UNIT_NAMES[unit] : `${count} ${UNIT_NAMES[unit]}s`}`;
     if (range.from.startsWith('now')) return `${range.from} to now`;
   }
@@ -151,7 +155,7 @@ export function localDate(time: number): string {
   return `${date.getUTCFullYear()}-${two(date.getUTCMonth() + 1)}-${two(date.getUTCDate())}`;
 }
 
-/** Writes a time as `2026-11-23 08:30:05`, which `parseTime` can read. */
+/** Writes a time as `2026-11-23 08:30:05`, which the server can read. */
 export const dateTime = (time: number): string => `${localDate(time)} ${localTime(time)}`;
 
 export function localTime(time: number, span = 0): string {

@@ -1387,6 +1387,23 @@ export interface components {
              */
             services: number;
         };
+        /** @description The response of `/api/v1/times`. */
+        ParsedRange: {
+            /** @description The start of the range. */
+            from: components["schemas"]["ParsedTime"];
+            /** @description The end of the range. */
+            until: components["schemas"]["ParsedTime"];
+        };
+        /** @description The time that a text means. */
+        ParsedTime: {
+            /** @description Whether the text states a distance from now, as `2h ago` does and `yesterday` does not. */
+            is_relative: boolean;
+            /**
+             * Format: int64
+             * @description The time in Unix milliseconds.
+             */
+            unix_ms: number;
+        };
         /**
          * @description An optional part of a report, which is requested with the parameter `include`.
          * @enum {string}
@@ -2962,6 +2979,8 @@ export type Note = components['schemas']['Note'];
 export type Objection = components['schemas']['Objection'];
 export type Overview = components['schemas']['Overview'];
 export type PackageRow = components['schemas']['PackageRow'];
+export type ParsedRange = components['schemas']['ParsedRange'];
+export type ParsedTime = components['schemas']['ParsedTime'];
 export type Part = components['schemas']['Part'];
 export type Place = components['schemas']['Place'];
 export type PlacedFunction = components['schemas']['PlacedFunction'];

@@ -94,8 +94,9 @@ function ViewOrNotice({ scope, theme, upload }: Props) {
     stats({ tenant: state.tenant, signal }),
   );
 
-  if (scope.obstacle) return <ObstacleNotice obstacle={scope.obstacle} />;
+  if (scope.isReadingTimes) return null;
   if (scope.refused) return scope.refused;
+  if (scope.obstacle) return <ObstacleNotice obstacle={scope.obstacle} />;
   const isBadRange = known.code === 'invalid_argument';
   if (known.error && (known.data === undefined || isBadRange)) {
     const lastHour = { text: 'Last hour', run: () => update({ from: 'now-1h', until: 'now' }) };

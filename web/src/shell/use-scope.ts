@@ -13,6 +13,7 @@ import { closestType, preferredType } from '../data/types';
 import type { State, View } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { barred } from '../ui/access';
+import type { LinkTimes } from './use-link-times';
 
 /** These views have no bar to choose a service and a time range. */
 const STANDALONE_VIEWS: View[] = ['files', 'cardinality', 'usage', 'finding'];
@@ -44,12 +45,12 @@ function useKinds(kindsSelector: string, range: Instants, tenant: string, rangeK
   return { types, kinds, typeIds };
 }
 
-export function useScope(state: State, now: number) {
+export function useScope(state: State, now: number, times: LinkTimes) {
   const { tenant, view, service } = state;
   const { from, until } = state;
   const range = useMemo(() => resolve({ from, until }, now), [from, until, now]);
   const rangeKey = `${tenant}|${range.start}|${range.end}`;
-  const obstacle = findObstacle(state, now);
+  const obstacle = findObstacle(state, now, times.error);
 
   const isStandalone = STANDALONE_VIEWS.includes(view);
   const hasRange = !isStandalone && obstacle === null;
@@ -79,6 +80,8 @@ export function useScope(state: State, now: number) {
     rangeKey,
     /** What makes the address unusable, or null. */
     obstacle,
+    /** Whether the server is still reading a time of the address. Until then, that time is an obstacle. */
+    isReadingTimes: times.isReading,
     isStandalone,
     /** Whether the view reads a range, and the address has a valid one. */
     hasRange,
@@ -92,7 +95,7 @@ export function useScope(state: State, now: number) {
     /** The names of the services that have profiles in the range. */
     known,
     /** The notice that replaces the view if the server refuses the user. */
-    refused: known.error && barred(known.code, known.error),
+    refused: (times.error && barred(times.code, times.error)) || (known.error && barred(known.code, known.error)),
     kindsSelector,
     types,
     kinds,

@@ -1,8 +1,20 @@
 // Chooses the time range, from presets or in two fields, and the time zone of the whole page.
 
-import { useState } from 'react';
+import { useEffect, useRef, useState } from 'react';
 import { setSetting, useSetting } from '../data/settings';
-import { dateTime, describeRange, fixed, parseTime, PRESETS, rangeProblem, zoneName, type Range } from '../data/time';
+import { usePage } from '../data/state';
+import {
+  dateTime,
+  describeRange,
+  isAbsolute,
+  parseTime,
+  PRESETS,
+  rangeProblem,
+  zoneName,
+  type Range,
+} from '../data/time';
+import { readRange } from '../data/typed-times';
+import { messageOf } from '../data/use-query';
 import { Icon } from './icons';
 import { Popover } from './popover';
 import { Segmented } from './segmented';
@@ -79,42 +91,82 @@ export function TimePicker({
   );
 }
 
+/** The content of a field: what the user has typed, or else the time of the link. */
+interface Field {
+  time: string;
+  isTyped: boolean;
+}
+
+const textOf = ({ time, isTyped }: Field): string => (!isTyped && isAbsolute(time) ? dateTime(Number(time)) : time);
+
 function Custom({ value, now, apply }: { value: Range; now: number; apply: (range: Range) => void }) {
+  const { tenant } = usePage().state;
   const zone = useSetting('zone');
-  const readable = (text: string) => (/^\d{13}$/.test(text) ? dateTime(Number(text)) : text);
-  const [from, setFrom] = useState(readable(value.from));
-  const [until, setUntil] = useState(readable(value.until));
-  const problem = rangeProblem(from, until, now);
+  const [from, setFrom] = useState<Field>({ time: value.from, isTyped: false });
+  const [until, setUntil] = useState<Field>({ time: value.until, isTyped: false });
+  const [problem, setProblem] = useState<string | null>(null);
+  const reading = useRef<AbortController | null>(null);
+  useEffect(() => () => reading.current?.abort(), []);
+  const edit = (setField: (field: Field) => void, time: string) => {
+    reading.current?.abort();
+    setProblem(null);
+    setField({ time, isTyped: true });
+  };
+  /** Has the server read the fields in the present zone. An edit, or closing the menu, discards the answer. */
+  const read = (onRead: (range: Range) => void) => {
+    reading.current?.abort();
+    reading.current = new AbortController();
+    const { signal } = reading.current;
+    readRange({ from: from.time, until: until.time }, now, { tenant, signal }).then(
+      (range) => !signal.aborted && onRead(range),
+      (error: unknown) => !signal.aborted && setProblem(messageOf(error)),
+    );
+  };
+  const submit = (range: Range) => {
+    const found = rangeProblem(range.from, range.until, now);
+    setProblem(found);
+    if (!found) apply(range);
+  };
   /** When the zone changes, the fields are rewritten so that they mean the same moments. */
   const change = (next: string) => {
-    const moments = [from, until].map((text) => fixed(text, now));
+    read((range) => {
+      setFrom({ time: range.from, isTyped: false });
+      setUntil({ time: range.until, isTyped: false });
+    });
     setSetting('zone', next === 'utc' ? 'utc' : '');
-    setFrom(readable(moments[0]));
-    setUntil(readable(moments[1]));
   };
   return (
     <form
       className="custom"
       onSubmit={(event) => {
         event.preventDefault();
-        // Dates become absolute times, because the reader of the link may be in another time zone.
-        if (!problem) apply({ from: fixed(from, now), until: fixed(until, now) });
+        read(submit);
       }}
     >
       <label>
         From
-        <input className="input" value={from} spellCheck={false} onChange={(event) => setFrom(event.target.value)} />
+        <input
+          className="input"
+          value={textOf(from)}
+          spellCheck={false}
+          onChange={(event) => edit(setFrom, event.target.value)}
+        />
       </label>
       <label>
         To
-        <input className="input" value={until} spellCheck={false} onChange={(event) => setUntil(event.target.value)} />
+        <input
+          className="input"
+          value={textOf(until)}
+          spellCheck={false}
+          onChange={(event) => edit(setUntil, event.target.value)}
+        />
       </label>
       {problem && (
         <p className="problem" role="alert">
           {problem}
         </p>
       )}
-      <button type="submit" className="button primary" disabled={problem !== null}>
+      <button type="submit" className="button primary">
         Apply
       </button>
       <p className="hint">2026-11-23 08:30, yesterday 14:00, now‑90m</p>
