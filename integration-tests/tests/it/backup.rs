@@ -3,7 +3,8 @@
 mod snapshots;
 mod counts;
 mod outcomes;
-mod damage;
+pub(crate) mod damage;
+mod room;
 mod uploads;
 mod rehearsal;
 
@@ -99,7 +100,7 @@ pub(crate) fn flip_a_bit(root: &Path, is_chosen: impl Fn(&str) -> bool) -> anyho
 }
 
 /// Returns the storage settings plus a `testing.storage-faults` rule that injects `fault`.
-fn with_fault(storage: &StorageSettings, fault: &str) -> StorageSettings {
+pub(crate) fn with_fault(storage: &StorageSettings, fault: &str) -> StorageSettings {
     [&storage[..], &[format!("testing.storage-faults={fault}")]].concat()
 }
 

@@ -1,5 +1,5 @@
 //! Tests promises P1 and P2 of `ARCHITECTURE.md` at the worst moments: the process dies just before or just after a chosen write, during a
-//! flush, a catalog commit, a log write or startup.
+//! flush, a catalog commit, a log write, startup or the repair of a block.
 #![expect(clippy::print_stdout, reason = "which points were met is what a reader of the test wants to see")]
 
 use std::time::Duration;
@@ -11,7 +11,8 @@ use flamelake_testkit::seeded_rng;
 use rand::Rng;
 use rand::seq::SliceRandom;
 
-use crate::delete;
+use crate::backup::damage::{Damage, MergedDay, list_backed_up};
+use crate::{backup, delete};
 
 /// Long enough for several flushes, each of which passes every kill point.
 const DEAD_WITHIN: Duration = Duration::from_secs(40);
@@ -81,6 +82,41 @@ async fn survives_death_at_writes_of_a_log_in_a_bucket() -> anyhow::Result<()> {
     let writes = ["create log/", "delete log/", "create /catalog/0", "put /samples.parquet"];
     let flags = ["log.url=bucket", "log.flush-interval=20ms", "log.tombstone-keep=1h"];
     run("survives_death_at_writes_of_a_log_in_a_bucket", &writes, 3, &flags).await
+}
+
+/// A repair is killed at one of its writes. Rebuilding the catalog then makes every block live that the servers' cleanup would.
+async fn kill_repairs(words: &str, damage: Damage) -> anyhow::Result<()> {
+    let mut day = MergedDay::create(1).await?;
+    for point in [
+        "put /salvaged abort-after",
+        "put /samples.parquet abort-after",
+        "create /catalog/0 abort-before",
+        "create /catalog/0 abort-after",
+        "delete /blocks/ abort-after",
+    ] {
+        println!("{point}");
+        day.start_with(damage).await?;
+        let before = day.list_readable().await?;
+        let killed = backup::run(words, &backup::with_fault(&day.storage(), point), &day.backup()).await;
+        ensure!(killed.is_err(), "{point} was not reached: {killed:?}");
+        backup::run("catalog rebuild anonymous", &day.storage(), &Vec::new()).await?;
+        ensure!(day.list_readable().await?.is_superset(&before), "{point}: fewer profiles are readable");
+
+        backup::run(words, &day.storage(), &day.backup()).await?;
+        day.verify().await?;
+        day.expect(&(&before | &list_backed_up())).await.with_context(|| point)?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_restore_over_a_changed_byte_survives_death_at_its_writes() -> anyhow::Result<()> {
+    kill_repairs("restore anonymous", Damage::Changed("frames.parquet", 10)).await
+}
+
+#[tokio::test]
+async fn the_repair_of_a_lost_file_survives_death_at_its_writes() -> anyhow::Result<()> {
+    kill_repairs("blocks repair anonymous", Damage::Lost("samples.parquet")).await
 }
 
 /// A kill during a write leaves a temporary file that listings of the bucket do not show. It must not keep a delete from finishing.

@@ -6,6 +6,7 @@
 //!
 //! - A command that exits with 0 has done what it printed. Its counts and the server's state must both match the model.
 //! - An action for one tenant does not change any other tenant. `neighbours` checks the state that the model does not track.
+//! - No repair or restore lowers the number of readable profiles. `copies` counts them around each repair, which the model cannot predict.
 //! - On a server at its size limit, old profiles make room only for new ones. `history` fills the server of every fourth story.
 //! - A setting that is changed back within the grace period has destroyed nothing that would have stayed. `typos` tries that between actions.
 //!

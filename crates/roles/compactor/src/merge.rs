@@ -27,7 +27,7 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::partition::InMemoryPartition;
-use flamelake_block::reader::BlockReader;
+use flamelake_block::reader::{BlockReader, SalvageLevel};
 use flamelake_block::writer::{FinishedBlock, block_folder};
 use flamelake_catalog::DeletePredicate;
 use flamelake_model::rows::ProfileRow;
@@ -136,6 +136,8 @@ pub(crate) enum KeptRows<'a> {
     Undeleted(&'a DeletePredicate),
     /// Only the listed profiles. The restore of a backup uses this to copy just the profiles that are missing from the current data.
     Listed(&'a ProfileIdsBySeries),
+    /// Those of the listed profiles that can still be read from a damaged block.
+    Salvaged(&'a ProfileIdsBySeries, SalvageLevel),
 }
 
 impl KeptRows<'_> {
@@ -145,7 +147,9 @@ impl KeptRows<'_> {
             Self::Undeleted(predicate) => {
                 predicate.time_range_to_delete(block, series).map_or(RowFilter::All, RowFilter::Outside)
             }
-            Self::Listed(profiles) => RowFilter::Listed(profiles.get(series).cloned().unwrap_or_default()),
+            Self::Listed(profiles) | Self::Salvaged(profiles, _) => {
+                RowFilter::Listed(profiles.get(series).cloned().unwrap_or_default())
+            }
         }
     }
 }
@@ -219,7 +223,12 @@ async fn encode(
 ) -> Result<(Vec<FinishedBlock>, MergeCounts), MergeError> {
     let MergeJob { ulids, task, is_format_2, rows_bytes_max, kept } = job;
     let open = |block: Ulid| async move {
-        BlockReader::open(bucket.clone(), tenant, block).await.map_err(|source| MergeError::Read { block, source })
+        let failed = |source| MergeError::Read { block, source };
+        let reader = BlockReader::open(bucket.clone(), tenant, block).await.map_err(failed)?;
+        match kept {
+            KeptRows::Salvaged(_, level) => reader.into_salvaging(level).await.map_err(failed),
+            _ => Ok(reader),
+        }
     };
     let mut readers = Vec::new();
     for some in task.job.blocks.chunks(OPENS_AT_ONCE) {
@@ -230,7 +239,11 @@ async fn encode(
     let ahead_bytes_max = rows_bytes_max / AHEAD_SHARE;
     for run in ahead::runs(&readers, inputs_by_service(&readers).await?, ahead_bytes_max)? {
         // The prefetched bytes stay in memory for as long as this guard exists.
-        let _ahead = ahead::fetch(&readers, &run, ahead_bytes_max).await?;
+        let _ahead = match kept {
+            // A prefetch would run into the damaged bytes.
+            KeptRows::Salvaged(..) => Vec::new(),
+            _ => ahead::fetch(&readers, &run, ahead_bytes_max).await?,
+        };
         for (service, mut inputs) in run.services {
             let symbols = merge_symbols(&readers, &mut inputs).await?;
             let series = all_series(&readers, &inputs, kept).await?;
@@ -295,7 +308,7 @@ async fn encode(
 async fn inputs_by_service(readers: &[BlockReader]) -> Result<BTreeMap<String, Vec<Input>>, MergeError> {
     let mut services: BTreeMap<String, Vec<Input>> = BTreeMap::new();
     for (source, reader) in readers.iter().enumerate() {
-        for partition in &reader.meta().partitions {
+        for partition in reader.meta().partitions.iter().filter(|partition| !reader.is_partition_lost(partition.part)) {
             let has_ids = reader.may_have_span_or_trace_ids(partition.part).await;
             let has_ids = has_ids.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;
             let sample_bytes = if has_ids { SAMPLE_WITH_IDS_BYTES } else { SAMPLE_BYTES };

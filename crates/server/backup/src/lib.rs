@@ -1,7 +1,7 @@
 //! Backups and restores (docs/design/backup.md). A [`BackupRequest`] adds a snapshot to a backup location, and a [`RestoreRequest`] copies
-//! a snapshot back into a storage.
+//! a snapshot back into a storage. A [`RepairRequest`] replaces damaged blocks, with or without a backup.
 //!
-//! In both operations, each tenant succeeds or fails independently. The decisions are pure functions with unit tests:
+//! In backups and restores, each tenant succeeds or fails independently. The decisions are pure functions with unit tests:
 //!
 //! | Question | Module |
 //! |---|---|
@@ -41,4 +41,4 @@ pub use backup::{BackupReport, BackupRequest};
 pub use listing::{SnapshotSummary, list_snapshots};
 pub use place::StorageOrBackup;
 pub use progress::{ProgressCounters, ProgressEvent, ProgressReporter, format_timestamp};
-pub use restore::{ChangesToUndo, RestoreRequest, RestoredProfileCounts};
+pub use restore::{ChangesToUndo, RepairCounts, RepairRequest, RestoreRequest, RestoredProfileCounts};

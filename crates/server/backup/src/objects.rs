@@ -159,5 +159,5 @@ pub(crate) fn is_not_found(error: &anyhow::Error) -> bool {
 pub(crate) fn is_missing_or_damaged(error: &anyhow::Error) -> bool {
     is_not_found(error)
         || error.is::<DamagedObject>()
-        || matches!(error.downcast_ref(), Some(ReadError::Damaged { .. }))
+        || error.downcast_ref().is_some_and(ReadError::is_missing_or_damaged)
 }

@@ -18,7 +18,10 @@ mod tenant;
 mod transfer;
 mod checkpoint;
 mod additions;
+mod repair;
 mod damaged;
+mod salvage;
+mod kept_files;
 mod room;
 mod documents;
 mod uploads;
@@ -32,6 +35,7 @@ use anyhow::ensure;
 use flamelake_model::TenantId;
 use futures::future::LocalBoxFuture;
 
+pub use self::repair::{RepairCounts, RepairRequest};
 pub use self::undo::ChangesToUndo;
 use crate::history::History;
 use crate::lease::{Activity, Lease};
@@ -103,33 +107,46 @@ impl<'a> RestoreRequest<'a> {
     /// Restores as much as possible. Fails at the end unless every tenant has all expected profiles and documents.
     pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<RestoredProfileCounts>> {
         Box::pin(async move {
-            ensure!(
-                self.storage.kind().await? == PlaceKind::Storage,
-                "cannot restore, because the destination is a backup. Check that you have not swapped the flags: \
-                 --storage.* is where to restore to, and --backup.* is where to restore from"
-            );
-            // A plain copy of a storage needs no lease, because no backup run removes objects from it.
-            if self.backup.kind().await? == PlaceKind::Storage {
-                return Box::pin(self.restore()).await;
-            }
-            match Lease::announce(self.backup, Activity::Reading).await {
-                Ok(lease) => {
-                    let work = async {
-                        lease.wait_for_end(Activity::Removing).await?;
-                        Box::pin(self.restore()).await
-                    };
-                    lease.hold(work).await
+            let restore = async |run: &Run<'_>| {
+                if run.request.tenants.is_empty() {
+                    Box::pin(run.restore_installation()).await
+                } else {
+                    Box::pin(run.restore_named()).await
                 }
-                Err(error) => {
-                    let advice = "Do not run a backup to this location until the restore has finished, because it could remove the snapshot";
-                    self.report.note(format!("cannot write this restore's lease to the backup: {error:#}. {advice}"));
-                    Box::pin(self.restore()).await
-                }
-            }
+            };
+            self.with_lease(Box::pin(self.with_run(restore))).await
         })
     }
 
-    async fn restore(&self) -> anyhow::Result<RestoredProfileCounts> {
+    /// Does `work` while no backup run can remove a snapshot.
+    async fn with_lease<T>(&self, work: LocalBoxFuture<'_, anyhow::Result<T>>) -> anyhow::Result<T> {
+        ensure!(
+            self.storage.kind().await? == PlaceKind::Storage,
+            "cannot restore, because the destination is a backup. Check that you have not swapped the flags: \
+             --storage.* is where to restore to, and --backup.* is where to restore from"
+        );
+        // A plain copy of a storage needs no lease, because no backup run removes objects from it.
+        if self.backup.kind().await? == PlaceKind::Storage {
+            return work.await;
+        }
+        match Lease::announce(self.backup, Activity::Reading).await {
+            Ok(lease) => {
+                let wait_and_work = async {
+                    lease.wait_for_end(Activity::Removing).await?;
+                    work.await
+                };
+                lease.hold(wait_and_work).await
+            }
+            Err(error) => {
+                let advice = "Do not run a backup to this location until the restore has finished, because it could remove the snapshot";
+                self.report.note(format!("cannot write this restore's lease to the backup: {error:#}. {advice}"));
+                work.await
+            }
+        }
+    }
+
+    /// Reads the backup's history and the write-ahead logs, and passes them to `work`.
+    async fn with_run<T>(&self, work: impl AsyncFnOnce(&Run<'_>) -> anyhow::Result<T>) -> anyhow::Result<T> {
         let backup_logs = Spool::read_logs(self.backup, &self.tenants, self.report).await?;
         backup_logs.damage.iter().for_each(|damage| self.report.fault(damage.clone()));
         let mut history = History::read(self.backup, self.report).await?;
@@ -152,11 +169,7 @@ impl<'a> RestoreRequest<'a> {
             evidence_of_use: self.evidence_of_use.clone().or(open_log),
             earlier_restores: self.storage.read_restore_times().await?.into_keys().collect(),
         };
-        if self.tenants.is_empty() {
-            Box::pin(run.restore_installation()).await
-        } else {
-            Box::pin(run.restore_named()).await
-        }
+        work(&run).await
     }
 
     /// Fails if there is no snapshot, or if the newest is damaged and `--at` is not set. An operator who wants the newest state must not

@@ -70,13 +70,36 @@ impl StoredBlock {
     /// Returns this block with new metadata for storing it at `address`. The metadata makes it look like a block that an ingester has
     /// flushed from the log segments in `range`. Nothing is written.
     pub(crate) fn to_flush(&self, address: BlockAddress<'_>, range: WriteAheadLogRange) -> anyhow::Result<Self> {
+        self.relabel(address, [("log_ranges", json!([range])), ("sources", json!([]))])
+    }
+
+    /// Returns this block with the metadata of a rewritten copy of `original`, for storing it at `address`. Nothing is written.
+    pub(crate) fn to_rewrite_of(&self, address: BlockAddress<'_>, original: &BlockMeta) -> anyhow::Result<Self> {
+        let changes = [
+            ("log_ranges", json!(original.log_ranges)),
+            ("sources", json!([original.ulid])),
+            ("level", json!(original.level)),
+            ("shard", json!(original.shard)),
+        ];
+        self.relabel(address, changes)
+    }
+
+    /// Writes `block.json`, which completes the block.
+    pub(crate) async fn write_description(&self, report: ProgressReporter<'_>) -> anyhow::Result<()> {
+        put(&self.bucket, &format!("{}{BLOCK_META_FILE_NAME}", self.folder), self.description.clone(), report).await
+    }
+
+    fn relabel(
+        &self,
+        address: BlockAddress<'_>,
+        changes: impl IntoIterator<Item = (&'static str, Value)>,
+    ) -> anyhow::Result<Self> {
         // Edit the metadata as plain JSON, because `BlockMeta` would drop the copies of the Parquet footers.
         let mut fields: Map<String, Value> = serde_json::from_slice(&self.description)?;
         fields.retain(|name, _| name != "crc32c" && name != "is_split");
         fields.insert("ulid".to_owned(), json!(address.id));
         fields.insert("tenant".to_owned(), json!(address.tenant.as_str()));
-        fields.insert("log_ranges".to_owned(), json!([range]));
-        fields.insert("sources".to_owned(), json!([]));
+        fields.extend(changes.into_iter().map(|(name, value)| (name.to_owned(), value)));
         let description = Bytes::from(add_checksum_to_json(&serde_json::to_vec(&fields)?));
         let meta = BlockMeta::from_json(&description)?;
         let folder = block_folder(address.tenant, address.id);

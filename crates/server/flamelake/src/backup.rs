@@ -1,4 +1,5 @@
-//! `flamelake admin backup`, `snapshots` and `restore`: opens the storage, the backup and their write-ahead logs, and prints the progress.
+//! `flamelake admin backup`, `snapshots`, `restore` and `blocks repair`: opens the storage, the backup and their write-ahead logs, and
+//! prints the progress.
 
 mod command;
 mod status;
@@ -10,10 +11,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use anyhow::{anyhow, ensure};
+use anyhow::{Context as _, anyhow, ensure};
 use flamelake_backup::{
-    BackupRequest, ProgressCounters, ProgressEvent, ProgressReporter, RestoreRequest, RestoredProfileCounts,
-    SnapshotSummary, StorageOrBackup, format_timestamp, list_snapshots,
+    BackupRequest, ProgressCounters, ProgressEvent, ProgressReporter, RepairCounts, RepairRequest, RestoreRequest,
+    RestoredProfileCounts, SnapshotSummary, StorageOrBackup, format_timestamp, list_snapshots,
 };
 use flamelake_cli::terminal::{print_to_stderr, print_to_stdout};
 use flamelake_journal::{BucketLogStore, FileLogStore, JournalMetrics, LogLocation, LogStore};
@@ -37,8 +38,13 @@ const LINE_EVERY: Duration = Duration::from_secs(30);
 const REDRAW_EVERY: Duration = Duration::from_millis(200);
 
 /// Runs a backup command. `server` has the settings of the servers. In `backup`, the keys `storage.*` give the location of the backup.
-pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &ServerSettings) -> anyhow::Result<()> {
+pub(crate) async fn run(
+    command: Command,
+    server: &ServerSettings,
+    backup: Option<&ServerSettings>,
+) -> anyhow::Result<()> {
     let Command { tenants, action } = command;
+    let require_backup = || backup.context("specify the location of the backup with the --backup.* flags");
     let progress = ProgressCounters::default();
     let bar = ProgressBar::new_spinner();
     // Ignore write errors, so that the copy continues if standard output is closed.
@@ -47,6 +53,7 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
     let work = async {
         match action {
             Action::List { is_json } => {
+                let backup = require_backup()?;
                 let place = to_place(open_backup(backup).await?, Vec::new(), backup);
                 let report =
                     ProgressReporter { listener: &|event| print_to_stderr(describe(event).trim_end()), ..report };
@@ -59,10 +66,27 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
                 Ok(None)
             }
             Action::Backup(flags) => {
-                back_up(tenants, flags, server, backup, report).await?;
+                back_up(tenants, flags, server, require_backup()?, report).await?;
                 Ok(Some("backed up".to_owned()))
             }
+            Action::Repair { tenant, block, at_ms } => {
+                let source = match backup {
+                    Some(backup) => {
+                        let bucket = open_backup(backup).await?;
+                        Some(to_place(bucket.clone(), open_logs(backup, &bucket).await?, backup))
+                    }
+                    None => None,
+                };
+                let bucket = open_existing_bucket(server, &SystemClock::shared(), &Registry::new())?;
+                let storage = to_place(crate::retention_size::limit(bucket, server), Vec::new(), server);
+                let repair = RepairRequest { storage: &storage, backup: source.as_ref(), tenant, block, at_ms, report };
+                let RepairCounts { blocks, lost, recovered } = repair.run().await?;
+                Ok(Some(format!(
+                    "verified. Blocks repaired: {blocks}, profiles lost: {lost}, brought back from damaged/: {recovered}"
+                )))
+            }
             Action::Restore { at_ms, new_name, undo } => {
+                let backup = require_backup()?;
                 let source = open_backup(backup).await?;
                 let bucket = crate::retention_size::limit(open_target(server)?, server);
                 let exclusion = exclude_servers(server, &bucket).await?;

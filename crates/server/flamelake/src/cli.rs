@@ -116,15 +116,19 @@ fn run_admin(words: &[&str], mut flags: CommandLineFlags) -> anyhow::Result<()> 
     let Some(command) = backup::Command::take(words, &mut flags)? else {
         return runtime(1)?.block_on(offline::run(words, &load(flags)?.0));
     };
-    let (mut place, _) = load(backup::take_place(&mut flags)?)
-        .context("invalid --backup.* flag (an error about storage.X here refers to your flag --backup.X)")?;
+    let place_flags = backup::take_place(&mut flags, &command)?;
+    let mut place = place_flags
+        .map(load)
+        .transpose()
+        .context("invalid --backup.* flag (an error about storage.X here refers to your flag --backup.X)")?
+        .map(|(place, _)| place);
     let (mut server, values) = load(flags)?;
     crate::retention_size::derive(&mut server, &values);
     // A company's object stores usually share one private CA. Its certificates are added to those of the machine, so a public endpoint works too.
-    if place.storage.s3.tls_ca_path.is_empty() {
+    if let Some(place) = place.as_mut().filter(|place| place.storage.s3.tls_ca_path.is_empty()) {
         place.storage.s3.tls_ca_path.clone_from(&server.storage.s3.tls_ca_path);
     }
-    runtime(1)?.block_on(backup::run(command, &server, &place))
+    runtime(1)?.block_on(backup::run(command, &server, place.as_ref()))
 }
 
 /// Marks an error that is already in the server logs, so that it is not printed a second time.

@@ -27,7 +27,7 @@ use crate::single;
 use crate::wiring::log_url;
 
 /// Each command with its arguments and its description.
-const COMMANDS: [[&str; 3]; 21] = [
+const COMMANDS: [[&str; 3]; 22] = [
     [
         "tenants",
         "…",
@@ -54,6 +54,11 @@ const COMMANDS: [[&str; 3]; 21] = [
     ["blocks list", "TENANT", "List the live blocks: level, time range, services, profiles and bytes"],
     ["blocks inspect", "TENANT BLOCK", "Print the block.json of a block"],
     ["blocks verify", "TENANT [BLOCK]", "Read every byte of one block, or of all live blocks, and compare checksums"],
+    [
+        "blocks repair",
+        "TENANT [BLOCK]",
+        "Replace damaged blocks with what can still be read, while servers run. With --backup.… flags, the rest comes from that backup, and --at TIME chooses its snapshot",
+    ],
     ["catalog show", "TENANT", "Print the version, the watermarks of logs, the floor and lost rows"],
     ["catalog verify", "TENANT", "Compare the chain of commits with the blocks. Changes nothing"],
     [
@@ -225,7 +230,7 @@ impl Offline {
         if faulty > 0 {
             bail!(
                 "{faulty} blocks are damaged or could not be read; their ids are listed above. Queries skip unreadable data and report that it is missing. \
-                 Restore the damaged blocks' folders in tenants/{tenant}/blocks from a backup"
+                 Run `flamelake admin blocks repair {tenant}`, with the --backup.* flags if you have a backup"
             );
         }
         Ok(())
@@ -286,7 +291,8 @@ impl Offline {
         ensure!(
             missing == 0,
             "{missing} blocks in the tenant's catalog have missing or truncated files; their ids are listed above. \
-             Restore their folders in tenants/{tenant}/blocks from a backup, or from older object versions in the bucket"
+             Restore their folders in tenants/{tenant}/blocks from older object versions in the bucket, or run `flamelake admin blocks repair {tenant}`, \
+             with the --backup.* flags if you have a backup"
         );
         ensure!(
             kept.is_empty(),
@@ -430,7 +436,7 @@ mod tests {
         let commands = |words: &[&str]| usage(words).lines().filter(|line| line.starts_with("  ")).count();
         for (words, expected) in [
             (&[][..], COMMANDS.len()),
-            (&["blocks"], 3),
+            (&["blocks"], 4),
             (&["blocks", "verify", "tenant"], 1),
             (&["nonsense"], COMMANDS.len()),
         ] {

@@ -16,6 +16,7 @@ mod summed;
 mod sums;
 mod ahead;
 mod samples_ahead;
+mod salvage;
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,7 +24,7 @@ use std::sync::{Arc, OnceLock};
 
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{ErrorCode, HasErrorCode, TenantId, TimestampNs};
-use flamelake_object_storage::Bucket;
+use flamelake_object_storage::{Bucket, StorageError};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, boxed, yield_to_other_tasks};
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
 use tokio::sync::OnceCell;
@@ -34,6 +35,8 @@ use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
 use self::piece_cache::PieceCache;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
+use self::salvage::Salvage;
+pub use self::salvage::SalvageLevel;
 use self::samples::{Piece, Samples, batches, column_names, piece_positions, pieces};
 pub use self::samples_ahead::{SampleFetchPlan, SelectedSeriesInPartition};
 use self::symbols::{BlockSymbols, FunctionTree, LocationTable};
@@ -75,7 +78,7 @@ pub enum ReadError {
         block: Ulid,
         /// The object store's error.
         #[source]
-        source: flamelake_object_storage::StorageError,
+        source: StorageError,
     },
     /// The file's content does not match its checksum or the format.
     #[error("{file} of block {block} is damaged: {reason}")]
@@ -87,6 +90,13 @@ pub enum ReadError {
         /// What is wrong with the file.
         reason: String,
     },
+}
+
+impl ReadError {
+    /// Whether a file is missing or damaged, so that trying again would not help.
+    pub fn is_missing_or_damaged(&self) -> bool {
+        matches!(self, Self::Damaged { .. } | Self::Storage { source: StorageError::NotFound { .. }, .. })
+    }
 }
 
 impl HasErrorCode for ReadError {
@@ -115,6 +125,8 @@ pub struct BlockReader {
     /// While the reader uses more memory than this limit, symbols are decoded for each use instead of being cached.
     kept_bytes_max: usize,
     pieces: PieceCache,
+    /// Set if the reader skips what is damaged, instead of failing.
+    salvage: Option<Salvage>,
 }
 
 /// The cached, decoded data of one partition.
@@ -190,6 +202,7 @@ impl BlockReader {
             kept_sample_bytes_max,
             kept_bytes_max: usize::MAX,
             pieces,
+            salvage: None,
         })
     }
 
@@ -266,6 +279,9 @@ impl BlockReader {
         if wanted.is_empty() {
             return Ok(());
         }
+        if let Some(salvage) = &self.salvage {
+            return Box::pin(self.salvage_samples(salvage, partition_number, &wanted, columns, sink)).await;
+        }
         if columns == OptionalSampleColumns::default() {
             return self.emit_samples(partition_number, index, &wanted, sink).await;
         }
@@ -294,6 +310,10 @@ impl BlockReader {
         detail: SymbolDetailLevel,
     ) -> Result<Arc<dyn SymbolSource>, ReadError> {
         let kept = self.kept(partition_number)?;
+        if self.salvage.as_ref().is_some_and(|salvage| salvage.has_only_names(partition_number)) {
+            let symbols = BlockSymbols::from_names(Box::pin(self.trees(partition_number)).await?);
+            return Ok(Arc::new(symbols) as Arc<dyn SymbolSource>);
+        }
         if let Some(more) = kept.locations.get() {
             return Ok(Arc::clone(more) as Arc<dyn SymbolSource>);
         }

@@ -121,7 +121,7 @@ impl LogPositionsAtDeleteStart {
     ///
     /// This is false for a merged block with rows from both before and after the delete began. Old and new blocks are merged only after the
     /// delete has removed its rows from the old ones. Any rows that still match were therefore pushed later, and must stay.
-    pub(crate) fn applies_to(&self, meta: &BlockMeta) -> bool {
+    pub fn applies_to(&self, meta: &BlockMeta) -> bool {
         if meta.level == 0 {
             self.may_cover_any_rows(&meta.log_ranges)
         } else {

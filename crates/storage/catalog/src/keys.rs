@@ -36,7 +36,7 @@ pub(crate) fn blocks_folder(tenant: &TenantId) -> String {
     format!("tenants/{tenant}/blocks/")
 }
 
-/// Returns the folder that keeps the files of the damaged blocks which a restore has replaced.
+/// Returns the folder that keeps the files of the damaged blocks which a repair has replaced.
 pub fn damaged_blocks_folder(tenant: &TenantId) -> String {
     format!("{TENANTS}{tenant}/damaged/")
 }

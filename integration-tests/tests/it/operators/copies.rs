@@ -17,7 +17,7 @@ impl Action {
                 | Self::BackUpListed { .. }
                 | Self::RestoreAll { .. }
                 | Self::RestoreTenant { .. }
-                | Self::RestoreOverDamage(..)
+                | Self::RepairDamage { .. }
                 | Self::UndoDeletes { .. }
         )
     }
@@ -57,7 +57,9 @@ impl Installation {
             Action::RestoreTenant { source, name, target } => {
                 self.restore_tenant(step, source, name, target, model).await
             }
-            Action::RestoreOverDamage(name, index) => self.restore_over_damage(step, name, index, model).await,
+            Action::RepairDamage { name, index, uses_backup } => {
+                self.repair_damage(step, name, index, uses_backup, model).await
+            }
             Action::UndoDeletes { snapshot, name, ref ids } => {
                 let words = format!("restore {name} --at {} {}", self.backups_ms[snapshot], to_undo_flags(ids));
                 let printed = self.run_step(step, BackupFolder::AllTenants, &words).await?;
@@ -186,11 +188,12 @@ impl Installation {
         Ok(())
     }
 
-    async fn restore_over_damage(
+    async fn repair_damage(
         &mut self,
         step: &Step,
         name: Name,
         index: usize,
+        uses_backup: bool,
         model: &mut Model,
     ) -> anyhow::Result<()> {
         // The server stops, so that no merge replaces the block while it is chosen.
@@ -200,11 +203,23 @@ impl Installation {
             Vec::from_iter(listed.lines().filter_map(|line| line.split(' ').next().filter(|word| word.len() == 26)));
         let block = ids[index % ids.len()];
         let folder = self.server.data_folder().join("tenants").join(name);
-        crate::backup::flip_a_bit(&folder.join("blocks").join(block), |path| path.ends_with("samples.parquet"))?;
+        let file = ["/samples.parquet", "/frames.parquet", "/profiles.parquet"][index / ids.len() % 3];
+        crate::backup::flip_a_bit(&folder.join("blocks").join(block), |path| path.ends_with(file))?;
         self.damaged_blocks.push(block.to_owned());
         self.server.launch().await?;
 
-        self.restore_tenant(step, RestoreSource::Snapshot(model.snapshots.len() - 1), name, name, model).await?;
+        let before = query_cpu_tree(&self.as_tenant(name), "{}", self.all_time()).await?;
+        model.tenant(name).rows.retain(|profile, _| before.contains_key(&format!("f{}", profile.number)));
+        if uses_backup {
+            self.restore_tenant(step, RestoreSource::Snapshot(model.snapshots.len() - 1), name, name, model).await?;
+        }
+        // A restore checks only the blocks that can hold profiles of its snapshot.
+        self.admin_on_storage(&format!("blocks repair {name}")).await?.expect_success()?;
+        let after = query_cpu_tree(&self.as_tenant(name), "{}", self.all_time()).await?;
+        ensure!(
+            before.keys().all(|profile| after.contains_key(profile)),
+            "readable were {before:?}, and are {after:?}"
+        );
         // As the runbook says, the operator deletes the damaged files, and restarts the compactor so that it merges a repaired block.
         none_if_not_found(std::fs::remove_dir_all(folder.join("damaged")))?;
         self.server.restart().await

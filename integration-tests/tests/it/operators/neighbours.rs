@@ -70,7 +70,7 @@ impl Installation {
             | Action::Remove(name)
             | Action::Resume(name)
             | Action::Erase(name)
-            | Action::RestoreOverDamage(name, _)
+            | Action::RepairDamage { name, .. }
             | Action::RestoreTenant { target: name, .. }
             | Action::UndoDeletes { name, .. } => Some(name),
             Action::Revoke(token) => Some(self.tokens[token].tenant),

@@ -48,8 +48,12 @@ pub(super) enum Action {
         name: Name,
         target: Name,
     },
-    /// Changes a byte in the block with this index, and restores its tenant from the newest snapshot, which has all its profiles.
-    RestoreOverDamage(Name, usize),
+    /// Changes a byte in the block with this index. Then restores its tenant from the newest snapshot, or repairs it without a backup.
+    RepairDamage {
+        name: Name,
+        index: usize,
+        uses_backup: bool,
+    },
     /// Restores the profiles that the deletes with these `ids` have removed, while the server is running.
     UndoDeletes {
         snapshot: usize,
@@ -111,7 +115,7 @@ impl StepGenerator {
         choices.extend(self.list_for_customer(name, model));
         choices.extend(self.draw_listed_backup(name, model).map(|backup| (3, backup)));
         choices.extend(self.draw_refill(name, model).map(|refill| (2, refill)));
-        choices.extend(self.draw_damage(name, model).map(|damage| (8, damage)));
+        choices.extend(self.draw_damage(name, model).map(|damage| (4, damage)));
         if let Some(snapshot) = self.pick_snapshot(model).filter(|_| !self.is_near_size_limit) {
             let of = |at: usize| model.snapshots[at].tenants.values();
             let lives = of(snapshot).filter_map(|old| Some((old, model.snapshots.last()?.find_life(old.life)?)));
@@ -154,10 +158,11 @@ impl StepGenerator {
 
     fn draw_damage(&mut self, name: Name, model: &Model) -> Option<Action> {
         let new = model.live.tenants.get(name).filter(|tenant| tenant.is_active() && !tenant.rows.is_empty())?;
-        let old = model.snapshots.last()?.tenants.get(name).filter(|old| old.life == new.life)?;
-        let has_no_hourly_sums = old.has_no_hourly_sums(new.retention) && new.has_no_hourly_sums(new.retention);
-        let is_backed_up = new.rows.keys().all(|profile| old.rows.contains_key(profile));
-        (has_no_hourly_sums && is_backed_up).then(|| Action::RestoreOverDamage(name, self.random.random_range(0..100)))
+        let old = model.snapshots.last().and_then(|state| state.tenants.get(name)).filter(|old| old.life == new.life);
+        let can_restore =
+            old.is_some_and(|old| old.has_no_hourly_sums(new.retention) && new.has_no_hourly_sums(new.retention));
+        let uses_backup = can_restore && self.random.random_ratio(3, 4);
+        Some(Action::RepairDamage { name, index: self.random.random_range(0..100), uses_backup })
     }
 
     /// Generates an action that undoes a delete, together with all other deletes of the same selection.

@@ -1,8 +1,9 @@
-//! Rewrites one block with only some of its rows. Deletes use this on the bucket, and restores of a backup use it in a temporary folder.
+//! Rewrites one block with only some of its rows. Deletes use this on the bucket, and restores and repairs use it in a temporary folder.
 
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_block::reader::SalvageLevel;
 use flamelake_catalog::DeletePredicate;
 use flamelake_catalog::delete_objects::BlockEmptiedByDelete;
 use flamelake_model::TenantId;
@@ -61,7 +62,21 @@ impl<'a> BlockRewrite<'a> {
         self,
         profiles_to_keep: &'a ProfileIdsBySeries,
     ) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, MergeError>> {
-        Box::pin(async move { Ok(self.write(KeptRows::Listed(profiles_to_keep)).await?.0) })
+        Box::pin(async move { Ok(self.write(KeptRows::Listed(profiles_to_keep), &[]).await?.0) })
+    }
+
+    /// Rewrites a damaged block with those of the listed profiles that reach `level`. Returns `None` if no profile does.
+    pub fn salvage_profiles(
+        self,
+        profiles_to_keep: &'a ProfileIdsBySeries,
+        level: SalvageLevel,
+    ) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, MergeError>> {
+        Box::pin(async move { Ok(self.write(KeptRows::Salvaged(profiles_to_keep, level), &[]).await?.0) })
+    }
+
+    /// Rewrites the block with the rows of `other_blocks` added, which must belong to the same shard. Returns `None` if all are empty.
+    pub fn merge_with(self, other_blocks: &'a [Ulid]) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, MergeError>> {
+        Box::pin(async move { Ok(self.write(KeptRows::All, other_blocks).await?.0) })
     }
 
     /// Uploads a new block with the rows that do not match the delete. If all rows match, records in the delete's folder that the block was
@@ -71,7 +86,7 @@ impl<'a> BlockRewrite<'a> {
         folder: &DeleteFolder,
         predicate: &DeletePredicate,
     ) -> Result<(Option<Arc<BlockMeta>>, RemovedRows), ProfileDeletionError> {
-        let (rest, counts) = self.write(KeptRows::Undeleted(predicate)).await?;
+        let (rest, counts) = self.write(KeptRows::Undeleted(predicate), &[]).await?;
         if rest.is_none() {
             folder.put_emptied(&BlockEmptiedByDelete::new(self.source, self.result)).await?;
         }
@@ -79,10 +94,15 @@ impl<'a> BlockRewrite<'a> {
         Ok((rest, RemovedRows::new(self.source, counts.deleted_profiles, counts.deleted_samples, bytes)))
     }
 
-    async fn write(&self, kept: KeptRows<'_>) -> Result<(Option<Arc<BlockMeta>>, MergeCounts), MergeError> {
+    async fn write(
+        &self,
+        kept: KeptRows<'_>,
+        other_blocks: &[Ulid],
+    ) -> Result<(Option<Arc<BlockMeta>>, MergeCounts), MergeError> {
+        let blocks = [&[self.source.ulid], other_blocks].concat();
         let job = MergeJob {
             ulids: &[self.result],
-            task: &MergeTask::from(MergeInputs { level: self.source.level, blocks: vec![self.source.ulid] }),
+            task: &MergeTask::from(MergeInputs { level: self.source.level, blocks }),
             is_format_2: self.is_format_2,
             rows_bytes_max: self.rows_bytes_max,
             kept,

@@ -60,7 +60,7 @@ impl Compactor {
         let folder = damaged_blocks_folder(tenant);
         let has_files = !self.deps.bucket.list(&folder).await?.is_empty();
         Ok(has_files.then(|| {
-            format!("The damaged blocks that a restore has moved to {folder} may still hold matching profiles: the operator can delete them.")
+            format!("The damaged blocks that a repair has moved to {folder} may still hold matching profiles: the operator can delete them.")
         }))
     }
 }

@@ -12,22 +12,21 @@ use std::sync::Arc;
 
 use anyhow::{anyhow, bail, ensure};
 use flamelake_admin::RestoreBillingExempter;
-use flamelake_block::meta::{Ulid, WriteAheadLogRange};
+use flamelake_block::meta::{BlockMeta, Ulid, WriteAheadLogRange};
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::delete_objects::{
     DELETE_REQUEST_FILE_NAME, DELETION_APPLIED_FILE_NAME, LogPositionsAtDeleteStart,
 };
-use flamelake_catalog::{BACKUP_RESTORE_LOG_NAME_PREFIX, CatalogCommitOutcome, Commit, RemovalReason};
+use flamelake_catalog::{BACKUP_RESTORE_LOG_NAME_PREFIX, CatalogCommitOutcome, Commit};
 use futures::stream::{self, StreamExt as _};
 
 use super::census::{Census, is_near};
-use super::damaged::DamagedBlock;
 use super::deletes::{delete_key, parse_delete_key};
 use super::plan::Scope;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use super::{OBJECTS_AT_ONCE, RestoreRequest};
-use crate::objects::{is_missing_or_damaged, put};
+use crate::objects::is_missing_or_damaged;
 use crate::progress::count;
 use crate::stored_block::{BlockAddress, StoredBlock, block_json_key};
 
@@ -43,13 +42,11 @@ struct Upload {
 
 /// The commits of one restore, which count as flushes of the fictitious log.
 #[derive(Debug)]
-struct Flushes<'a> {
+struct Flushes {
     log: String,
     /// The last segment that has been committed.
     watermark: u64,
     credit: RestoreBillingExempter,
-    /// The blocks that the last commit replaces.
-    damaged: &'a [DamagedBlock],
 }
 
 impl Transfer<'_> {
@@ -57,8 +54,10 @@ impl Transfer<'_> {
         self.check_undone_deletes_have_ended().await?;
         self.adopt_interrupted_commit().await?;
         let census = Census::new(self, BTreeSet::new()).await?;
-        self.repair_in_place(&census).await?;
-        let damaged = self.list_blocks_to_replace(&census).await?;
+        // Queries would count a profile twice if it were added beside a damaged block that still lists it.
+        let wanted = census.list_blocks();
+        let may_share_profiles = |stored: &BlockMeta| wanted.iter().any(|block| is_near(&block.meta, stored));
+        Box::pin(self.repair_blocks(&census, &may_share_profiles)).await?;
         self.check_room_for_missing(&census).await?;
         // Restore settings, rules and findings (analysis results, such as regressions) before the blocks. As soon as the tenant has
         // profiles, running servers start to write new findings. The restore does not write to a folder that has new objects, so it could
@@ -66,7 +65,7 @@ impl Transfer<'_> {
         if self.plan.scope == Scope::All {
             self.add_documents().await?;
         }
-        self.commit_missing_rows(&census, &damaged).await?;
+        self.commit_missing_rows(&census).await?;
         self.check_no_new_delete().await?;
 
         // Store the delete requests that the restore has already applied by leaving out their rows. The compactor then also deletes the
@@ -103,7 +102,7 @@ impl Transfer<'_> {
 
     /// Adds a block to the catalog if an interrupted restore has uploaded it completely but not committed it. Otherwise this run would
     /// restore the same rows again. The servers' regular cleanup would later commit the first block too, which would duplicate the rows.
-    async fn adopt_interrupted_commit(&self) -> anyhow::Result<()> {
+    pub(super) async fn adopt_interrupted_commit(&self) -> anyhow::Result<()> {
         let catalog = &self.run.request.storage.catalog;
         let tenant = &self.target.tenant;
         let adopted = catalog.preview_repair(tenant).await?.state;
@@ -135,50 +134,42 @@ impl Transfer<'_> {
         format!("{BACKUP_RESTORE_LOG_NAME_PREFIX}d/{}", Ulid(deletes.iter().fold(0, |digest, id| digest ^ id.0)))
     }
 
-    async fn commit_missing_rows(&self, census: &Census<'_>, damaged: &[DamagedBlock]) -> anyhow::Result<()> {
+    async fn commit_missing_rows(&self, census: &Census<'_>) -> anyhow::Result<()> {
         let log = self.name_log();
         let first = self.run.request.storage.catalog.load(&self.target.tenant).await?.last_flushed_segment(&log);
         let own_flushes = WriteAheadLogRange::new(&log, first, u64::MAX);
         let upload = async |block: &LocatedBlock| {
-            let is_replacement = damaged.iter().any(|damaged| is_near(&block.meta, &damaged.block.meta));
-            (block.meta.ulid, is_replacement, Box::pin(self.upload_missing_rows(block, census, &own_flushes)).await)
+            (block.meta.ulid, Box::pin(self.upload_missing_rows(block, census, &own_flushes)).await)
         };
-        let mut uploads = stream::iter(census.list_blocks()).map(upload).buffered(OBJECTS_AT_ONCE);
+        let mut blocks = census.list_blocks();
+        blocks.retain(|block| !self.displaced_blocks.borrow().contains(&block.meta.ulid));
+        let mut uploads = stream::iter(blocks).map(upload).buffered(OBJECTS_AT_ONCE);
 
-        let mut flushes = Flushes { log, watermark: first, credit: self.new_restore_credit(), damaged };
-        let mut replacements = Vec::new();
-        let mut has_all_replacements = true;
-        while let Some((source, is_replacement, outcome)) = uploads.next().await {
+        let mut flushes = Flushes { log, watermark: first, credit: self.new_restore_credit() };
+        while let Some((source, outcome)) = uploads.next().await {
             match outcome {
-                Ok(Some(upload)) if is_replacement => replacements.push(upload),
-                Ok(Some(upload)) => Box::pin(self.commit(vec![upload], Vec::new(), &mut flushes)).await?,
+                Ok(Some(upload)) => Box::pin(self.commit(upload, &mut flushes)).await?,
                 Ok(None) => {}
-                Err(error) if is_missing_or_damaged(&error) => {
-                    self.faults.add_block(source, &error);
-                    has_all_replacements &= !is_replacement;
-                }
+                Err(error) if is_missing_or_damaged(&error) => self.faults.add_block(source, &error),
                 Err(error) => return Err(error),
             }
-        }
-        // If the backup is damaged too, the readable part of a damaged block may be the only copy of some profiles.
-        if !damaged.is_empty() && has_all_replacements {
-            Box::pin(self.replace_damaged(replacements, &mut flushes)).await?;
         }
         Ok(())
     }
 
-    /// Removes the damaged blocks in the same commit that adds their profiles, so that no query sees both or neither.
-    async fn replace_damaged(&self, replacements: Vec<Upload>, flushes: &mut Flushes<'_>) -> anyhow::Result<()> {
-        let damaged = flushes.damaged;
-        let mut original_keys = Vec::new();
-        for block in damaged {
-            original_keys.extend(self.keep_files(block).await?);
+    /// Returns a block with the rows of `block` that the target lacks, or `None` if the target already has all of them.
+    pub(super) async fn extract_missing_rows(
+        &self,
+        block: &LocatedBlock,
+        census: &Census<'_>,
+        own_flushes: Option<&WriteAheadLogRange>,
+    ) -> anyhow::Result<Option<LocatedBlock>> {
+        let comparison = census.compare(block, own_flushes).await?;
+        match comparison.missing {
+            missing if missing.is_empty() => Ok(None),
+            _ if comparison.are_all_missing => Ok(Some(block.clone())),
+            missing => self.keep_only(block, missing).await,
         }
-        let remove = damaged.iter().map(|damaged| damaged.block.meta.ulid).collect();
-        self.commit(replacements, remove, flushes).await?;
-        damaged.iter().for_each(|block| self.report_replacement(block));
-        // A repair of the catalog must not find the blocks and bring them back.
-        Ok(self.run.request.storage.bucket.delete_all(&original_keys).await?)
     }
 
     /// Uploads a block with the rows of `block` that the target lacks. Returns `None` if the target already has all of them.
@@ -190,13 +181,7 @@ impl Transfer<'_> {
     ) -> anyhow::Result<Option<Upload>> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
-        let comparison = census.compare(block, Some(own_flushes)).await?;
-        let source = match comparison.missing {
-            missing if missing.is_empty() => None,
-            _ if comparison.are_all_missing => Some(block.clone()),
-            missing => self.keep_only(block, missing).await?,
-        };
-        let Some(source) = source else { return Ok(None) };
+        let Some(source) = self.extract_missing_rows(block, census, Some(own_flushes)).await? else { return Ok(None) };
 
         count(&report.progress.bytes_planned, source.meta.bytes);
         let stored = source.open().await?;
@@ -212,60 +197,37 @@ impl Transfer<'_> {
         Ok(Some(Upload { source, stored, id }))
     }
 
-    /// Adds the uploaded blocks to the catalog and removes the blocks `remove`, in one commit.
-    async fn commit(&self, uploads: Vec<Upload>, remove: Vec<Ulid>, flushes: &mut Flushes<'_>) -> anyhow::Result<()> {
+    /// Adds an uploaded block to the catalog.
+    async fn commit(&self, Upload { source, stored, id }: Upload, flushes: &mut Flushes) -> anyhow::Result<()> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
         self.check_life().await?;
         self.check_no_new_delete().await?;
-        let mut state = storage.catalog.load(target).await?;
+        let state = storage.catalog.load(target).await?;
         // Fail if another restore has added a block in the meantime. Restores commit their blocks as segments of a fictitious write-ahead
         // log, so the last segment number of that log would have changed. Accept 0 too: a compactor of release 0.3.0 forgets a log once all
         // its blocks have expired.
         let first = state.last_flushed_segment(&flushes.log);
         ensure!(first == flushes.watermark || first == 0, RIVAL);
-        // The profiles of damaged blocks cannot be counted for the bill.
-        for damaged in flushes.damaged {
-            Arc::make_mut(&mut state).blocks.remove(&damaged.block.meta.ulid);
-        }
 
-        let mut add = Vec::new();
-        let mut descriptions = Vec::new();
-        for (segment, Upload { source, stored, id }) in (first..).zip(uploads) {
-            flushes
-                .credit
-                .exempt_block_from_billing(&source.place.bucket, &source.tenant, &source.meta, &state)
-                .await?;
-            let range = WriteAheadLogRange::new(&flushes.log, segment, segment + 1);
-            let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;
-            descriptions.push((block_json_key(target, id), flush.description));
-            add.push(Arc::new(flush.meta));
-        }
-        // Writing `block.json` completes a block. If this restore is interrupted afterwards, the servers' regular cleanup adds the block
-        // to the catalog.
-        for (key, description) in &descriptions {
-            put(&storage.bucket, key, description.clone(), *report).await?;
-        }
-        let ids = Vec::from_iter(add.iter().map(|meta| meta.ulid));
-        flushes.watermark = first + add.len() as u64;
-        let covered =
-            (!add.is_empty()).then(|| (flushes.log.clone(), (first, flushes.watermark))).into_iter().collect();
-        let reason = (!remove.is_empty()).then_some(RemovalReason::Merged);
-        let outcome = storage
-            .catalog
-            .commit(target, Commit { add, covered, remove: remove.clone(), reason, ..Commit::default() })
-            .await?;
+        flushes.credit.exempt_block_from_billing(&source.place.bucket, &source.tenant, &source.meta, &state).await?;
+        flushes.watermark = first + 1;
+        let range = WriteAheadLogRange::new(&flushes.log, first, flushes.watermark);
+        let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;
+        // If this restore is interrupted after the block is complete, the servers' regular cleanup adds the block to the catalog.
+        flush.write_description(*report).await?;
+        let covered = [(flushes.log.clone(), (first, flushes.watermark))].into();
+        let commit = Commit { add: vec![Arc::new(flush.meta)], covered, ..Commit::default() };
+        let outcome = storage.catalog.commit(target, commit).await?;
         let after = outcome.state();
-        let is_listed = |id: &Ulid| after.blocks.contains_key(id) || after.removed.contains_key(id);
-        let is_done = ids.iter().all(is_listed) && remove.iter().all(|id| !after.blocks.contains_key(id));
-        if is_done || matches!(outcome, CatalogCommitOutcome::Committed(_)) {
+        let is_listed = after.blocks.contains_key(&id) || after.removed.contains_key(&id);
+        if is_listed || matches!(outcome, CatalogCommitOutcome::Committed(_)) {
             return Ok(());
         }
 
-        // The commit has failed, so delete `block.json`. A block then counts as an unfinished upload, which the servers' regular cleanup
+        // The commit has failed, so delete `block.json`. The block then counts as an unfinished upload, which the servers' regular cleanup
         // deletes.
-        let unlisted = ids.iter().filter(|id| !is_listed(id));
-        storage.bucket.delete_all(&Vec::from_iter(unlisted.map(|id| block_json_key(target, *id)))).await?;
+        storage.bucket.delete(&block_json_key(target, id)).await?;
         match outcome {
             CatalogCommitOutcome::Invalid { why, .. } => {
                 bail!("cannot add a restored block to the tenant's catalog: {why}. Run the command again")
@@ -276,7 +238,7 @@ impl Transfer<'_> {
 
     /// Fails if the tenant has received a new delete request since the restore was planned. That request does not apply to blocks that are
     /// restored from now on, and the restore does not know it. The matching rows would therefore survive.
-    async fn check_no_new_delete(&self) -> anyhow::Result<()> {
+    pub(super) async fn check_no_new_delete(&self) -> anyhow::Result<()> {
         let expected = self.list_expected_deletes();
         for entry in self.run.request.storage.list_deletes(&self.target.tenant).await? {
             if let Some((id, DELETE_REQUEST_FILE_NAME)) =

@@ -17,6 +17,7 @@ use super::OBJECTS_AT_ONCE;
 use super::comparison::{ComparedRows, Comparison, Purpose, Row, Rows, Tally};
 use super::deletes::Delete;
 use super::plan::Scope;
+use super::salvage::ProfileSet;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use crate::layout::ATTEMPTS_MAX;
@@ -63,17 +64,46 @@ impl<'a> Census<'a> {
         Ok(Self { transfer, logged, unreadable: RefCell::new(damaged), retained_from_ns })
     }
 
-    /// Verifies the target's blocks that may hold profiles of the snapshot, and returns the damaged ones.
-    pub(super) async fn find_damaged_blocks(&self) -> anyhow::Result<Vec<LocatedBlock>> {
-        let wanted = self.list_blocks();
+    /// Verifies the chosen blocks of the target, and returns the damaged ones.
+    pub(super) async fn find_damaged_blocks(
+        &self,
+        is_chosen: &dyn Fn(&BlockMeta) -> bool,
+    ) -> anyhow::Result<Vec<LocatedBlock>> {
         let mut stored = self.list_stored_blocks(None).await?;
-        stored.retain(|stored| wanted.iter().any(|block| is_near(&block.meta, &stored.meta)));
+        stored.retain(|stored| is_chosen(&stored.meta));
         let verify = async |block: LocatedBlock| match self.verify_stored_block(&block).await {
             Err(error) if error.is::<BlockMoved>() => Ok(None),
             verified => verified.map(|is_intact| (!is_intact).then_some(block)),
         };
         let damaged: Vec<_> = stream::iter(stored).map(verify).buffered(OBJECTS_AT_ONCE).try_collect().await?;
         Ok(damaged.into_iter().flatten().collect())
+    }
+
+    /// Records that the files of a damaged block were written again.
+    pub(super) fn note_repaired(&self, block: Ulid) {
+        self.unreadable.borrow_mut().remove(&block);
+    }
+
+    /// Removes those of a damaged block's `profiles` that an intact block of the target has too. An interrupted restore of release 0.5.0
+    /// could leave such duplicates.
+    pub(super) async fn remove_stored(&self, damaged: &BlockMeta, profiles: &mut ProfileSet) -> anyhow::Result<()> {
+        let services = profiles.list_services();
+        let window = Window { services: &services, period: period_of(damaged) };
+        let mut remove = async || {
+            for stored in self.list_stored_blocks(None).await? {
+                if overlaps(&stored.meta, window.period) && stored.meta.shard.overlaps(damaged.shard) {
+                    profiles.remove(&self.read_stored_rows(&stored, window, &|_| true).await?);
+                }
+            }
+            anyhow::Ok(())
+        };
+        for _ in 1..ATTEMPTS_MAX {
+            match remove().await {
+                Err(error) if error.is::<BlockMoved>() => {}
+                outcome => return outcome,
+            }
+        }
+        remove().await
     }
 
     /// Checks every byte of one of the target's blocks, unless this restore has already done so. Returns whether the block is intact.
@@ -122,6 +152,9 @@ impl<'a> Census<'a> {
         let mut tally = Tally::default();
         while let Some((block, outcome)) = comparisons.next().await {
             match outcome {
+                Ok(comparison) if self.transfer.displaced_blocks.borrow().contains(&block.meta.ulid) => {
+                    tally.add(&comparison.tally.into_displaced());
+                }
                 Ok(comparison) => tally.add(&comparison.tally),
                 // The block cannot be read, so take its number of profiles from the catalog. They count as expected and not found.
                 Err(error) if is_missing_or_damaged(&error) => {
@@ -140,11 +173,8 @@ impl<'a> Census<'a> {
         let target = &self.transfer.target.tenant;
         let state = request.storage.catalog.load(target).await?;
         for block in self.unreadable.borrow().iter().filter(|block| state.blocks.contains_key(block)) {
-            if self.transfer.unrelated_damage.borrow().contains(block) {
-                continue;
-            }
             // Queries may count some of its profiles beside the restored ones.
-            let why = format!("block {block} is damaged in the storage, and was not replaced: run the command again");
+            let why = format!("block {block} is damaged in the storage, and was not repaired: run the command again");
             self.transfer.faults.add(&block.to_string(), &why);
         }
         Ok(())

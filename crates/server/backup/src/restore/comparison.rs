@@ -64,6 +64,8 @@ pub(super) struct Tally {
     pub(super) past_retention: u64,
     /// The number of absent profiles that are not expected, because they are older than the target's retention period.
     pub(super) expired: u64,
+    /// The number of absent profiles that are not expected, because `compactor.retention-size` has displaced them.
+    pub(super) displaced: u64,
 }
 
 impl Tally {
@@ -74,6 +76,12 @@ impl Tally {
         self.withheld += more.withheld;
         self.past_retention += more.past_retention;
         self.expired += more.expired;
+        self.displaced += more.displaced;
+    }
+
+    /// Counts the profiles that were not found as displaced instead of expected.
+    pub(super) fn into_displaced(self) -> Self {
+        Self { expected: self.found, uncertain: 0, displaced: self.expected - self.found, ..self }
     }
 }
 
@@ -85,6 +93,8 @@ pub(super) struct Comparison {
     pub(super) missing: BTreeMap<Labels, Vec<ProfileId>>,
     /// Whether every row of the block is missing, so that the block can be copied unchanged.
     pub(super) are_all_missing: bool,
+    /// The time of the newest missing row, in Unix nanoseconds.
+    pub(super) newest_missing_ns: Option<i64>,
     retained_from_ns: i64,
 }
 
@@ -97,7 +107,13 @@ enum Presence {
 
 impl Comparison {
     pub(super) fn new(retained_from_ns: i64) -> Self {
-        Self { tally: Tally::default(), missing: BTreeMap::new(), are_all_missing: true, retained_from_ns }
+        Self {
+            tally: Tally::default(),
+            missing: BTreeMap::new(),
+            are_all_missing: true,
+            newest_missing_ns: None,
+            retained_from_ns,
+        }
     }
 
     /// Compares the snapshot's rows in `sides` with the target tenant's rows, and adds the counts and the missing rows to this comparison.
@@ -122,6 +138,7 @@ impl Comparison {
     fn count(&mut self, series: &Labels, row: &Row, presence: Presence) {
         if presence == Presence::Missing {
             self.missing.entry(series.clone()).or_default().push(row.id);
+            self.newest_missing_ns = self.newest_missing_ns.max(Some(row.time_ns));
         } else {
             self.are_all_missing = false;
         }

@@ -1,173 +1,241 @@
-//! Decides which damaged blocks of the target a restore replaces, and keeps their files (docs/design/backup.md#damaged-blocks).
+//! Repairs the damaged blocks of the target (docs/design/backup.md#repairing-a-block).
+//!
+//! The replacement of a block claims the same log ranges, like the result of a merge. So if a repair is killed before its commit, the
+//! servers' cleanup sees a duplicate, and never makes it live beside the damaged block.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use anyhow::ensure;
+use anyhow::{Context as _, anyhow, bail, ensure};
 use flamelake_block::meta::BlockMeta;
+use flamelake_block::reader::SalvageLevel;
 use flamelake_block::writer::block_folder;
-use flamelake_catalog::damaged_blocks_folder;
-use flamelake_model::{ProfileId, label_name};
-use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use flamelake_catalog::{CatalogCommitOutcome, RemovalReason, Shard, estimate_disk_bytes};
+use flamelake_object_storage::RoomPurpose;
 
+use super::RestoreRequest;
 use super::census::{Census, Window, group_services, is_near, period_of, read_rows};
+use super::kept_files::kept_block_folder;
 use super::plan::Scope;
+use super::repair::RepairCounts;
+use super::salvage::{ProfileGroup, Salvage};
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
-use super::{OBJECTS_AT_ONCE, RestoreRequest};
 use crate::format_timestamp;
 use crate::objects::is_missing_or_damaged;
+use crate::stored_block::BlockAddress;
 
 /// At most so many services are named in a note.
 const SERVICES_NAMED_MAX: usize = 10;
 
-/// A live block of the target that cannot be read completely, and whose profiles the snapshot has, all or some.
+/// Where the profiles of a damaged block's replacement come from.
 #[derive(Debug)]
-pub(super) struct DamagedBlock {
-    pub(super) block: LocatedBlock,
-    /// Its profiles that the snapshot lacks, by service. `None` if they cannot be listed.
-    lost: Option<BTreeMap<String, LostProfiles>>,
-}
-
-/// The profiles of one service that only a damaged block has.
-#[derive(Clone, Copy, Debug)]
-struct LostProfiles {
-    count: usize,
-    first_ns: i64,
-    last_ns: i64,
+struct Replacement {
+    intact: u64,
+    from_backup: u64,
+    /// The profiles of which only the flame graph is left.
+    incomplete: u64,
+    lost: Vec<ProfileGroup>,
+    /// Whether the damaged files may still hold something that the replacement lacks.
+    keeps_files: bool,
 }
 
 impl Transfer<'_> {
-    /// Repairs the damaged blocks that the snapshot has under the same id, by writing their files again.
-    pub(super) async fn repair_in_place(&self, census: &Census<'_>) -> anyhow::Result<()> {
-        let state = self.run.request.storage.catalog.load(&self.target.tenant).await?;
-        let is_live =
-            |block: &&LocatedBlock| block.tenant == self.target.tenant && state.blocks.contains_key(&block.meta.ulid);
-        let repair = async |block: &LocatedBlock| match self.copy_under_own_id(block).await {
-            Err(error) if is_missing_or_damaged(&error) => {
-                self.faults.add_block(block.meta.ulid, &error);
-                Ok(())
-            }
-            copied => copied,
-        };
-        let blocks = stream::iter(census.list_blocks().into_iter().filter(is_live));
-        blocks.map(repair).buffer_unordered(OBJECTS_AT_ONCE).try_collect().await
-    }
-
-    /// Returns the damaged blocks that must leave the catalog when their profiles are restored. Queries would count the profiles twice.
-    pub(super) async fn list_blocks_to_replace(&self, census: &Census<'_>) -> anyhow::Result<Vec<DamagedBlock>> {
-        let mut to_replace = Vec::new();
-        for block in census.find_damaged_blocks().await? {
-            let id = block.meta.ulid;
-            let lost = match self.find_lost_profiles(&block).await {
-                Err(error) if is_missing_or_damaged(&error) => None,
-                found => found?,
-            };
-            let lost_count = lost.as_ref().map(|lost| lost.values().map(|profiles| profiles.count as u64).sum::<u64>());
-            if lost_count == Some(block.meta.profile_count()) {
-                self.unrelated_damage.borrow_mut().insert(id);
-                self.run.request.report.note(format!(
-                    "{}: block {id} is damaged in the storage, and the snapshot has none of its profiles: see docs/runbooks/storage.md#flamelakeblockdamaged",
-                    self.target.tenant
-                ));
-                continue;
-            }
-            ensure!(
-                self.plan.scope == Scope::All,
-                "cannot undo the delete, because block {id} is damaged in the storage: restore the tenant without --undo first"
-            );
-            to_replace.push(DamagedBlock { block, lost });
-        }
-        Ok(to_replace)
-    }
-
-    /// Compares the profile ids of a damaged block with those of the snapshot. Returns `None` if sums are involved, which have other ids.
-    async fn find_lost_profiles(
+    /// Verifies the chosen blocks of the target, and repairs the damaged ones.
+    pub(super) async fn repair_blocks(
         &self,
-        damaged: &LocatedBlock,
-    ) -> anyhow::Result<Option<BTreeMap<String, LostProfiles>>> {
-        let sources =
-            Vec::from_iter(self.plan.snapshot.blocks.iter().filter(|block| is_near(&block.meta, &damaged.meta)));
-        if damaged.meta.is_hourly || sources.iter().any(|block| block.meta.is_hourly) {
-            return Ok(None);
-        }
-        let mut lost = BTreeMap::new();
-        for services in group_services(&damaged.open().await?.meta) {
-            let window = Window { services: &services, period: period_of(&damaged.meta) };
-            let mut backed_up = BTreeMap::<_, HashSet<ProfileId>>::new();
-            for source in &sources {
-                for (series, rows) in read_rows(source, window, &|_| true).await? {
-                    backed_up.entry(series).or_default().extend(rows.iter().map(|row| row.id));
-                }
+        census: &Census<'_>,
+        is_chosen: &dyn Fn(&BlockMeta) -> bool,
+    ) -> anyhow::Result<RepairCounts> {
+        let mut counts = RepairCounts::default();
+        for block in census.find_damaged_blocks(is_chosen).await? {
+            let id = block.meta.ulid;
+            if self.repair_in_place(&block).await? {
+                census.note_repaired(id);
+            } else {
+                // An undo reads an old snapshot, and wants only some of its profiles.
+                ensure!(
+                    self.plan.scope == Scope::All,
+                    "cannot undo the delete, because block {id} is damaged in the storage: run `flamelake admin blocks repair` first"
+                );
+                let replaced = Box::pin(self.replace_block(&block, census)).await;
+                counts.lost += replaced.with_context(|| format!("cannot repair block {id}"))?;
             }
-            for (series, rows) in read_rows(damaged, window, &|_| true).await? {
-                let service = series.value_or_empty(label_name::SERVICE_NAME);
-                for row in rows.iter().filter(|row| backed_up.get(&series).is_none_or(|ids| !ids.contains(&row.id))) {
-                    let none = LostProfiles { count: 0, first_ns: row.time_ns, last_ns: row.time_ns };
-                    lost.entry(service.to_owned()).or_insert(none).add(row.time_ns);
-                }
+            counts.blocks += 1;
+        }
+        Ok(counts)
+    }
+
+    /// Writes the files of a block again, if the snapshot has it intact under the same id. Returns whether it has.
+    async fn repair_in_place(&self, damaged: &LocatedBlock) -> anyhow::Result<bool> {
+        let id = damaged.meta.ulid;
+        let is_copy = |block: &&LocatedBlock| block.tenant == damaged.tenant && block.meta.ulid == id;
+        let Some(copy) = self.plan.snapshot.blocks.iter().find(is_copy) else { return Ok(false) };
+        match self.copy_under_own_id(copy).await {
+            Err(error) if is_missing_or_damaged(&error) => {
+                self.faults.add_block(id, &error.context("its copy in the backup is damaged too"));
+                return Ok(false);
+            }
+            copied => copied?,
+        }
+        let note = format!("{}: the damaged block {id} was repaired from its copy in the backup", damaged.tenant);
+        self.run.request.report.note(note);
+        Ok(true)
+    }
+
+    /// Replaces a damaged block with one that has the best remaining copy of each profile. Returns the number of lost profiles.
+    async fn replace_block(&self, damaged: &LocatedBlock, census: &Census<'_>) -> anyhow::Result<u64> {
+        let storage = self.run.request.storage;
+        let LocatedBlock { tenant, meta, .. } = damaged;
+        let mut salvage = Salvage::begin(storage, tenant, Arc::clone(meta), &block_folder(tenant, meta.ulid)).await?;
+        census.remove_stored(meta, &mut salvage.wanted).await?;
+
+        let intact = salvage.keep_readable(SalvageLevel::Complete).await?;
+        let from_backup = Box::pin(self.take_from_backup(&mut salvage, census)).await?;
+        let incomplete = salvage.keep_readable(SalvageLevel::FlameGraph).await?;
+        let lost = salvage.list_lost();
+        let keeps_files = incomplete > 0 || !lost.is_empty() || !salvage.unlisted.is_empty();
+        let replacement = Replacement { intact, from_backup, incomplete, lost, keeps_files };
+
+        Box::pin(self.commit_replacement(meta, salvage.merge_pieces().await?, keeps_files)).await?;
+        self.report_replacement(meta, &replacement);
+        // A repair of the catalog must not find the block and bring it back.
+        let files = storage.bucket.list(&block_folder(tenant, meta.ulid)).await?;
+        storage.bucket.delete_all(&Vec::from_iter(files.into_iter().map(|file| file.key))).await?;
+        Ok(replacement.lost.iter().map(|group| group.count).sum())
+    }
+
+    /// Adds the snapshot's copies of the profiles that are still wanted. Returns their number.
+    async fn take_from_backup(&self, salvage: &mut Salvage, census: &Census<'_>) -> anyhow::Result<u64> {
+        let damaged = Arc::clone(&salvage.damaged);
+        // A block holds either single profiles or hourly sums, never both.
+        let is_source =
+            |block: &&LocatedBlock| block.meta.is_hourly == damaged.is_hourly && is_near(&block.meta, &damaged);
+        let mut taken = 0;
+        for source in self.plan.snapshot.blocks.iter().filter(is_source) {
+            match Box::pin(self.take_from_block(source, salvage, census)).await {
+                Err(error) if is_missing_or_damaged(&error) => self.faults.add_block(source.meta.ulid, &error),
+                profiles => taken += profiles?,
             }
         }
-        Ok(Some(lost))
+        Ok(taken)
     }
 
-    /// Copies what is left of a block to the tenant's folder for damaged blocks, where no cleanup deletes it. Returns the original keys.
-    pub(super) async fn keep_files(&self, damaged: &DamagedBlock) -> anyhow::Result<Vec<String>> {
-        let RestoreRequest { storage, .. } = self.run.request;
-        let folder = block_folder(&self.target.tenant, damaged.block.meta.ulid);
-        let keys = Vec::from_iter(storage.bucket.list(&folder).await?.into_iter().map(|file| file.key));
-        for key in &keys {
-            let copy = key.replacen(&folder, &self.folder_for_damaged(&damaged.block.meta), 1);
-            storage.bucket.copy(key, &copy).await?;
+    async fn take_from_block(
+        &self,
+        source: &LocatedBlock,
+        salvage: &mut Salvage,
+        census: &Census<'_>,
+    ) -> anyhow::Result<u64> {
+        if !salvage.unlisted.is_empty() {
+            Box::pin(identify_unlisted(source, salvage, census)).await?;
         }
-        Ok(keys)
+        let services = salvage.wanted.list_services();
+        if services.is_empty() {
+            return Ok(0);
+        }
+        let window = Window { services: &services, period: period_of(&salvage.damaged) };
+        let profiles = salvage.wanted.find(read_rows(source, window, &|_| true).await?);
+        if profiles.is_empty() {
+            return Ok(0);
+        }
+        match self.keep_only(source, profiles).await? {
+            Some(block) => salvage.keep_block(&block).await,
+            None => Ok(0),
+        }
     }
 
-    /// Tells the operator that a block was replaced, and which of its profiles are gone.
-    pub(super) fn report_replacement(&self, DamagedBlock { block, lost }: &DamagedBlock) {
-        let meta = &block.meta;
-        let loss = match lost {
-            Some(lost) if lost.is_empty() => format!("The backup had all its {} profiles", meta.profile_count()),
-            Some(lost) => describe_loss(lost, meta.profile_count()),
-            None => format!(
-                "It had {} profiles from {}, which cannot be listed. The backup does not have those that were pushed after {}",
-                meta.profile_count(),
-                describe_period(meta.min_time_ns, meta.max_time_ns),
-                format_timestamp(self.plan.snapshot.at_ms)
-            ),
-        };
-        self.run.request.report.note(format!(
-            "{}: the damaged block {} was replaced, and its files are kept in {}. {loss}",
-            self.target.tenant,
-            meta.ulid,
-            self.folder_for_damaged(meta)
-        ));
+    /// Uploads the replacement, and exchanges the two blocks in one commit, so that no query sees both or neither.
+    async fn commit_replacement(
+        &self,
+        damaged: &BlockMeta,
+        replacement: Option<LocatedBlock>,
+        keeps_files: bool,
+    ) -> anyhow::Result<()> {
+        let RestoreRequest { storage, report, .. } = self.run.request;
+        let tenant = &self.target.tenant;
+        if let Some(replacement) = &replacement {
+            self.run.make_room(estimate_disk_bytes(&replacement.meta), RoomPurpose::Replacement).await?;
+        }
+        self.check_life().await?;
+        self.check_no_new_delete().await?;
+        // This comes first, because the servers' cleanup may prefer a complete replacement to a block that lacks files.
+        if keeps_files {
+            storage.keep_block_files(tenant, damaged.ulid).await?;
+        }
+        let mut added = Vec::new();
+        if let Some(replacement) = replacement {
+            let state = storage.catalog.load(tenant).await?;
+            let id = storage.catalog.generate_replacement_block_id(&state, &[damaged.ulid]);
+            let built = replacement.open().await?;
+            built.copy_tables(&storage.bucket, &block_folder(tenant, id), *report).await?;
+            let stored = built.to_rewrite_of(BlockAddress { bucket: &storage.bucket, tenant, id }, damaged)?;
+            stored.verify().await.map_err(|error| anyhow!("cannot verify the new block: {error:#}"))?;
+            stored.write_description(*report).await?;
+            self.verified_blocks.borrow_mut().insert(id);
+            added.push(Arc::new(stored.meta));
+        }
+        match storage.catalog.replace_blocks(tenant, &[damaged.ulid], added, RemovalReason::Merged).await? {
+            CatalogCommitOutcome::Committed(_) | CatalogCommitOutcome::AlreadyDone(_) => Ok(()),
+            CatalogCommitOutcome::Invalid { .. } | CatalogCommitOutcome::Rebuild { .. } => {
+                bail!("another process has replaced or removed the block meanwhile: run the command again")
+            }
+        }
     }
 
-    fn folder_for_damaged(&self, meta: &BlockMeta) -> String {
-        format!("{}{}/", damaged_blocks_folder(&self.target.tenant), meta.ulid)
+    fn report_replacement(&self, damaged: &BlockMeta, replacement: &Replacement) {
+        let Replacement { intact, from_backup, incomplete, lost, keeps_files } = replacement;
+        let tenant = &self.target.tenant;
+        let mut sentences = vec![
+            format!("{tenant}: the damaged block {} was replaced", damaged.ulid),
+            format!("Its profiles: {}, intact: {intact}, from the backup: {from_backup}", damaged.profile_count()),
+        ];
+        if *incomplete > 0 {
+            sentences.push(format!("Kept without their source lines or trace ids: {incomplete}"));
+        }
+        if !lost.is_empty() {
+            sentences.push(format!("Lost: {}", describe_groups(lost)));
+            let has_other_form =
+                |block: &LocatedBlock| block.meta.is_hourly != damaged.is_hourly && is_near(&block.meta, damaged);
+            if self.plan.snapshot.blocks.iter().any(has_other_form) {
+                let why = "Hourly sums and single profiles cannot share a block";
+                sentences.push(format!("{why}, so only `flamelake admin restore` adds what the snapshot has of them"));
+            }
+        }
+        if *keeps_files {
+            sentences.push(format!("Its files are kept in {}", kept_block_folder(tenant, damaged.ulid)));
+        }
+        self.run.request.report.note(sentences.join(". "));
     }
 }
 
-impl LostProfiles {
-    fn add(&mut self, time_ns: i64) {
-        self.count += 1;
-        self.first_ns = self.first_ns.min(time_ns);
-        self.last_ns = self.last_ns.max(time_ns);
+/// Finds the profiles of `source` that the damaged block probably had among those whose ids cannot be read, and makes them wanted. They
+/// have the right service and time, no other block of the target has them, and no delete has removed them.
+async fn identify_unlisted(source: &LocatedBlock, salvage: &mut Salvage, census: &Census<'_>) -> anyhow::Result<()> {
+    let missing = census.compare(source, None).await?.missing;
+    for mut services in group_services(&source.open().await?.meta) {
+        services.retain(|service| salvage.damaged.shard.contains(Shard::for_service(service)));
+        let window = Window { services: &services, period: period_of(&salvage.damaged) };
+        for (series, rows) in read_rows(source, window, &|series| missing.contains_key(series)).await? {
+            let ids = BTreeSet::from_iter(&missing[&series]);
+            for row in rows.iter().filter(|row| ids.contains(&row.id)) {
+                salvage.identify(&series, row);
+            }
+        }
     }
+    Ok(())
 }
 
-fn describe_loss(lost: &BTreeMap<String, LostProfiles>, all_profiles: u64) -> String {
-    let describe = |(service, profiles): (&String, &LostProfiles)| {
-        format!("{} of {service:?} from {}", profiles.count, describe_period(profiles.first_ns, profiles.last_ns))
+fn describe_groups(groups: &[ProfileGroup]) -> String {
+    let describe = |ProfileGroup { service, period, count }: &ProfileGroup| {
+        let service = service.as_ref().map(|name| format!(" of {name:?}")).unwrap_or_default();
+        let first = format_timestamp(period.first_ns / 1_000_000);
+        let last = format_timestamp(period.last_ns / 1_000_000);
+        format!("{count}{service} from {first} to {last}")
     };
-    let mut parts = Vec::from_iter(lost.iter().take(SERVICES_NAMED_MAX).map(describe));
-    if lost.len() > SERVICES_NAMED_MAX {
-        parts.push(format!("and those of {} more services", lost.len() - SERVICES_NAMED_MAX));
+    let mut parts = Vec::from_iter(groups.iter().take(SERVICES_NAMED_MAX).map(describe));
+    if groups.len() > SERVICES_NAMED_MAX {
+        parts.push(format!("and those of {} more services", groups.len() - SERVICES_NAMED_MAX));
     }
-    let count: usize = lost.values().map(|profiles| profiles.count).sum();
-    format!("The backup did not have {count} of its {all_profiles} profiles: {}", parts.join(", "))
-}
-
-fn describe_period(first_ns: i64, last_ns: i64) -> String {
-    format!("{} to {}", format_timestamp(first_ns / 1_000_000), format_timestamp(last_ns / 1_000_000))
+    parts.join(", ")
 }

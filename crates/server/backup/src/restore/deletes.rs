@@ -150,6 +150,37 @@ impl Run<'_> {
         Ok(deletes)
     }
 
+    /// Reads the tenant's delete requests that apply to the rows of a block which was salvaged from a former block of the tenant.
+    pub(super) async fn read_deletes_of_salvaged(
+        &self,
+        tenant: &TenantId,
+        salvaged: &BlockMeta,
+    ) -> anyhow::Result<Vec<Delete>> {
+        let stored = DeleteSource::list(self.request.storage, tenant).await?;
+        let mut known = KnownDeletes::default();
+        known.add(&stored.folders);
+        let written_ms = salvaged.sources.first().map_or(0, |original| original.timestamp_ms() as i64);
+        let mut deletes = Vec::new();
+        for id in known.requested {
+            let request = read_request(&[&stored], id).await?;
+            let fence: Option<LogPositionsAtDeleteStart> = stored.read(id, DELETE_LOG_POSITIONS_FILE_NAME).await?;
+            // The fence alone is not enough. Once the original block had left the catalog, the catalog may have forgotten its logs, and
+            // later fences then lack them.
+            if request.at_ms >= written_ms || fence.is_none_or(|fence| fence.applies_to(salvaged)) {
+                let is_undone = known.undone.contains(&id);
+                deletes.push(Delete {
+                    id,
+                    predicate: request.predicate()?,
+                    request,
+                    fence: None,
+                    is_undone,
+                    is_named: false,
+                });
+            }
+        }
+        Ok(deletes)
+    }
+
     /// Lists the delete requests that are recorded in later snapshots of this tenant. Snapshots of an unrelated tenant with the same name
     /// are skipped.
     async fn list_newer_sources(

@@ -63,7 +63,7 @@ impl Run<'_> {
     }
 
     /// Returns the copies of a tenant that the restore reads, newest first.
-    async fn choose_versions(&self, tenant: &TenantId) -> anyhow::Result<Vec<PartVersion<'_>>> {
+    pub(super) async fn choose_versions(&self, tenant: &TenantId) -> anyhow::Result<Vec<PartVersion<'_>>> {
         let RestoreRequest { at_ms, undo, .. } = self.request;
         let mut versions = self.history.list_versions(tenant.as_str());
         let newest = versions

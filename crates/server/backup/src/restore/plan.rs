@@ -10,7 +10,7 @@ use flamelake_model::TenantId;
 
 use super::deletes::{Delete, KnownDeletes, StoredDeletes, group_by_delete};
 use super::permission::{Kinship, Life, Relation, Target};
-use super::snapshot::TenantSnapshot;
+use super::snapshot::{LocatedBlock, TenantSnapshot};
 use super::{RestoreRequest, Run};
 use crate::history::PartVersion;
 use crate::index::IndexEntry;
@@ -155,6 +155,39 @@ impl Run<'_> {
         let is_undo = mode == RestoreMode::Named && method == Method::Additions && is_established && undoes_own_deletes;
         let scope = if is_undo { Scope::Undone } else { Scope::All };
         Ok(Plan { snapshot, target, relation, deletes, earlier_deletes: ignored, knows_all_deletes, scope, method })
+    }
+
+    /// Plans the restore of `blocks`, which were salvaged from a block that the tenant once had. The list may be empty.
+    pub(super) async fn plan_without_backup(
+        &self,
+        tenant: &TenantId,
+        blocks: Vec<LocatedBlock>,
+    ) -> anyhow::Result<Plan> {
+        let storage = self.request.storage;
+        let target = self.inspect(tenant, &TenantsAndTokensSnapshot::read(&storage.bucket).await?).await?;
+        // The deletes are read second, so that a request is either among them or stops the restore as a new one.
+        let deletes = match blocks.first() {
+            Some(block) => self.read_deletes_of_salvaged(tenant, &block.meta).await?,
+            None => Vec::new(),
+        };
+        let snapshot = TenantSnapshot {
+            tenant: tenant.clone(),
+            at_ms: storage.now_ms(),
+            settings: target.settings.clone(),
+            catalog: target.catalog.clone(),
+            blocks,
+            documents: Vec::new(),
+        };
+        Ok(Plan {
+            snapshot,
+            target,
+            relation: Relation::Itself,
+            deletes,
+            earlier_deletes: BTreeSet::new(),
+            knows_all_deletes: true,
+            scope: Scope::All,
+            method: Method::Additions,
+        })
     }
 
     async fn inspect(&self, name: &TenantId, directory: &TenantsAndTokensSnapshot) -> anyhow::Result<StoredTenant> {

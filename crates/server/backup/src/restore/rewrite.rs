@@ -14,7 +14,7 @@ use super::transfer::Transfer;
 use crate::{ProgressCounters, ProgressReporter, StorageOrBackup};
 
 /// Maximum memory for buffered rows in one rewrite.
-const ROWS_BYTES_MAX: u64 = 32 << 20;
+pub(super) const ROWS_BYTES_MAX: u64 = 32 << 20;
 
 /// The result of applying deletes to a block.
 #[derive(Debug)]

@@ -1,12 +1,11 @@
 //! Restores one tenant in four steps: plan, create or update the tenant's record, write the data, and verify the count. A failure does not
 //! affect other tenants.
 
-use std::cell::RefCell;
 use std::collections::BTreeSet;
 
 use flamelake_admin::{TenantRestoreRequest, TenantSettings, TenantsAndTokensSnapshot, TenantsInRestoreTarget};
 use flamelake_catalog::delete_objects::{DELETE_UNDO_RECORD_FILE_NAME, DeleteUndoRecord, encode_delete_record};
-use flamelake_model::{TenantId, TenantLife};
+use flamelake_model::TenantId;
 
 use super::census::Census;
 use super::comparison::Tally;
@@ -87,17 +86,7 @@ impl Run<'_> {
 
         self.check_room_for_new_tenant(&plan).await?;
         let settings = self.admit(&plan, directory, installation).await?;
-        let target = TenantLife { tenant: plan.target.name.clone(), number: settings.earlier_tenants_with_same_name() };
-        let transfer = Transfer {
-            run: self,
-            directory,
-            plan: &plan,
-            target,
-            settings,
-            faults,
-            verified_blocks: RefCell::default(),
-            unrelated_damage: RefCell::default(),
-        };
+        let transfer = Transfer::new(self, directory, &plan, settings, faults);
         let tally = match plan.method {
             Method::Checkpoint => {
                 let is_billed_already = installation.is_some_and(|installation| installation.has_usage);
@@ -233,9 +222,19 @@ impl Run<'_> {
 }
 
 impl Transfer<'_> {
+    pub(super) fn report_displaced(&self, profiles: u64) {
+        if profiles > 0 {
+            self.run.request.report.note(format!(
+                "{}: profiles that are not restored, because they are older than all stored blocks and do not fit into \
+                 compactor.retention-size: {profiles}. To get them, raise that size and run the command again",
+                self.target.tenant
+            ));
+        }
+    }
+
     fn report_count(&self, tally: &Tally) {
         let report = self.run.request.report;
-        let Tally { expected, found, uncertain, withheld, past_retention, expired } = *tally;
+        let Tally { expected, found, uncertain, withheld, past_retention, expired, displaced } = *tally;
         let name = &self.target.tenant;
         (report.listener)(ProgressEvent::Counted {
             tenant: name.clone(),
@@ -258,6 +257,7 @@ impl Transfer<'_> {
                 "{name}: profiles that are not expected, because its retention has removed them: {expired}"
             ));
         }
+        self.report_displaced(displaced);
         if uncertain > 0 {
             let why = format!(
                 "{uncertain} of {expected} profiles are not added, because hourly sums may already contain them. \

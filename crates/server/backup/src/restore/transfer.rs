@@ -53,11 +53,24 @@ pub(super) struct Transfer<'a> {
     pub(super) faults: &'a Faults<'a>,
     /// The target's blocks in which every byte has been checked.
     pub(super) verified_blocks: RefCell<BTreeSet<Ulid>>,
-    /// The target's damaged blocks that hold no profile of the snapshot. The restore leaves them alone.
-    pub(super) unrelated_damage: RefCell<BTreeSet<Ulid>>,
+    /// The snapshot's blocks that are not restored, because `compactor.retention-size` has displaced them and they do not fit.
+    pub(super) displaced_blocks: RefCell<BTreeSet<Ulid>>,
 }
 
-impl Transfer<'_> {
+impl<'a> Transfer<'a> {
+    pub(super) fn new(
+        run: &'a Run<'a>,
+        directory: &'a TenantsInRestoreTarget,
+        plan: &'a Plan,
+        settings: TenantSettings,
+        faults: &'a Faults<'a>,
+    ) -> Self {
+        let target = TenantLife { tenant: plan.target.name.clone(), number: settings.earlier_tenants_with_same_name() };
+        let verified_blocks = RefCell::default();
+        let displaced_blocks = RefCell::default();
+        Self { run, directory, plan, target, settings, faults, verified_blocks, displaced_blocks }
+    }
+
     pub(super) fn new_restore_credit(&self) -> RestoreBillingExempter {
         self.directory.billing_exempter(self.target.clone(), self.run.request.storage.catalog.clone())
     }

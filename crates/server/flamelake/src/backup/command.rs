@@ -1,10 +1,11 @@
-//! Parses the arguments of `flamelake admin backup`, `snapshots` and `restore`.
+//! Parses the arguments of `flamelake admin backup`, `snapshots`, `restore` and `blocks repair`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::bail;
 use flamelake_backup::ChangesToUndo;
+use flamelake_block::meta::Ulid;
 use flamelake_cli::{ErrorWithExitCode, parse_time};
 use flamelake_config::{CommandLineFlags, parse_duration};
 use flamelake_model::TenantId;
@@ -23,6 +24,7 @@ pub(super) enum Action {
     Backup(BackupFlags),
     List { is_json: bool },
     Restore { at_ms: Option<i64>, new_name: Option<TenantId>, undo: ChangesToUndo },
+    Repair { tenant: TenantId, block: Option<Ulid>, at_ms: Option<i64> },
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +39,9 @@ pub(super) struct BackupFlags {
 impl Command {
     /// Parses a backup command, and removes its flags from `flags`. Returns `None` if `words` name a different command.
     pub(crate) fn take(words: &[&str], flags: &mut CommandLineFlags) -> anyhow::Result<Option<Self>> {
+        if let ["blocks", "repair", arguments @ ..] = words {
+            return Ok(Some(Self { tenants: BTreeSet::new(), action: take_repair(arguments, flags)? }));
+        }
         let action = match words.first() {
             Some(&"backup") => take_backup(flags)?,
             Some(&"restore") => take_restore(flags)?,
@@ -78,18 +83,32 @@ fn take_restore(flags: &mut CommandLineFlags) -> anyhow::Result<Action> {
     for (_, text) in flags.given.extract_if(.., |(key, _)| key == "undo") {
         undo.add_from_cli_argument(&text).map_err(ErrorWithExitCode::usage_error)?;
     }
+    Ok(Action::Restore {
+        at_ms: take_snapshot_time(flags)?,
+        new_name: flags.take_flag_value("as").map(|name| parse_tenant(&name)).transpose()?,
+        undo,
+    })
+}
+
+fn take_repair(arguments: &[&str], flags: &mut CommandLineFlags) -> anyhow::Result<Action> {
+    let parse_block = |id: &str| {
+        Ulid::from_string(id).map_err(|error| ErrorWithExitCode::usage_error(format!("block {id:?}: {error}")))
+    };
+    let (tenant, block) = match arguments {
+        [tenant] => (tenant, None),
+        [tenant, block] => (tenant, Some(parse_block(block)?)),
+        _ => bail!(ErrorWithExitCode::usage_error("write flamelake admin blocks repair TENANT [BLOCK]")),
+    };
+    Ok(Action::Repair { tenant: parse_tenant(tenant)?, block, at_ms: take_snapshot_time(flags)? })
+}
+
+fn take_snapshot_time(flags: &mut CommandLineFlags) -> anyhow::Result<Option<i64>> {
     let parse = |text: String| {
         parse_time(&text, now_ms()).map_err(|why| ErrorWithExitCode::usage_error(format!("--at: {why}")))
     };
     // If `--at` is a whole second, extend it to the end of that second. For example, 10:00:00 then selects a snapshot taken at
     // 10:00:00.250.
-    let at_ms =
-        flags.take_flag_value("at").map(parse).transpose()?.map(|ms| if ms % 1000 == 0 { ms + 999 } else { ms });
-    Ok(Action::Restore {
-        at_ms,
-        new_name: flags.take_flag_value("as").map(|name| parse_tenant(&name)).transpose()?,
-        undo,
-    })
+    Ok(flags.take_flag_value("at").map(parse).transpose()?.map(|ms| if ms % 1000 == 0 { ms + 999 } else { ms }))
 }
 
 fn take_switch(flags: &mut CommandLineFlags, name: &str) -> anyhow::Result<bool> {
@@ -107,7 +126,8 @@ fn parse_tenant(name: &str) -> anyhow::Result<TenantId> {
 }
 
 /// Removes the flags `--backup.X`, and returns them as `--storage.X`. `--backup.config.file` becomes `--config.file`.
-pub(crate) fn take_place(flags: &mut CommandLineFlags) -> anyhow::Result<CommandLineFlags> {
+/// Returns `None` if there are no such flags, and `command` can do without a backup.
+pub(crate) fn take_place(flags: &mut CommandLineFlags, command: &Command) -> anyhow::Result<Option<CommandLineFlags>> {
     let own = flags.given.extract_if(.., |(key, _)| key.starts_with("backup."));
     let rename = |key: String| key.replacen("backup.", if key == "backup.config.file" { "" } else { "storage." }, 1);
     // The flag parser does not know that keys such as `--backup.s3.insecure` are booleans, so supply their value here.
@@ -117,6 +137,9 @@ pub(crate) fn take_place(flags: &mut CommandLineFlags) -> anyhow::Result<Command
             if value.is_empty() && is_switch(&key) { (rename(key), "true".to_owned()) } else { (rename(key), value) }
         })
         .collect();
+    if given.is_empty() && matches!(command.action, Action::Repair { at_ms: None, .. }) {
+        return Ok(None);
+    }
     if !given
         .iter()
         .any(|(key, _)| matches!(key.as_str(), "storage.backend" | "storage.filesystem.dir" | "config.file"))
@@ -125,5 +148,5 @@ pub(crate) fn take_place(flags: &mut CommandLineFlags) -> anyhow::Result<Command
             "specify the location of the backup with --backup.filesystem.dir=FOLDER, or with --backup.backend and its flags (docs/runbooks/backup.md)"
         ));
     }
-    Ok(CommandLineFlags { given })
+    Ok(Some(CommandLineFlags { given }))
 }

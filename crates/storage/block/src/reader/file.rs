@@ -91,6 +91,21 @@ impl BlockFile {
         Ok(self.bucket.download_size_including_gaps(&self.chunks(ranges)?))
     }
 
+    /// Reads the whole file, and returns the byte ranges of the chunks that are damaged or missing, ascending.
+    pub(super) async fn find_damaged_chunks(&self) -> Result<Vec<Range<u64>>, ReadError> {
+        let chunk_bytes = self.meta.checksum_chunk_bytes;
+        let mut damaged = Vec::new();
+        for number in 0..self.meta.bytes.div_ceil(chunk_bytes) {
+            let start = number * chunk_bytes;
+            let chunk = start..start.saturating_add(chunk_bytes).min(self.meta.bytes);
+            match self.fetch_chunks(std::slice::from_ref(&chunk)).await {
+                Err(error) if error.is_missing_or_damaged() => damaged.push(chunk),
+                fetched => drop(fetched?),
+            }
+        }
+        Ok(damaged)
+    }
+
     /// Returns an existing prefetch that covers the ranges, or registers a new one that other queries can share.
     fn register_prefetch(&self, wanted: Vec<Range<u64>>) -> Arc<Prefetch> {
         let mut announced = self.ahead.lock();

@@ -148,6 +148,11 @@ impl FunctionTree {
         self.stack_nodes.len() as u32
     }
 
+    /// Returns the node in which each of the stacks ends.
+    pub(super) fn find_nodes(&self, stacks: &[u32]) -> Vec<u32> {
+        stacks.iter().map(|stack| self.stack_nodes[*stack as usize]).collect()
+    }
+
     pub(super) fn memory_bytes(&self) -> usize {
         let ids = [&self.stack_nodes, &self.function_names];
         ids.iter().map(|ids| ids.capacity() * size_of::<u32>()).sum::<usize>() + self.trie.memory_bytes()
@@ -340,6 +345,33 @@ pub(super) struct BlockSymbols {
 impl BlockSymbols {
     pub(super) fn new(trees: Arc<FunctionTree>, location_table: Option<LocationTable>) -> Self {
         Self { id: SymbolTableId::default(), trees, location_table }
+    }
+
+    /// Builds complete symbols from function names alone. Each node of `tree` becomes a stack, and each name a function with one location.
+    pub(super) fn from_names(tree: &FunctionTree) -> Self {
+        let trie = Arc::clone(&tree.trie);
+        let nodes = 0..trie.node_count() as u32;
+        let names = 0..trie.name_count() as u32;
+        let to_location = |name: u32| Location { mapping: 0, address: 0, is_folded: false, lines_end: name + 1 };
+        // The only text is the empty one, with the id 0.
+        let location_table = LocationTable {
+            stack_parents: nodes.clone().map(|node| trie.parent_of(node)).collect(),
+            stack_locations: nodes.clone().map(|node| trie.name_id_of(node)).collect(),
+            locations: names.clone().map(to_location).collect(),
+            lines: names.clone().map(|function| FunctionAndLineNumber { function, line: 0 }).collect(),
+            mappings: vec![Mapping {
+                memory_start: 0,
+                memory_limit: 0,
+                file_offset: 0,
+                filename: 0,
+                build_id: 0,
+                flags: mapping_flag::FUNCTIONS,
+            }],
+            texts: Texts { text: String::new(), ends: vec![0] },
+            functions: names.clone().map(|_| Function { system_name: None, filename: 0, start_line: 0 }).collect(),
+        };
+        let trees = FunctionTree { stack_nodes: nodes.collect(), trie, function_names: names.collect() };
+        Self::new(Arc::new(trees), Some(location_table))
     }
 
     fn location_table(&self) -> &LocationTable {

@@ -89,14 +89,17 @@ impl TableReader {
         if self.whole.is_some() || rows.is_empty() {
             return Ok(None);
         }
-        let plan = catch_panic(|| self.plan(columns, rows)).map_err(|reason| self.damaged(reason))?;
-        self.file.fetch_ahead(plan.bytes).await
+        self.file.fetch_ahead(self.locate(columns, rows)?).await
     }
 
     /// Returns how many bytes of a large file [`fetch_ahead`](Self::fetch_ahead) would hold in memory.
     pub(super) fn bytes_to_fetch(&self, columns: &[&str], rows: &[Range<u64>]) -> Result<u64, ReadError> {
-        let plan = catch_panic(|| self.plan(columns, rows)).map_err(|reason| self.damaged(reason))?;
-        self.file.bytes_to_fetch(plan.bytes)
+        self.file.bytes_to_fetch(self.locate(columns, rows)?)
+    }
+
+    /// Returns the byte ranges that a read of these columns and rows needs.
+    pub(super) fn locate(&self, columns: &[&str], rows: &[Range<u64>]) -> Result<Vec<Range<u64>>, ReadError> {
+        catch_panic(|| self.plan(columns, rows)).map(|plan| plan.bytes).map_err(|reason| self.damaged(reason))
     }
 
     /// Makes small reads of the prefetched `rows` also decode and cache the rows that follow them. This lasts as long as the caller holds

@@ -1,0 +1,155 @@
+//! Reads what is left of a damaged block (docs/design/backup.md#repairing-a-block).
+//!
+//! A salvaging reader leaves out the partitions and profiles that depend on damaged bytes. Every byte that it does use is verified as usual.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
+use flamelake_runtime::boxed;
+use flamelake_symbols::SymbolDetailLevel;
+
+use super::samples::{Piece, batches, column_names};
+use super::table_reader::TableReader;
+use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
+use crate::table::Table;
+
+/// How much of a profile must be intact for a salvage to keep it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SalvageLevel {
+    /// All of the profile.
+    Complete,
+    /// What a flame graph shows. Source files, lines, addresses, span ids and trace ids are dropped where they are damaged.
+    FlameGraph,
+}
+
+/// What a salvaging reader knows about the damage.
+#[derive(Debug)]
+pub(super) struct Salvage {
+    level: SalvageLevel,
+    /// The condition of each partition, indexed by its number.
+    partitions: Vec<PartitionHealth>,
+    /// The damaged byte ranges of the table `samples`, ascending.
+    damaged_samples: Vec<Range<u64>>,
+}
+
+/// The condition of a partition's series, profiles and symbols.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum PartitionHealth {
+    Intact,
+    /// The symbols are damaged, except for the tree of function names.
+    NamesOnly,
+    Lost,
+}
+
+impl Salvage {
+    pub(super) fn has_only_names(&self, part: u16) -> bool {
+        self.partitions.get(usize::from(part)) == Some(&PartitionHealth::NamesOnly)
+    }
+
+    /// Divides profiles into those whose `columns` are intact, and the others. `first_row` is the partition's first row in `table`.
+    fn divide<'a>(
+        &self,
+        table: &TableReader,
+        first_row: u64,
+        pieces: &[Piece<'a>],
+        columns: OptionalSampleColumns,
+    ) -> Result<(Vec<Piece<'a>>, Vec<Piece<'a>>), ReadError> {
+        let names = column_names(columns);
+        let is_intact = |piece: &Piece<'_>| {
+            let rows = first_row + piece.rows().start..first_row + piece.rows().end;
+            Ok::<_, ReadError>(!table.locate(&names, &[rows])?.iter().any(|bytes| self.is_damaged(bytes)))
+        };
+        let mut intact = Vec::new();
+        let mut damaged = Vec::new();
+        for piece in pieces {
+            if is_intact(piece)? {
+                intact.push(*piece);
+                continue;
+            }
+            for profiles in piece.profiles.chunks(1) {
+                let profile = Piece { series: piece.series, profiles };
+                if is_intact(&profile)? { intact.push(profile) } else { damaged.push(profile) }
+            }
+        }
+        Ok((intact, damaged))
+    }
+
+    fn is_damaged(&self, bytes: &Range<u64>) -> bool {
+        let next = self.damaged_samples.partition_point(|damaged| damaged.end <= bytes.start);
+        !bytes.is_empty() && self.damaged_samples.get(next).is_some_and(|damaged| damaged.start < bytes.end)
+    }
+}
+
+impl BlockReader {
+    /// Finds the damage in the block, and returns a reader whose [`read_sample_batches`](Self::read_sample_batches) skips the profiles
+    /// that do not reach `level`. The caller must skip [lost partitions](Self::is_partition_lost), and must not read ahead.
+    #[boxed]
+    pub async fn into_salvaging(mut self, level: SalvageLevel) -> Result<Self, ReadError> {
+        let mut partitions = Vec::new();
+        for part in Vec::from_iter(self.meta.partitions.iter().map(|partition| partition.part)) {
+            partitions.push(self.examine_partition(part, level).await?);
+            self.evict_partition(part);
+        }
+        let damaged_samples = self.file(Table::Samples)?.0.find_damaged_chunks().await?;
+        Ok(Self { salvage: Some(Salvage { level, partitions, damaged_samples }), ..self })
+    }
+
+    /// Whether this is a salvaging reader, and no profile of the partition can be read.
+    pub fn is_partition_lost(&self, partition_number: u16) -> bool {
+        let health = self.salvage.as_ref().and_then(|salvage| salvage.partitions.get(usize::from(partition_number)));
+        health == Some(&PartitionHealth::Lost)
+    }
+
+    async fn examine_partition(&self, part: u16, level: SalvageLevel) -> Result<PartitionHealth, ReadError> {
+        let read_essentials = async {
+            self.table(Table::Samples).await?;
+            self.index(part).await?;
+            self.trees(part).await
+        };
+        match Box::pin(read_essentials).await {
+            Err(error) if error.is_missing_or_damaged() => return Ok(PartitionHealth::Lost),
+            read => read?,
+        };
+        match Box::pin(self.decode_location_table(part, SymbolDetailLevel::Locations)).await {
+            Ok(_) => Ok(PartitionHealth::Intact),
+            Err(error) if !error.is_missing_or_damaged() => Err(error),
+            Err(_) if level == SalvageLevel::FlameGraph => Ok(PartitionHealth::NamesOnly),
+            Err(_) => Ok(PartitionHealth::Lost),
+        }
+    }
+
+    /// Passes those of the `wanted` profiles to `sink` whose samples can be read.
+    pub(super) async fn salvage_samples(
+        &self,
+        salvage: &Salvage,
+        part: u16,
+        wanted: &[Piece<'_>],
+        columns: OptionalSampleColumns,
+        sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
+    ) -> Result<(), ReadError> {
+        let table = self.table(Table::Samples).await?;
+        let rows = self.rows(part, Table::Samples)?;
+        let with_ids = table.present_columns(columns, std::slice::from_ref(&rows));
+        let without_ids = OptionalSampleColumns::default();
+        let (complete, damaged) = salvage.divide(table, rows.start, wanted, with_ids)?;
+        let partial = match salvage.level {
+            SalvageLevel::Complete => Vec::new(),
+            SalvageLevel::FlameGraph => salvage.divide(table, rows.start, &damaged, without_ids)?.0,
+        };
+
+        // In symbols that have only names, the stacks are the nodes of the function tree.
+        let tree = if salvage.has_only_names(part) { Some(Arc::clone(self.trees(part).await?)) } else { None };
+        let mut renumber = |batch: SampleBatch<'_>| match &tree {
+            Some(tree) => sink(SampleBatch { stacks: &tree.find_nodes(batch.stacks), ..batch }),
+            None => sink(batch),
+        };
+        let index = self.index(part).await?;
+        for (pieces, columns) in [(complete, with_ids), (partial, without_ids)] {
+            for batch in batches(&pieces, BATCH_SAMPLES_MAX) {
+                self.read_batch(part, Table::Samples, Some(index), &batch, columns, &mut renumber).await?;
+            }
+        }
+        Ok(())
+    }
+}
