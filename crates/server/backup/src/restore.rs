@@ -21,6 +21,7 @@ mod additions;
 mod repair;
 mod damaged;
 mod salvage;
+mod profile_set;
 mod kept_files;
 mod room;
 mod documents;

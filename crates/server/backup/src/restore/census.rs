@@ -17,7 +17,7 @@ use super::OBJECTS_AT_ONCE;
 use super::comparison::{ComparedRows, Comparison, Purpose, Row, Rows, Tally};
 use super::deletes::Delete;
 use super::plan::Scope;
-use super::salvage::ProfileSet;
+use super::profile_set::ProfileSet;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use crate::layout::ATTEMPTS_MAX;

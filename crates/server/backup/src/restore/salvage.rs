@@ -1,62 +1,24 @@
 //! Takes a damaged block apart in a temporary folder, and keeps track of which of its profiles are still wanted.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, RowTimeBounds, Ulid};
 use flamelake_block::reader::{BlockReader, ReadError, SalvageLevel};
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::CatalogState;
-use flamelake_compactor::{BlockRewrite, ProfileIdsBySeries};
+use flamelake_compactor::BlockRewrite;
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{Labels, ProfileId, TenantId, TimestampNs, label_name};
+use flamelake_model::{Labels, TenantId, TimestampNs, label_name};
 
 use super::census::{Window, period_of, read_rows};
+use super::profile_set::ProfileSet;
 use super::rewrite::ROWS_BYTES_MAX;
 use super::snapshot::LocatedBlock;
 use crate::index::IndexEntry;
 use crate::objects::is_not_found;
 use crate::stored_block::BlockAddress;
 use crate::{ProgressCounters, ProgressReporter, StorageOrBackup};
-
-/// Profiles by series, each with its time in Unix nanoseconds.
-#[derive(Debug, Default)]
-pub(super) struct ProfileSet(BTreeMap<Labels, BTreeMap<ProfileId, i64>>);
-
-impl ProfileSet {
-    fn extend(&mut self, series: &Labels, rows: &[ProfileRow]) {
-        self.0.entry(series.clone()).or_default().extend(rows.iter().map(|row| (row.id, row.time_ns)));
-    }
-
-    fn contains(&self, series: &Labels, row: &ProfileRow) -> bool {
-        self.0.get(series).is_some_and(|own| own.contains_key(&row.id))
-    }
-
-    pub(super) fn remove(&mut self, rows: &[(Labels, Vec<ProfileRow>)]) {
-        for (series, rows) in rows {
-            let Some(own) = self.0.get_mut(series) else { continue };
-            for row in rows {
-                own.remove(&row.id);
-            }
-        }
-        self.0.retain(|_, own| !own.is_empty());
-    }
-
-    /// Returns the ids of those of the given rows that are in the set.
-    pub(super) fn find(&self, rows: Vec<(Labels, Vec<ProfileRow>)>) -> BTreeMap<Labels, Vec<ProfileId>> {
-        let mut found = BTreeMap::<_, Vec<_>>::new();
-        for (series, rows) in rows {
-            let Some(own) = self.0.get(&series) else { continue };
-            found.entry(series).or_default().extend(rows.iter().map(|row| row.id).filter(|id| own.contains_key(id)));
-        }
-        found.retain(|_, ids| !ids.is_empty());
-        found
-    }
-
-    pub(super) fn list_services(&self) -> BTreeSet<String> {
-        self.0.keys().map(|series| series.value_or_empty(label_name::SERVICE_NAME).to_owned()).collect()
-    }
-}
 
 /// Some profiles of a damaged block, known only by their number and their times.
 #[derive(Clone, Debug)]
@@ -158,11 +120,10 @@ impl Salvage {
     /// Makes a piece of the wanted profiles that can be read at `level`. Returns their number.
     pub(super) async fn keep_readable(&mut self, level: SalvageLevel) -> anyhow::Result<u64> {
         let is_unopened = self.unlisted.iter().any(|group| group.service.is_none());
-        if is_unopened || self.wanted.0.is_empty() {
+        if is_unopened || self.wanted.is_empty() {
             return Ok(0);
         }
-        let ids = self.wanted.0.iter().map(|(series, ids)| (series.clone(), ids.keys().copied().collect()));
-        let ids = ProfileIdsBySeries::from_iter(ids);
+        let ids = self.wanted.to_ids();
         match self.prepare_rewrite(&self.damaged).salvage_profiles(&ids, level).await? {
             Some(meta) => self.add_piece(&meta).await,
             None => Ok(0),
@@ -220,12 +181,10 @@ impl Salvage {
 
     /// Returns the profiles that are in no piece, with one group per service.
     pub(super) fn list_lost(&self) -> Vec<ProfileGroup> {
-        let listed = self.wanted.0.iter().flat_map(|(series, ids)| {
-            ids.values().map(move |&time_ns| ProfileGroup {
-                service: Some(series.value_or_empty(label_name::SERVICE_NAME).to_owned()),
-                period: RowTimeBounds { first_ns: time_ns, last_ns: time_ns },
-                count: 1,
-            })
+        let listed = self.wanted.list_times().map(|(service, time_ns)| ProfileGroup {
+            service: Some(service.to_owned()),
+            period: RowTimeBounds { first_ns: time_ns, last_ns: time_ns },
+            count: 1,
         });
         let mut services = BTreeMap::<_, ProfileGroup>::new();
         for more in listed.chain(self.unlisted.iter().filter(|group| group.count > 0).cloned()) {
