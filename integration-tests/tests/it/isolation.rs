@@ -135,3 +135,22 @@ async fn hostile_tenant_names_are_refused() -> anyhow::Result<()> {
     ensure!(tree_total(&query_cpu_tree(&server.tenant("a|b"), "{}", TimeRange::around_now()).await?) == 2);
     Ok(())
 }
+
+#[tokio::test]
+async fn two_different_tenant_headers_are_refused() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new().multitenant()).await?;
+    let requests = [
+        ("/ingest?name=shop", "text/plain", "main;work 1"),
+        ("/querier.v1.QuerierService/LabelNames", "application/json", "{}"),
+    ];
+    for (path, content_type, body) in requests {
+        for (first, second, expected) in [("a", "b", 401), ("", "b", 401), ("a", "a", 200)] {
+            let headers = [("content-type", content_type), ("x-scope-orgid", first), ("x-scope-orgid", second)];
+            let (status, _, answer) = server.client().post(path, &headers, body.into()).await?;
+            let answer = String::from_utf8(answer)?;
+            ensure!(status == expected, "{path} as {first:?} and {second:?}: {status} {answer}");
+            ensure!(status == 200 || answer.contains("several different X-Scope-OrgID headers"), "{answer}");
+        }
+    }
+    Ok(())
+}

@@ -11,7 +11,7 @@ use http::{HeaderMap, HeaderValue, Request, header};
 use prometheus::{IntCounterVec, Registry};
 
 use crate::session::SESSION_PREFIX;
-use crate::tenant::unauthenticated;
+use crate::tenant::{has_conflicting_tenant_headers, unauthenticated};
 use crate::tokens::{Identity, looks_like_token};
 use crate::{
     AccessAttempt, AccessRight, ExpiringCookieCipher, StoredToken, TENANT_HEADER, TenancyMode, TenantAndTokenDirectory,
@@ -172,12 +172,15 @@ impl AccessGuard {
         transport: &impl RequestTransportInfo,
     ) -> Result<AuthorisedAccess, StatusError> {
         let required = (self.access)(request.uri().path());
+        let reads_tenant = tenancy == TenancyMode::Multi && required != RequiredAccess::Open;
         // Tenant names appear in server logs, metrics and the bucket, so a secret that was sent in place of one must not get through.
-        let hides_tenant =
-            tenancy == TenancyMode::Multi && required != RequiredAccess::Open && self.names_a_token(request.headers());
+        let hides_tenant = reads_tenant && self.names_a_token(request.headers());
         let admitted = match self.tokens {
             _ if hides_tenant => Err(unauthenticated(
                 "a token was sent as the tenant or as the user: send it as the password, as in http://TENANT:TOKEN@HOST",
+            )),
+            _ if reads_tenant && has_conflicting_tenant_headers(request.headers()) => Err(unauthenticated(
+                "the request has several different X-Scope-OrgID headers: send only one. A query can name several tenants in it, as in a|b",
             )),
             Some(_) => self.admit_by_token(tenancy, required, request.headers()),
             None => self.admit_without_token(required, request.headers(), transport),

@@ -88,6 +88,12 @@ impl<'a> IntoIterator for &'a RequestTenants {
     }
 }
 
+/// Whether a request has tenant headers that differ. That happens if a proxy adds its header to the client's, instead of replacing it.
+pub(crate) fn has_conflicting_tenant_headers(headers: &HeaderMap) -> bool {
+    let first = headers.get(TENANT_HEADER);
+    headers.get_all(TENANT_HEADER).iter().any(|value| Some(value) != first)
+}
+
 pub(crate) fn unauthenticated(message: &str) -> StatusError {
     StatusError::new(ErrorCode::Unauthenticated, message)
 }
