@@ -15,8 +15,6 @@ export FLAMELAKE_BIN ?= $(CARGO_TARGET_DIR)/$(PROFILE)/flamelake
 DATA ?= ./data
 SERVER_ARGS = --target=all --storage.filesystem.dir=$(DATA) $(ARGS)
 IS_MAC := $(filter Darwin,$(shell uname -s))
-# macOS allows 256 open files by default, which would leave 64 connections for each port.
-RAISE_OPEN_FILES := $(if $(IS_MAC),ulimit -Sn 10240;)
 # The tests of connections read a server's memory and open files from /proc, which macOS lacks.
 PORTABLE_TESTS := $(if $(IS_MAC),-E "not test(/^connections::/)")
 # Linters and the test runner, where scripts/lib/install-tools.sh puts them.
@@ -37,7 +35,7 @@ help: ## Show the targets.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { print "  make " $$1 "\t" $$2 }' $(MAKEFILE_LIST) | expand -t 16
 
 run: local ## Build what is missing and start Flamelake on port 4040 with data in ./data.
-	$(RAISE_OPEN_FILES) exec $(LOCAL_BIN) $(SERVER_ARGS)
+	exec $(LOCAL_BIN) $(SERVER_ARGS)
 
 local: tools page ## Build the server and command line as `run` and `test` do: only the code that takes a server's time is optimised.
 	@[ -x $(LOCAL_BIN) ] || echo "Compiling the server. The first build takes about 15 minutes on two free cores; later ones compile only what has changed."
@@ -45,7 +43,7 @@ local: tools page ## Build the server and command line as `run` and `test` do: o
 
 dev: tools page ## Like `run`, but without any optimisation: for trying out an edit.
 	cargo build --locked --profile quick -p flamelake
-	$(RAISE_OPEN_FILES) exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
+	exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
 
 server: tools page ## Build the fully optimised server and command line, for production and benchmarks.
 	@[ -x $(OPTIMISED_BIN) ] || echo "Compiling the optimised server. The first build takes about 30 minutes on two free cores; later ones compile only what has changed."
@@ -75,7 +73,7 @@ test-real: server ## Test beside real third-party software (scripts/real); night
 quick: PROFILE = local
 quick: tools page ## Run the tests that take two minutes: unit tests, laws, simulated stories, a test of each promise.
 	@scripts/lib/install-tools.sh runner
-	@$(RAISE_OPEN_FILES) $(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick $(PORTABLE_TESTS)'
+	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick $(PORTABLE_TESTS)'
 
 check: tools ## What CI checks besides tests: format, lints, dependencies, documentation.
 	@scripts/lib/install-tools.sh check

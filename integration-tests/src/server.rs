@@ -17,7 +17,8 @@ const STOPPED_WITHIN: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, Default)]
 pub struct ServerOptions {
     flags: Vec<String>,
-    open_files_max: Option<u32>,
+    /// The arguments of the shell's `ulimit`.
+    ulimit: Option<String>,
     environment: Vec<(String, String)>,
     authorities: Option<PathBuf>,
 }
@@ -52,7 +53,13 @@ impl ServerOptions {
 
     /// Limits the number of files that the process can have open.
     pub fn open_files_max(mut self, max: u32) -> Self {
-        self.open_files_max = Some(max);
+        self.ulimit = Some(format!("-n {max}"));
+        self
+    }
+
+    /// Lowers only the soft limit of open files, which the process may raise again.
+    pub fn soft_open_files_max(mut self, max: u32) -> Self {
+        self.ulimit = Some(format!("-Sn {max}"));
         self
     }
 
@@ -238,11 +245,11 @@ impl Server {
         self.starts += 1;
         let log = File::create(self.folder.path().join(format!("server-{:03}.log", self.starts)))?;
         let binary = binary_path()?;
-        let mut command = match self.options.open_files_max {
+        let mut command = match &self.options.ulimit {
             None => Command::new(&binary),
-            Some(max) => {
+            Some(arguments) => {
                 let mut command = Command::new("sh");
-                command.args(["-c", &format!("ulimit -n {max}; exec \"$0\" \"$@\"")]).arg(&binary);
+                command.args(["-c", &format!("ulimit {arguments}; exec \"$0\" \"$@\"")]).arg(&binary);
                 command
             }
         };

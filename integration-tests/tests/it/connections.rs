@@ -85,7 +85,6 @@ async fn more_connections_than_open_files() -> anyhow::Result<()> {
     let client = server.client();
     push_cpu(&client, "calm", "main 1", now_ns()).await?;
     let mut idle = Vec::new();
-    // More connections would not fit into the listen backlog of a typical kernel.
     for _ in 0..140 {
         idle.push(connect(&server).await?);
     }

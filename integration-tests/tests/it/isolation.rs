@@ -139,9 +139,11 @@ async fn hostile_tenant_names_are_refused() -> anyhow::Result<()> {
 #[tokio::test]
 async fn two_different_tenant_headers_are_refused() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant()).await?;
+    let TimeRange { start_ms, end_ms } = TimeRange::around_now();
+    let query = json!({"start": start_ms, "end": end_ms}).to_string();
     let requests = [
         ("/ingest?name=shop", "text/plain", "main;work 1"),
-        ("/querier.v1.QuerierService/LabelNames", "application/json", "{}"),
+        ("/querier.v1.QuerierService/LabelNames", "application/json", query.as_str()),
     ];
     for (path, content_type, body) in requests {
         for (first, second, expected) in [("a", "b", 401), ("", "b", 401), ("a", "a", 200)] {

@@ -19,6 +19,7 @@ mod cluster_tenants;
 mod cluster_top_k;
 mod compare;
 mod connections;
+mod many_agents;
 mod damage;
 mod debuginfo;
 mod debuginfod;

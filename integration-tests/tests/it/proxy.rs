@@ -142,3 +142,36 @@ async fn users_of_a_proxy_are_not_operators() -> anyhow::Result<()> {
     ensure!(ring.status.success(), "{ring:?}");
     Ok(())
 }
+
+/// nginx turns a refusal into 502 if the server closes the connection while nginx is still sending the body.
+#[tokio::test]
+async fn a_push_that_is_refused_unread_keeps_its_reason() -> anyhow::Result<()> {
+    let Some(program) = tools::find_program_or_skip_test("a_push_that_is_refused_unread", "nginx", &["-v"]) else {
+        return Ok(());
+    };
+    let folder = tempfile::tempdir()?;
+    let server =
+        Server::start(ServerOptions::new().multitenant().flag("distributor.ingestion-body-limit-mb=0.01")).await?;
+    let url = server.url();
+    let proxies = [("buffered", ""), ("streamed", "proxy_http_version 1.1; proxy_request_buffering off;")];
+    let locations = proxies
+        .map(|(name, lines)| format!("location /{name}/ {{ proxy_pass {url}/; client_max_body_size 0; {lines} }}"));
+    let nginx = Nginx::start(&locations.join("\n"), &program, folder.path()).await?;
+    for (name, _) in proxies {
+        let nameless = Client::new(&format!("http://127.0.0.1:{}/{name}", nginx.port));
+        let named = nameless.clone().with_tenant("a");
+        let refusals = [
+            (&nameless, "/ingest?name=shop", 401, "no org id"),
+            (&named, "/ingest?name=shop", 413, "ingestion_body_limit_mb"),
+            (&named, "/mistyped", 404, "not found"),
+        ];
+        for (client, path, expected, reason) in refusals {
+            for kilobytes in [45, 300, 1000, 4000].repeat(5) {
+                let (status, _, body) = client.post(path, &[], vec![b'x'; kilobytes * 1000]).await?;
+                let body = String::from_utf8(body)?;
+                ensure!(status == expected && body.contains(reason), "{name} {path}, {kilobytes} kB: {status} {body}");
+            }
+        }
+    }
+    Ok(())
+}

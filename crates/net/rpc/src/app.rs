@@ -20,7 +20,7 @@ use crate::health::WATCH;
 use crate::layers::Layers;
 use crate::metrics::ServerMetrics;
 use crate::route_limits::RouteLimits;
-use crate::service::{refuse, serve};
+use crate::service::serve;
 use crate::{AllowedHosts, HttpError, RpcRouter, ServerConfig, ServiceHealth, TenancyMode, reflection};
 
 /// Explains to a client why a port does not serve a path. It returns `None` if there is nothing to add to "not found".
@@ -176,5 +176,5 @@ async fn not_found(advice: Option<String>, request: Request) -> Response {
     }
     let Some(advice) = advice else { return (StatusCode::NOT_FOUND, "404 page not found\n").into_response() };
     let error = HttpError { status: StatusCode::NOT_FOUND, error: StatusError::unimplemented(advice) };
-    refuse(request, error.into_response()).await
+    error.into_response()
 }

@@ -78,7 +78,7 @@ impl BodyShare {
 enum ReadState {
     NotStarted,
     Waiting(BoxFuture<'static, Option<LargeBodyPermit>>),
-    Granted,
+    Decided,
 }
 
 impl std::fmt::Debug for ReadState {
@@ -86,7 +86,7 @@ impl std::fmt::Debug for ReadState {
         f.write_str(match self {
             Self::NotStarted => "NotStarted",
             Self::Waiting(_) => "Waiting",
-            Self::Granted => "Granted",
+            Self::Decided => "Decided",
         })
     }
 }
@@ -100,21 +100,10 @@ pub(crate) struct BoundedBody<B> {
     is_timed: bool,
     idle: Option<Pin<Box<Sleep>>>,
     total: Option<Pin<Box<Sleep>>>,
-    /// Set once the body has been refused for lack of memory.
-    refused: Option<Discarding>,
+    /// The error, once the body has been refused for lack of memory. Every further read returns it, so that the handler cannot mistake the
+    /// part that it has read for the complete body.
+    refusal: Option<String>,
 }
-
-/// The state of a refused body. Many clients read the response only after they have sent everything, so the rest of the body is read and
-/// dropped.
-#[derive(Debug)]
-struct Discarding {
-    error: String,
-    left: usize,
-}
-
-/// Maximum number of bytes that are read and discarded from a request body after it has been refused. Beyond that, the connection is
-/// closed.
-const DISCARDED_BYTES_MAX: usize = 64 << 20;
 
 impl<B> BoundedBody<B> {
     /// Wraps a request body in the port's time and memory limits.
@@ -126,7 +115,7 @@ impl<B> BoundedBody<B> {
         let grpc = content_type.is_some_and(|text| text.as_bytes().starts_with(b"application/grpc"));
         let start = ReadState::NotStarted;
         let is_timed = !grpc || version < Version::HTTP_2;
-        Self { body, share, start, is_timed, idle: None, total: None, refused: None }
+        Self { body, share, start, is_timed, idle: None, total: None, refusal: None }
     }
 
     /// Becomes ready when the body may be read or has been refused. `length` is the length that the client declared.
@@ -135,22 +124,17 @@ impl<B> BoundedBody<B> {
             let large = &self.share.budget.large;
             self.start = match LargeBodies::large_length(length) {
                 Some(bytes) => ReadState::Waiting(Box::pin(Arc::clone(large).acquire(bytes))),
-                None => ReadState::Granted,
+                None => ReadState::Decided,
             };
         }
         if let ReadState::Waiting(waiting) = &mut self.start {
             match ready!(waiting.as_mut().poll(context)) {
                 Some(permit) => drop(self.share.permit.set(permit)),
-                None => self.refuse(self.share.memory.refuse().message),
+                None => self.refusal = Some(self.share.memory.refuse().message),
             }
-            // A refused body is read too, but only to be discarded.
-            self.start = ReadState::Granted;
+            self.start = ReadState::Decided;
         }
         Poll::Ready(())
-    }
-
-    fn refuse(&mut self, error: String) {
-        self.refused = Some(Discarding { error, left: DISCARDED_BYTES_MAX });
     }
 
     fn poll_timeout(&mut self, context: &mut Context<'_>) -> Poll<io::Error> {
@@ -189,41 +173,34 @@ where
     ) -> Poll<Option<Result<Frame<Self::Data>, Self::Error>>> {
         let length = self.body.size_hint().exact();
         ready!(self.poll_permit(context, length));
-        loop {
-            return match Pin::new(&mut self.body).poll_frame(context) {
-                Poll::Ready(Some(Ok(frame))) => {
-                    // Data has arrived, so the idle timer restarts at the next wait. The timer for the whole body keeps running.
-                    self.idle = None;
-                    let bytes = frame.data_ref().map_or(0, bytes::Buf::remaining);
-                    let Some(discarding) = &mut self.refused else {
-                        match self.share.memory.reserve_bytes(bytes) {
-                            Ok(()) => return Poll::Ready(Some(Ok(frame))),
-                            Err(error) => self.refuse(error.message),
-                        }
-                        continue;
-                    };
-                    if let Some(left) = discarding.left.checked_sub(bytes) {
-                        discarding.left = left;
-                        continue;
-                    }
-                    Poll::Ready(Some(Err(discarding.error.clone().into())))
+        if let Some(refusal) = &self.refusal {
+            return Poll::Ready(Some(Err(refusal.clone().into())));
+        }
+        match Pin::new(&mut self.body).poll_frame(context) {
+            Poll::Ready(Some(Ok(frame))) => {
+                // Data has arrived, so the idle timer restarts at the next wait. The timer for the whole body keeps running.
+                self.idle = None;
+                let bytes = frame.data_ref().map_or(0, bytes::Buf::remaining);
+                if let Err(error) = self.share.memory.reserve_bytes(bytes) {
+                    self.refusal = Some(error.message.clone());
+                    return Poll::Ready(Some(Err(error.message.into())));
                 }
-                Poll::Ready(Some(Err(error))) => {
-                    self.share.record_fault(BodyFault::Broken);
-                    Poll::Ready(Some(Err(error.into())))
-                }
-                // End a refused body with an error. Otherwise the handler would mistake the part that it has read for the complete body.
-                Poll::Ready(None) => Poll::Ready(self.refused.take().map(|refused| Err(refused.error.into()))),
-                Poll::Pending => self.poll_timeout(context).map(|error| {
-                    self.share.record_fault(BodyFault::Slow);
-                    Some(Err(error.into()))
-                }),
-            };
+                Poll::Ready(Some(Ok(frame)))
+            }
+            Poll::Ready(Some(Err(error))) => {
+                self.share.record_fault(BodyFault::Broken);
+                Poll::Ready(Some(Err(error.into())))
+            }
+            Poll::Ready(None) => Poll::Ready(None),
+            Poll::Pending => self.poll_timeout(context).map(|error| {
+                self.share.record_fault(BodyFault::Slow);
+                Some(Err(error.into()))
+            }),
         }
     }
 
     fn is_end_stream(&self) -> bool {
-        self.refused.is_none() && self.body.is_end_stream()
+        self.refusal.is_none() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {

@@ -7,8 +7,14 @@ use crate::{PathPrefix, RequestMemoryPool};
 /// The limits and timeouts of a port.
 #[derive(Clone, Debug)]
 pub struct ServerConfig {
-    /// The maximum number of connections served at once. Further connections wait in the listen queue.
+    /// The label `port` of the metrics about connections.
+    pub port_name: &'static str,
+    /// The maximum number of open connections. Close to it, idle connections make room (docs/design/connections.md).
     pub connections_max: usize,
+    /// The maximum memory of all connections, not counting their requests. It has the same effect as `connections_max`.
+    pub connections_bytes_max: usize,
+    /// The age at which a connection is renewed at the latest, with its next request. `None`: never.
+    pub connection_age_max: Option<Duration>,
     /// The maximum number of concurrent requests on one HTTP/2 connection.
     pub streams_max: u32,
     /// How long a connection may take to send the headers of its first or next request, including idle time.
@@ -35,7 +41,10 @@ pub struct ServerConfig {
 impl Default for ServerConfig {
     fn default() -> Self {
         Self {
+            port_name: "public",
             connections_max: 16_384,
+            connections_bytes_max: 1 << 30,
+            connection_age_max: None,
             streams_max: 1_024,
             header_read_timeout: Duration::from_secs(120),
             body_idle_timeout: Duration::from_secs(30),

@@ -14,14 +14,14 @@ use axum::body::Body;
 use axum::extract::MatchedPath;
 use axum::response::IntoResponse as _;
 use flamelake_auth::{
-    AccessGuard, AuthorisedAccess, RequestTransportInfo, RequiredAccess, TENANT_HEADER, TenancyMode,
+    AccessGuard, AccessRight, AuthorisedAccess, RequestTransportInfo, RequiredAccess, TENANT_HEADER, TenancyMode,
     TenantRemovalDetector, normalise_datadog_auth_headers,
 };
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 
+use crate::connection_limit::Requester;
 use crate::content_type::{ContentType, Protocol};
-use crate::service::refuse;
 use crate::{CallerAddress, HttpError, connect};
 
 /// Gives the authentication code the facts that it needs about a request: whether it has a route, and where it comes from. They are read
@@ -91,10 +91,16 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
             if let Some(attempt) = audit::Change::from_refused(access, &request, name.as_deref()) {
                 attempt.log(&response);
             }
-            return refuse(request, response).await;
+            return response;
         }
     };
     request.extensions_mut().insert(visible_tenants);
+    request.extensions_mut().insert(match access {
+        RequiredAccess::Operator | RequiredAccess::Needs(AccessRight::Admin) => Requester::Operator,
+        // The tenant header of an open path is not checked.
+        RequiredAccess::Open => Requester::Client(None),
+        _ => Requester::Client(tenants.clone().filter(|_| tenancy == TenancyMode::Multi)),
+    });
     if matches!(access, RequiredAccess::Operator | RequiredAccess::TenantAdmin) {
         let name = caller_name.as_deref().filter(|name| !name.is_empty()).unwrap_or("an operator");
         let actor = AdminCaller(format!("{name} at {}", RoutedRequest(&request).address()));

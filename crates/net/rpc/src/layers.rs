@@ -1,5 +1,5 @@
 //! The middleware in front of every handler of a port. From outermost to innermost: the rewriting of OTLP errors, metrics, header checks,
-//! panic recovery, authentication, and the queue with its deadline.
+//! panic recovery, authentication, the limit on busy connections, and the queue with its deadline.
 //!
 //! All of them form a single axum layer, because axum clones and boxes everything below a layer for each request.
 
@@ -16,12 +16,12 @@ use http::StatusCode;
 use tracing::error;
 
 use crate::accept::Capabilities;
+use crate::connection_limit::{Requester, Slot};
 use crate::measure::measure;
 use crate::metrics::ServerMetrics;
 use crate::otlp::OtlpContentType;
-use crate::route_limits::RouteLimits;
-use crate::service::refuse;
-use crate::{AllowedHosts, HttpError, TenancyMode, browser, connect, guard};
+use crate::route_limits::{RouteKind, RouteLimits};
+use crate::{AllowedHosts, HttpError, TenancyMode, browser, connect, guard, health};
 
 /// The settings of one port.
 #[derive(Debug)]
@@ -46,17 +46,14 @@ impl Layers {
 
     async fn check(&self, request: Request, next: Next) -> Response {
         if let Some(response) = browser::check_request(&self.hosts, &request) {
-            return refuse(request, response).await;
+            return response;
         }
         // Clients may announce optional features (capabilities) in the `Accept` header. Respond with 400 if they cannot be parsed
         // (docs/compatibility/wire.md#headers).
         if let Err(message) = Capabilities::from_headers(request.headers()) {
             return (StatusCode::BAD_REQUEST, message).into_response();
         }
-        let within_limits = |request| match &self.limits {
-            Some(limits) => limits.run(request, next).left_future(),
-            None => next.run(request).right_future(),
-        };
+        let within_limits = |request| self.run_within_limits(request, next);
         let guarded = match &self.guard {
             Some(guard) => guard::check(guard, self.tenancy, request, within_limits).left_future(),
             None => within_limits(request).right_future(),
@@ -69,5 +66,29 @@ impl Layers {
             );
             HttpError::from(connect::panicked()).into_response()
         })
+    }
+
+    async fn run_within_limits(&self, request: Request, next: Next) -> Response {
+        // A call from within the process has no connection.
+        if !self.is_instant(&request)
+            && let Some(slot) = request.extensions().get::<Arc<Slot>>()
+        {
+            let requester = request.extensions().get().cloned().unwrap_or(Requester::Client(None));
+            if let Err(error) = slot.begin_work(&requester).await {
+                return guard::error_response(error, request.method(), request.headers());
+            }
+        }
+        match &self.limits {
+            Some(limits) => limits.run(request, next).await,
+            None => next.run(request).await,
+        }
+    }
+
+    /// Whether the answer is ready in memory, as that of a health check is. Such a request does not make its connection busy.
+    fn is_instant(&self, request: &Request) -> bool {
+        match &self.limits {
+            Some(limits) => limits.find_kind(request) == RouteKind::Instant,
+            None => [health::CHECK, health::WATCH].contains(&request.uri().path()),
+        }
     }
 }

@@ -34,7 +34,7 @@ mod browser;
 mod app;
 mod bounded_body;
 mod large_bodies;
-mod first_bytes;
+mod connection_limit;
 mod request_path;
 pub mod tls;
 mod server;

@@ -4,9 +4,9 @@ use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_runtime::metrics::{exponential_buckets, init_counters_to_zero};
 use flamelake_telemetry::Exemplars;
-use prometheus::{IntCounter, IntGauge, Registry};
+use prometheus::{IntCounter, IntGauge, IntGaugeVec, Registry};
 
-use crate::RequestMemoryPool;
+use crate::{RequestMemoryPool, ServerConfig};
 
 pub(crate) const DURATION_SECONDS: [f64; 14] =
     [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 25.0, 50.0, 100.0];
@@ -21,6 +21,15 @@ flamelake_runtime::metrics! {
             &["method", "route"], buckets exponential_buckets(1024.0, 4.0, 10);
         inflight: IntGaugeVec = "flamelake_inflight_requests", "Requests that have not been answered yet.", &["method", "route"];
         connections: IntGauge = "flamelake_tcp_connections", "Open connections.";
+        connections_max: IntGaugeVec = "flamelake_tcp_connections_max",
+            "Maximum number of connections of a port, which follows from the open-file limit.", &["port"];
+        connection_memory: IntGaugeVec = "flamelake_tcp_connections_memory_bytes",
+            "Memory that is counted for the connections of a port, without their requests.", &["port"];
+        connection_memory_max: IntGaugeVec = "flamelake_tcp_connections_memory_bytes_max",
+            "Limit of flamelake_tcp_connections_memory_bytes, which follows from memory.limit.", &["port"];
+        connections_limited: IntCounterVec = "flamelake_tcp_connections_limited_total",
+            "Effects of a port's limits on connections: not_kept = a connection was closed with its response, evicted = an idle one was told to close, waited = a client waited for room, refused = a request got 503.",
+            &["port", "effect"];
         panics: IntCounter = "flamelake_panics_total", "Requests whose handler panicked.";
         handshakes_failed: IntCounter = "flamelake_tls_handshakes_failed_total",
             "Connections to a port with TLS that were closed before a request: no TLS, no trusted certificate, or too slow.";
@@ -68,6 +77,24 @@ impl ServerMetrics {
         )
     }
 
+    /// Exports the limits of a port, and returns its other metrics.
+    pub(crate) fn of_port(&self, config: &ServerConfig) -> PortMetrics {
+        let port = config.port_name;
+        let export = |gauges: &IntGaugeVec, max: usize| {
+            gauges.with_label_values(&[port]).set(i64::try_from(max).unwrap_or(i64::MAX));
+        };
+        export(&self.values.connections_max, config.connections_max);
+        export(&self.values.connection_memory_max, config.connections_bytes_max);
+        let effect = |name| self.values.connections_limited.with_label_values(&[port, name]);
+        PortMetrics {
+            memory_bytes: self.values.connection_memory.with_label_values(&[port]),
+            not_kept: effect("not_kept"),
+            evicted: effect("evicted"),
+            waited: effect("waited"),
+            refused: effect("refused"),
+        }
+    }
+
     pub(crate) fn panics(&self) -> IntCounter {
         self.values.panics.clone()
     }
@@ -79,6 +106,16 @@ impl ServerMetrics {
     pub(crate) fn connection(&self) -> GaugeGuard {
         GaugeGuard::new(self.values.connections.clone())
     }
+}
+
+/// The metrics about the connections of one port.
+#[derive(Debug)]
+pub(crate) struct PortMetrics {
+    pub(crate) memory_bytes: IntGauge,
+    pub(crate) not_kept: IntCounter,
+    pub(crate) evicted: IntCounter,
+    pub(crate) waited: IntCounter,
+    pub(crate) refused: IntCounter,
 }
 
 /// Increments a gauge, and decrements it again when dropped.

@@ -54,11 +54,15 @@ impl RouteLimits {
         Self { kind_of, short: queue(), long: queue() }
     }
 
+    /// Returns the kind of a request's route. A path without a route is answered with 404 at once.
+    pub(crate) fn find_kind(&self, request: &Request) -> RouteKind {
+        let route = request.extensions().get::<MatchedPath>();
+        route.map_or(RouteKind::Instant, |route| (self.kind_of)(route.as_str()))
+    }
+
     /// Runs a request in its turn and within its deadline. The guard must have checked its tenant header.
     pub(crate) async fn run(&self, request: Request, next: Next) -> Response {
-        // A path without a route is answered with 404 at once.
-        let route = request.extensions().get::<MatchedPath>();
-        match route.map_or(RouteKind::Instant, |route| (self.kind_of)(route.as_str())) {
+        match self.find_kind(&request) {
             RouteKind::Instant | RouteKind::Push | RouteKind::Query => next.run(request).await,
             RouteKind::Short => Box::pin(run_in_turn(&self.short, SHORT_TIMEOUT, request, next)).await,
             RouteKind::Long => Box::pin(run_in_turn(&self.long, LONG_TIMEOUT, request, next)).await,

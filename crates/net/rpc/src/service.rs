@@ -1,13 +1,10 @@
 //! The entry point of an RPC path. It checks the method, content type, encodings and timeout by the rules of the public API
 //! (docs/compatibility/wire.md). Then it calls the *engine*, which implements Connect, gRPC and gRPC-Web (`connect.rs`).
 
-use std::time::Duration;
-
 use axum::body::Body;
 use axum::response::IntoResponse as _;
 use flamelake_model::{ErrorCode, StatusError};
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Response, StatusCode, header};
-use http_body_util::{BodyExt as _, Limited};
 
 use crate::HttpError;
 use crate::connect::{self, Engine, Outcome};
@@ -19,10 +16,6 @@ const PROTOCOL_VERSION: HeaderName = HeaderName::from_static("connect-protocol-v
 const TIMEOUT: HeaderName = HeaderName::from_static("connect-timeout-ms");
 const TIMEOUT_CHARS_MAX: usize = 10;
 
-/// How much of a refused request's body is read and discarded, so that an HTTP/1 client gets to see the response.
-const DRAIN_BYTES_MAX: usize = 1 << 20;
-const DRAIN_TIME_MAX: Duration = Duration::from_secs(1);
-
 /// Serves a request to an RPC method. `get` says whether Connect GET is allowed, and `otlp` whether the protobuf content types of OTLP over
 /// HTTP are accepted.
 pub(crate) async fn serve(engine: Engine, get: bool, otlp: bool, request: Request<Body>) -> Response<Body> {
@@ -31,7 +24,7 @@ pub(crate) async fn serve(engine: Engine, get: bool, otlp: bool, request: Reques
         Method::GET if get => engine.call(request).await,
         _ => {
             let allow = if get { "GET, POST" } else { "POST" };
-            refuse(request, (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, allow)]).into_response()).await
+            (StatusCode::METHOD_NOT_ALLOWED, [(header::ALLOW, allow)]).into_response()
         }
     }
 }
@@ -40,7 +33,7 @@ async fn post(engine: Engine, otlp: bool, mut request: Request<Body>) -> Respons
     let parse = if otlp { ContentType::parse_otlp } else { ContentType::parse };
     let Some(content_type) = parse(request.headers()) else {
         let accept_post = (HeaderName::from_static("accept-post"), ACCEPT_POST);
-        return refuse(request, (StatusCode::UNSUPPORTED_MEDIA_TYPE, [accept_post]).into_response()).await;
+        return (StatusCode::UNSUPPORTED_MEDIA_TYPE, [accept_post]).into_response();
     };
     // Clients spell content types in several ways. The engine (the `connectrpc` library) gets the spelling that it knows, and the response
     // gets the canonical one.
@@ -58,7 +51,7 @@ async fn connect_unary(engine: Engine, mut request: Request<Body>, canonical: He
         if refused.status == StatusCode::UNSUPPORTED_MEDIA_TYPE {
             response.headers_mut().insert(header::ACCEPT_ENCODING, HeaderValue::from_static(ACCEPTED_ENCODINGS));
         }
-        return refuse(request, response).await;
+        return response;
     }
     let mut response = engine.call(request).await;
     if response.status() == StatusCode::OK {
@@ -137,12 +130,4 @@ fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding.name()));
     }
     Ok(encoding == Some(ContentEncoding::Gzip))
-}
-
-/// Drains a limited part of the request body, and then returns `response`.
-pub(crate) async fn refuse(request: Request<Body>, response: Response<Body>) -> Response<Body> {
-    let body = Limited::new(request.into_body(), DRAIN_BYTES_MAX);
-    // Read and discard the request body. Ignore errors and timeouts, because they do not change the response.
-    let _ = tokio::time::timeout(DRAIN_TIME_MAX, body.collect()).await;
-    response
 }

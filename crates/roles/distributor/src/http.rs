@@ -46,9 +46,6 @@ pub fn ingest_routes(distributor: Arc<Distributor>, tenancy: TenancyMode) -> Rou
         .merge(datadog::routes(handler))
 }
 
-/// How much of an oversized body is read and discarded, so that the client receives the error response.
-const DISCARDED_BYTES_MAX: usize = 16 << 20;
-
 fn answer(response: IngestResponse) -> Response {
     let is_plain = response.skipped.is_empty() && response.warnings.is_empty();
     if is_plain { StatusCode::OK.into_response() } else { Json(response).into_response() }
@@ -180,7 +177,6 @@ impl Distributor {
         };
         let declared = headers.get(header::CONTENT_LENGTH).and_then(|text| text.to_str().ok()?.parse::<u64>().ok());
         if let Some(declared) = declared.filter(|declared| *declared > max) {
-            discard(&mut body).await;
             return Err(too_large(declared));
         }
         let mut whole = bytes::BytesMut::new();
@@ -191,9 +187,6 @@ impl Distributor {
             let Ok(data) = frame.into_data() else { continue };
             if (whole.len() + data.len()) as u64 > max {
                 let bytes = (whole.len() + data.len()) as u64;
-                // Free the memory first, because draining a slow client can take long.
-                drop((whole, data));
-                discard(&mut body).await;
                 return Err(too_large(bytes));
             }
             whole.extend_from_slice(&data);
@@ -235,16 +228,6 @@ impl Distributor {
             DiscardReport { reason, profiles: 1, bytes, service: &service, message: &message },
         );
         HttpError::new(status, message)
-    }
-}
-
-/// Reads and discards the rest of the body, up to a limit. A client that is still sending might otherwise never read the response.
-async fn discard(body: &mut Body) {
-    let mut left = DISCARDED_BYTES_MAX;
-    while let Some(Ok(frame)) = body.frame().await {
-        let bytes = frame.data_ref().map_or(0, Bytes::len);
-        let Some(after) = left.checked_sub(bytes) else { return };
-        left = after;
     }
 }
 

@@ -43,6 +43,9 @@ flamelake_config::section! {
         /// How long a connection may be idle before the headers of its next request have arrived. After that, it is closed. Applies to all
         /// ports.
         "server.http-idle-timeout" => pub http_idle_timeout: Duration = Duration::from_secs(120),
+        /// Maximum age of a connection to the public port. A connection is closed with its first response after a random time between half
+        /// of this age and all of it. Its client then reconnects, so a load balancer can give it to a new process. 0 = no limit.
+        "server.http-connection-age-max" => pub http_connection_age_max: Duration = Duration::from_secs(300),
         /// How long the body of a request may stall. After that, the request is refused. Does not apply to gRPC streams.
         "server.http-body-idle-timeout" => pub http_body_idle_timeout: Duration = Duration::from_secs(30),
         /// Host names under which clients call the public and the admin port; `*.example.org` includes all names below it. Requests for

@@ -179,6 +179,11 @@ pub(crate) fn pressure(settings: &ServerSettings) -> MemoryPressure {
     MemoryPressure::with_limit_bytes(settings.memory_limit.0 / 8 * 7)
 }
 
+/// Returns the memory for the connections of all ports, not counting their requests.
+pub(crate) fn connections_bytes_max(settings: &ServerSettings, roles: &Roles) -> usize {
+    ByteSize(Share::Bytes([8, 16], 0).of(settings.memory_limit.0, roles.has(ClusterRole::Ingester))).as_usize()
+}
+
 /// Renders the table in `docs/operations/memory.md`.
 #[cfg(test)]
 fn table() -> String {

@@ -1,24 +1,47 @@
-//! Derives the connection limit from the system's open-file limit. Sockets and files share that limit, and connections must not use up what
-//! the log and the blocks need.
+//! Raises the open-file limit, and divides it. Sockets and files share that limit, and connections must not use up what the log, the blocks
+//! and the requests to the bucket need.
 
 use tracing::warn;
 
-/// Below this open-file limit, the server logs a warning. The limit then allows so few connections that a large fleet of clients would have
-/// to wait in the listen queue.
+/// Below this open-file limit, the server logs a warning, because a large fleet of agents could not keep its connections.
 const OPEN_FILES_RECOMMENDED: usize = 4096;
+/// What is kept for files and outgoing connections at least, unless that is more than half of the limit.
+const RESERVED_MIN: usize = 512;
+/// An eighth of a large limit is kept, because a large cluster has many members to call.
+const RESERVED_DIVISOR: usize = 8;
 
-/// Returns the connection limit for each port: `wanted`, but at most a quarter of the open-file limit. Even if two ports reach their limit,
-/// half of the open files remain for other uses.
-pub(crate) fn connections_max(wanted: usize) -> usize {
-    let Some(open_files) = flamelake_runtime::system::open_files_limit() else {
-        return wanted;
-    };
-    let connections = wanted.min(open_files / 4).max(1);
+/// Raises the soft limit to the hard one. The soft limit is low only for programs that use `select`, which this one does not.
+pub(crate) fn raise_limit() {
+    if let Err(error) = rlimit::increase_nofile_limit(u64::MAX) {
+        warn!(%error, "cannot raise the open-file limit to its hard limit: raise it with `ulimit -n`");
+    }
+}
+
+/// Returns the maximum number of connections of all ports together, or `None` if the open-file limit is unknown.
+pub(crate) fn connections_max() -> Option<usize> {
+    let open_files = flamelake_runtime::system::open_files_limit()?;
+    let connections = left_for_connections(open_files);
     if open_files < OPEN_FILES_RECOMMENDED {
         warn!(
             open_files,
-            connections, "the open-file limit is low, which also limits connections: raise it with `ulimit -n`"
+            connections,
+            "the open-file limit is low, which also limits connections: raise the hard limit (`ulimit -Hn`)"
         );
     }
-    connections
+    Some(connections)
+}
+
+fn left_for_connections(open_files: usize) -> usize {
+    let reserved = (open_files / RESERVED_DIVISOR).max(RESERVED_MIN).min(open_files / 2);
+    open_files - reserved
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_get_what_files_do_not_need() {
+        assert_eq!([256, 1024, 2048, 65_536].map(left_for_connections), [128, 512, 1536, 57_344]);
+    }
 }

@@ -30,6 +30,12 @@ const DRAIN: Duration = Duration::from_secs(5);
 /// How long requests in flight may continue after SIGTERM in a querier whose `querier.timeout` is 0.
 const DRAIN_MAX: Duration = Duration::from_secs(120);
 
+/// The connections of the process are divided into this many parts. Each port has its own, so that agents cannot crowd out members or
+/// operators. The public port gets the parts that the other open ports leave.
+const CONNECTION_PARTS: usize = 16;
+const INTERNAL_PARTS: usize = 3;
+const ADMIN_PARTS: usize = 1;
+
 /// The ports after they are bound, and before the roles serve on them.
 pub(crate) struct Ports {
     config: ServerConfig,
@@ -71,18 +77,30 @@ impl Ports {
         let is_for_each_port = values.is_explicitly_set("server.request-bodies-bytes-max");
         let shared_pool = pool();
         let base = config(process)?;
-        let config = || ServerConfig {
+        let internal_port = if settings.has_peers() { settings.grpc_listen_port } else { 0 };
+        let internal_parts = if internal_port == 0 { 0 } else { INTERNAL_PARTS };
+        let admin_parts = if settings.admin_listen_port == 0 { 0 } else { ADMIN_PARTS };
+        let config = |port_name, parts: usize| ServerConfig {
+            port_name,
+            connections_max: base.connections_max * parts / CONNECTION_PARTS,
+            connections_bytes_max: base.connections_bytes_max / CONNECTION_PARTS * parts,
             request_pool: Some(if is_for_each_port { pool() } else { shared_pool.clone() }),
             ..base.clone()
+        };
+        // Only the public port is behind a load balancer. Members choose each other through the ring.
+        let public = ServerConfig {
+            connection_age_max: Some(settings.http_connection_age_max).filter(|age| !age.is_zero()),
+            ..config("public", CONNECTION_PARTS - internal_parts - admin_parts)
         };
         let early = starting_routes(admin.clone());
         let host = &settings.http_listen_address;
         let port = settings.http_listen_port;
-        let public = Server::bind_host(host, port, config(), metrics.clone()).await?.with_tls(tls.http.clone());
-        let internal_port = if settings.has_peers() { settings.grpc_listen_port } else { 0 };
-        let internal = bind(&settings.grpc_listen_address, internal_port, config(), &metrics).await?;
+        let public = Server::bind_host(host, port, public, metrics.clone()).await?.with_tls(tls.http.clone());
+        let internal = config("internal", internal_parts);
+        let internal = bind(&settings.grpc_listen_address, internal_port, internal, &metrics).await?;
         let internal = internal.map(|port| port.with_tls(tls.grpc.clone()));
-        let admin = bind(&settings.admin_listen_address, settings.admin_listen_port, config(), &metrics).await?;
+        let admin = config("admin", admin_parts);
+        let admin = bind(&settings.admin_listen_address, settings.admin_listen_port, admin, &metrics).await?;
         let admin = admin.map(|port| port.with_tls(tls.admin.clone()));
 
         let ports = [("public", Some(&public)), ("internal", internal.as_ref()), ("admin", admin.as_ref())];
@@ -174,12 +192,14 @@ impl Ports {
     }
 }
 
+/// Returns the settings that all ports share. Its limits on connections are those of all ports together.
 fn config(process: &Process) -> anyhow::Result<ServerConfig> {
     let settings = &process.settings;
     let defaults = ServerConfig::default();
     Ok(ServerConfig {
         drain_timeout: drain_time(process),
-        connections_max: open_files::connections_max(defaults.connections_max),
+        connections_max: open_files::connections_max().unwrap_or(defaults.connections_max),
+        connections_bytes_max: memory::connections_bytes_max(settings, &process.roles),
         header_read_timeout: settings.http_idle_timeout,
         body_idle_timeout: settings.http_body_idle_timeout,
         path_prefix: PathPrefix::parse(&settings.http_tls.path_prefix).map_err(anyhow::Error::msg)?,

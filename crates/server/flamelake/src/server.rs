@@ -43,6 +43,7 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     for warning in check::check_settings(&given, values)? {
         warn!("{warning}");
     }
+    crate::open_files::raise_limit();
     flamelake_runtime::system::warn_of_unreported_system_values();
     let clock = SystemClock::shared();
     let registry = flamelake_telemetry::new_registry();

@@ -7,13 +7,10 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::post;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_rpc::{HttpError, TenancyMode};
-use futures::StreamExt as _;
 use http::{HeaderMap, StatusCode};
 
 use crate::DebugInfoUploads;
 
-/// How much of a rejected body is read and discarded, so that the client can receive the error.
-const DISCARDED_BYTES_MAX: usize = 16 << 20;
 /// The HTTP header that holds a byte offset in the uploaded file, for resuming an upload. It has the same name as in the IETF draft on
 /// resumable uploads.
 const OFFSET: &str = "upload-offset";
@@ -44,15 +41,8 @@ async fn receive(
             .ok_or_else(|| StatusError::invalid_argument("the header Upload-Offset must be a number of bytes"))?,
     };
     let announced_bytes = body.size_hint().exact().unwrap_or(0);
-    let mut body = body.into_data_stream();
-    let received = uploads.receive(tenants.single_tenant_for_write()?, &id, offset, announced_bytes, &mut body).await;
-    if received.is_err() {
-        // Drain the body. Otherwise a client that is still sending would see a broken connection instead of the error.
-        let mut rest = DISCARDED_BYTES_MAX;
-        while let (true, Some(Ok(bytes))) = (rest > 0, body.next().await) {
-            rest = rest.saturating_sub(bytes.len());
-        }
-    }
+    let body = body.into_data_stream();
+    let received = uploads.receive(tenants.single_tenant_for_write()?, &id, offset, announced_bytes, body).await;
     received.map(|()| StatusCode::OK).map_err(to_http_error)
 }
 

@@ -59,8 +59,8 @@ impl ListenerTlsAcceptor {
             .collect()
     }
 
-    /// Performs the handshake and returns the encrypted connection.
-    pub(crate) async fn accept(&self, stream: TcpStream) -> io::Result<TlsStream<TcpStream>> {
+    /// Performs the handshake and returns the encrypted connection. Calls `on_begin` when the client has begun the handshake.
+    pub(crate) async fn accept(&self, stream: TcpStream, on_begin: impl FnOnce()) -> io::Result<TlsStream<TcpStream>> {
         let handshake = async {
             // Wait for the first byte before taking one of the limited handshake slots, so that a silent client cannot block other
             // handshakes.
@@ -68,6 +68,7 @@ impl ListenerTlsAcceptor {
             if stream.peek(&mut first).await? == 1 && first[0] != HANDSHAKE_RECORD {
                 return Err(refuse_plain_text(stream, first[0]).await);
             }
+            on_begin();
             let _permit = self.handshakes.acquire().await.map_err(io::Error::other)?;
             TlsAcceptor::from(self.current.get()).accept(stream).await
         };

@@ -4,4 +4,5 @@ mod support;
 mod connect;
 mod grpc;
 mod server;
+mod connections;
 mod tls;

@@ -108,10 +108,12 @@ async fn connections_above_the_bound_wait() {
     let config = ServerConfig { connections_max: 1, ..ServerConfig::default() };
     let server = TestServer::start_with(TenancyMode::Single, config).await;
     let mut first = TcpStream::connect(server.address).await.unwrap();
-    first.write_all(b"GET /plain HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
-    let mut start = [0; 12];
-    first.read_exact(&mut start).await.unwrap();
-    assert_eq!(&start, b"HTTP/1.1 200");
+    let request =
+        format!("POST {HANG} HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 2\r\n\r\n{{}}");
+    first.write_all(request.as_bytes()).await.unwrap();
+    while !server.metrics().contains(&format!(r#"flamelake_inflight_requests{{method="POST",route="{HANG}"}} 1"#)) {
+        tokio::task::yield_now().await;
+    }
     let mut second = TcpStream::connect(server.address).await.unwrap();
     second.write_all(b"GET /plain HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.unwrap();
     let waiting = tokio::time::timeout(Duration::from_millis(50), second.read(&mut [0; 1])).await;

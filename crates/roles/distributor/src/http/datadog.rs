@@ -1,6 +1,5 @@
 //! Imitates the routes of the Datadog agent that Datadog's libraries call (docs/agents.md#datadog). Only profiles are stored.
 
-use axum::body::Body;
 use axum::extract::Request;
 use axum::middleware::map_request;
 use axum::routing::{MethodRouter, any, get};
@@ -14,10 +13,7 @@ pub(super) fn routes(ingest: MethodRouter) -> Router {
         request
     };
     // Accept and ignore traces and telemetry, because a library logs an error for each batch that is refused.
-    let ignore = any(async |mut body: Body| {
-        super::discard(&mut body).await;
-        Json(json!({"rate_by_service": {}}))
-    });
+    let ignore = any(async || Json(json!({"rate_by_service": {}})));
     let endpoints = ["/v0.4/traces", "/v0.5/traces", "/profiling/v1/input", "/debugger/v1/diagnostics"];
     Router::new()
         .route("/profiling/v1/input", ingest.layer(map_request(name)))
