@@ -15,6 +15,13 @@ groups:
         annotations:
           summary: 'A process uses more than 80 % of the files and connections that it may open.'
           runbook_url: docs/runbooks/processes.md#flamelakeopenfilesnearlimit
+      - alert: FlamelakeConnectionsFull
+        expr: sum by (namespace, instance, port) (rate(flamelake_tcp_connections_limited_total[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: 'A port has more clients than connections: they wait, are refused, or must reconnect.'
+          runbook_url: docs/runbooks/processes.md#flamelakeconnectionsfull
       - alert: FlamelakeVersionsDiffer
         expr: count by (namespace) (count by (namespace, version, revision) (flamelake_build_info)) > 1
         for: 6h

@@ -16,6 +16,7 @@ import json
 import os
 import pathlib
 import re
+import resource
 import shutil
 import signal
 import socket
@@ -407,26 +408,23 @@ def log_hangs_and_many_push(cluster: Cluster, _: drills.Users) -> Undo:
     return undo
 
 
-@Cause({"FlamelakeOpenFilesNearLimit": "process_open_fds"}, where="store-gateway-1")
+@Cause({"FlamelakeOpenFilesNearLimit": "process_open_fds", "FlamelakeConnectionsFull": r'effect="evicted",port="public"} [1-9]'}, where="store-gateway-1")
 def connections_fill_the_files(cluster: Cluster, _: drills.Users) -> Undo:
-    name = "store-gateway-1"
-    ports = [cluster.ports[name], cluster.ports[name + "/grpc"], exercised.free_port()]
-    again(cluster, name, f"--server.admin-listen-port={ports[2]}", "--server.admin-listen-address=127.0.0.1",
-          before=("sh", "-c", 'ulimit -n 256; exec "$0" "$@"'))
-    over, held = threading.Event(), []
+    """A client leaks connections to both ports. Only from a limit of about 4,096 do connections get more than 80 % of the files."""
+    name, limit = "store-gateway-1", 4096
+    again(cluster, name, before=("sh", "-c", f'ulimit -n {limit}; exec "$0" "$@"'))
+    hard = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    held: dict[int, list[socket.socket]] = {cluster.ports[name]: [], cluster.ports[name + "/grpc"]: []}
 
-    def flood() -> None:
-        while not over.is_set():
-            for port in ports:
-                with contextlib.suppress(OSError):
-                    held.append(socket.create_connection(("127.0.0.1", port), 1))
-            time.sleep(0.05)
-            # Close the oldest connections to make room for new ones, because this script has an open-file limit too.
-            while len(held) > 400:
-                held.pop(0).close()
-    thread = threading.Thread(target=flood)
-    thread.start()
-    return lambda: (over.set(), thread.join(), [each.close() for each in held], again(cluster, name))
+    def leak() -> None:
+        for port, connections in held.items():
+            connections += [socket.create_connection(("127.0.0.1", port), 1) for _ in range(50)]
+            # The server has closed the oldest ones. Close them here too, because this script has an open-file limit as well.
+            while len(connections) > limit:
+                connections.pop(0).close()
+    crowd = Crowd(1, leak, 0.1)
+    return lambda: (crowd.stop(), [each.close() for connections in held.values() for each in connections], again(cluster, name))
 
 
 @Cause({"FlamelakeVersionsDiffer": "000000"}, where="store-gateway-1")

@@ -166,6 +166,7 @@ BOARDS = {
         "Calls between members": [
             panel("Requests by route and status", "reqps", (rate("flamelake_request_duration_seconds_count", by="route, status_code"), "{{route}} {{status_code}}")),
             panel("Connections", "none", (f"flamelake_tcp_connections{N}}}", "{{instance}}")),
+            panel("Clients of full ports", "ops", (rate("flamelake_tcp_connections_limited_total", by="port, effect"), "{{port}} {{effect}}")),
         ],
     }),
     "compactor": ("Compactor: merges and retention", {

@@ -111,6 +111,13 @@ FlamelakeOpenFilesNearLimit:
   fires: {'process_open_fds{job="flamelake", instance="a"}': '900x30', 'process_max_fds{job="flamelake", instance="a"}': '1000x30'}
   labels: {job: flamelake, instance: a}
   silent: [{'process_open_fds{job="flamelake", instance="a"}': '90x30', 'process_max_fds{job="flamelake", instance="a"}': '1000x30'}]
+FlamelakeConnectionsFull:
+  at: 10m
+  fires: {'flamelake_tcp_connections_limited_total{instance="a", port="public", effect="waited"}': '0+5x30'}
+  labels: {instance: a, port: public}
+  silent:
+    - {'flamelake_tcp_connections_limited_total{instance="a", port="public", effect="waited"}': '7x30'}
+    - {'flamelake_tcp_connections_limited_total{instance="a", port="public", effect="waited"}': '0x7 500x30'}
 FlamelakeVersionsDiffer:
   at: 8h
   fires:
