@@ -199,7 +199,7 @@ tags:
       curl "$FLAMELAKE/api/v1/overview" --get --data-urlencode 'query={service_name="shop"}'
       ```
 
-      `/api/v1/overview/marks` lists the services whose CPU use is unusual at the end of the range. The overview of each says why.
+      `/api/v1/overview/marks` lists the services that have a lead at the end of the range, each with its first one. If the range ends in the present, the answer can be 30 seconds old.
 
       ```sh
       curl "$FLAMELAKE/api/v1/overview/marks"

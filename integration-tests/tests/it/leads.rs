@@ -17,6 +17,7 @@ const MIB: f64 = 1_048_576.0;
 const LOOP: &str = "main.main;main.retryLoop";
 const JOB: &str = "main.main;main.refreshPrices;encoding/json.Unmarshal";
 const COMPILER: &str = "Thread::call_run;CompileBroker::compiler_thread_loop;C2Compiler::compile_method";
+const POOL: &str = "database/sql.(*DB).QueryContext;database/sql.(*DB).conn;runtime.selectgo";
 /// The kinds of lead that blame code, a pod or a release.
 const BLAMING: [&str; 5] = ["spike", "rise", "growth", "waiting", "release"];
 
@@ -28,6 +29,19 @@ fn only(condition: bool, value: f64) -> f64 {
 /// Returns for how many minutes a pod has run. Pods 0 and 1 are replaced by pods 2 and 3, `minutes` before the end of the range.
 fn measure_age(at: Moment, minutes: f64) -> Option<f64> {
     (at.is_in_last(minutes) == (at.pod >= 2)).then_some(if at.pod >= 2 { at.minute + minutes } else { 1e3 })
+}
+
+/// Returns the activity of a pod whose three handlers each wait for the pool of connections, by `wait` of their index.
+fn serve_with_pool(cores: f64, wait: impl Fn(usize) -> f64) -> Activity {
+    let add = |activity: Activity, (index, handler): (usize, &str)| {
+        activity.with_other("block", &format!("{SERVE};main.{handler};{POOL}"), wait(index))
+    };
+    ["listOrders", "checkout", "search"].into_iter().enumerate().fold(serve(cores), add)
+}
+
+/// Returns the size of a heap that fills for `minutes` and is then collected. Each pod has its own phase.
+fn saw(at: Moment, minutes: f64) -> f64 {
+    200.0 * MIB + 500.0 * MIB * (at.minute / minutes + at.draw(1e6)).rem_euclid(1.0)
 }
 
 fn list_healthy_stories() -> Vec<Story> {
@@ -63,6 +77,20 @@ fn list_healthy_stories() -> Vec<Story> {
         story("incident-yesterday", 1, 1, |at| Some(serve(0.3).with(LOOP, only(at.day == 1, 4.0)))),
         story("always-waits", 2, 0, |_| {
             Some(serve(0.3).with_other("block", &format!("{SERVE};main.query;runtime.selectgo"), 0.4))
+        }),
+        story("noisy-waits", 3, 0, |at| {
+            Some(serve_with_pool(0.3, |index| 0.05 * (2.5 * at.draw(1.0 + index as f64) + at.draw(7.0)).exp()))
+        }),
+        story("bursty-waits", 2, 0, |at| Some(serve_with_pool(0.3, |_| 0.05 + only(at.draw(1.0) < 0.15, 0.5)))),
+        story("waits-follow-traffic", 2, 0, |at| {
+            let traffic = 1.0 + only(at.is_in_last(20.0), 1.5);
+            Some(serve_with_pool(0.3 * traffic, |_| 0.2 * traffic))
+        }),
+        story("heap-saws", 3, 0, |at| {
+            Some(serve(0.3).with_other("inuse_space", "main.main;main.buffer", saw(at, 2.0 + 10.0 * at.chance)))
+        }),
+        story("heap-saws-slowly", 2, 0, |at| {
+            Some(serve(0.3).with_other("inuse_space", "main.main;main.buffer", saw(at, 15.0 + 20.0 * at.chance)))
         }),
         story("cache-fills", 1, 0, |at| {
             let bytes = 400.0 * MIB * (1.0 - (-(at.minute + 55.0) / 10.0).exp());
@@ -183,6 +211,32 @@ fn list_faults() -> Vec<(Story, &'static str, Vec<&'static str>)> {
             vec!["main.reserve", "locks"],
         ),
         (
+            story("pool", 2, 0, move |at| Some(serve_with_pool(0.3, |_| 0.01 + only(began(at), 2.0)))),
+            "waiting",
+            vec!["database/sql.(*DB).QueryContext", "called by", "main.checkout"],
+        ),
+        (
+            story("first-wait", 2, 0, move |at| Some(serve_with_pool(0.3, |index| only(index == 1 && began(at), 2.0)))),
+            "waiting",
+            vec!["main.checkout", "database/sql.(*DB).QueryContext"],
+        ),
+        (
+            story("wait-among-idle", 2, 0, move |at| {
+                let activity = serve_with_pool(0.3, |_| 0.01 + only(began(at), 0.5));
+                Some(activity.with_other("block", "main.worker;runtime.chanrecv1", 100.0))
+            }),
+            "waiting",
+            vec!["database/sql.(*DB).QueryContext"],
+        ),
+        (
+            story("young-leak", 2, 0, |at| {
+                let bytes = 200.0 * MIB + 40.0 * MIB * (at.minute + 16.0).max(0.0);
+                Some(serve(0.3).with_other("inuse_space", "main.main;main.remember", bytes))
+            }),
+            "growth",
+            vec!["main.remember"],
+        ),
+        (
             story("leak", 3, 0, |at| {
                 let activity = serve(0.3).with_other("inuse_space", "main.main;main.loadCatalog", 60.0 * MIB);
                 Some(activity.with_other(
@@ -242,8 +296,8 @@ impl Fleet {
         Ok(serde_json::from_slice(&self.server.client().get_bytes(&path).await?)?)
     }
 
-    /// Returns the leads of a service, after checking them against their comparisons and against the mark of the service.
-    async fn read_leads(&self, service: &str) -> anyhow::Result<Vec<Value>> {
+    /// Returns the leads of a service and whether its mark is red, after checking the leads against their comparisons and against the mark.
+    async fn read_leads(&self, service: &str) -> anyhow::Result<(Vec<Value>, bool)> {
         let overview = self.ask("overview", service).await?;
         let leads = overview["leads"].as_array().unwrap().clone();
         ensure!(
@@ -259,12 +313,10 @@ impl Fleet {
         let marks = self.ask("overview/marks", service).await?["marks"].clone();
         let has_lead = |text: &str| {
             overview["findings"] != json!([])
-                || leads
-                    .iter()
-                    .any(|lead| lead["kind"] == "release" || lead["text"].as_str().unwrap().starts_with(text))
+                || leads.iter().any(|lead| lead["text"].as_str().unwrap().starts_with(text))
         };
         ensure!(marks[0]["text"].as_str().is_none_or(has_lead), "{marks} disagrees with {leads:#?}");
-        Ok(leads)
+        Ok((leads, marks[0]["is_fault"] == true))
     }
 }
 
@@ -320,15 +372,19 @@ async fn healthy_services_get_no_blame() -> anyhow::Result<()> {
     stories.extend(list_stories_of_traffic()?);
     let rounds = test_iteration_count(1, 6);
     let mut blamed = Vec::new();
+    let mut red = Vec::new();
     for (round, story) in (0..rounds).flat_map(|round| stories.iter().map(move |story| (round, story))) {
         let service = format!("{}-{round}", story.name);
         story.push(&fleet.server.client(), &service, fleet.end_s, &mut random).await?;
-        let leads = fleet.read_leads(&service).await?;
+        let (leads, is_red) = fleet.read_leads(&service).await?;
+        red.extend(is_red.then(|| service.clone()));
         let is_blame = |lead: &&Value| lead["kind"] == "silence" || BLAMING.iter().any(|kind| lead["kind"] == *kind);
         blamed.extend(leads.iter().find(is_blame).map(|lead| format!("{service}: {}", lead["text"])));
     }
     let count = rounds as usize * stories.len();
     println!("{} of {count} healthy services get blame: {blamed:#?}", blamed.len());
+    println!("{} are red on the start page: {red:?}", red.len());
+    ensure!(red.len() <= (count / 20).max(1), "{red:?}: {blamed:#?}");
     ensure!(blamed.len() <= (count / 20).max(1), "{blamed:#?}");
     Ok(())
 }
@@ -341,10 +397,13 @@ async fn planted_faults_get_the_right_lead_and_mark() -> anyhow::Result<()> {
     let faults = list_faults();
     let rounds = test_iteration_count(1, 6);
     let mut missed = Vec::new();
+    let mut not_red = Vec::new();
     for (round, (story, kind, words)) in (0..rounds).flat_map(|round| faults.iter().map(move |fault| (round, fault))) {
         let service = format!("{}-{round}", story.name);
         story.push(&fleet.server.client(), &service, fleet.end_s, &mut random).await?;
-        let leads = fleet.read_leads(&service).await?;
+        let (leads, is_red) = fleet.read_leads(&service).await?;
+        // The spike has ended, so it gets no mark.
+        not_red.extend((!is_red && *kind != "spike").then(|| service.clone()));
         let is_right = |lead: &Value| {
             lead["kind"] == *kind && words.iter().all(|word| lead["text"].as_str().unwrap().contains(word))
         };
@@ -357,7 +416,9 @@ async fn planted_faults_get_the_right_lead_and_mark() -> anyhow::Result<()> {
     }
     let count = rounds as usize * faults.len();
     println!("{} of {count} faults do not get the right lead alone: {missed:#?}", missed.len());
+    println!("{} are not red on the start page: {not_red:?}", not_red.len());
     ensure!(missed.len() <= (count / 20).max(1), "{missed:#?}");
+    ensure!(not_red.len() <= (count / 20).max(1), "{not_red:?}: {missed:#?}");
 
     let path = format!("/api/v1/overview/marks?from={}&until={}", fleet.end_s - 3600, fleet.end_s);
     let marks: Value = serde_json::from_slice(&fleet.server.client().get_bytes(&path).await?)?;
@@ -375,6 +436,8 @@ async fn planted_faults_get_the_right_lead_and_mark() -> anyhow::Result<()> {
         ("hangs-0", "fall"),
         ("endless-loop-0", "rise"),
         ("bad-pod-0", "pod"),
+        ("wait-among-idle-0", "waiting"),
+        ("young-leak-0", "growth"),
     ] {
         ensure!(
             kind_of(service) == Some(json!(kind)) || rounds > 1 && marks["notes"] != json!([]),
@@ -382,7 +445,7 @@ async fn planted_faults_get_the_right_lead_and_mark() -> anyhow::Result<()> {
         );
     }
     ensure!(kind_of("spike-0").is_none(), "a spike that has ended is marked");
-    let leads = fleet.read_leads("loop-0").await?;
+    let (leads, _) = fleet.read_leads("loop-0").await?;
     ensure!(leads[0]["text"].as_str().unwrap().contains("It also grew in as-yesterday-0"), "{leads:#?}");
     Ok(())
 }
@@ -422,7 +485,7 @@ async fn leads_agree_with_the_findings_on_their_page() -> anyhow::Result<()> {
     let (status, answer) = fleet.server.client().json("api/v1/findings/refresh?from=now-2d", &json!({})).await?;
     ensure!(status == 200, "{answer}");
     for (story, finding, leads) in &stories {
-        let found = fleet.read_leads(story.name).await?;
+        let (found, _) = fleet.read_leads(story.name).await?;
         let overview = fleet.ask("overview", story.name).await?;
         ensure!(
             overview["findings"][0]["kind"].as_str().unwrap_or_default() == *finding,
@@ -432,6 +495,22 @@ async fn leads_agree_with_the_findings_on_their_page() -> anyhow::Result<()> {
         ensure!(found.iter().map(|lead| &lead["kind"]).eq(leads), "{}: {found:#?}", story.name);
         let has_passed = overview["releases"][0]["verdict"] == "pass";
         ensure!(has_passed == story.name.starts_with("passed"), "{}: {:#}", story.name, overview["releases"]);
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_wall_clock_of_node_is_judged_as_cpu_time() -> anyhow::Result<()> {
+    let mut random = seeded_rng("the_wall_clock_of_node_is_judged_as_cpu_time");
+    let fleet = Fleet::start().await?;
+    let spins = story("spins", 2, 0, |at| Some(serve(0.05).with(LOOP, only(at.is_in_last(10.0), 0.05)).on_node()));
+    let busier = story("busier", 2, 0, |at| Some(serve(0.2 + only(at.is_in_last(20.0), 0.2)).on_node()));
+    let dead = story("dead", 2, 0, |at| (!at.is_in_last(10.0)).then(|| serve(0.2).on_node()));
+    for (story, kind, is_fault) in [(spins, "rise", true), (busier, "work", false), (dead, "silence", true)] {
+        story.push(&fleet.server.client(), story.name, fleet.end_s, &mut random).await?;
+        let marks = fleet.ask("overview/marks", story.name).await?;
+        let mark = &marks["marks"][0];
+        ensure!(mark["kind"] == kind && mark["is_fault"] == is_fault, "{}: {marks}", story.name);
     }
     Ok(())
 }

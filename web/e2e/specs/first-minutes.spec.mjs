@@ -42,6 +42,7 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     const page = await open('from=now-6h', { at: ui, realTime: true });
     await expect(page.getByRole('note')).toContainText('generated example data');
     await expect(page.locator('.finding .badge')).toHaveText(['Leak', 'Regression', 'Outlier', 'Advice']);
+    await expect(page.locator('.service-lead').first()).toContainText(/Mutex delay.*stock\.Reserve/);
     await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();
     await page.getByRole('radio', { name: 'Lines' }).click();
     await expect(page.getByRole('region', { name: 'Lines' }).locator('td:first-child')).toHaveText(['71', '71', '87']);

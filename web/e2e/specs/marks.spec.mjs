@@ -7,18 +7,25 @@ import { pprof, push } from '../seed.mjs';
 const MINUTE = 60_000;
 const CPU = [['cpu', 'nanoseconds']];
 
-/** The cores of each pod of a service, by the minutes before now. */
+/** The cores of a pod that serves requests, and that spends `looping` more in a loop. */
+const serve = (cores, looping = 0) => ({
+  ...Object.fromEntries(['list', 'quote', 'price', 'search', 'pay'].map((name) => [`main.${name}`, cores / 5])),
+  'main.retryLoop': looping,
+});
+
+/** The pods of each service, by the minutes before now. */
 const SERVICES = {
-  large: () => [4, 4],
-  looping: (ago) => (ago <= 10 ? [1.3, 1.3] : [0.3, 0.3]),
-  uneven: (ago) => [0.2, 0.2, 0.2, ago <= 10 ? 1.2 : 0.2],
-  stopped: (ago) => (ago <= 10 ? [] : [0.1]),
+  large: () => [serve(4), serve(4)],
+  busier: (ago) => [serve(ago <= 10 ? 2 : 1), serve(ago <= 10 ? 2 : 1)],
+  looping: (ago) => [serve(0.3, ago <= 10 ? 1 : 0), serve(0.3, ago <= 10 ? 1 : 0)],
+  uneven: (ago) => [serve(0.2), serve(0.2), serve(0.2), serve(0.2, ago <= 10 ? 1 : 0)],
+  stopped: (ago) => (ago <= 10 ? [] : [serve(0.1)]),
 };
 
 function profileOf(labels, timeMs, types, stacks) {
-  const samples = Object.entries(stacks).map(([name, seconds]) => ({
+  const samples = Object.entries(stacks).map(([name, perSecond]) => ({
     stack: [name],
-    values: [Math.round(seconds * 1e9)],
+    values: [Math.round(perSecond * 60e9)],
   }));
   return { labels, profile: pprof({ types, samples, timeMs, duration: 60e9 }) };
 }
@@ -26,16 +33,14 @@ function profileOf(labels, timeMs, types, stacks) {
 async function pushServices(url, now) {
   for (let ago = 50; ago > 0; ago--) {
     const timeMs = now - ago * MINUTE;
-    const ofGo = Object.entries(SERVICES).flatMap(([name, coresAt]) =>
-      coresAt(ago).map((cores, pod) =>
-        profileOf({ __name__: 'process_cpu', service_name: name, pod: `${name}-${pod}` }, timeMs, CPU, {
-          'main.serve': 60 * cores,
-        }),
+    const ofGo = Object.entries(SERVICES).flatMap(([name, podsAt]) =>
+      podsAt(ago).map((cores, pod) =>
+        profileOf({ __name__: 'process_cpu', service_name: name, pod: `${name}-${pod}` }, timeMs, CPU, cores),
       ),
     );
     const ofNode = profileOf({ __name__: 'wall', service_name: 'front' }, timeMs, [['wall', 'nanoseconds']], {
-      './app.js:render:7': 15,
-      ':(idle):0': 45,
+      './app.js:render:7': 0.25,
+      ':(idle):0': 0.75,
     });
     await push(url, '', [...ofGo, ofNode]);
   }
@@ -45,20 +50,24 @@ const test = base.extend({ server: [({}, use) => provideServer(pushServices, use
 
 const rowOf = (page, name) => page.locator('.service-row').filter({ has: page.getByRole('button', { name }) });
 
-test('services in trouble are marked and come before costlier ones', async ({ open }) => {
+test('services with a fault are red, show their lead and come before costlier ones', async ({ open }) => {
   const page = await open('');
-  for (const [name, mark] of Object.entries({ looping: 'above usual', uneven: 'odd pod', stopped: 'silent' }))
-    await expect(rowOf(page, name).locator('.mark')).toHaveText(mark);
+  for (const [name, mark] of Object.entries({ looping: 'Rise', uneven: 'Odd pod', stopped: 'Silent' }))
+    await expect(rowOf(page, name).locator('.mark.fault')).toHaveText(mark);
+  await expect(rowOf(page, 'busier').locator('.mark:not(.fault)')).toHaveText('More work');
   await expect(page.locator('.service-row .name button')).toHaveText([
     'looping',
     'uneven',
     'stopped',
     'large',
+    'busier',
     'front',
   ]);
   await expectAccessible(page, 'marks');
-  const sentence = await rowOf(page, 'uneven').locator('.mark').getAttribute('title');
-  await rowOf(page, 'uneven').click();
+  const lead = page.locator('.service-lead').filter({ hasText: 'on uneven-3' });
+  await expect(lead).toContainText('retryLoop');
+  const sentence = await lead.innerText();
+  await lead.click();
   await expect(page.getByRole('region', { name: 'What stands out' })).toContainText(sentence);
 });
 

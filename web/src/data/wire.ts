@@ -701,6 +701,8 @@ export interface components {
         Explanation: {
             /** @description The application function that calls the library, if the blamed function is a small part deep within that library. Otherwise it is empty. */
             called_by: string;
+            /** @description The application functions that pay for the growth, the costliest first, if the blamed function is a library that several of them call. At most three are listed. */
+            callers: string[];
             /** @description A function that the blamed function now calls but did not call before, and that has much of the additional cost. Empty if there is no such callee. */
             calls: string;
             /** @description The activity of the language runtime that accounts for most of the function's additional cost, such as garbage collection. Not set if there is no such activity. */
@@ -709,7 +711,7 @@ export interface components {
             in_place_of: string;
             /** @description The source line to look at. It is the line that calls the function named in `calls` or `spent_in`. If both are empty, it is the first line of the blamed function. */
             place: components["schemas"]["Place"] | null;
-            /** @description The library or runtime function that the grown function calls, and that has most of the additional cost. It can be empty. */
+            /** @description The library or runtime function that has most of the additional cost. The grown function calls it directly or through other libraries. It can be empty. */
             spent_in: string;
         };
         /** @description A problem that the server has found in the profiles of one service. */
@@ -1171,8 +1173,8 @@ export interface components {
         };
         /** @description A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting. */
         Lead: {
-            /** @description What was noticed. `spike`, `rise`, `growth`, `waiting` and `release` name a function or a pod. `silence` and `fall` mean that the service sends nothing or does almost nothing. `work` and `warm_up` explain a higher cost, and blame nothing. */
-            kind: string;
+            /** @description What was noticed. */
+            kind: components["schemas"]["LeadKind"];
             /** @description The costliest line of the function in `to.function`. */
             place: components["schemas"]["Place"] | null;
             /**
@@ -1185,6 +1187,11 @@ export interface components {
             /** @description A reference to the profiles that show what `text` describes. */
             to: components["schemas"]["Destination"];
         };
+        /**
+         * @description What a lead has noticed. `spike`: A function had a high cost for a short time. `rise`: A function or a pod costs more than usual. `growth`: Memory or goroutines keep growing. `waiting`: Requests or threads wait more than usual. `release`: A new version costs more than the one before it. `silence`: The service sends nothing. `fall`: The service does almost nothing. `work`: The cost is higher, and no function is to blame. This is not a fault. `warm_up`: New processes cost more while they warm up. This is not a fault.
+         * @enum {string}
+         */
+        LeadKind: "spike" | "rise" | "growth" | "waiting" | "release" | "silence" | "fall" | "work" | "warm_up";
         Limit: {
             name: string;
             /** @description Where the value comes from: `api`, `file` or `default`. */
@@ -1236,18 +1243,22 @@ export interface components {
             state: string;
             tenants: string[];
         };
-        /** @description What is unusual about a service. Its overview has a lead or a finding for it. */
+        /** @description The first lead of a service's overview that lasts and still goes on. The overview may show a finding in its place. */
         Mark: {
-            /** @description `rise`, `fall`, `silence`, or `pod` if one pod differs from the others. */
+            /** @description The function that `text` blames. It can be empty. */
+            function: string;
+            /** @description Whether something is wrong. It is false for more work and for a warm-up. */
+            is_fault: boolean;
+            /** @description The kind of the lead, or `pod` for a rise of one pod. */
             kind: string;
             /** @description The value of `service_name`. */
             service: string;
-            /** @description One sentence of plain text with the figures. */
+            /** @description The first sentences of the lead, with the figures and the cause, as plain text. */
             text: string;
         };
         /** @description The response of `/api/v1/overview/marks`. */
         MarkList: {
-            /** @description The services whose CPU time is unusual at the end of the range, large changes first. */
+            /** @description The services that have a lead at the end of the range, those with a fault first. */
             marks: components["schemas"]["Mark"][];
             /** @description Caveats, such as services that were not examined. */
             notes: components["schemas"]["Note"][];
@@ -2963,6 +2974,7 @@ export type KindRow = components['schemas']['KindRow'];
 export type LabelCosts = components['schemas']['LabelCosts'];
 export type LabelCount = components['schemas']['LabelCount'];
 export type Lead = components['schemas']['Lead'];
+export type LeadKind = components['schemas']['LeadKind'];
 export type Limit = components['schemas']['Limit'];
 export type LimitValues = components['schemas']['LimitValues'];
 export type LineRow = components['schemas']['LineRow'];

@@ -10,7 +10,8 @@ import type { State } from '../data/url';
 import { momentText, Sentence, StateLink } from './finding-row';
 import { fileLine, Name } from './name';
 
-const LEADS: Partial<Record<string, string>> = {
+/** The names of the kinds of leads and marks. */
+export const LEADS: Partial<Record<string, string>> = {
   spike: 'Spike',
   rise: 'Rise',
   growth: 'Growth',
@@ -20,6 +21,7 @@ const LEADS: Partial<Record<string, string>> = {
   fall: 'Fall',
   work: 'More work',
   warm_up: 'Warm-up',
+  pod: 'Odd pod',
 };
 /** These leads explain a higher cost, and blame nothing. */
 const HARMLESS = ['work', 'warm_up'];

@@ -17,7 +17,7 @@ import { KindPicker } from '../ui/kind-picker';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { PriceNote } from '../ui/price-note';
-import { filterServices, putMarkedFirst, sortServices, type ServiceRow } from './services/rows';
+import { filterServices, putFaultsFirst, sortServices, type ServiceRow } from './services/rows';
 import { ServiceTable } from './services/table';
 import { useServices } from './services/use-services';
 
@@ -66,7 +66,7 @@ export function Services() {
   const shown = useMemo(() => {
     const sorted = sortServices(filterServices(rows, search), order, ascending);
     const isDefaultOrder = order === 'cost' && !ascending;
-    return isDefaultOrder ? putMarkedFirst(sorted) : sorted;
+    return isDefaultOrder ? putFaultsFirst(sorted) : sorted;
   }, [rows, search, order, ascending]);
   const count = search ? `${formatCount(shown.length)} of ${formatCount(rows.length)}` : formatCount(rows.length);
 

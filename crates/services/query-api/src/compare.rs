@@ -20,7 +20,7 @@ use flamelake_analysis::compare::{
     Comparison, ComparisonParameters, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions, RegressionCulprit,
     compare_profile_sets,
 };
-use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
+use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 use flamelake_analysis::watch::{MeasuredResource, REGRESSION_LOOKBACK_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -31,7 +31,7 @@ use self::side::SideReader;
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::budget::{hold_until_sent, in_budget};
-use crate::check::FunctionSeriesInput;
+use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::selection::missing_data_notes;
 use crate::service::Caller;
 
@@ -103,11 +103,15 @@ impl QueryApi {
             .and_then(|id| MeasuredResource::from_profile_type(id))
             .filter(|it| MeasuredResource::CHECKED_FOR_REGRESSIONS.contains(it));
         let mut setup = ComparisonParameters { unit, has_two_selections, cost, ..ComparisonParameters::default() };
+        setup.is_waiting = after.reading.as_ref().is_some_and(|reading| reading.value_unit == "seconds/s");
+        if setup.is_waiting && !options.same_load {
+            setup.cpu_time = Box::pin(self.read_cpu_time(caller, inputs)).await;
+        }
         let sides = [baseline, candidate];
-        let usual_sample = setup.typical_value_per_sample();
+        let parameters = setup.clone();
         let kept = KeptPaths::new(self, caller, inputs);
         let paths = kept.take();
-        let mut table = run_blocking(move || ComparisonTable::with_paths(paths, [&old, &new], usual_sample)).await?;
+        let mut table = run_blocking(move || ComparisonTable::with_paths(paths, [&old, &new], &parameters)).await?;
         let _table_memory = MemoryReservation::reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
             table = reader.read_slices(table, ComparisonRowScope::Slice(side)).await?;
@@ -151,7 +155,7 @@ impl QueryApi {
         let (mut found, mut table) = compare(table).await?;
         // Own code matters only if something has grown, so it is read only then. If that fails, for example for lack of memory, the guess
         // from the functions' names stands.
-        if cost.is_some()
+        if inputs.1.traced_resource().is_some()
             && table.has_used_application_functions()
             && let Ok(own_code) = Box::pin(after.read_own_code()).await
         {
@@ -171,6 +175,23 @@ impl QueryApi {
         let rows = found.changed.len() + found.unjudged.len() + found.functions.len();
         hold_until_sent(MemoryReservation::reserve(rows * ROW_BYTES).await);
         Ok(found)
+    }
+
+    /// Reads the CPU time of the baseline and of the candidate, if both have it. It only refines a comparison, so a failure is ignored.
+    async fn read_cpu_time(
+        &self,
+        caller: &Caller,
+        inputs: [&[FunctionSeriesInput]; 2],
+    ) -> Option<[AggregatedProfileValue; 2]> {
+        let to_cpu_time = |range: &FunctionSeriesInput| FunctionSeriesInput {
+            profile_type: "cpu".to_owned(),
+            filter: SampleFilterInput::default(),
+            ..range.clone()
+        };
+        let ranges = inputs.map(|ranges| Vec::from_iter(ranges.iter().map(to_cpu_time)));
+        let reads = ranges.each_ref().map(|ranges| SideReader::read_coverage(self, caller, ranges));
+        let (before, after) = read_both(reads).await.ok()?;
+        Some([before.reading?, after.reading?])
     }
 
     /// Whether two selectors differ only in the value of a version label.

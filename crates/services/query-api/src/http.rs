@@ -71,7 +71,6 @@ impl QueryApi {
             .route("/api/v1/readings/why-empty", get(overview::why_empty))
             .route("/api/v1/tenant_limits", get(tenant_limits))
             .route("/api/v1/times", get(time::read_typed_range))
-            .route("/api/v1/overview/marks", get(overview::marks))
             .route("/api/v1/traces", get(overview::trace))
             .route("/api/v1/traces/ids", get(overview::ids))
             .layer(axum::middleware::from_fn(flamelake_rpc::large_answers::compress_large_responses))

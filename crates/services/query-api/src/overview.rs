@@ -4,9 +4,11 @@ mod source;
 mod history;
 mod judgement;
 mod spread;
+mod release;
 mod leads;
 mod waits;
 mod marks;
+mod shared_marks;
 mod trace;
 mod missing_ids;
 mod empty;
@@ -20,7 +22,7 @@ use flamelake_analysis::overview::history::LevelHistory;
 use flamelake_analysis::overview::sentence::describe_what_was_compared;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_analysis::overview::{
-    EndpointOrPodCostShare, EndpointOrPodCosts, ProfileTypeOverview, ServiceOverviewResponse,
+    EndpointOrPodCostShare, EndpointOrPodCosts, ProfileTypeOverview, ProfilingSetupHint, ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::GroupByResultRow;
@@ -28,6 +30,8 @@ use flamelake_model::query::ProfileSelectionCriteria;
 use flamelake_model::{DAY_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use futures::future::{BoxFuture, try_join_all};
 
+use self::leads::{LeadDetail, find_leads};
+pub(crate) use self::shared_marks::SharedMarks;
 use self::source::{KindProfiles, Measurement, service_of};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
@@ -47,17 +51,24 @@ const SHARE_MIN: f64 = 0.001;
 pub type ServiceFindingsCallback =
     Arc<dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<FindingsOverview, StatusError>> + Send + Sync>;
 
-/// The part of a service's overview for one kind of measurement, such as CPU time or memory in use.
+/// The kinds of measurement that the overview of a service examines.
+struct OverviewSources<'a> {
+    kinds: Vec<KindProfiles<'a>>,
+    /// Whether the service sent nothing in the range. `kinds` then has the main kind of the day before.
+    is_silent: bool,
+    missing: Vec<ProfilingSetupHint>,
+    /// Names the kinds beyond the limit.
+    note: Option<QueryResultCaveat>,
+}
+
+/// What has been read about one kind of measurement of a service, such as CPU time or memory in use.
 struct Section<'a> {
     /// The profiles, without idle threads.
     source: KindProfiles<'a>,
-    overview: ProfileTypeOverview,
+    topic: ProfileCategory,
+    measured: Measurement,
     history: LevelHistory,
     differences: Vec<Difference>,
-    endpoints: Vec<(String, EndpointOrPodCostShare)>,
-    pods: Vec<(String, EndpointOrPodCostShare)>,
-    notes: Vec<QueryResultCaveat>,
-    measured: Measurement,
 }
 
 impl QueryApi {
@@ -91,48 +102,59 @@ impl QueryApi {
             }
         }
 
-        let (mut sources, missing) = self.list_sources(caller, &selection).await?;
-        let has_profiles = !sources.is_empty();
-        if !has_profiles {
-            sources = Box::pin(self.list_former_sources(caller, &selection)).await?;
-        }
-        overview.notes.extend(limit_kinds(&mut sources, |source| source.title()));
-        overview.missing = missing;
-        let mut sections = Vec::new();
-        for some in sources.chunks(KINDS_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|source| Box::pin(read_section(source))));
-            sections.extend(try_join_all(reads).await?);
-        }
+        let sources = Box::pin(self.list_overview_sources(caller, &selection)).await?;
+        overview.notes.extend(sources.note);
+        overview.missing = sources.missing;
+        let sections = Box::pin(read_sections(&sources.kinds)).await?;
 
-        let (leads, notes) = Box::pin(leads::find_leads(&sections, &overview)).await;
-        overview.leads = leads;
-        overview.notes.extend(notes);
+        let (leads, note) = Box::pin(find_leads(&sections, &overview.releases, LeadDetail::Spread)).await;
+        overview.leads = leads.into_hints(&overview.findings);
+        overview.notes.extend(note);
         overview.compared = describe_what_was_compared(&Vec::from_iter(
             sections.iter().map(|section| (section.source.title(), &section.history)),
         ));
         overview.is_compared = sections.iter().any(|section| section.history.has_usual_level());
-        overview.endpoints = rank_values(sections.iter().flat_map(|section| &section.endpoints));
-        overview.pods = rank_values(sections.iter().flat_map(|section| &section.pods));
-        for section in sections {
-            overview.notes.extend(section.notes);
-            overview.kinds.extend(Some(section.overview).filter(|_| has_profiles));
+
+        let mut endpoints = Vec::new();
+        let mut pods = Vec::new();
+        for section in &sections {
+            let source = &section.source;
+            if let Some(label) = source.find_label(ENDPOINT_LABELS) {
+                endpoints.extend(list_costs(source, label, Box::pin(source.read_groups(label)).await?));
+            }
+            if let Some(label) = source.find_pod_label() {
+                pods.extend(list_costs(source, label, section.measured.groups(label)));
+            }
+            overview.notes.extend(section.list_notes());
+            overview.kinds.extend((!sources.is_silent).then(|| section.to_overview()));
         }
+        overview.endpoints = rank_values(endpoints.iter());
+        overview.pods = rank_values(pods.iter());
         overview.notes.extend(missing_data_notes(None, &caller.list_excluded()));
         Ok(overview)
     }
 
-    /// Returns the main kind of measurement that a service sent in the day before a range in which it is silent.
-    async fn list_former_sources<'a>(
+    async fn list_overview_sources<'a>(
         &'a self,
         caller: &'a Caller,
         selection: &ProfileSelectionCriteria,
-    ) -> Result<Vec<KindProfiles<'a>>, StatusError> {
-        let (start, end) = (selection.range.start().0, selection.range.end().0);
+    ) -> Result<OverviewSources<'a>, StatusError> {
+        let (mut kinds, missing) = self.list_sources(caller, selection).await?;
+        let is_silent = kinds.is_empty();
+        if is_silent {
+            let (former, _) = self.list_sources(caller, &self.extend_to_day_before(caller, selection)).await?;
+            kinds.extend(former.first().map(|main| main.within(selection.range.start().0, selection.range.end().0)));
+        }
+        let note = limit_kinds(&mut kinds, |source| source.title());
+        Ok(OverviewSources { kinds, is_silent, missing, note })
+    }
+
+    /// Lets a selection begin a day earlier, as far as the look-back limit allows.
+    fn extend_to_day_before(&self, caller: &Caller, selection: &ProfileSelectionCriteria) -> ProfileSelectionCriteria {
         let oldest = self.now().retained_range(self.limits(caller).lookback).start();
-        let range =
-            TimeRange::new(TimestampMs(start - DAY_MS).max(oldest), TimestampMs(end)).unwrap_or(selection.range);
-        let (sources, _) = self.list_sources(caller, &ProfileSelectionCriteria { range, ..selection.clone() }).await?;
-        Ok(sources.iter().take(1).map(|source| source.within(start, end)).collect())
+        let start = TimestampMs(selection.range.start().0 - DAY_MS).max(oldest);
+        let range = TimeRange::new(start, selection.range.end()).unwrap_or(selection.range);
+        ProfileSelectionCriteria { range, ..selection.clone() }
     }
 }
 
@@ -151,45 +173,58 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<Qu
     Some(QueryResultCaveat::new("kinds_left_out", text))
 }
 
-/// Reads the part of the overview for one kind of measurement, such as CPU time. That is its time series, the periods with unusual values,
-/// and its costs by endpoint and pod.
-async fn read_section<'a>(source: &KindProfiles<'a>) -> Result<Section<'a>, StatusError> {
-    let pod_label = source.find_pod_label();
-    let measured = source.measure_without_idle_threads(pod_label).await?;
-    let source = &source.with_stacks(&measured.stacks);
-    let total = measured.totals.total();
-    let step_ms = measured.totals.readings.step_ms();
-
-    let history = Box::pin(source.read_history()).await?;
-    let (differences, history) = run_blocking(move || (history.list_differences(), history)).await?;
-    let listed = measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
-    let overview = ProfileTypeOverview {
-        functions: listed.cloned().collect(),
-        topic: ProfileCategory::from_profile_types(&source.kind),
-        title: source.title(),
-        total,
-        step_ms,
-        timestamps: measured.totals.readings.timestamps(),
-        series: measured.totals.unbroken_values_by_time_step(None),
-        usual: history.find_usual_level(&differences),
-        deviations: differences.iter().filter_map(Difference::to_deviation).collect(),
-        to: source.destination(),
-    };
-
-    let mut endpoints = Vec::new();
-    if let Some(label) = source.find_label(ENDPOINT_LABELS) {
-        endpoints = list_costs(source, label, source.read_groups(label).await?);
+async fn read_sections<'a>(sources: &[KindProfiles<'a>]) -> Result<Vec<Section<'a>>, StatusError> {
+    let mut sections = Vec::new();
+    for some in sources.chunks(KINDS_AT_ONCE) {
+        let reads = Vec::from_iter(some.iter().map(|source| Box::pin(Section::read(source))));
+        sections.extend(try_join_all(reads).await?);
     }
-    let pods = pod_label.map(|label| list_costs(source, label, measured.groups(label))).unwrap_or_default();
-    let describe = |label: &String| {
-        let title = profile_kind_title(&source.kind.name);
-        QueryResultCaveat::new(
-            "filter_left_out",
-            format!("{title} profiles have no label {label}, so that filter does not apply to them."),
-        )
-    };
-    let notes = source.absent_labels.iter().map(describe).collect();
-    Ok(Section { source: source.clone(), overview, history, differences, endpoints, pods, notes, measured })
+    Ok(sections)
+}
+
+impl<'a> Section<'a> {
+    /// Reads the costs and the history of one kind of measurement, and finds what differs from usual.
+    async fn read(source: &KindProfiles<'a>) -> Result<Self, StatusError> {
+        let measured = source.measure_without_idle_threads(source.find_pod_label()).await?;
+        let source = source.with_stacks(&measured.stacks);
+        let history = Box::pin(source.read_history()).await?;
+        let (differences, history) = run_blocking(move || (history.list_differences(), history)).await?;
+        let topic = ProfileCategory::from_profile_types(&source.kind);
+        Ok(Self { source, topic, measured, history, differences })
+    }
+
+    /// Returns the sentence with the figures of one of the differences.
+    fn describe(&self, difference: &Difference) -> String {
+        difference.describe(&self.source.title(), &self.history.value_unit)
+    }
+
+    fn to_overview(&self) -> ProfileTypeOverview {
+        let totals = &self.measured.totals;
+        let total = totals.total();
+        let listed = self.measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
+        ProfileTypeOverview {
+            functions: listed.cloned().collect(),
+            topic: self.topic,
+            title: self.source.title(),
+            total,
+            step_ms: totals.readings.step_ms(),
+            timestamps: totals.readings.timestamps(),
+            series: totals.unbroken_values_by_time_step(None),
+            usual: self.history.find_usual_level(&self.differences),
+            deviations: self.differences.iter().filter_map(Difference::to_deviation).collect(),
+            to: self.source.destination(),
+        }
+    }
+
+    /// Lists a note for each label filter of the request that does not apply to these profiles.
+    fn list_notes(&self) -> Vec<QueryResultCaveat> {
+        let title = profile_kind_title(&self.source.kind.name);
+        let describe = |label: &String| {
+            let text = format!("{title} profiles have no label {label}, so that filter does not apply to them.");
+            QueryResultCaveat::new("filter_left_out", text)
+        };
+        self.source.absent_labels.iter().map(describe).collect()
+    }
 }
 
 /// Pairs each value of `label` with its cost. Groups without the label or without any cost are skipped.

@@ -22,7 +22,7 @@ use flamelake_config::{Limits, LimitsSource};
 pub(crate) use flamelake_model::PossiblyIncompleteAnswer;
 use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
 use flamelake_model::selector::Selector;
-use flamelake_model::{StatusError, TenantId, TimeRange, TimestampNs};
+use flamelake_model::{StatusError, TenantId, TenantLife, TimeRange, TimestampNs};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use futures::TryFutureExt as _;
@@ -114,6 +114,12 @@ impl QueryApi {
     /// Returns all limits of a tenant.
     pub(crate) fn tenant_limits(&self, tenant: &TenantId) -> Arc<Limits> {
         self.shared.limits.for_tenant(tenant)
+    }
+
+    /// Identifies the tenants of a request, so that a later tenant with the same name is a different one.
+    pub(crate) fn list_tenant_lives(&self, caller: &Caller) -> Vec<TenantLife> {
+        let lives = self.shared.limits.lives();
+        caller.tenants.iter().map(|tenant| lives.current(tenant)).collect()
     }
 
     /// Queues a call and runs it within `querier.timeout`. Records its duration by method and outcome. Dropping the future cancels the

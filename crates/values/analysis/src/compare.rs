@@ -44,7 +44,8 @@ use self::summary::WORK_NOTED;
 pub use self::table::{ComparisonRowScope, ComparisonTable, TIME_SLICES_MAX};
 use self::table::{OWN, TOTAL, position};
 use self::totals::compare_totals;
-use self::work::{Estimate, Work, WorkEvidence};
+pub use self::work::BEYOND_TRAFFIC;
+use self::work::{Estimate, Work, WorkEvidence, WorkLimit};
 use self::work_change::state_work;
 use crate::amount::format_aggregated_value;
 use crate::judge::call_paths::intersect;
@@ -56,10 +57,9 @@ pub use crate::judge::own_code::ApplicationFunctions;
 pub use crate::judge::runtime_work::LanguageRuntimeActivity;
 use crate::judge::significance::TestResult;
 pub use crate::judge::stable_paths::StablePaths;
-use crate::judge::subject::MeasuredResource;
 pub use crate::percent::format_percent_change;
 use crate::percent::{format_percent, sign};
-use crate::reading::{AggregationMethod, QueryResultCaveat};
+use crate::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 
 /// A large change of a function's cost is listed as uncertain even if it is not statistically significant. To count as large, it must reach
 /// two fractions: `UNCERTAIN_OF_TOTAL` of the baseline's total cost, and `UNCERTAIN_OF_FUNCTION` of the function's cost in the baseline.
@@ -118,8 +118,7 @@ pub fn compare_profile_sets(
     let ProfileComparisonOptions { by, confidence, limit, same_load, change_min, .. } = *options;
     let mut found = Comparison { by, confidence, ..compare_totals(baseline_and_candidate, parameters, same_load) };
     let data = DataShape::of(baseline_and_candidate, sample_counts, &found);
-    let subject = parameters.cost.unwrap_or(MeasuredResource::Cpu);
-    let contrast = (!data.is_state).then(|| prepare_contrast(sample_counts, &found, subject, data.has_history));
+    let contrast = (!data.is_state).then(|| prepare_contrast(sample_counts, &found, parameters, data.has_history));
     // If the load is known to be the same, a change of the total cost is meaningful too. Measure its noise, so that it can be tested.
     let total_noise =
         same_load.then(|| measure_total(baseline_and_candidate, sample_counts, parameters.has_paired_runs));
@@ -146,18 +145,19 @@ pub fn compare_profile_sets(
         }
     }
 
-    let contrast = contrast.as_ref().zip(parameters.cost);
-    let can_judge = data.is_testable && contrast.is_some_and(|(contrast, _)| contrast.find_obstacle().is_none());
+    let is_cost = parameters.cost.is_some();
+    let traced = contrast.as_ref().zip(parameters.traced_resource());
+    let contrast = contrast.as_ref().filter(|_| is_cost);
+    let can_judge = data.is_testable && contrast.is_some_and(|contrast| contrast.find_obstacle().is_none());
     let is_release = can_judge && is_release(&found, parameters);
-    let review = Review { work: &work, tests: &tests, contrast, is_release, change_min, whole };
+    let review = Review { work: &work, tests: &tests, contrast: traced, is_cost, is_release, change_min, whole };
     review.conclude(&mut found);
     found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));
-    found.doubt =
-        contrast.and_then(|(contrast, _)| contrast.find_doubt()).map(|(function, growth)| SlowdownOrMoreTraffic {
-            function: function.to_owned(),
-            growth: growth.actual_minus_expected() / work.kinds[0].growth / sample_counts.totals[0],
-            relative: growth.actual_minus_expected() / growth.expected,
-        });
+    found.doubt = contrast.and_then(Contrast::find_doubt).map(|(function, growth)| SlowdownOrMoreTraffic {
+        function: function.to_owned(),
+        growth: growth.actual_minus_expected() / work.kinds[0].growth / sample_counts.totals[0],
+        relative: growth.actual_minus_expected() / growth.expected,
+    });
 
     if let Some(total_change) = found.total_change {
         found.confirmed_change = Some(if same_load { total_change } else { add_up_changes(&tests, &found) });
@@ -199,6 +199,21 @@ fn total_ratio(found: &Comparison) -> f64 {
     found.total_change.map_or(1.0, |change| (1.0 + change).max(1e-9))
 }
 
+/// Returns how far the waits of a comparison can be explained by more requests. When a pool or a backend is slow, all waits grow alike, as
+/// they do with more requests. Only the CPU time tells the two apart.
+fn find_work_limit(setup: &ComparisonParameters, found: &Comparison) -> WorkLimit {
+    if !setup.is_waiting || found.same_load || found.per_profile {
+        return WorkLimit::Unlimited;
+    }
+    let level = |cpu: &AggregatedProfileValue| if found.per_process { cpu.per_process } else { cpu.together };
+    match setup.cpu_time.as_ref().map(|sides| sides.each_ref().map(level)) {
+        Some([before, after]) if before > 0.0 => WorkLimit::CpuGrowth(after / before),
+        // Without a profile of CPU time, the wall clock replaces it.
+        _ if setup.cost.is_some() => WorkLimit::Unlimited,
+        _ => WorkLimit::NoGrowth,
+    }
+}
+
 fn estimate_work<'a>(
     table: &'a ComparisonTable,
     setup: &ComparisonParameters,
@@ -225,6 +240,7 @@ fn estimate_work<'a>(
         regression: searched.map(|_| lead_paths),
         unchanged: ratio_of_samples / total_ratio(found),
         is_state: data.is_state,
+        limit: find_work_limit(setup, found),
         // The variation between benchmark runs shows how much faster or slower the machine can be by chance. If the profiles are not
         // benchmark runs, assume that the machine's speed did not change.
         machine_reach: total_noise.map(|it| if data.are_runs { MACHINE_ERRORS * it.value.sqrt() } else { 0.0 }),
@@ -277,7 +293,7 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
     let gain = |it: &Estimate| it.before * (it.growth / mean - 1.0);
     let background = work.table.call_paths.list_background();
     let serves_requests = |estimate: &Estimate| {
-        let function = work.table.call_paths.find(&work.table.functions[estimate.function].0);
+        let function = work.table.call_paths.find(&work.table.functions[estimate.function].name);
         function.is_none_or(|function| intersect(&function.paths, &background).is_empty())
     };
     let gainers = Vec::from_iter(all.iter().copied().filter(|it| gain(it) > 1e-9).filter(serves_requests));
@@ -307,7 +323,7 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
         );
         found.notes.push(QueryResultCaveat::new("few_samples", text));
     }
-    let has_peers = work.table.rows.iter().any(|row| matches!(row.0, ComparisonRowScope::Process(_)));
+    let has_peers = work.table.rows.iter().any(|row| matches!(row.scope, ComparisonRowScope::Process(_)));
     let are_single = [&found.baseline, &found.candidate].iter().all(|side| side.reading.processes < 1.5);
     if noise.process_weight > 0.0 && !has_peers && are_single && !found.per_profile && found.changed_count > 0 {
         let text = "Each side has one process of its own, so a difference between their machines can look like a change of the code.";
@@ -377,7 +393,7 @@ impl RowWriter<'_> {
     }
 
     fn shares(&self, estimate: Estimate, by: SelfOrTotal) -> [f64; 2] {
-        self.work.table.functions[estimate.function].1[position(by)].shares.map(round)
+        self.work.table.functions[estimate.function].costs[position(by)].shares.map(round)
     }
 
     fn to_change(&self, test: &FunctionTest) -> FunctionCostChange {

@@ -120,12 +120,11 @@ impl Deploy {
     /// Reads both sides as the querier does.
     fn compare(&self, parts: &[ProfileSelection; 2]) -> Comparison {
         let setup = ComparisonParameters {
-            has_paired_runs: false,
             unit: "nanoseconds".to_owned(),
             has_two_selections: true,
             cost: Some(MeasuredResource::Cpu),
             history_seconds: Some(0.0),
-            other_comparisons: 0,
+            ..ComparisonParameters::default()
         };
         let selected = parts.each_ref().map(|part| self.select(part));
         let trees = selected.each_ref().map(|profiles| vec![(self.merge(profiles).into(), 1.0)]);

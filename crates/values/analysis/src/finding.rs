@@ -312,7 +312,7 @@ pub struct ReleasesResponse {
 }
 
 /// The findings and releases that the overview of a service shows.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct FindingsOverview {
     /// The service's open findings, which are neither resolved nor dismissed.
     pub open_findings: Vec<Finding>,

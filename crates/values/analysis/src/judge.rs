@@ -9,7 +9,8 @@
 //! 2. `kinds` and `handlers` group call paths by the kind of request that they serve, such as one route.
 //! 3. `controls` estimates how the traffic of each kind changed. All callers use this one estimator.
 //! 4. `contrast` tests each function against its controls. `objection` lists the reasons why a growth may not be a regression.
-//! 5. `lead` chooses the function to report as the cause. All callers use this one rule.
+//! 5. `lead` chooses the function to report as the cause. All callers use this one rule. `cause` finds the library in which the growth
+//!    is spent.
 //!
 //! The watch and comparisons differ in their test. The watch uses the test in `contrast`, with fixed thresholds for each `ContrastPurpose`.
 //! A comparison must state confidence intervals and p-values, so it has separate t-tests, which use `noise` and `significance`.
@@ -30,5 +31,6 @@ pub(crate) mod handlers;
 mod moved;
 pub(crate) mod objection;
 pub(crate) mod explanation;
+pub(crate) mod cause;
 pub(crate) mod lead;
 pub(crate) mod contrast;

@@ -6,6 +6,7 @@
 
 pub mod amount;
 pub mod call_graph;
+mod climb;
 pub mod compare;
 pub mod cost;
 pub mod finding;
@@ -20,6 +21,7 @@ pub mod markup;
 pub mod moment;
 pub mod money;
 pub mod overview;
+mod peers;
 mod percent;
 pub mod reading;
 pub mod report;

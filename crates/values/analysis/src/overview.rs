@@ -8,16 +8,21 @@
 //!
 //! 1. `level` holds a time series, and `episode` finds the periods in which it leaves its calm level.
 //! 2. `history` decides which of them are usual. `difference` lists the others, each with its baseline, and `sentence` describes them.
+//!    `odd_pod`, `slow_rise` and `growth` find the differences that are not episodes of the whole service.
 //! 3. `culprit` decides whether the function that the comparison names accounts for a difference.
-//! 4. `marks` chooses the services that the start page examines.
+//! 4. `lead` keeps one lead for each trouble, and makes the first a mark. `suspects` chooses the services that the start page examines.
 
 pub mod level;
 mod episode;
 pub mod history;
 pub mod difference;
+mod odd_pod;
+mod slow_rise;
+mod growth;
 pub mod culprit;
 pub mod sentence;
-pub mod marks;
+pub mod lead;
+pub mod suspects;
 pub mod request_id;
 pub mod sdk;
 pub mod topic;
@@ -25,6 +30,7 @@ pub mod topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use self::lead::LeadKind;
 use self::level::BaselineDeviation;
 use self::topic::ProfileCategory;
 use crate::finding::{Finding, Release};
@@ -107,9 +113,8 @@ impl ProfileQueryDescription {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Lead")]
 pub struct PerformanceHint {
-    /// What was noticed. `spike`, `rise`, `growth`, `waiting` and `release` name a function or a pod. `silence` and `fall` mean that the
-    /// service sends nothing or does almost nothing. `work` and `warm_up` explain a higher cost, and blame nothing.
-    pub kind: String,
+    /// What was noticed.
+    pub kind: LeadKind,
     /// A few sentences of plain text that describe what was noticed. They contain the function name from `to.function`.
     pub text: String,
     /// When it began, if that is known.
@@ -201,22 +206,28 @@ pub struct ProfilingSetupHint {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MarkList")]
 pub struct ServiceMarkList {
-    /// The services whose CPU time is unusual at the end of the range, large changes first.
+    /// The services that have a lead at the end of the range, those with a fault first.
     pub marks: Vec<ServiceMark>,
     /// Caveats, such as services that were not examined.
     pub notes: Vec<QueryResultCaveat>,
 }
 
-/// What is unusual about a service. Its overview has a lead or a finding for it.
+/// The first lead of a service's overview that lasts and still goes on. The overview may show a finding in its place.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Mark")]
 pub struct ServiceMark {
     /// The value of `service_name`.
     pub service: String,
-    /// `rise`, `fall`, `silence`, or `pod` if one pod differs from the others.
+    /// The kind of the lead, or `pod` for a rise of one pod.
     pub kind: String,
-    /// One sentence of plain text with the figures.
+    /// Whether something is wrong. It is false for more work and for a warm-up.
+    #[serde(default)]
+    pub is_fault: bool,
+    /// The first sentences of the lead, with the figures and the cause, as plain text.
     pub text: String,
+    /// The function that `text` blames. It can be empty.
+    #[serde(default)]
+    pub function: String,
 }
 
 /// The response of `/api/v1/traces`.

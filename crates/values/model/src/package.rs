@@ -1,6 +1,7 @@
 //! Derives the package of a function from its name. Profiles do not state the language, so the form of the name decides.
 
 mod known;
+mod dispatch;
 mod origin;
 
 use std::borrow::Cow;
@@ -8,6 +9,7 @@ use std::sync::LazyLock;
 
 use foldhash::HashSet;
 
+pub use self::dispatch::is_dispatching;
 pub use self::origin::{CodeOrigin, is_application_code, origin_of};
 
 /// The placeholder package for names that do not contain a package, such as C functions and raw addresses.
@@ -246,6 +248,12 @@ fn without_folder(path: &str) -> Option<&str> {
         None => 1,
     };
     Some(&path[..parts[..count].iter().map(|part| part.len() + 1).sum::<usize>() - 1])
+}
+
+/// Whether a package begins with `start`, in which a `/` also matches a `.` or the end.
+fn starts_with_path(package: &str, start: &str) -> bool {
+    let mut own = package.bytes().chain([b'/']);
+    start.bytes().all(|wanted| own.next().is_some_and(|byte| byte == wanted || (byte, wanted) == (b'.', b'/')))
 }
 
 fn starts_with_capital(text: &str) -> bool {

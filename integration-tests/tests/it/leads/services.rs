@@ -56,6 +56,8 @@ pub(super) struct Activity {
     /// Further stacks with their cores, and the customer for which they run.
     extra: Vec<(String, f64, &'static str)>,
     version: &'static str,
+    /// Whether the pod sends its wall clock with idle time in place of CPU time, as the SDK for Node.js does.
+    is_node: bool,
     /// The stacks of other kinds of profile, with their bytes or their seconds per second.
     others: Vec<(&'static str, String, f64)>,
 }
@@ -85,10 +87,18 @@ impl Activity {
         Self { version, ..self }
     }
 
+    pub(super) fn on_node(self) -> Self {
+        let busy = self.cores + self.extra.iter().map(|(_, cores, _)| cores).sum::<f64>();
+        Self { is_node: true, ..self.with(":(idle):0", 1.0 - busy) }
+    }
+
     fn to_cpu_profile(&self, random: &mut StdRng) -> ProfileBuilder {
         let load = self.cores * random.random_range(0.85..1.15);
         let usual = MIX.map(|(stack, share)| (format!("{SERVE};{stack}"), share * load, "small"));
-        let mut profile = ProfileBuilder::cpu();
+        let mut profile = match self.is_node {
+            true => ProfileBuilder::new(&[("wall", "nanoseconds")]).period("wall", "nanoseconds", 10_000_000),
+            false => ProfileBuilder::cpu(),
+        };
         for (stack, cores, customer) in usual.iter().chain(&self.extra) {
             let mean = cores * 100.0 * PROFILE_SECONDS as f64;
             // The sum of three even draws from -1 to 1 has a standard deviation of 1.
@@ -105,7 +115,7 @@ impl Activity {
 
     /// Returns the name of each profile of this activity, with the profile.
     fn to_profiles(&self, random: &mut StdRng) -> Vec<(&'static str, ProfileBuilder)> {
-        let mut profiles = vec![("process_cpu", self.to_cpu_profile(random))];
+        let mut profiles = vec![(if self.is_node { "wall" } else { "process_cpu" }, self.to_cpu_profile(random))];
         for same in self.others.chunk_by(|left, right| left.0 == right.0) {
             let (name, mut profile, scale) = match same[0].0 {
                 "inuse_space" => {
@@ -177,6 +187,7 @@ impl Story {
                     ("service_name", service),
                     ("pod", &pod),
                     ("version", version),
+                    ("pyroscope_spy", if name == "wall" { "nodespy" } else { "gospy" }),
                 ];
                 for some in profiles.chunks(200) {
                     push(client, &push_request(&labels, some.to_vec())).await??;

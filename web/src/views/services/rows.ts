@@ -18,7 +18,7 @@ export interface ServiceRow {
   group?: GroupRow;
   /** The wall clock in own code, which stands in for the CPU time of a service that does not send any. */
   wall?: GroupRow;
-  /** What is unusual about the service now. */
+  /** The first lead of the service's overview, if it still goes on. */
   mark?: Mark;
 }
 
@@ -119,6 +119,6 @@ export function sortServices(rows: readonly ServiceRow[], order: State['order'],
   });
 }
 
-export function putMarkedFirst(rows: ServiceRow[]): ServiceRow[] {
-  return [...rows.filter(({ mark }) => mark), ...rows.filter(({ mark }) => !mark)];
+export function putFaultsFirst(rows: ServiceRow[]): ServiceRow[] {
+  return [...rows.filter(({ mark }) => mark?.is_fault), ...rows.filter(({ mark }) => !mark?.is_fault)];
 }

@@ -1,7 +1,8 @@
 // The table of services. Only its visible rows are rendered.
 
-import { useRef, type KeyboardEvent } from 'react';
+import { useMemo, useRef, type KeyboardEvent } from 'react';
 import { kindLabel, NO_KINDS } from '../../data/kinds';
+import type { Mark } from '../../data/overview';
 import type { Reading } from '../../data/readings';
 import { usePage } from '../../data/state';
 import type { Instants } from '../../data/time';
@@ -9,18 +10,14 @@ import { sortTypes } from '../../data/types';
 import { formatShare, formatValue, partTimeText } from '../../data/units';
 import type { State } from '../../data/url';
 import { formatRelative } from '../../ui/change-table';
+import { Sentence } from '../../ui/finding-row';
+import { LEADS } from '../../ui/leads';
 import { useWindow } from '../../ui/virtual-list';
 import { relativeChange, type ServiceRow } from './rows';
 
 const ROW_HEIGHT = 34;
 /** A change below this fraction is shown in grey. */
 const NOISE = 0.1;
-const MARKS: Partial<Record<string, string>> = {
-  rise: 'above usual',
-  fall: 'almost idle',
-  silence: 'silent',
-  pod: 'odd pod',
-};
 
 interface Props {
   rows: ServiceRow[];
@@ -31,9 +28,18 @@ interface Props {
   open: (row: ServiceRow) => void;
 }
 
+/** A line of the table. A marked service has a second one, which shows its lead. */
+interface Line {
+  row: ServiceRow;
+  lead?: Mark;
+}
+
+const toLines = (row: ServiceRow): Line[] => (row.mark ? [{ row }, { row, lead: row.mark }] : [{ row }]);
+
 export function ServiceTable({ rows, total, label, range, open }: Props) {
   const scroller = useRef<HTMLDivElement>(null);
-  const { first, last, top, height } = useWindow(scroller, rows.length, ROW_HEIGHT);
+  const lines = useMemo(() => rows.flatMap(toLines), [rows]);
+  const { first, last, top, height } = useWindow(scroller, lines.length, ROW_HEIGHT);
   const largestCost = rows.reduce((largest, { cost }) => Math.max(largest, cost ?? 0), Number.MIN_VALUE);
   const isPriced = total?.cost_per_year !== undefined;
   return (
@@ -41,7 +47,7 @@ export function ServiceTable({ rows, total, label, range, open }: Props) {
       className={isPriced ? 'service-table priced' : 'service-table'}
       role="table"
       aria-label="Services"
-      aria-rowcount={rows.length + 1}
+      aria-rowcount={lines.length + 1}
       ref={scroller}
       tabIndex={0}
       onKeyDown={moveFocus}
@@ -49,29 +55,48 @@ export function ServiceTable({ rows, total, label, range, open }: Props) {
       <Head label={label} isPerProcess={total?.measure === 'average'} isPriced={isPriced} />
       <div style={{ height, position: 'relative' }} role="rowgroup">
         <div style={{ transform: `translateY(${top}px)` }} role="presentation">
-          {rows.slice(first, last).map((row, i) => (
-            <div
-              key={row.name}
-              role="row"
-              aria-rowindex={first + i + 2}
-              className="service-row"
-              onClick={() => open(row)}
-            >
-              <NameCell row={row} total={total} open={() => open(row)} />
-              <CostCell row={row} total={total} largestCost={largestCost} />
-              {isPriced && (
-                <div role="cell" className="cell yearly">
-                  {row.group?.cost_per_year_text}
+          {lines.slice(first, last).map(({ row, lead }, i) =>
+            lead ? (
+              <LeadLine key={`lead of\n${row.name}`} lead={lead} index={first + i + 2} open={() => open(row)} />
+            ) : (
+              <div
+                key={row.name}
+                role="row"
+                aria-rowindex={first + i + 2}
+                className="service-row"
+                onClick={() => open(row)}
+              >
+                <NameCell row={row} total={total} open={() => open(row)} />
+                <CostCell row={row} total={total} largestCost={largestCost} />
+                {isPriced && (
+                  <div role="cell" className="cell yearly">
+                    {row.group?.cost_per_year_text}
+                  </div>
+                )}
+                <div role="cell" className="cell line">
+                  <Spark times={row.times} values={row.values} range={range} />
                 </div>
-              )}
-              <div role="cell" className="cell line">
-                <Spark times={row.times} values={row.values} range={range} />
+                <ChangeCell row={row} />
+                <KindsCell types={row.types} />
               </div>
-              <ChangeCell row={row} />
-              <KindsCell types={row.types} />
-            </div>
-          ))}
+            ),
+          )}
         </div>
+      </div>
+    </div>
+  );
+}
+
+function LeadLine({ lead, index, open }: { lead: Mark; index: number; open: () => void }) {
+  return (
+    <div
+      role="row"
+      aria-rowindex={index}
+      className={lead.is_fault ? 'service-lead' : 'service-lead muted'}
+      onClick={open}
+    >
+      <div role="cell" title={lead.text}>
+        <Sentence text={lead.text} name={lead.function} />
       </div>
     </div>
   );
@@ -160,11 +185,7 @@ function NameCell({ row: { name, group, mark }, total, open }: CellProps & { ope
       >
         {name}
       </button>
-      {mark && (
-        <span className="mark" title={mark.text}>
-          {MARKS[mark.kind] ?? mark.kind}
-        </span>
-      )}
+      {mark && <span className={mark.is_fault ? 'mark fault' : 'mark'}>{LEADS[mark.kind] ?? mark.kind}</span>}
       {partTime && !mark && (
         <span className="part-time" title="The rate is spread over the time of all services, so that the rows add up">
           {partTime}

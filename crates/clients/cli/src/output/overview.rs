@@ -73,7 +73,7 @@ fn draw_lead(lead: &PerformanceHint, zone: Option<Zone>, screen: &Screen) -> Str
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
     let since =
         zone.zip(lead.since_ms).map(|(zone, ms)| format!(", since {}", zone.show_minute(ms))).unwrap_or_default();
-    let title = heading(&format!("{}: {}{since}", lead.to.service, lead.kind.replace('_', "-")), screen);
+    let title = heading(&format!("{}: {}{since}", lead.to.service, lead.kind.name().replace('_', "-")), screen);
     title + &screen.paragraph(&lead.text, 2) + &place + &line(&shell_command_for_query(&lead.to), screen)
 }
 

@@ -138,9 +138,9 @@ fn missing_row(missing: &ProfilingSetupHint) -> Row {
 fn lead_row(lead: &PerformanceHint) -> Row {
     let place = lead.place.as_ref().map(ToString::to_string);
     let at = place.as_ref().map(|place| format!(" at {}", quote(place))).unwrap_or_default();
-    let text = format!("{}: {}{at}\n  {}", escape(&lead.kind), quote(&lead.text), write_call(&lead.to));
+    let text = format!("{}: {}{at}\n  {}", lead.kind.name(), quote(&lead.text), write_call(&lead.to));
     let json = json!({
-        "kind": escape(&lead.kind), "text": escape(&lead.text), "function": escape(&lead.to.function),
+        "kind": lead.kind.name(), "text": escape(&lead.text), "function": escape(&lead.to.function),
         "at": place.as_deref().map(escape), "next": call_json(&lead.to),
     });
     row(text, json)

@@ -255,7 +255,7 @@ fn lead() -> PerformanceHint {
         ..ProfileQueryDescription::default()
     };
     PerformanceHint {
-        kind: "spike".to_owned(),
+        kind: flamelake_analysis::overview::lead::LeadKind::Spike,
         text: bad(),
         since_ms: None,
         place: Some(SourceFileLine { file: bad(), line: 42 }),

@@ -16,18 +16,31 @@ use tower_http::compression::CompressionLayer;
 use super::selector::split;
 use super::{Params, Routes, json};
 use crate::QueryApi;
-use crate::overview::ServiceFindingsCallback;
+use crate::overview::{ServiceFindingsCallback, SharedMarks};
 use crate::service::Caller;
 
 impl QueryApi {
-    /// Returns the route `/api/v1/overview`. It is separate from [`Self::http_routes`] because it needs the findings service, which is
-    /// created after this API.
+    /// Returns the routes of overviews and marks. They are separate from [`Self::http_routes`] because they need the findings service,
+    /// which is created after this API.
     pub fn overview_routes(&self, tenancy: TenancyMode, load_findings: ServiceFindingsCallback) -> Router {
+        let routes = Routes { api: self.clone(), tenancy };
         Router::new()
             .route("/api/v1/overview", get(overview))
+            .route("/api/v1/overview/marks", get(marks))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
-            .with_state((Arc::new(Routes { api: self.clone(), tenancy }), load_findings))
+            .layer(axum::middleware::from_fn(crate::range_cut::add_header))
+            .with_state(Arc::new(OverviewRoutes {
+                routes,
+                findings: load_findings,
+                shared_marks: SharedMarks::default(),
+            }))
     }
+}
+
+struct OverviewRoutes {
+    routes: Routes,
+    findings: ServiceFindingsCallback,
+    shared_marks: SharedMarks,
 }
 
 /// The parameters that the routes for overviews, traces and empty results have in common.
@@ -48,23 +61,29 @@ impl Request {
 }
 
 async fn overview(
-    State((routes, findings)): State<(Arc<Routes>, ServiceFindingsCallback)>,
+    State(state): State<Arc<OverviewRoutes>>,
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &Params::new(query))?;
-    let read = Box::pin(routes.api.overview(&caller, &selector, range.0, range.1, &findings));
+    let OverviewRoutes { routes, findings, .. } = &*state;
+    let Request { caller, selector, range, .. } = Request::new(routes, &headers, &Params::new(query))?;
+    let read = Box::pin(routes.api.overview(&caller, &selector, range.0, range.1, findings));
     let overview = routes.api.run(&caller, "overview", read).await?;
     json(overview.map(|overview| move || Ok(overview))).await
 }
 
-pub(super) async fn marks(
-    State(routes): State<Arc<Routes>>,
+async fn marks(
+    State(state): State<Arc<OverviewRoutes>>,
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &Params::new(query))?;
-    let marks = routes.api.run(&caller, "marks", Box::pin(routes.api.list_marks(&caller, &selector, range))).await?;
+    let OverviewRoutes { routes, findings, shared_marks } = &*state;
+    let Request { caller, selector, range, .. } = Request::new(routes, &headers, &Params::new(query))?;
+    let api = &routes.api;
+    let result = shared_marks.join(api.list_tenant_lives(&caller), &selector, range, api.now().0.0);
+    // Only the request that searches takes a turn in the queue.
+    let search = api.run(&caller, "marks", Box::pin(api.list_marks(&caller, &selector, range, findings)));
+    let marks = result.get_or_try_init(|| search).await?.clone();
     json(marks.map(|marks| move || Ok(marks))).await
 }
 

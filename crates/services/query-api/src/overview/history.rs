@@ -1,12 +1,12 @@
 //! Reads the levels of a service in a range, in the hours before it, and on earlier days.
 
 use flamelake_analysis::overview::history::{
-    DAYS_AGO, LevelHistory, ServiceLevels, choose_time_of_earlier_day, extend_to_hours_before,
+    DAYS_AGO, LevelHistory, ServiceLevels, choose_recent_time, choose_time_of_earlier_day, extend_to_hours_before,
 };
 use flamelake_analysis::overview::level::Levels;
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_analysis::watch::TimeSpan;
-use flamelake_model::{DAY_MS, StatusError};
+use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
 
 use super::source::KindProfiles;
 use crate::blocking::run_blocking;
@@ -21,17 +21,20 @@ impl KindProfiles<'_> {
     /// Reads the history of these profiles. A calm service needs only yesterday, so the other days are read when something differs.
     pub(super) async fn read_history(&self) -> Result<LevelHistory, StatusError> {
         let range = self.past_range();
-        let (today, total) = self.read_levels(extend_to_hours_before(range), 0).await?;
+        let (today, total) = self.read_levels(extend_to_hours_before(range), self.step_ms(), 0).await?;
         let mut history = LevelHistory { range, today, ..LevelHistory::default() };
-        history.set_measure(&total);
+        history.set_measure(&total, self.is_cpu_time);
+        if let Some(time) = choose_recent_time(range, self.step_ms()).filter(|_| history.is_state) {
+            history.recent = Some(self.read_levels(time, MINUTE_MS, 0).await?.0);
+        }
         for days_ago in DAYS_AGO {
             let Some(time) = choose_time_of_earlier_day(range, days_ago).filter(|time| self.can_read(time.from_ms))
             else {
                 break;
             };
-            let (levels, total) = self.read_levels(time, days_ago).await?;
+            let (levels, total) = self.read_levels(time, self.step_ms(), days_ago).await?;
             if levels.total.values.iter().any(Option::is_some) {
-                history.set_measure(&total);
+                history.set_measure(&total, self.is_cpu_time);
                 history.days.insert(days_ago, levels);
             }
             if days_ago == DAYS_AGO[0] {
@@ -49,10 +52,11 @@ impl KindProfiles<'_> {
     async fn read_levels(
         &self,
         time: TimeSpan,
+        step_ms: i64,
         days_ago: i64,
     ) -> Result<(ServiceLevels, AggregatedProfileValue), StatusError> {
         let pod_label = self.find_pod_label();
-        let (totals, _charges) = self.during(time).read_series(pod_label.as_slice(), self.step_ms()).await?;
+        let (totals, _charges) = self.during(time).read_series(pod_label.as_slice(), step_ms).await?;
         run_blocking(move || {
             let total = totals.total();
             let mut levels = ServiceLevels::default();

@@ -62,7 +62,7 @@ impl<'a> Sides<'a> {
         let mut may_retry = true;
         loop {
             let comparison = sides.compare().await?;
-            let Some(named) = find_culprit(&comparison) else {
+            let Some(named) = find_culprit(&comparison, service.is_cpu_time) else {
                 return Ok(Judgement { sides, comparison, culprit: None, course: FunctionCourse::Unclear });
             };
             let course = if named.is_caused_by(LanguageRuntimeActivity::Compilation) {
@@ -103,7 +103,7 @@ impl<'a> Judgement<'a> {
         }
         if let Some(allocations) = allocations {
             let sides = self.sides.map(|side| allocations.like(side));
-            if let Some(allocator) = find_culprit(&sides.compare().await?) {
+            if let Some(allocator) = find_culprit(&sides.compare().await?, false) {
                 lead.text += &format!(" The allocations grew too: {}", allocator.text);
                 return point_to(lead, &sides, &allocator).await;
             }

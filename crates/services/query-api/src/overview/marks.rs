@@ -1,114 +1,194 @@
-//! Finds the services that the start page marks (docs/design/overview.md#marks). It reads only the totals of pushes, and no samples.
+//! Finds the services that the start page marks (docs/design/overview.md#marks), in three steps of which each costs more than the last:
+//!
+//! 1. Short samples of all services show the suspects.
+//! 2. The history of a suspect shows whether anything differs.
+//! 3. Only then are its leads searched, in the same way as for its overview.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
+use flamelake_analysis::finding::FindingsOverview;
 use flamelake_analysis::kind::EquivalentProfileTypes;
-use flamelake_analysis::overview::marks::{ServiceSamples, choose_sample_times};
+use flamelake_analysis::overview::difference::Difference;
+use flamelake_analysis::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
+use flamelake_analysis::overview::topic::{
+    OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time, is_lock_wait_measurement,
+};
 use flamelake_analysis::overview::{ServiceMark, ServiceMarkList};
-use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
+use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
-use flamelake_model::{StatusError, label_name};
+use flamelake_model::{Labels, StatusError, label_name};
 use futures::future::try_join_all;
 
+use super::leads::{LeadDetail, find_leads};
 use super::source::KindProfiles;
+use super::{KINDS_MAX, ServiceFindingsCallback, read_sections};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
-use crate::selection::missing_data_notes;
+use crate::selection::{join_first_names, missing_data_notes};
 use crate::service::Caller;
 
-/// The history of at most so many services is read, `SERVICES_AT_ONCE` of them concurrently.
+/// At most so many services are examined, `SERVICES_AT_ONCE` of them concurrently.
 const SERVICES_MAX: usize = 50;
 const SERVICES_AT_ONCE: usize = 4;
+/// At most so many kinds of measurement are sampled. The services of a fleet do not all send the same kinds.
+const FLEET_KINDS_MAX: usize = 2 * KINDS_MAX;
 
 impl QueryApi {
-    /// Lists the selected services whose CPU use is unusual at the end of the range.
+    /// Lists the selected services that have a lead at the end of the range.
     pub(crate) async fn list_marks(
         &self,
         caller: &Caller,
         selector: &str,
         (start, end): (i64, i64),
+        findings: &ServiceFindingsCallback,
     ) -> Result<ServiceMarkList, StatusError> {
         let mut list = ServiceMarkList::default();
         let Some(selection) = self.check_selection(caller, selector, start, end).await? else { return Ok(list) };
-        let fleet = Box::pin(self.open_cpu(caller, &selection)).await?;
-        let suspects = Box::pin(list_suspects(&fleet)).await?;
-        for some in suspects[..suspects.len().min(SERVICES_MAX)].chunks(SERVICES_AT_ONCE) {
-            let reads =
-                Vec::from_iter(some.iter().map(|service| Box::pin(self.find_mark(caller, &selection, service))));
-            list.marks.extend(try_join_all(reads).await?.into_iter().flatten());
+        let mut kinds = self.list_fleet_kinds(caller, &selection).await?;
+        if kinds.len() > FLEET_KINDS_MAX {
+            let names = Vec::from_iter(kinds.drain(FLEET_KINDS_MAX..).map(|kind| kind.name));
+            let text =
+                format!("These kinds of measurement were not searched for trouble: {}.", join_first_names(&names));
+            list.notes.push(QueryResultCaveat::new("kinds_left_out", text));
         }
+        let mut probes = Vec::new();
+        for kind in kinds {
+            probes.extend(list_probes(Box::pin(self.open_source(caller, kind, &selection)).await?));
+        }
+
+        let mut suspects = Box::pin(list_suspects(&probes)).await?;
         if suspects.len() > SERVICES_MAX {
             let count = suspects.len();
             let text = format!(
                 "The last minutes of {count} services may differ from usual, but only the {SERVICES_MAX} with the largest change were examined."
             );
             list.notes.push(QueryResultCaveat::new("services_left_out", text));
+            suspects.truncate(SERVICES_MAX);
         }
+        let search = MarkSearch { api: self, caller, selection: &selection, probes: &probes, findings };
+        for some in suspects.chunks(SERVICES_AT_ONCE) {
+            let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.find_mark(suspect))));
+            for (mark, note) in try_join_all(reads).await? {
+                list.marks.extend(mark);
+                list.notes.extend(note.filter(|note| list.notes.iter().all(|known| known.kind != note.kind)));
+            }
+        }
+        list.marks.sort_by_key(|mark| !mark.is_fault);
         list.notes.extend(missing_data_notes(None, &caller.list_excluded()));
         Ok(list)
     }
 
-    async fn open_cpu<'a>(
-        &'a self,
-        caller: &'a Caller,
-        selection: &ProfileSelectionCriteria,
-    ) -> Result<KindProfiles<'a>, StatusError> {
-        // Without types, the name selects all that hold CPU time.
-        self.open_source(caller, EquivalentProfileTypes { name: "cpu".to_owned(), types: Vec::new() }, selection).await
-    }
-
-    /// Examines one service with the same history and rules as its overview, so that the two agree.
-    async fn find_mark(
+    /// Lists the kinds of measurement that the services sent in the range or in the day before it, because they may be silent now.
+    async fn list_fleet_kinds(
         &self,
         caller: &Caller,
         selection: &ProfileSelectionCriteria,
-        service: &str,
-    ) -> Result<Option<ServiceMark>, StatusError> {
-        let selector = selection.selector.clone().with_equal(label_name::SERVICE_NAME, service);
-        let source = self.open_cpu(caller, &ProfileSelectionCriteria { selector, ..selection.clone() }).await?;
-        let history = source.read_history().await?;
-        let differences = run_blocking(move || history.list_differences()).await?;
-        Ok(differences.iter().find_map(|difference| difference.to_mark(service)))
+    ) -> Result<Vec<EquivalentProfileTypes>, StatusError> {
+        let selection = self.extend_to_day_before(caller, selection);
+        let query = PartialQuery::Series { selection, label_names: vec![label_name::PROFILE_TYPE.to_owned()] };
+        let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
+        let types = sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)).map(str::to_owned);
+        Ok(group_types_for_overview(&Vec::from_iter(types)))
     }
 }
 
-/// Lists the services that may differ from usual, the most suspicious first.
-async fn list_suspects(fleet: &KindProfiles<'_>) -> Result<Vec<String>, StatusError> {
-    let (now, earlier_times) = choose_sample_times(fleet.past_range());
-    let pod_labels = WellKnownLabelKind::PROCESS_IDENTITY
-        .iter()
-        .filter_map(|kind| fleet.find_label(kind.label_names().iter().copied()));
-    let by_pod = Vec::from_iter([label_name::SERVICE_NAME].into_iter().chain(pod_labels));
-    let mut services = BTreeMap::<String, ServiceSamples>::new();
-    // A service may have run only between two samples, and be silent now.
-    for selection in fleet.selections() {
-        let query = PartialQuery::LabelValues { selection, name: label_name::SERVICE_NAME.to_owned() };
-        let names: BTreeSet<String> = fleet.api.execute(fleet.caller, query).await?;
-        services.extend(names.into_iter().map(|name| (name, ServiceSamples::default())));
+/// The profiles of all selected services in one kind of measurement, with the stack filter under which they are sampled.
+type Probe<'a> = KindProfiles<'a>;
+
+/// Returns the probes for one kind of measurement. Idle threads can hide a wait, so a kind that has them is also sampled in requests alone.
+fn list_probes(fleet: KindProfiles<'_>) -> Vec<Probe<'_>> {
+    if !includes_idle_thread_time(&fleet.kind) {
+        return vec![fleet];
     }
-    for time in [now].into_iter().chain(earlier_times).filter(|time| fleet.can_read(time.from_ms)) {
-        let labels = if time == now { &by_pod } else { &by_pod[..1] };
-        for mut row in fleet.during(time).read_rows(labels).await? {
-            if let Some(service) =
-                row.labels.remove(label_name::SERVICE_NAME).filter(|_| row.reading.measure == AggregationMethod::Rate)
-            {
-                let samples = services.entry(service).or_default();
-                if time == now { &mut samples.pods } else { &mut samples.earlier }.push(row.reading.value);
+    let in_requests = fleet.with_stacks(OWN_CODE_IN_HANDLERS_FILTER);
+    let whole = if fleet.kind.name == "wall" { fleet.into_cpu_time() } else { fleet };
+    vec![whole, in_requests]
+}
+
+fn classify(probe: &Probe<'_>) -> ProbeKind {
+    if probe.is_cpu_time {
+        ProbeKind::CpuTime
+    } else if is_lock_wait_measurement(&probe.kind.name) {
+        ProbeKind::Locks
+    } else {
+        ProbeKind::Other
+    }
+}
+
+async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError> {
+    let mut samples = FleetSamples::new(probes.iter().map(classify).collect());
+    for (index, probe) in probes.iter().enumerate() {
+        // A service may have run only between two samples, and be silent now.
+        let of_cpu_time = if probe.is_cpu_time { probe.selections() } else { Vec::new() };
+        for selection in of_cpu_time {
+            let query = PartialQuery::LabelValues { selection, name: label_name::SERVICE_NAME.to_owned() };
+            let services: BTreeSet<String> = probe.api.execute(probe.caller, query).await?;
+            services.into_iter().for_each(|service| samples.add_service(service, index));
+        }
+        let pod_labels = WellKnownLabelKind::PROCESS_IDENTITY
+            .iter()
+            .filter_map(|kind| probe.find_label(kind.label_names().iter().copied()));
+        let by_pod = Vec::from_iter([label_name::SERVICE_NAME].into_iter().chain(pod_labels));
+        for (time, span) in list_sample_times(probe.past_range()) {
+            if !probe.can_read(span.from_ms) {
+                continue;
+            }
+            let labels = if time == SampleTime::Now { &by_pod } else { &by_pod[..1] };
+            for mut row in Box::pin(probe.during(span).read_rows(labels)).await? {
+                if let Some(service) = row.labels.remove(label_name::SERVICE_NAME) {
+                    samples.add_sample(service, index, time, &row.reading);
+                }
             }
         }
     }
-    // The two groups take turns, so that many jobs that have ended do not hide a service that rose.
-    let (silent, sending) = services.into_iter().partition(|(_, samples)| samples.pods.is_empty());
-    let mut ranked = Vec::from_iter([silent, sending].into_iter().flat_map(|group| rank(group).enumerate()));
-    ranked.sort_by_key(|(rank, _)| *rank);
-    Ok(ranked.into_iter().map(|(_, name)| name).collect())
+    run_blocking(move || samples.list_suspects()).await
 }
 
-/// Returns the names of the services that are suspect, the most suspicious first.
-fn rank(services: Vec<(String, ServiceSamples)>) -> impl Iterator<Item = String> {
-    let mut suspects =
-        Vec::from_iter(services.into_iter().filter_map(|(name, samples)| Some((samples.measure_suspicion()?, name))));
-    suspects.sort_by(|left, right| right.0.total_cmp(&left.0));
-    suspects.into_iter().map(|(_, name)| name)
+/// Examines the suspects of one request.
+struct MarkSearch<'a> {
+    api: &'a QueryApi,
+    caller: &'a Caller,
+    selection: &'a ProfileSelectionCriteria,
+    probes: &'a [Probe<'a>],
+    findings: &'a ServiceFindingsCallback,
+}
+
+impl MarkSearch<'_> {
+    /// Returns the mark of a suspect, if it deserves one, and a note if a comparison failed.
+    async fn find_mark(
+        &self,
+        suspect: &Suspect,
+    ) -> Result<(Option<ServiceMark>, Option<QueryResultCaveat>), StatusError> {
+        let selector = self.selection.selector.clone().with_equal(label_name::SERVICE_NAME, &suspect.service);
+        let selection = ProfileSelectionCriteria { selector, ..self.selection.clone() };
+        if !Box::pin(self.differs_now(suspect, &selection)).await? {
+            return Ok((None, None));
+        }
+        let sources = Box::pin(self.api.list_overview_sources(self.caller, &selection)).await?;
+        let sections = Box::pin(read_sections(&sources.kinds)).await?;
+        // The overview also goes on without findings that cannot be read, and says so.
+        let found = (self.findings)(self.caller.tenants.clone(), suspect.service.clone()).await;
+        let FindingsOverview { open_findings, newest_releases } = found.unwrap_or_default();
+        let (leads, note) = Box::pin(find_leads(&sections, &newest_releases, LeadDetail::Cause)).await;
+        Ok((leads.into_mark(&open_findings), note))
+    }
+
+    /// Whether the history of a suspect has a current difference in one of the probes that made it a suspect.
+    async fn differs_now(&self, suspect: &Suspect, selection: &ProfileSelectionCriteria) -> Result<bool, StatusError> {
+        for index in &suspect.probes {
+            let probe = &self.probes[*index];
+            let mut source = self.api.open_source(self.caller, probe.kind.clone(), selection).await?;
+            source.stacks.clone_from(&probe.stacks);
+            source.is_cpu_time = probe.is_cpu_time;
+            let history = source.read_history().await?;
+            let has_standing_lock = classify(probe) == ProbeKind::Locks && !history.has_past();
+            if has_standing_lock
+                || run_blocking(move || history.list_differences()).await?.iter().any(Difference::is_current)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
 }

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_analysis::kind::EquivalentProfileTypes;
-use flamelake_analysis::overview::sdk::{SDK_LABELS, hints_for_missing_profiles};
+use flamelake_analysis::overview::sdk::{SDK_LABELS, hints_for_missing_profiles, is_node_js};
 use flamelake_analysis::overview::topic::{
-    OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
+    NOT_IDLE_FILTER, OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
     profile_kind_title,
 };
 use flamelake_analysis::overview::{FunctionWithHottestLine, ProfileQueryDescription, ProfilingSetupHint};
@@ -48,6 +48,8 @@ pub(super) struct KindProfiles<'a> {
     /// (`absent_labels`) have been removed.
     pub(super) selection: ProfileSelectionCriteria,
     pub(super) stacks: String,
+    /// Whether the profiles are judged as CPU time. The wall clock of a Node.js service is, unless the service also sends CPU time.
+    pub(super) is_cpu_time: bool,
     pub(super) label_names: BTreeSet<String>,
     /// The labels that the request filters by, and that these profiles lack.
     pub(super) absent_labels: Vec<String>,
@@ -139,7 +141,11 @@ impl QueryApi {
         let missing = service.map(|service| hints_for_missing_profiles(&service, &marks, &topics)).unwrap_or_default();
         let mut sources = Vec::new();
         for kind in kinds {
-            sources.push(Box::pin(self.open_source(caller, kind, selection)).await?);
+            let mut source = Box::pin(self.open_source(caller, kind, selection)).await?;
+            if source.kind.name == "wall" && is_node_js(&marks) && !topics.contains(&ProfileCategory::Cpu) {
+                source = source.into_cpu_time();
+            }
+            sources.push(source);
         }
         Ok((sources, missing))
     }
@@ -169,6 +175,7 @@ impl QueryApi {
         Ok(KindProfiles {
             api: self,
             caller,
+            is_cpu_time: ProfileCategory::from_profile_types(&kind) == ProfileCategory::Cpu,
             kind,
             typed,
             selection,
@@ -182,6 +189,11 @@ impl QueryApi {
 impl<'a> KindProfiles<'a> {
     pub(super) fn range(&self) -> (i64, i64) {
         (self.selection.range.start().0, self.selection.range.end().0)
+    }
+
+    /// Turns a wall clock into its stand-in for CPU time.
+    pub(super) fn into_cpu_time(self) -> Self {
+        Self { is_cpu_time: true, stacks: NOT_IDLE_FILTER.to_owned(), ..self }
     }
 
     /// Whether `from_ms` is within the look-back limit.
@@ -260,6 +272,7 @@ impl<'a> KindProfiles<'a> {
         match self.stacks.as_str() {
             "" => title.to_owned(),
             OWN_CODE_IN_HANDLERS_FILTER => format!("{title} in requests"),
+            NOT_IDLE_FILTER => format!("{title} without idle time"),
             _ => format!("{title} in own code"),
         }
     }
@@ -294,8 +307,8 @@ impl<'a> KindProfiles<'a> {
         &self,
         group_by: Option<&str>,
     ) -> Result<Measurement, StatusError> {
-        for stacks in [OWN_CODE_IN_HANDLERS_FILTER, "own"].into_iter().filter(|_| includes_idle_thread_time(&self.kind))
-        {
+        let has_idle_threads = includes_idle_thread_time(&self.kind) && !self.is_cpu_time;
+        for stacks in [OWN_CODE_IN_HANDLERS_FILTER, "own"].into_iter().filter(|_| has_idle_threads) {
             let measured = self.with_stacks(stacks).measure(group_by).await?;
             if measured.totals.total().sum != 0 {
                 return Ok(measured);

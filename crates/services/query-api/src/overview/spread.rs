@@ -8,7 +8,7 @@ use flamelake_analysis::overview::topic::ENDPOINT_LABELS;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{MINUTE_MS, StatusError, label_name};
 
-use super::judgement::Sides;
+use super::judgement::{Judgement, Sides};
 use super::source::{KindProfiles, keep_matchers, service_of};
 use crate::selection::join_first_names;
 
@@ -18,8 +18,17 @@ const VALUES_MAX: usize = 2;
 /// The time that is read of all other services, for each side.
 const OTHER_SERVICES_MS: i64 = 5 * MINUTE_MS;
 
+/// Returns the sentences on how far the trouble that a comparison has judged reaches.
+pub(super) async fn describe_spread(judgement: &Judgement<'_>) -> Result<Vec<String>, StatusError> {
+    let mut sentences = Vec::from_iter(Box::pin(describe_labels_with_excess(&judgement.sides)).await?);
+    if let Some(culprit) = &judgement.culprit {
+        sentences.extend(Box::pin(describe_other_services(&judgement.sides, culprit)).await?);
+    }
+    Ok(sentences)
+}
+
 /// Returns a sentence that names the endpoint, the customer or another value of a label that holds the growth, if there is one.
-pub(super) async fn describe_labels_with_excess(sides: &Sides<'_>) -> Result<Option<String>, StatusError> {
+async fn describe_labels_with_excess(sides: &Sides<'_>) -> Result<Option<String>, StatusError> {
     // Pods and versions have comparisons of their own.
     let has_own_rule = |name: &str| {
         let mut kinds = WellKnownLabelKind::PROCESS_IDENTITY
@@ -42,10 +51,7 @@ pub(super) async fn describe_labels_with_excess(sides: &Sides<'_>) -> Result<Opt
 }
 
 /// Returns a sentence that names the other services in which the function `culprit` grew at the same time, if there are any.
-pub(super) async fn describe_other_services(
-    sides: &Sides<'_>,
-    culprit: &NamedGrowth,
-) -> Result<Option<String>, StatusError> {
+async fn describe_other_services(sides: &Sides<'_>, culprit: &NamedGrowth) -> Result<Option<String>, StatusError> {
     let KindProfiles { api, caller, kind, selection, .. } = &sides.candidate;
     let all_services = keep_matchers(selection, |matcher| matcher.name() == label_name::TENANT_ID);
     let fleet = Box::pin(api.open_source(caller, kind.clone(), &all_services)).await?;

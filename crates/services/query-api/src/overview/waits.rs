@@ -1,6 +1,7 @@
 //! Names the functions in which a service waits. A report on a trace lists them, because a request that waits has no samples of its own.
 
 use flamelake_analysis::amount::format_aggregated_value;
+use flamelake_analysis::overview::lead::LeadKind;
 use flamelake_analysis::overview::level::min_reportable_absolute_change;
 use flamelake_analysis::overview::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
 use flamelake_analysis::overview::{FunctionWithHottestLine, PerformanceHint, ProfileQueryDescription};
@@ -51,7 +52,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Wai
                 function: function.clone(),
                 ..source.with_stacks(&measured.stacks).destination()
             };
-            let hint = PerformanceHint { kind: "waiting".to_owned(), text, since_ms: None, place: place.clone(), to };
+            let hint = PerformanceHint { kind: LeadKind::Waiting, text, since_ms: None, place: place.clone(), to };
             waits.push(Wait { hint, is_for_lock, is_in_requests, seconds_per_second: waiting });
         }
     }

@@ -143,7 +143,7 @@ impl<'a> Noise<'a> {
         let (ranked, found) = table.rank(by, TESTED_MAX);
         tests.left_out = found - ranked.len();
         for function in ranked {
-            let cost = &table.functions[function].1[by];
+            let cost = &table.functions[function].costs[by];
             let Some(rows) = table.samples_in_rows(function, by).filter(|_| cost.samples != [0.0; 2]) else {
                 tests.left_out += 1;
                 continue;

@@ -3,6 +3,7 @@
 use super::result::{Comparison, RegressionVerdict, SuspectedRegression, TrafficAdjustedCostChange};
 use crate::amount::format_aggregated_value;
 use crate::finding::ReleaseVerdict;
+use crate::judge::cause::is_primitive;
 use crate::judge::explanation::CostGrowthExplanation;
 use crate::judge::growth::describe_doubt;
 
@@ -32,13 +33,16 @@ impl Comparison {
         self.name_regression().or_else(|| self.name_suspect()).or_else(|| self.name_untested_growth())
     }
 
+    /// Whether more requests explain most of the rise of the total cost.
+    pub fn is_more_work(&self) -> bool {
+        self.work.zip(self.total_change).is_some_and(|(work, total)| work.change >= WORK_SHARE_MIN * total)
+    }
+
     /// Returns a sentence on why the total cost rose although no function is to blame.
     pub fn explain_rise_without_culprit(&self) -> String {
-        let is_work =
-            self.work.zip(self.total_change).is_some_and(|(work, total)| work.change >= WORK_SHARE_MIN * total);
         match &self.doubt {
             Some(doubt) => describe_doubt(&doubt.function, doubt.relative),
-            None if is_work => "All code grew alike, which means more work or a slower machine.".to_owned(),
+            None if self.is_more_work() => "All code grew alike, which means more work or a slower machine.".to_owned(),
             None if self.tested == 0 => "There are too few profiles to name a function.".to_owned(),
             None => "No function clearly explains that.".to_owned(),
         }
@@ -57,6 +61,10 @@ impl Comparison {
             });
         }
         let first = self.regressions.iter().flatten().next().filter(|_| self.tested > 0)?;
+        // Every wait ends in a primitive of the runtime. The suspect says who waited, and for what.
+        if self.value_unit == "seconds/s" && self.suspicion.is_some() && is_primitive(&first.function) {
+            return None;
+        }
         Some(self.describe_growth(&first.function, first.growth, true))
     }
 
@@ -73,7 +81,9 @@ impl Comparison {
         let untested = self.unjudged.iter().map(|row| (&row.function, &row.same_work));
         let rows = self.list_tested_rows().filter(|_| is_measured_only).chain(untested);
         let (function, cost) = rows.max_by(|left, right| left.1.change.total_cmp(&right.1.change))?;
-        let text = format!("The largest growth is in {function}, {}{}.", cost.text, self.cost_scope_suffix());
+        let condition = if self.has_other_traffic() { format!(" {}", self.name_condition()) } else { String::new() };
+        let text =
+            format!("The largest growth is in {function}, {}{}{condition}.", cost.text, self.cost_scope_suffix());
         (cost.change > 0.0).then(|| NamedGrowth { text, ..self.describe_growth(function, cost.change, false) })
     }
 
@@ -84,10 +94,15 @@ impl Comparison {
     fn describe_growth(&self, function: &str, growth: f64, is_proven: bool) -> NamedGrowth {
         let mut rows = self.list_tested_rows().chain(self.unjudged.iter().map(|row| (&row.function, &row.same_work)));
         let cost = rows.find(|(name, _)| *name == function).map(|(_, cost)| cost);
-        let amount = format_aggregated_value(growth * self.baseline.value, &self.value_unit) + self.cost_scope_suffix();
-        let text = match cost {
-            Some(TrafficAdjustedCostChange { relative: None, .. }) => format!("{function} is new and costs {amount}."),
-            _ => format!("{function} costs more {}, +{amount}.", self.name_condition()),
+        let format = |value: f64| format_aggregated_value(value, &self.value_unit) + self.cost_scope_suffix();
+        let condition = self.name_condition();
+        let row = self.changed.iter().find(|row| row.function == function);
+        let text = match row.map(|row| (row.same_work.relative, format(row.candidate * self.candidate.value))) {
+            Some((None, measured)) => format!("{function} is new and costs {measured}."),
+            Some((_, measured)) if self.has_other_traffic() => {
+                format!("{function} costs more {condition}, now {measured} as measured.")
+            }
+            _ => format!("{function} costs more {condition}, +{}.", format(growth * self.baseline.value)),
         };
         let relative = cost.and_then(|cost| cost.relative);
         NamedGrowth {

@@ -20,6 +20,10 @@ pub struct ComparisonParameters {
     /// What the profiles measure, if that is CPU time, wall time or allocated bytes. It is `None` for other measurements, which are not
     /// checked for regressions.
     pub cost: Option<MeasuredResource>,
+    /// Whether the profiles measure time spent waiting, alone or as a part of wall-clock time.
+    pub is_waiting: bool,
+    /// For profiles of waiting: the CPU time of the same processes, in the baseline and in the candidate. `None` if they do not send it.
+    pub cpu_time: Option<[AggregatedProfileValue; 2]>,
     /// How many seconds of profiles from before the baseline were read, to learn how the service normally varies. It is set only if two
     /// versions of a service are compared.
     pub history_seconds: Option<f64>,
@@ -32,6 +36,16 @@ pub struct ComparisonParameters {
 }
 
 impl ComparisonParameters {
+    /// Whether the profiles are compared for their waits. A wall clock without a profile of CPU time is compared like CPU time.
+    pub(super) fn compares_waits(&self) -> bool {
+        self.is_waiting && (self.cost.is_none() || self.cpu_time.is_some())
+    }
+
+    /// Returns the resource as which the profiles are searched for the function to blame. `None` if there is no such search.
+    pub fn traced_resource(&self) -> Option<MeasuredResource> {
+        self.cost.or(self.is_waiting.then_some(MeasuredResource::Wall))
+    }
+
     /// Returns the value that most profilers record for one sample, in `unit`: for example 10 ms of CPU time.
     pub fn typical_value_per_sample(&self) -> f64 {
         self.cost.map_or(1.0, |cost| cost.usual_sample() / if self.unit == "microseconds" { 1000.0 } else { 1.0 })

@@ -23,10 +23,11 @@ use crate::finding::ReleaseVerdict;
 use crate::judge::call_paths::{Function, intersect, join_ranges};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, DOMINANT_SHARE, SHOWN_FRACTION_MIN};
 use crate::judge::explanation::CostGrowthExplanation;
-use crate::judge::growth::{AverageProcessUsage, CostGrowth, SAME_WORK, describe_indirect_growth};
+use crate::judge::growth::{AverageProcessUsage, CostGrowth, INDIRECT_GROWTH, SAME_WORK};
 use crate::judge::handlers::grew_evenly;
 use crate::judge::kinds::CostHistory;
 use crate::judge::lead::{LeadFunction, SuspectFunction};
+use crate::judge::names::POSITION_MARK;
 use crate::judge::noise::ROBUST_COUNT_MIN;
 use crate::judge::objection::RegressionDismissalReason;
 use crate::judge::subject::MeasuredResource;
@@ -54,9 +55,10 @@ pub(super) fn is_release(found: &Comparison, setup: &ComparisonParameters) -> bo
 pub(super) fn prepare_contrast<'a>(
     table: &'a ComparisonTable,
     found: &Comparison,
-    subject: MeasuredResource,
+    parameters: &ComparisonParameters,
     has_history: bool,
 ) -> Contrast<'a> {
+    let subject = parameters.traced_resource().unwrap_or(MeasuredResource::Cpu);
     let mut slices: Vec<_> =
         table.columns_of(ComparisonRowScope::History).chain(table.columns_of(ComparisonRowScope::Slice(0))).collect();
     // Drop the first time slice, because a process that is warming up does not show the usual mix of requests.
@@ -71,7 +73,7 @@ pub(super) fn prepare_contrast<'a>(
         let usage = AverageProcessUsage { per_process, processes: reading.processes.max(1.0) };
         ContrastSide::new(&table.columns[side], usage, || table.read_own_code())
     };
-    let occasion = ContrastPurpose::Comparison { same_load: found.same_load };
+    let occasion = ContrastPurpose::Comparison { same_load: found.same_load, are_waits: parameters.compares_waits() };
     Contrast::new(&table.call_paths, subject, [side(0), side(1)], &[], history, occasion)
 }
 
@@ -83,6 +85,8 @@ pub(super) struct Review<'a, 'b> {
     /// The call trees of the baseline and the candidate, ready to be searched for regressions, and the resource that the profiles measure.
     /// `None` unless that resource is time or allocations.
     pub(super) contrast: Option<(&'b Contrast<'a>, MeasuredResource)>,
+    /// Whether the profiles show all that a request runs. Profiles of waits do not, so a wait cannot be excused as moved or replaced code.
+    pub(super) is_cost: bool,
     pub(super) is_release: bool,
     /// The smallest growth that counts, as a fraction of the baseline's total.
     pub(super) change_min: f64,
@@ -167,7 +171,7 @@ impl<'a> Review<'a, '_> {
     fn object_to_all(&self, found: &Comparison) -> Option<RegressionDismissalReason> {
         let total_change = found.total_change?;
         match self.work.source {
-            WorkSource::Controls | WorkSource::State => None,
+            WorkSource::Controls | WorkSource::CpuTime | WorkSource::State => None,
             WorkSource::Unknown => Some(RegressionDismissalReason::UnclearWork),
             // If all functions grew evenly under the same load, the machine may just have been slower, so normally none counts as a
             // regression. The next two match arms are exceptions:
@@ -191,9 +195,15 @@ impl<'a> Review<'a, '_> {
     /// unchanged code. Returns `None` if the function is too cheap to be in the table's call tree.
     fn to_suspect(&self, estimate: Estimate) -> Option<SuspectFunction<'a>> {
         let table = self.work.table;
-        let function = table.call_paths.find(&table.functions[estimate.function].0)?;
+        let function = table.call_paths.find(&table.functions[estimate.function].name)?;
         let growth = CostGrowth { actual: estimate.after, expected: estimate.before };
-        Some(SuspectFunction { function, growth: growth.times(estimate.growth * table.totals[0]) })
+        let mut growth = growth.times(estimate.growth * table.totals[0].max(1e-9));
+        // The call tree has one function for all anonymous functions of a file. The others count as unchanged.
+        if table.functions[estimate.function].name.contains(POSITION_MARK) {
+            let others = (table.columns[1].cost_of_paths(&function.paths) - growth.actual).max(0.0);
+            growth = growth.plus(CostGrowth { actual: others, expected: others });
+        }
+        Some(SuspectFunction { function, growth })
     }
 
     /// Looks up the estimated change of `function`, including its callees. If several source files have a function with this name, the one
@@ -203,7 +213,7 @@ impl<'a> Review<'a, '_> {
         let is_namesake = |estimate: &Estimate| {
             table
                 .call_paths
-                .find(&table.functions[estimate.function].0)
+                .find(&table.functions[estimate.function].name)
                 .is_some_and(|found| found.name == function.name)
         };
         let tests = &self.tests[TOTAL];
@@ -213,7 +223,7 @@ impl<'a> Review<'a, '_> {
 
     /// Returns the first reason for which the growth of a function is not a regression, if there is one.
     fn object(&self, estimate: Estimate, same_load: bool) -> Option<RegressionDismissalReason> {
-        let (contrast, _) = self.contrast?;
+        let (contrast, _) = self.contrast.filter(|_| self.is_cost)?;
         let suspect = self.to_suspect(estimate)?;
         let SuspectFunction { function, growth } = suspect;
         let [before, after] = &self.work.table.columns;
@@ -278,13 +288,27 @@ impl<'a> Review<'a, '_> {
         format!("{}{}", format_aggregated_value(fraction * self.whole, &found.value_unit), found.cost_scope_suffix())
     }
 
+    /// Formats what a function and its callees cost in the candidate, without any correction for traffic.
+    fn format_measured_cost(&self, function: &Function, found: &Comparison) -> Option<String> {
+        let share = self.work.table.functions[self.to_estimate(function)?.function].costs[TOTAL].shares[1];
+        Some(format_aggregated_value(share * found.candidate.value, &found.value_unit) + found.cost_scope_suffix())
+    }
+
     fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<RegressionVerdict> {
         let (_, subject) = self.contrast?;
-        let growth = self.to_estimate(lead.measured.function)?.change();
+        let estimate = self.to_estimate(lead.measured.function)?;
+        let growth = estimate.change();
+        let cost = CostGrowth { actual: estimate.after, expected: estimate.before };
+        let is_new = lead.is_measured() && cost.is_new();
+        let factor = if lead.is_measured() { cost.describe_factor(subject) } else { INDIRECT_GROWTH.to_owned() };
         let amount = self.format_amount(growth, found);
-        let detail = match lead.is_measured() {
-            true => lead.measured.growth.describe(subject, &amount),
-            false => describe_indirect_growth(&amount),
+        let detail = match (is_new, self.format_measured_cost(lead.function, found)) {
+            // The code may be old, because a profile of waits has a call only once that call waits.
+            (true, Some(measured)) if !self.is_cost => format!("has a new wait of {measured}"),
+            (true, Some(measured)) if !found.same_load => format!("{factor} {measured}"),
+            (true, _) => format!("{factor} {amount}"),
+            (false, Some(measured)) if found.has_other_traffic() => format!("{factor}, now {measured} as measured"),
+            (false, _) => format!("{factor}, +{amount}"),
         };
         let detail = detail.replace(SAME_WORK, found.name_condition());
         Some(RegressionVerdict {
@@ -302,8 +326,8 @@ impl<'a> Review<'a, '_> {
         let tests = &self.tests[TOTAL];
         let has_precise_work = found.work_change.is_some();
         // `unexplained` is the growth of the total cost that remains after correcting for traffic. Mention every function that accounts for
-        // a large part of it.
-        let unexplained = found.same_work_change.or(found.total_change).unwrap_or_default();
+        // a large part of it. If the baseline has no cost, all cost is growth.
+        let unexplained = found.same_work_change.or(found.total_change).unwrap_or(1.0);
         let has_much_of_it = |estimate: &Estimate| {
             let change = if has_precise_work { estimate.change() } else { self.work.undo_estimate(*estimate) };
             unexplained >= WORK_NOTED && change >= SUSPECT_SHARE * unexplained
@@ -311,7 +335,7 @@ impl<'a> Review<'a, '_> {
         // The server also searches for regressions in the background, and links each finding to a comparison like this one. A user who
         // follows that link expects to see the same function. So include every function that the background search could report.
         let reportable = match self.contrast {
-            Some((contrast, _)) if !found.same_load => contrast.list_reportable(),
+            Some((contrast, _)) if self.is_cost && !found.same_load => contrast.list_reportable(),
             _ => Vec::new(),
         };
         let is_reportable = |estimate: &Estimate| {
@@ -337,8 +361,9 @@ impl<'a> Review<'a, '_> {
     /// Returns the largest growth of a function that is suspicious, but is not proven to be a regression. `regression` is the proven
     /// regression, if there is one. Returns `None` if that regression is larger, or already includes the suspicious growth.
     fn find_suspicion(&self, regression: Option<&LeadFunction<'_>>, found: &Comparison) -> Option<SuspectedRegression> {
-        found.total_change?;
-        let (contrast, _) = self.contrast?;
+        // A healthy service often does not wait at all, so such a baseline is still compared.
+        let is_new_wait = !self.is_cost && found.baseline.profiles > 0 && found.candidate.value > 0.0;
+        let (contrast, _) = self.contrast.filter(|_| found.total_change.is_some() || is_new_wait)?;
         let lead = self.choose_lead(&self.list_unproven(found))?;
         // If all code grew evenly, `main` has all of the growth, and naming it would not help.
         if self.object_to_all(found) == Some(RegressionDismissalReason::AllAlike)

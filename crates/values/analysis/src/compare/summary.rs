@@ -31,7 +31,7 @@ const FILTER_NOTED: f64 = 0.5;
 const PROFILES_FACTOR_MAX: f64 = 100.0;
 /// The summary does not mention relative changes of traffic or cost that are below this fraction.
 pub(super) const WORK_NOTED: f64 = 0.05;
-/// From this change of traffic on, the summary says at which traffic the amount of a regression holds.
+/// From this change of traffic on, a sentence gives the measured cost of a function, and not its growth for the same work.
 const TRAFFIC_NOTED: f64 = 0.1;
 /// The name that the gate gives to its candidate. Sentences use a phrase in its place.
 pub(crate) const NEW_BUILD: &str = "candidate";
@@ -65,7 +65,11 @@ impl Comparison {
                 (0, 0) => "Neither side has profiles.".to_owned(),
                 (0, _) => format!("The baseline has no profiles. The candidate's total is {}.", self.candidate.text),
                 (_, 0) => format!("The candidate has no profiles. The baseline's total is {}.", self.baseline.text),
-                _ => format!("Total {} before, {} after.", self.baseline.text, self.candidate.text),
+                _ => {
+                    let totals = format!("Total {} before, {} after.", self.baseline.text, self.candidate.text);
+                    let suspicion = self.suspicion.iter().map(|it| self.state_suspicion(it, &escape_for_output));
+                    Vec::from_iter([totals].into_iter().chain(suspicion)).join(" ")
+                }
             };
         };
         let mut sentences = vec![format!("Total {}{}.", format_percent_change(total), self.describe_denominator())];
@@ -80,9 +84,6 @@ impl Comparison {
             // Mention the suspected regression before the proven one. A comparison has both only if the suspected one is larger.
             sentences.extend(suspicion);
             sentences.push(format!("This is a regression: {} {detail}{explanation}.", escape_for_output(function)));
-            if self.work_change.is_some_and(|work| work.abs() >= TRAFFIC_NOTED) {
-                sentences.push("That amount is for the baseline's traffic.".to_owned());
-            }
             sentences.extend(doubt);
             return sentences.join(" ");
         }
@@ -125,6 +126,12 @@ impl Comparison {
         self.total_change.is_some() && self.work_change.is_none() && self.work.is_none()
     }
 
+    /// Whether the traffic changed so much that a cost for the same work is far from the measured one. After a drop of the traffic, it can
+    /// even exceed the measured total.
+    pub(super) fn has_other_traffic(&self) -> bool {
+        self.work.is_some_and(|work| work.change.abs() >= TRAFFIC_NOTED)
+    }
+
     fn is_state(&self) -> bool {
         self.baseline.reading.measure == AggregationMethod::Average
     }
@@ -161,13 +168,17 @@ impl Comparison {
 
     pub(super) fn state_suspicion(&self, suspicion: &SuspectedRegression, quote: &impl Fn(&str) -> String) -> String {
         let SuspectedRegression { function, text, explanation, is_tested, profiles_factor, .. } = suspicion;
-        let measured = if self.work_change.is_none() { " as measured" } else { "" };
+        let measured = match self.work_change {
+            None => " as measured".to_owned(),
+            Some(_) if self.has_other_traffic() => format!(" {SAME_WORK}"),
+            Some(_) => String::new(),
+        };
         let explanation = explanation.describe(function, quote);
         let growth = format!("The largest growth is in {}, {text}{measured}{explanation}.", quote(function));
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let caveat = match (is_tested, profiles_factor.map(f64::ceil)) {
             // The total cost has changed significantly too. That confirms the function's growth, so the sentence needs no caveat.
-            _ if self.total_changed => String::new(),
+            _ if self.total_changed || self.total_change.is_none() => String::new(),
             _ if self.is_traffic_change_unknown() => " That is more work or slower code.".to_owned(),
             // There were too few profiles to test any function. The summary has a separate sentence about that, so no caveat is needed
             // here.

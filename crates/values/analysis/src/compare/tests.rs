@@ -1,6 +1,7 @@
 //! Compares synthetic services, to check that real changes are found and that unchanged functions are not reported.
 #![expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 
+mod causes;
 mod fleet;
 mod kept_paths;
 mod recorded;

@@ -21,6 +21,16 @@ const COMMON_MIN: f64 = 0.25;
 ///
 /// One group is enough if the kind contains the regression, or if the kind was inferred from the shape of the call tree.
 const KIND_CONTROLS_MIN: usize = 3;
+/// Waiting and memory grow with the number of requests. So more requests explain them unless they grew this many times as much as the CPU
+/// time.
+pub const BEYOND_TRAFFIC: f64 = 1.3;
+/// How much the speed of a shared machine varies over time and between pods, as relative standard deviations. This matters because a slower
+/// machine looks like more traffic in profiles.
+///
+/// Both values are calibrated on recordings under a constant load (`deploy_tests.rs`). In 95 % of those comparisons, the confidence
+/// interval correctly includes "no change in traffic".
+pub(super) const SPEED_OVER_TIME: f64 = 0.1;
+pub(super) const SPEED_BETWEEN_PODS: f64 = 0.07;
 
 /// The cost of a function in the baseline and in the candidate, corrected for the change in traffic.
 #[derive(Clone, Copy, Debug)]
@@ -66,12 +76,25 @@ pub(super) enum WorkSource {
     /// The change in traffic was estimated from the growth of call paths whose code is presumed unchanged. Those paths act as a control
     /// group. If the user has said that the load was the same, their growth is attributed to a slower or faster machine instead.
     Controls,
+    /// The values are waits that grew more than the CPU time, so the change in traffic is taken from the CPU time.
+    CpuTime,
     /// The user has said that the load is the same.
     SameLoad,
     /// The values are a state, such as memory in use. A state does not follow the number of requests, so it is compared as it was measured.
     State,
     /// The profiles do not support an estimate, so costs are compared as they were measured.
     Unknown,
+}
+
+/// How much growth of the controls can be more traffic.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) enum WorkLimit {
+    /// Any growth.
+    Unlimited,
+    /// As much as the CPU time grew, which is by this factor.
+    CpuGrowth(f64),
+    /// None, because the values are waits, and the CPU time is unknown.
+    NoGrowth,
 }
 
 /// The inputs for estimating how the traffic changed between the baseline and the candidate.
@@ -85,6 +108,7 @@ pub(super) struct WorkEvidence<'a> {
     pub(super) unchanged: f64,
     /// Whether the values are snapshots, such as memory in use.
     pub(super) is_state: bool,
+    pub(super) limit: WorkLimit,
     /// The largest change in machine speed that is plausible, as the natural logarithm of a factor. For example, 0.1 allows about 10 %
     /// faster or slower. It is set only if the user has said that the baseline and the candidate had the same load.
     pub(super) machine_reach: Option<f64>,
@@ -127,7 +151,7 @@ impl ControlReader<'_> {
         if controls.count() < least {
             return None;
         }
-        let rows = self.table.rows.iter().map(|(_, column, _)| controls.mean_growth(column)).collect();
+        let rows = self.table.rows.iter().map(|row| controls.mean_growth(&row.column)).collect();
         controls.keep_agreeing(after, self.evidence.unchanged);
         let (growth, variance) = controls.estimate(after);
         let sampling = (1.0 + 1.0 / growth) / controls.cost();
@@ -169,8 +193,9 @@ impl ControlReader<'_> {
     /// allocates then grows, which looks like more traffic. Among self costs, only the allocator grows, so it stands out as an outlier.
     fn measure_by_functions(&self, all: &mut KindGrowth) {
         let functions = &self.table.functions;
-        let own_costs =
-            |side: usize| CostColumn::from_node_costs(functions.iter().map(|(_, costs)| costs[OWN].samples[side]));
+        let own_costs = |side: usize| {
+            CostColumn::from_node_costs(functions.iter().map(|function| function.costs[OWN].samples[side]))
+        };
         let [before, after] = [0, 1].map(own_costs);
         let controls = Controls::from_paths(&[0..functions.len()], [&before, &after]);
         if controls.count() >= ROBUST_COUNT_MIN {
@@ -178,10 +203,29 @@ impl ControlReader<'_> {
         }
     }
 
+    /// Whether more traffic can explain the growth of some controls.
+    fn is_within_limit(&self, measured: &KindGrowth) -> bool {
+        let most = match self.evidence.limit {
+            WorkLimit::Unlimited => return true,
+            WorkLimit::CpuGrowth(factor) => factor.max(1.0),
+            WorkLimit::NoGrowth => 1.0,
+        };
+        measured.growth <= BEYOND_TRAFFIC * most * self.evidence.unchanged
+    }
+
+    /// Returns the change in traffic that the waits and the CPU time both show. `cpu_growth` is the growth factor of the CPU time.
+    fn follow_cpu_time(&self, cpu_growth: f64) -> KindGrowth {
+        let assumed = self.assume_unchanged(WorkSource::CpuTime);
+        let wait_growth =
+            self.table.totals[1] / (self.table.totals[0] * self.evidence.unchanged).max(f64::MIN_POSITIVE);
+        let shared = cpu_growth.max(wait_growth.min(1.0)).min(wait_growth.max(1.0)).max(1e-9);
+        KindGrowth { growth: shared * assumed.growth, variance: assumed.variance + SPEED_OVER_TIME.powi(2), ..assumed }
+    }
+
     /// Returns an estimate which says that the traffic did not change. Costs that are corrected with it stay as they were measured.
     fn assume_unchanged(&self, source: WorkSource) -> KindGrowth {
         let table = self.table;
-        let rows = table.rows.iter().map(|(_, column, _)| column.total()).collect();
+        let rows = table.rows.iter().map(|row| row.column.total()).collect();
         // Decide whether the variance of the total cost must be added to the t-tests. If the traffic is unknown, each time slice's total
         // cost is used instead. The t-tests then see only each function's share of that total, and miss the noise of the total itself. So
         // compute that noise here, from the total of each slice relative to the mean. If the load is known to be the same, the t-tests
@@ -193,7 +237,9 @@ impl ControlReader<'_> {
             WeightedLevels::from_levels(levels.iter().map(|level| level / mean))
         };
         let variance = match source {
-            WorkSource::Unknown | WorkSource::State => Variance::from_slices(&[0, 1].map(relative_totals)).value,
+            WorkSource::Unknown | WorkSource::State | WorkSource::CpuTime => {
+                Variance::from_slices(&[0, 1].map(relative_totals)).value
+            }
             _ => 0.0,
         };
         KindGrowth { growth: self.evidence.unchanged, sampling: 0.0, variance, rows, controls: 0 }
@@ -220,6 +266,7 @@ impl ControlReader<'_> {
                 }
             }
         }
+        measured.retain(|(_, growth)| self.is_within_limit(growth));
         measured
     }
 }
@@ -231,15 +278,18 @@ impl<'a> Work<'a> {
         let reader = ControlReader { table, evidence, outside_regression: complement(regression, nodes) };
 
         let measured = reader.measure_all().filter(|_| !evidence.is_state || evidence.machine_reach.is_some());
-        let source = match (&measured, evidence.machine_reach) {
-            (Some(_), _) => WorkSource::Controls,
-            (None, Some(_)) => WorkSource::SameLoad,
-            (None, None) if evidence.is_state => WorkSource::State,
-            (None, None) => WorkSource::Unknown,
+        let measured = measured.filter(|all| reader.is_within_limit(all));
+        let assume = |source: WorkSource| (source, reader.assume_unchanged(source));
+        let (source, all) = match (measured, evidence.limit) {
+            (Some(all), _) => (WorkSource::Controls, all),
+            (None, _) if evidence.machine_reach.is_some() => assume(WorkSource::SameLoad),
+            (None, _) if evidence.is_state => assume(WorkSource::State),
+            (None, WorkLimit::CpuGrowth(factor)) => (WorkSource::CpuTime, reader.follow_cpu_time(factor)),
+            (None, _) => assume(WorkSource::Unknown),
         };
-        let mut kinds = vec![measured.unwrap_or_else(|| reader.assume_unchanged(source))];
+        let mut kinds = vec![all];
         let mut kind_of_node = vec![0; nodes];
-        if source != WorkSource::Unknown {
+        if !matches!(source, WorkSource::Unknown | WorkSource::CpuTime) {
             for (paths, growth) in reader.measure_kinds() {
                 paths.iter().for_each(|path| kind_of_node[path.clone()].fill(kinds.len()));
                 kinds.push(growth);
@@ -261,8 +311,10 @@ impl<'a> Work<'a> {
         let disturbed = join_ranges([regression, &table.call_paths.list_background()].concat());
         let in_disturbed = [0, 1].map(|side| table.count_samples_in(side, |node| contains(&disturbed, node)));
         let is_control = |function: &usize| {
-            let samples = table.functions[*function].1[OWN].samples;
-            samples[0] > 0.0 && (0..2).all(|side| in_disturbed[side][*function][OWN] * 10.0 <= samples[side])
+            let samples = table.functions[*function].costs[OWN].samples;
+            source != WorkSource::CpuTime
+                && samples[0] > 0.0
+                && (0..2).all(|side| in_disturbed[side][*function][OWN] * 10.0 <= samples[side])
         };
         let controls = (0..table.functions.len()).filter(is_control).collect();
         let unchanged = evidence.unchanged;
@@ -286,7 +338,7 @@ impl<'a> Work<'a> {
 
     /// Lists the kinds of request that run a function, each with its share of the function's cost in the baseline.
     pub(super) fn split(&self, function: usize, by: usize) -> Vec<(&KindGrowth, f64)> {
-        let sum = self.table.functions[function].1[by].samples[0];
+        let sum = self.table.functions[function].costs[by].samples[0];
         if sum < 1e-9 {
             return vec![(&self.kinds[0], 1.0)];
         }
@@ -294,7 +346,7 @@ impl<'a> Work<'a> {
     }
 
     pub(super) fn name(&self, estimate: Estimate) -> String {
-        self.table.functions[estimate.function].0.clone()
+        self.table.functions[estimate.function].name.clone()
     }
 
     /// Returns the samples of the call paths `paths` in the candidate, and how many samples they would have if only the traffic had
@@ -325,7 +377,7 @@ impl<'a> Work<'a> {
     pub(super) fn estimate(&self, function: usize, by: usize) -> Estimate {
         let growth: f64 = self.split(function, by).iter().map(|(kind, share)| kind.growth * share).sum();
         let mut costs =
-            self.table.functions[function].1[by].samples.map(|samples| samples / self.table.totals[0].max(1e-9));
+            self.table.functions[function].costs[by].samples.map(|samples| samples / self.table.totals[0].max(1e-9));
         if self.skips_warm_up
             && let [Some(all), Some(warm)] =
                 [0, 1].map(|skipped| self.rows(function, by, ComparisonRowScope::Slice, skipped))

@@ -1,17 +1,10 @@
 //! Computes the overall change in traffic with a confidence interval, and decides whether it is precise enough to correct costs with it.
 
 use super::result::EstimatedTrafficChange;
-use super::work::{Work, WorkSource};
+use super::work::{SPEED_BETWEEN_PODS, SPEED_OVER_TIME, Work, WorkSource};
 use crate::judge::significance::TestResult;
 use crate::judge::subject::MeasuredResource;
 
-/// How much the speed of a shared machine varies over time and between pods, as relative standard deviations. This matters because a slower
-/// machine looks like more traffic in profiles.
-///
-/// Both values are calibrated on recordings under a constant load (`deploy_tests.rs`). In 95 % of those comparisons, the confidence
-/// interval correctly includes "no change in traffic".
-const SPEED_OVER_TIME: f64 = 0.1;
-const SPEED_BETWEEN_PODS: f64 = 0.07;
 /// An estimate of the traffic is too imprecise to be used if the upper end of its confidence interval exceeds the lower end by this factor.
 const WIDTH_MAX: f64 = 2.0;
 
@@ -25,6 +18,12 @@ pub(super) fn state_work(
     process_weight: f64,
     confidence: f64,
 ) -> Option<EstimatedTrafficChange> {
+    if work.source == WorkSource::CpuTime {
+        let growth = work.kinds[0].growth / work.unchanged;
+        let [_, reach] = TestResult::from_t_test([0.0; 2], SPEED_OVER_TIME, f64::INFINITY).interval(confidence);
+        let [low, high] = [-reach, reach].map(|reach| growth * reach.exp() - 1.0);
+        return Some(EstimatedTrafficChange { change: growth - 1.0, low, high });
+    }
     if work.source != WorkSource::Controls {
         return None;
     }

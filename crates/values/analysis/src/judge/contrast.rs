@@ -71,7 +71,7 @@ pub(crate) enum ContrastPurpose {
     Outlier,
     /// A comparison that a user has requested. Its verdict comes from separate t-tests, which need an estimate of the change in traffic.
     /// This module only finds the most regressed function first, so that it does not distort that estimate.
-    Comparison { same_load: bool },
+    Comparison { same_load: bool, are_waits: bool },
 }
 
 /// The thresholds that a growth must pass to be reported.
@@ -190,13 +190,14 @@ impl<'a> Contrast<'a> {
         let mut kinds = learn_kinds(call_paths, &history);
         let columns = sides.each_ref().map(|side| &side.column);
         let handlers = Handlers::find(call_paths, columns[0]);
-        let replaced = Replacements::find(call_paths, columns);
+        let are_waits = matches!(occasion, ContrastPurpose::Comparison { are_waits: true, .. });
+        let replaced = Replacements::find(call_paths, columns, are_waits);
         let grown = match occasion {
             // In these three cases, the baseline and the candidate get the same mix of requests. A request handler that costs more must
             // then be slower, so do not attribute its growth to more traffic.
             ContrastPurpose::Release { is_beside: true, .. }
             | ContrastPurpose::Outlier
-            | ContrastPurpose::Comparison { same_load: true } => Vec::new(),
+            | ContrastPurpose::Comparison { same_load: true, .. } => Vec::new(),
             _ => handlers.separate_grown(call_paths, columns, &replaced, &mut kinds),
         };
         let moved = MovedCost::new(call_paths, &kinds, columns);
@@ -257,11 +258,14 @@ impl<'a> Contrast<'a> {
             return Vec::new();
         }
         let expect = |function: &Function| self.expect(function);
+        let own_code = &*self.sides[1].own_code;
         let finder = LeadFinder {
             call_paths: self.call_paths,
             sides: self.columns(),
             replaced: &self.replaced,
-            own_code: &self.sides[1].own_code,
+            own_code,
+            unlisted_libraries: own_code.find_unlisted_libraries(self.call_paths, &self.sides[1].column),
+            may_wait: self.subject == MeasuredResource::Wall,
             expect: &expect,
         };
         let mut leads = finder.choose(suspects);

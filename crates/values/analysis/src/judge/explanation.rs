@@ -5,6 +5,7 @@ use flamelake_model::stack_filter::format_filter_term;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::cause::is_primitive;
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 use crate::report::{SourceFileLine, SourceLineCost};
 
@@ -21,12 +22,15 @@ pub struct CostGrowthExplanation {
     pub calls: String,
     /// The former callee that the new callee in `calls` has replaced. Empty if there is no such callee.
     pub in_place_of: String,
-    /// The library or runtime function that the grown function calls, and that has most of the additional cost. It can
-    /// be empty.
+    /// The library or runtime function that has most of the additional cost. The grown function calls it directly or through other
+    /// libraries. It can be empty.
     pub spent_in: String,
     /// The application function that calls the library, if the blamed function is a small part deep within that library. Otherwise it is
     /// empty.
     pub called_by: String,
+    /// The application functions that pay for the growth, the costliest first, if the blamed function is a library that several of them
+    /// call. At most three are listed.
+    pub callers: Vec<String>,
     /// The source line to look at. It is the line that calls the function named in `calls` or `spent_in`. If both are empty, it is the
     /// first line of the blamed function.
     pub place: Option<SourceFileLine>,
@@ -34,8 +38,17 @@ pub struct CostGrowthExplanation {
 
 impl CostGrowthExplanation {
     /// Returns the callee that has the additional cost, or an empty string.
-    fn callee(&self) -> &str {
+    pub(super) fn callee(&self) -> &str {
         if self.calls.is_empty() { &self.spent_in } else { &self.calls }
+    }
+
+    /// Names the `library` in which the growth is spent. A new callee is then only the way to it, unless it is that library.
+    pub(crate) fn name_library(&mut self, library: &str) {
+        if self.calls != library {
+            self.calls.clear();
+            self.in_place_of.clear();
+        }
+        library.clone_into(&mut self.spent_in);
     }
 
     /// Returns a stack filter that keeps only the stacks through the callee with the additional cost. Query the function's source lines
@@ -76,8 +89,11 @@ impl CostGrowthExplanation {
                 part => format!("; its largest part is {}", quote(part)),
             };
         }
-        let reason = if let Some(cause) = self.cause {
-            format!("; the cause is {}", cause.name())
+        let mut reason = if let Some(cause) = self.cause {
+            let is_lock_of_library =
+                cause == LanguageRuntimeActivity::Locks && !self.spent_in.is_empty() && !is_primitive(&self.spent_in);
+            let library = if is_lock_of_library { format!(" in {}", quote(&self.spent_in)) } else { String::new() };
+            format!("; the cause is {}{library}", cause.name())
         } else if !self.called_by.is_empty() {
             format!("; it is a small part of a library call in {}", quote(&self.called_by))
         } else if !self.in_place_of.is_empty() {
@@ -89,6 +105,12 @@ impl CostGrowthExplanation {
         } else {
             String::new()
         };
+        let callers = Vec::from_iter(self.callers.iter().map(|caller| quote(caller)));
+        match callers.split_last() {
+            Some((only, [])) => reason += &format!("; it is called by {only}"),
+            Some((last, others)) => reason += &format!("; it is called by {} and {last}", others.join(", ")),
+            None => {}
+        }
         match &self.place {
             Some(place) => format!("{reason}; see {}", quote(&place.to_string())),
             None => reason,

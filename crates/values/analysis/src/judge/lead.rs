@@ -11,15 +11,23 @@
 //!
 //! There is one exception. If only a small part deep within a library call grew, the library has changed and not its use. The source is
 //! then the lead, and the explanation names its caller in the application.
+//!
+//! If the growth is spread over several callers and gathers in one library, that library is the lead, and the explanation names its
+//! callers. Proxies and other frames that only pass a call on are never the lead while anything else has grown.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use flamelake_model::package::is_dispatching;
+
 use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
+use super::cause::{
+    LibraryCall, are_in_same_library, find_innermost_library, find_real_caller, is_primitive, list_library_calls,
+};
 use super::controls::ExpectedCost;
 use super::explanation::CostGrowthExplanation;
 use super::growth::CostGrowth;
-use super::names::is_nameless;
+use super::names::{find_organisation, is_nameless};
 use super::own_code::ApplicationFunctions;
 use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
@@ -41,6 +49,11 @@ const CALLER_SIZE_MAX: f64 = 3.0;
 pub(crate) const OWN_CODE_SHARE_MIN: f64 = 1.0 / 3.0;
 /// At most this many functions are reported as the causes of a regression.
 const LEADS_MAX: usize = 4;
+/// An explanation lists at most `CALLERS_MAX` callers of a shared library, each of which has at least `LISTED_CALLER_SHARE` of its growth.
+const CALLERS_MAX: usize = 3;
+const LISTED_CALLER_SHARE: f64 = 0.05;
+/// A deeper library is named in place of a function's direct callee if its growth factor is at least this multiple of the callee's.
+const STEEPER: f64 = 2.0;
 
 /// A function that costs more in the candidate than the change in traffic explains. Its actual and its expected cost are both numbers of
 /// samples.
@@ -91,7 +104,12 @@ impl LeadFunction<'_> {
     /// Whether the blamed function belongs to the runtime, such as the garbage collector, and no application code was found that causes its
     /// growth.
     pub(crate) fn is_side_effect(&self) -> bool {
-        !self.is_own && (self.explanation.cause.is_some() || self.function.name.starts_with("runtime."))
+        // A lock inside a library, such as a logger, is a cause of its own.
+        let is_in_library =
+            self.explanation.cause == Some(LanguageRuntimeActivity::Locks) && !is_primitive(&self.function.name);
+        !self.is_own
+            && !is_in_library
+            && (self.explanation.cause.is_some() || self.function.name.starts_with("runtime."))
     }
 }
 
@@ -102,6 +120,10 @@ pub(crate) struct LeadFinder<'a, 'b> {
     pub(crate) sides: [&'b CostColumn; 2],
     pub(crate) replaced: &'b Replacements,
     pub(crate) own_code: &'b ApplicationFunctions,
+    /// The organisations whose functions are in `own_code`, although the call paths show that they are libraries.
+    pub(crate) unlisted_libraries: Vec<&'a str>,
+    /// Whether the cost includes time spent waiting.
+    pub(crate) may_wait: bool,
     /// Returns the prediction of what a function would cost if its code were unchanged.
     pub(crate) expect: &'b dyn Fn(&Function) -> ExpectedCost,
 }
@@ -110,9 +132,13 @@ impl<'a> LeadFinder<'a, '_> {
     /// Returns the functions to report as the causes, the most important first. `suspects` are all functions that cost more than expected,
     /// which includes the callers and callees of the real causes.
     pub(crate) fn choose(&self, mut suspects: Vec<SuspectFunction<'a>>) -> Vec<LeadFunction<'a>> {
-        // A function without a name is reported only if nothing else grew.
-        if !suspects.iter().all(|suspect| is_nameless(&suspect.function.name)) {
-            suspects.retain(|suspect| !is_nameless(&suspect.function.name));
+        // A function without a name, or one that only passes calls on, is reported only if nothing else grew.
+        let says_little = |suspect: &SuspectFunction<'_>| {
+            let name = &suspect.function.name;
+            is_nameless(name) || is_dispatching(name)
+        };
+        if !suspects.iter().all(says_little) {
+            suspects.retain(|suspect| !says_little(suspect));
         }
         let mut leads: Vec<LeadFunction<'a>> = Vec::new();
         while leads.len() < LEADS_MAX
@@ -128,6 +154,11 @@ impl<'a> LeadFinder<'a, '_> {
         leads
     }
 
+    fn is_own(&self, function: &Function) -> bool {
+        let is_of = |library: &&str| find_organisation(&function.name) == Some(*library);
+        self.own_code.contains(function) && !self.unlisted_libraries.iter().any(is_of)
+    }
+
     /// Whether the function `other` grew only because it is a caller or a callee of `lead`, a cause that was already chosen.
     fn is_explained_by(&self, lead: &LeadFunction<'_>, other: &SuspectFunction<'_>) -> bool {
         let shared =
@@ -136,7 +167,7 @@ impl<'a> LeadFinder<'a, '_> {
         // Decide whether the chosen cause already explains the growth of `other`. Normally it does if any stack contains both functions;
         // `shared_cost` is the cost of those stacks. But nearly all functions call into the runtime. So if the cause is in the runtime and
         // `other` is application code, `shared_cost` must be most of the additional cost of `other`.
-        if lead.is_side_effect() && self.own_code.contains(other.function) {
+        if lead.is_side_effect() && self.is_own(other.function) {
             return shared_cost > MOST * other.growth.actual_minus_expected();
         }
         shared_cost > 0.0 || other.function.name == lead.source.function.name
@@ -145,9 +176,8 @@ impl<'a> LeadFinder<'a, '_> {
     fn choose_source(&self, suspects: &[SuspectFunction<'a>]) -> Option<SuspectFunction<'a>> {
         let best_score = suspects.iter().map(SuspectFunction::score).fold(0.0, f64::max);
         let equals = || suspects.iter().filter(|suspect| suspect.score() >= ALIKE * best_score);
-        let deepest_own = equals()
-            .filter(|suspect| self.own_code.contains(suspect.function))
-            .max_by_key(|suspect| suspect.function.depth);
+        let deepest_own =
+            equals().filter(|suspect| self.is_own(suspect.function)).max_by_key(|suspect| suspect.function.depth);
         // If no application function is among those with the best score, choose the outermost library function. It is the one that the
         // application calls.
         let best = deepest_own.or_else(|| equals().min_by_key(|suspect| suspect.function.depth))?;
@@ -164,24 +194,71 @@ impl<'a> LeadFinder<'a, '_> {
     /// responsible application function if there is one, and otherwise `source` itself.
     fn trace(&self, source: SuspectFunction<'a>, suspects: &[SuspectFunction<'a>]) -> LeadFunction<'a> {
         let excess = self.spread_excess(&source);
+        let callers = self.list_own_callers(&excess);
+        let libraries =
+            list_library_calls(self.call_paths, &excess, MOST * excess.total(), |node| self.is_own_call(node));
+        // All callers of a lock or a pool suffer from it, so one of them is blamed only if it is nearly alone.
+        let caller_share_min = if self.may_wait { NEARLY_ALL } else { CALLER_SHARE_MIN };
         let mut distant_caller = None;
+        let mut sharing_callers = Vec::new();
         let responsible = if source.function.name == COLLECTOR {
             None
         } else if self.own_code.is_unknown(source.function) && !self.is_leaf(source.function) {
             find_caller_of_new(&source, suspects, &excess)
         } else if let Some(inner) = self.find_own_code_within(&source, &excess) {
             Some(inner)
-        } else {
-            let mut caller = self.find_own_caller(&excess);
+        } else if let Some(&(caller, _)) = callers.first().filter(|(_, paid)| *paid > caller_share_min * excess.total())
+        {
+            let mut caller = Some(caller);
             distant_caller = caller.take_if(|caller| self.is_change_within_library(&source, caller));
             caller
+        } else {
+            let listed = callers.iter().filter(|(_, paid)| *paid >= LISTED_CALLER_SHARE * excess.total());
+            sharing_callers.extend(listed.take(CALLERS_MAX).map(|(caller, _)| caller.name.clone()));
+            find_innermost_library(&libraries).filter(|_| self.may_wait)
         };
         let function = responsible.unwrap_or(source.function);
         let tested = suspects.iter().find(|suspect| suspect.function.name == function.name);
-        let measured = tested.copied().unwrap_or(source);
+        // Several suspects can share one function of the call tree, as the anonymous functions of a file do.
+        let measured = tested.copied().filter(|_| function.name != source.function.name).unwrap_or(source);
+        let is_own = self.is_own(function);
         let mut explanation = self.explain(function, &measured, &excess);
+        if let Some(library) = self.find_deeper_cause(&explanation, &source, &libraries, &excess) {
+            explanation.name_library(if library.name == function.name { "" } else { &library.name });
+        }
         explanation.called_by = distant_caller.map(|caller| caller.name.clone()).unwrap_or_default();
-        LeadFunction { function, measured, source, explanation, is_own: self.own_code.contains(function) }
+        explanation.callers = if is_own { Vec::new() } else { sharing_callers };
+        LeadFunction { function, measured, source, explanation, is_own }
+    }
+
+    /// Returns the library that explains a growth better than the direct callee in `explanation` does. For a wait, that is the innermost
+    /// library. Otherwise it is one in which the growth gathers from several callers, such as a logger.
+    fn find_deeper_cause(
+        &self,
+        explanation: &CostGrowthExplanation,
+        source: &SuspectFunction<'_>,
+        libraries: &[LibraryCall<'a>],
+        excess: &CostColumn,
+    ) -> Option<&'a Function> {
+        // That a callee has replaced another one says more than where its time goes.
+        if !explanation.in_place_of.is_empty() {
+            return None;
+        }
+        if self.may_wait {
+            return find_innermost_library(libraries);
+        }
+        let growth_factor = |function: &Function| {
+            let actual = self.sides[1].cost_of_paths(&function.paths);
+            actual / (actual - excess.cost_of_paths(&function.paths)).max(1.0)
+        };
+        let direct = self.call_paths.find(explanation.callee());
+        let is_better = |library: &&Function| {
+            direct.is_none_or(|direct| {
+                let is_steeper = growth_factor(library) >= STEEPER * growth_factor(direct);
+                !are_in_same_library(library, direct) && (is_steeper || library.name == source.function.name)
+            })
+        };
+        libraries.iter().filter(|call| call.gathers_growth()).map(|call| call.function).find(is_better)
     }
 
     /// Whether the library itself seems to have changed, and not the way in which the application function `caller` uses it.
@@ -250,7 +327,7 @@ impl<'a> LeadFinder<'a, '_> {
     /// Whether a node is a call of application code, as opposed to a library. Renamed or replaced functions are excluded, because their
     /// whole cost would look like growth.
     fn is_own_call(&self, node: usize) -> bool {
-        self.call_paths.function_of(node).is_some_and(|function| self.own_code.contains(function))
+        self.call_paths.function_of(node).is_some_and(|function| self.is_own(function))
             && !contains(&self.replaced.paths, node)
     }
 
@@ -264,16 +341,14 @@ impl<'a> LeadFinder<'a, '_> {
             let main_call = calls().max_by(|left, right| excess.cost_of(left).total_cmp(&excess.cost_of(right)))?;
             (growth >= NEARLY_ALL * excess.total()).then(|| self.call_paths.depth(main_call.start))
         };
-        let own = self.call_paths.functions.iter().filter(|function| self.own_code.contains(function));
+        let own = self.call_paths.functions.iter().filter(|function| self.is_own(function));
         let candidates = own.filter_map(|function| Some((depth_if_it_has_growth(function)?, function)));
         candidates.max_by_key(|(depth, _)| *depth).map(|(_, function)| function)
     }
 
-    /// Attributes the growth of each call tree node to its nearest caller in application code. Returns the caller that gets more than two
-    /// thirds of the growth.
-    ///
-    /// If a library became slower for all its callers, there is no such caller.
-    fn find_own_caller(&self, excess: &CostColumn) -> Option<&'a Function> {
+    /// Attributes the growth of each call tree node to its nearest caller in application code. Returns these callers with their additional
+    /// samples, the largest first.
+    fn list_own_callers(&self, excess: &CostColumn) -> Vec<(&'a Function, f64)> {
         // For each node, the node itself if it is application code, or else its nearest caller that is. The value 0 means that there is no
         // such caller.
         let mut owners = vec![0; self.call_paths.count_nodes()];
@@ -290,20 +365,20 @@ impl<'a> LeadFinder<'a, '_> {
             }
         }
         let charges = owners.iter().enumerate().map(|(node, owner)| (*owner, excess.own(node)));
-        self.find_largest_above(charges, CALLER_SHARE_MIN * excess.total())
+        self.rank_functions(charges)
     }
 
-    /// Adds up `amounts`, which are pairs of a call tree node and a cost, per function. Returns the function with the largest sum, if that
-    /// sum exceeds `least`.
-    fn find_largest_above(&self, amounts: impl Iterator<Item = (usize, f64)>, least: f64) -> Option<&'a Function> {
+    /// Adds up `amounts`, which are pairs of a call tree node and a cost, per function. The largest sum comes first.
+    fn rank_functions(&self, amounts: impl Iterator<Item = (usize, f64)>) -> Vec<(&'a Function, f64)> {
         let mut sums: BTreeMap<&str, (&'a Function, f64)> = BTreeMap::new();
         for (node, amount) in amounts.filter(|(_, amount)| *amount != 0.0) {
             if let Some(function) = self.call_paths.function_of(node) {
                 sums.entry(&function.name).or_insert((function, 0.0)).1 += amount;
             }
         }
-        let (function, sum) = sums.into_values().max_by(|left, right| left.1.total_cmp(&right.1))?;
-        (sum > least).then_some(function)
+        let mut ranked = Vec::from_iter(sums.into_values());
+        ranked.sort_by(|left, right| right.1.total_cmp(&left.1));
+        ranked
     }
 
     fn explain(
@@ -325,29 +400,31 @@ impl<'a> LeadFinder<'a, '_> {
         let new_callees = self.replaced.new.iter().filter(|(new, old)| {
             let saved = old.map_or(0.0, |old| before.cost_of(&call_paths.subtree(old)) * growth_of_work);
             contains(&function.paths, call_paths.parent(*new))
+                && !is_dispatching(call_paths.name(*new))
                 && cost(*new) - saved > MOST * measured.growth.actual_minus_expected()
         });
         let new_callee = new_callees.max_by(|left, right| cost(left.0).total_cmp(&cost(right.0)));
         let name_of = |node: Option<usize>| node.map_or("", |node| call_paths.name(node)).to_owned();
 
         let is_library_call = |node: &usize| {
-            call_paths.name(call_paths.parent(*node)) == function.name
-                && call_paths
-                    .function_of(*node)
-                    .is_some_and(|callee| !self.own_code.contains(callee) && callee.name != function.name)
+            contains(&function.paths, *node)
+                && call_paths.name(find_real_caller(call_paths, *node)) == function.name
+                && call_paths.function_of(*node).is_some_and(|callee| {
+                    !self.is_own(callee) && callee.name != function.name && !is_dispatching(&callee.name)
+                })
                 && !contains(&self.replaced.paths, *node)
         };
         let library_calls = (1..call_paths.count_nodes()).filter(is_library_call);
         let growths = library_calls.map(|node| (node, excess.cost_of(&call_paths.subtree(node))));
-        let library = self.find_largest_above(growths, MOST * measured.growth.actual_minus_expected());
+        let largest = self.rank_functions(growths).into_iter().next();
+        let library = largest.filter(|(_, growth)| *growth > MOST * measured.growth.actual_minus_expected());
 
         CostGrowthExplanation {
             cause,
             calls: name_of(new_callee.map(|(new, _)| *new)),
             in_place_of: name_of(new_callee.and_then(|(_, old)| *old)),
-            spent_in: library.map(|callee| callee.name.clone()).unwrap_or_default(),
-            called_by: String::new(),
-            place: None,
+            spent_in: library.map(|(callee, _)| callee.name.clone()).unwrap_or_default(),
+            ..CostGrowthExplanation::default()
         }
     }
 }

@@ -3,11 +3,13 @@
 use std::borrow::Cow;
 
 use flamelake_model::frame_name::FrameName;
+use flamelake_model::package::package_of;
 
 /// Substrings that mark the generated part of a function name, as in Java's `$$Lambda`. The text after such a marker differs between
 /// processes or builds.
-const UNSTABLE_AFTER: [&str; 7] =
-    ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$", "+0x", ":L#", ".llvm."];
+const UNSTABLE_AFTER: [&str; 6] = ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$", "+0x", ".llvm."];
+/// Node.js names an anonymous function after its line and column, as in `(anonymous:L#34:C#20)`.
+pub(crate) const POSITION_MARK: &str = ":L#";
 /// The length of the hash that ends a Rust symbol, with its `::h`.
 const RUST_HASH_BYTES: usize = 19;
 /// Substrings that identify the profilers' own functions. `runtime/pprof.Do` and similar functions are not listed,
@@ -42,6 +44,11 @@ pub(crate) fn stable_name(name: &str) -> Cow<'_, str> {
 /// Removes hashes, addresses and source locations from a name, including those that the decoders of earlier Flamelake
 /// releases left in it.
 fn remove_build_details(name: &str) -> Cow<'_, str> {
+    if name.contains(POSITION_MARK)
+        && let Some((start, _)) = name.split_once(POSITION_MARK)
+    {
+        return format!("{start} functions)").into();
+    }
     // Check with `contains` first. It is many times faster than `find`, and few names contain one of the markers.
     if let Some(end) =
         UNSTABLE_AFTER.iter().filter(|mark| name.contains(*mark)).find_map(|mark| Some(name.find(mark)? + mark.len()))
@@ -118,6 +125,15 @@ pub(crate) fn is_nameless(name: &str) -> bool {
     name == "(anonymous)"
 }
 
+/// Returns the reversed domain with which the package of a JVM method begins, such as `org/hibernate`.
+pub(crate) fn find_organisation(function: &str) -> Option<&str> {
+    let package = package_of(function);
+    let mut segments = package.split(['/', '.']);
+    let top_level =
+        segments.next().filter(|it| matches!(it.len(), 2 | 3) && it.bytes().all(|byte| byte.is_ascii_lowercase()))?;
+    Some(&package[..top_level.len() + 1 + segments.next()?.len()])
+}
+
 /// Whether a frame belongs to the profiler itself, or represents idle time.
 pub(crate) fn is_overhead(name: &str) -> bool {
     name.contains("(idle)") || PROFILERS.iter().any(|part| name.contains(part))
@@ -135,6 +151,8 @@ mod tests {
             ("größer.äöüäöüäöüäöü", "größer.äöüäöüäöüäöü"),
             ("./index.js:search2:44", "./index.js:search2"),
             ("run (app/main.py:7)", "run"),
+            ("./app.js:(anonymous:L#34:C#20):34", "./app.js:(anonymous functions)"),
+            ("./app.js:(anonymous functions)", "./app.js:(anonymous functions)"),
             ("fib'2", "fib"),
             ("main.wait[...]", "main.wait"),
             ("fill<00000000000011e0>", "fill"),

@@ -4,13 +4,17 @@
 //! the file. Queries have a more reliable stack filter, `own`, which also uses files, binaries and the tenant's corrections. So users of
 //! this module first query for the functions that pass that filter. Own code is guessed from names only if no function passes.
 
+use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use flamelake_model::package::{NO_PACKAGE, package_of};
+use flamelake_model::package::{CodeOrigin, NO_PACKAGE, is_dispatching, origin_of, package_of};
 use foldhash::HashSet;
 
-use super::call_paths::Function;
-use super::names::{is_nameless, is_task_frame, stable_name};
+use super::call_paths::{CallPaths, CostColumn, Function};
+use super::names::{find_organisation, is_nameless, is_task_frame, stable_name};
+
+/// Parts of the names of the JVM's servers. What a server calls is own code, even if other unknown code, such as a filter, calls the server.
+const SERVERS: [&str; 3] = ["servlet", "grpc", "netty"];
 
 /// The set of functions that a program's authors wrote, as opposed to libraries and the runtime. The default value guesses this from
 /// function names.
@@ -33,6 +37,36 @@ impl ApplicationFunctions {
         // Functions of the runtime never count as application code, even if they are in `names`. They can be listed there because the CLI
         // adds the garbage collector, so that its samples are not filtered out.
         is_listed && function.work.is_none() && !is_task_frame(&function.name) && !is_nameless(&function.name)
+    }
+
+    /// Lists the organisations, such as `org/h2`, whose code looks like own code only because it is not in the list of known libraries.
+    ///
+    /// Java's profiles have no file paths, but the stacks give such a library away: the service calls a known library, such as a pool of
+    /// connections, and that calls the unknown one. Most of its cost in `costs` must come about in this way.
+    pub(crate) fn find_unlisted_libraries<'a>(&self, call_paths: &'a CallPaths, costs: &CostColumn) -> Vec<&'a str> {
+        // For each node, the organisation of the nearest own code on its stack.
+        let mut owners = vec![None; call_paths.count_nodes()];
+        // For each organisation, the cost of the calls from a known library, minus that of all other calls.
+        let mut balances = BTreeMap::<&str, f64>::new();
+        for node in 1..owners.len() {
+            let Some(function) = call_paths.function_of(node) else { continue };
+            let parent = call_paths.parent(node);
+            let outer = owners[parent];
+            let Some(organisation) = self.contains(function).then(|| find_organisation(&function.name)).flatten()
+            else {
+                owners[node] = outer.filter(|_| !SERVERS.iter().any(|server| function.name.contains(server)));
+                continue;
+            };
+            owners[node] = Some(organisation);
+            if outer != Some(organisation) {
+                let caller = call_paths.name(parent);
+                let is_behind_library =
+                    outer.is_some() && origin_of(caller) == CodeOrigin::Library && !is_dispatching(caller);
+                let cost = costs.cost_of(&call_paths.subtree(node));
+                *balances.entry(organisation).or_default() += if is_behind_library { cost } else { -cost };
+            }
+        }
+        balances.into_iter().filter(|(_, balance)| *balance > 0.0).map(|(organisation, _)| organisation).collect()
     }
 
     /// Whether there is no way to tell if a function is application code or a library. That is the case for names without a package, as in

@@ -32,7 +32,12 @@ pub(crate) struct Replacements {
 }
 
 impl Replacements {
-    pub(crate) fn find(call_paths: &CallPaths, sides: [&CostColumn; 2]) -> Self {
+    /// `are_waits` says whether the costs are waits. These show no replacements: a call appears only once it waits, and a long wait dwarfs
+    /// the others as if they had vanished.
+    pub(crate) fn find(call_paths: &CallPaths, sides: [&CostColumn; 2], are_waits: bool) -> Self {
+        if are_waits {
+            return Self::default();
+        }
         let totals = sides.map(|side| side.total().max(f64::MIN_POSITIVE));
         let share = |side: usize, paths: &[Range<usize>]| sides[side].cost_of_paths(paths) / totals[side];
         let is_only_on = |side: usize, paths: &[Range<usize>]| share(1 - side, paths) < TRACE * share(side, paths);

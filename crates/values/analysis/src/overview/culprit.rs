@@ -16,8 +16,9 @@ const UNPROVEN_SHARE_MIN: f64 = 0.5;
 /// A function has grown in another service if its share of that service's cost has at least doubled, and rose by this much.
 const SHARE_RISE_MIN: f64 = 0.05;
 
-/// Returns the function that a comparison names, if its growth is large enough for a lead.
-pub fn find_culprit(comparison: &Comparison) -> Option<NamedGrowth> {
+/// Returns the function that a comparison names, if its growth is large enough for a lead. `is_cpu_time` says whether the profiles are
+/// judged as CPU time.
+pub fn find_culprit(comparison: &Comparison, is_cpu_time: bool) -> Option<NamedGrowth> {
     let named = comparison.name_growth()?;
     // A baseline without any cost has no relative change, so everything is growth.
     let Some(total) = comparison.total_change else { return Some(named).filter(|_| comparison.baseline.profiles > 0) };
@@ -25,11 +26,10 @@ pub fn find_culprit(comparison: &Comparison) -> Option<NamedGrowth> {
         return (named.growth >= RISE_MIN).then_some(named);
     }
     let samples = comparison.candidate.total as f64 / MeasuredResource::Cpu.usual_sample();
-    let is_cpu = comparison.value_unit == "cores";
     // A service that runs a single function has all of its growth there, whatever the cause.
     let outgrew_total = named.relative.is_none_or(|relative| relative > (1.0 + PART_MIN) * total);
     let has_most = named.growth >= PART_MIN.max(UNPROVEN_SHARE_MIN * total);
-    (has_most && (!is_cpu || outgrew_total && samples >= SAMPLES_MIN)).then_some(named)
+    (has_most && (!is_cpu_time || outgrew_total && samples >= SAMPLES_MIN)).then_some(named)
 }
 
 impl NamedGrowth {

@@ -4,7 +4,7 @@
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
-use super::level::{CalmBand, Levels, VALUES_MIN, min_reportable_absolute_change};
+use super::level::{CalmBand, Levels, VALUES_MIN};
 use crate::watch::{TimeSpan, WARM_UP_MS};
 
 /// An episode lasts if it has at least `LASTING_MS` and `LASTING_STEPS`. A rise can only follow as much calm time.
@@ -51,7 +51,8 @@ pub(super) struct Episodes {
 }
 
 impl Episodes {
-    pub(super) fn find(levels: &Levels, value_unit: &str) -> Self {
+    /// `least` is the smallest change that is worth reporting.
+    pub(super) fn find(levels: &Levels, least: f64) -> Self {
         let count_steps = |ms: i64| ((ms / levels.step_ms.max(1)) as usize).max(VALUES_MIN);
         let mut calm_values = Vec::new();
         let mut band = None::<CalmBand>;
@@ -59,7 +60,7 @@ impl Episodes {
         for (step, value) in levels.list_steps() {
             // A short run, such as a benchmark, is meant to end.
             let may_fall = calm_values.len() >= count_steps(WARM_UP_MS);
-            match (band.and_then(|band| classify(step, value, band, may_fall, value_unit)), value) {
+            match (band.and_then(|band| classify(step, value, band, may_fall, least)), value) {
                 (Some(episode), _) => add_step(&mut all, episode),
                 (None, Some(value)) => {
                     calm_values.push(value);
@@ -69,7 +70,7 @@ impl Episodes {
                         .is_some_and(|more| more % STEPS_PER_LEVEL == 0)
                     {
                         let last_hour = &calm_values[calm_values.len().saturating_sub(count_steps(HOUR_MS))..];
-                        band = Some(CalmBand::from_values(last_hour, value_unit));
+                        band = Some(CalmBand::from_values(last_hour, least));
                     }
                 }
                 (None, None) => {}
@@ -84,8 +85,8 @@ impl Episodes {
 }
 
 /// Returns an episode of one step, if the step is not calm.
-fn classify(span: TimeSpan, value: Option<f64>, calm: CalmBand, may_fall: bool, value_unit: &str) -> Option<Episode> {
-    let is_busy = calm.level >= BUSY_FACTOR * min_reportable_absolute_change(value_unit);
+fn classify(span: TimeSpan, value: Option<f64>, calm: CalmBand, may_fall: bool, least: f64) -> Option<Episode> {
+    let is_busy = calm.level >= BUSY_FACTOR * least;
     let is_fall = may_fall && value.is_none_or(|value| is_busy && value * FALL_FACTOR <= calm.level);
     let excess = value.unwrap_or_default() - calm.level;
     let is_steep = excess > SPIKE_FACTOR * calm.margin;
@@ -113,7 +114,7 @@ mod tests {
     /// Returns the first minute, the end, and whether it lasts, for each episode that lasts or is steep.
     fn find(change: impl Fn(i64) -> f64) -> Vec<(i64, i64, bool)> {
         let values = (0..60).map(|at| Some((1.0 + 0.02 * (at * 7 % 5) as f64) * change(at))).collect();
-        let episodes = Episodes::find(&Levels { from_ms: 0, step_ms: MINUTE_MS, values }, "cores").all;
+        let episodes = Episodes::find(&Levels { from_ms: 0, step_ms: MINUTE_MS, values }, 0.01).all;
         let notable = episodes.iter().filter(|it| it.is_lasting || it.is_steep);
         notable.map(|it| (it.span.from_ms / MINUTE_MS, it.span.until_ms / MINUTE_MS, it.is_lasting)).collect()
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 
 use super::episode::{Episode, Episodes, FALL_FACTOR, LASTING_MS};
-use super::level::Levels;
+use super::level::{Levels, min_reportable_absolute_change};
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::watch::{TimeSpan, WARM_UP_MS};
 
@@ -40,14 +40,25 @@ pub struct LevelHistory {
     pub range: TimeSpan,
     /// The unit of the values, such as `cores`.
     pub value_unit: String,
+    /// The smallest change of a value that is worth reporting.
+    pub least_change: f64,
     /// Whether the values are snapshots, such as memory in use.
     pub is_state: bool,
     /// The levels in the range and in the hours before it.
     pub today: ServiceLevels,
+    /// The levels of the last hours in finer steps, if those of `today` are too long to show a young growth.
+    pub recent: Option<ServiceLevels>,
     /// The levels of each earlier day that has profiles, by how many days ago it was. Their times are shifted to today.
     pub days: BTreeMap<i64, ServiceLevels>,
     /// When new versions began to run.
     pub releases_ms: Vec<i64>,
+}
+
+/// An episode in which one pod was above its calm level.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PodRise<'a> {
+    pub(super) pod: &'a str,
+    pub(super) episode: Episode,
 }
 
 /// How the cost of one function went, in the period for which a comparison has named it.
@@ -73,6 +84,11 @@ pub fn extend_to_hours_before(range: TimeSpan) -> TimeSpan {
     TimeSpan::new(range.from_ms - range.length_ms().clamp(BEFORE_MIN_MS, DAY_MS), range.until_ms)
 }
 
+/// Returns the time that is read once more in steps of a minute, if a snapshot's steps of `step_ms` are too long to show a young growth.
+pub fn choose_recent_time(range: TimeSpan, step_ms: i64) -> Option<TimeSpan> {
+    (step_ms > 2 * MINUTE_MS).then(|| extend_to_hours_before(range.truncate_to_last_ms(HOUR_MS)))
+}
+
 /// Returns the time that is read for an earlier day. A range of more than a day has its earlier days within itself, and gets `None`.
 pub fn choose_time_of_earlier_day(range: TimeSpan, days_ago: i64) -> Option<TimeSpan> {
     let today = extend_to_hours_before(range);
@@ -81,8 +97,10 @@ pub fn choose_time_of_earlier_day(range: TimeSpan, days_ago: i64) -> Option<Time
 }
 
 impl LevelHistory {
-    /// Takes the unit and the kind of the values from the `total` of some of the profiles.
-    pub fn set_measure(&mut self, total: &AggregatedProfileValue) {
+    /// Takes the unit and the kind of the values from the `total` of some of the profiles. `is_cpu_time` says whether they are
+    /// judged as CPU time, whatever their unit.
+    pub fn set_measure(&mut self, total: &AggregatedProfileValue, is_cpu_time: bool) {
+        self.least_change = min_reportable_absolute_change(if is_cpu_time { "cores" } else { &total.value_unit });
         self.value_unit.clone_from(&total.value_unit);
         self.is_state = total.measure == AggregationMethod::Average;
     }
@@ -101,14 +119,12 @@ impl LevelHistory {
     pub fn follow_function(&self, span: TimeSpan, pod: Option<&str>) -> FunctionCourse {
         let own_levels = pod.and_then(|pod| self.today.pods.get(pod));
         let levels = own_levels.unwrap_or(&self.today.total);
-        let episodes = Episodes::find(levels, &self.value_unit).all;
+        let episodes = self.list_episodes(levels);
         let weigh = |episode: &&Episode| episode.excess() * episode.span.intersection(span).length_ms() as f64;
         let largest = episodes.iter().max_by(|left, right| weigh(left).total_cmp(&weigh(right)));
         let Some(episode) = largest.filter(|episode| weigh(episode) > 0.0) else { return FunctionCourse::Unclear };
         let is_usual = match own_levels {
-            Some(_) => {
-                self.is_usual_for_pods(episode, &Vec::from_iter(self.list_rises_of_pods().into_iter().map(|it| it.1)))
-            }
+            Some(_) => self.is_usual_for_pods(episode, &self.list_rises_of_pods()),
             None => self.is_usual(episode, &episodes),
         };
         let follows_start = self.follows_start(episode.span.from_ms);
@@ -125,8 +141,8 @@ impl LevelHistory {
     }
 
     /// Whether an episode of one pod is usual. A job can run on another pod each time, so `all` are the episodes of all pods.
-    pub(super) fn is_usual_for_pods(&self, episode: &Episode, all: &[Episode]) -> bool {
-        self.recurs(episode, all)
+    pub(super) fn is_usual_for_pods(&self, episode: &Episode, all: &[PodRise<'_>]) -> bool {
+        self.recurs(episode, &Vec::from_iter(all.iter().map(|rise| rise.episode)))
             || self.holds_on_earlier_days(|day| day.pods.values().any(|pod| has_episode_like(pod, episode)))
     }
 
@@ -134,13 +150,20 @@ impl LevelHistory {
         self.days.values().filter(|day| holds(day)).count() >= self.days.len().clamp(1, DAYS_MIN)
     }
 
-    pub(super) fn list_rises_of_pods(&self) -> Vec<(&str, Episode)> {
+    pub(super) fn list_episodes(&self, levels: &Levels) -> Vec<Episode> {
+        Episodes::find(levels, self.least_change).all
+    }
+
+    /// Returns the calm level of the whole service at the end of the range. `None` if there are too few profiles.
+    pub(super) fn find_last_calm_level(&self) -> Option<f64> {
+        Episodes::find(&self.today.total, self.least_change).last_level
+    }
+
+    pub(super) fn list_rises_of_pods(&self) -> Vec<PodRise<'_>> {
         let mut rises = Vec::new();
-        for (name, levels) in &self.today.pods {
-            let episodes = Episodes::find(levels, &self.value_unit).all;
-            rises.extend(
-                episodes.into_iter().filter(|episode| !episode.is_fall).map(|episode| (name.as_str(), episode)),
-            );
+        for (pod, levels) in &self.today.pods {
+            let episodes = self.list_episodes(levels).into_iter().filter(|episode| !episode.is_fall);
+            rises.extend(episodes.map(|episode| PodRise { pod, episode }));
         }
         rises
     }
@@ -158,7 +181,9 @@ impl LevelHistory {
             let distance_ms = (episode.span.from_ms - start_ms).abs() + MINUTE_MS;
             distance_ms >= HOUR_MS && distance_ms % HOUR_MS <= 2 * MINUTE_MS
         };
-        if starts_ms.iter().any(is_hourly) {
+        // A heap that has been as high before, and has come down again, fills and is collected in turns.
+        let saws = self.is_state && !episode.is_fall && !starts_ms.is_empty();
+        if saws || starts_ms.iter().any(is_hourly) {
             return true;
         }
         starts_ms.push(episode.span.from_ms);
@@ -198,8 +223,8 @@ impl LevelHistory {
         is_young && thirds.is_some_and(|(first, last)| last < FADED.min(0.5_f64.powf(halvings)) * first)
     }
 
-    /// Whether an episode still goes on at the end of the range. The newest steps may lack the profiles of some pods.
-    pub(super) fn is_ongoing(&self, span: TimeSpan) -> bool {
+    /// Whether a period still goes on at the end of the range. The newest steps may lack the profiles of some pods.
+    pub fn is_ongoing(&self, span: TimeSpan) -> bool {
         span.until_ms >= self.range.until_ms - (LASTING_MS / 2).max(2 * self.today.total.step_ms)
     }
 }

@@ -1,5 +1,4 @@
-//! A time series of costs, and the band in which its values count as calm. Also detects steady growth of a snapshot value, such as memory
-//! in use.
+//! A time series of costs, and the band in which its values count as calm.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,9 +17,6 @@ const MAD_TO_SPREAD: f64 = 1.48;
 /// quantile `PEAKS` of the calm values.
 const PEAKS: f64 = 0.9;
 const PEAK_FACTOR: f64 = 1.5;
-/// A snapshot value, such as memory in use, counts as growing only if it rises by at least this fraction. The medians of the first and the
-/// last quarter of the series are compared.
-const GROWTH_MIN: f64 = 0.25;
 
 /// A period in which a time series differs from its usual level. It consists of consecutive time steps.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -88,11 +84,10 @@ pub(super) struct CalmBand {
 }
 
 impl CalmBand {
-    pub(super) fn from_values(values: &[f64], value_unit: &str) -> Self {
+    pub(super) fn from_values(values: &[f64], least: f64) -> Self {
         let level = median(values);
         let spread = MAD_TO_SPREAD * quantile(values.iter().map(|value| (value - level).abs()), 0.5);
         let peak = quantile(values.iter().copied(), PEAKS) - level;
-        let least = min_reportable_absolute_change(value_unit);
         Self { level, margin: (PART_MIN * level).max(SPREADS_MIN * spread).max(PEAK_FACTOR * peak).max(least) }
     }
 }
@@ -109,48 +104,11 @@ pub fn min_reportable_absolute_change(value_unit: &str) -> f64 {
     }
 }
 
+/// Returns the height of the usual peaks among `values`. A single spike does not count.
+pub(super) fn find_peak(values: impl IntoIterator<Item = f64>) -> f64 {
+    quantile(values, 0.95)
+}
+
 pub(super) fn median(values: &[f64]) -> f64 {
     quantile(values.iter().copied(), 0.5)
-}
-
-/// The levels between which a time series grew steadily.
-#[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct SteadyGrowth {
-    /// The median of the first quarter of the series.
-    pub(super) start_level: f64,
-    /// The median of the last quarter of the series.
-    pub(super) end_level: f64,
-}
-
-impl SteadyGrowth {
-    /// Checks whether `values` grow steadily, so that the median of each quarter is clearly above that of the previous quarter. A growth
-    /// that levels off, as when a cache fills, does not count. `value_unit`, such as `bytes`, decides how much growth is worth reporting.
-    pub(super) fn detect(values: &[f64], value_unit: &str) -> Option<Self> {
-        let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
-        let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
-        let growth = quarters[3] - quarters[0];
-        let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_reportable_absolute_change(value_unit));
-        let is_steady = quarters.windows(2).all(|pair| pair[1] - pair[0] >= growth / 10.0);
-        let levels_off = quarters[3] - quarters[2] < (quarters[1] - quarters[0]) / 2.0;
-        (is_large && is_steady && !levels_off).then_some(Self { start_level: quarters[0], end_level: quarters[3] })
-    }
-
-    pub(super) fn amount(self) -> f64 {
-        self.end_level - self.start_level
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_steady_rise_is_growth() {
-        let of =
-            |value: fn(f64) -> f64| SteadyGrowth::detect(&Vec::from_iter((0..40).map(f64::from).map(value)), "count");
-        assert_eq!(of(|at| 20.0 + at), Some(SteadyGrowth { start_level: 25.0, end_level: 55.0 }));
-        assert_eq!(of(|at| if at < 10.0 { 20.0 } else { 90.0 }), None);
-        assert_eq!(of(|at| 1000.0 + at), None);
-        assert_eq!(of(|at| 200.0 - 180.0 * (-at / 20.0).exp()), None);
-    }
 }

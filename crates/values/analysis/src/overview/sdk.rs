@@ -29,7 +29,7 @@ const SDKS: [Sdk; 8] = [
         (ProfileCategory::Memory, "Pass `mem_enabled=True` to `pyroscope.configure`."),
     ] },
     Sdk { marks: &[&["javaspy"], &["pyroscope/java"]], advice: &[
-        (ProfileCategory::Waiting, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_LOCK=10ms` to record the waiting for locks."),
+        (ProfileCategory::Waiting, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_LOCK=10ms` to record the waiting for locks. For pools and backends, see docs/agents.md#java."),
         (ProfileCategory::Allocations, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_ALLOC=512k`."),
         (ProfileCategory::Memory, "Set `PYROSCOPE_ALLOC_LIVE=true`, together with the profile of allocations. That shows which code keeps its newest objects, but not the size of the heap."),
     ] },
@@ -62,6 +62,11 @@ const OTHER_PROFILERS: &[(ProfileCategory, &str)] = &[
     (ProfileCategory::Waiting, "A CPU profile does not show locks or slow backends. Turn on your profiler's wall-clock, lock or off-CPU profile."),
     (ProfileCategory::Memory, "Only a profile of the heap shows a leak."),
 ];
+
+/// Whether the values of [`SDK_LABELS`] are those of a Node.js service.
+pub fn is_node_js(sdk_label_values: &[&str]) -> bool {
+    sdk_label_values.iter().any(|value| value.ends_with("nodespy") || value.ends_with("nodejs"))
+}
 
 /// Lists the kinds of profile that the service's SDK supports but that are not in `received_categories`, each with instructions for
 /// enabling it. `sdk_label_values` are the service's values of [`SDK_LABELS`], which identify the SDK.

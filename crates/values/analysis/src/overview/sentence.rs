@@ -3,7 +3,6 @@
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
 use super::difference::{Difference, DifferenceKind};
-use super::episode::Episodes;
 use super::history::LevelHistory;
 use crate::amount::{format_aggregated_value, format_count_with_noun};
 
@@ -37,7 +36,7 @@ impl Difference {
 impl LevelHistory {
     /// Whether there are enough profiles to say what is usual.
     pub fn has_usual_level(&self) -> bool {
-        !self.days.is_empty() || Episodes::find(&self.today.total, &self.value_unit).last_level.is_some()
+        !self.days.is_empty() || self.find_last_calm_level().is_some()
     }
 }
 

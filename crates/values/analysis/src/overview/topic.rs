@@ -29,6 +29,15 @@ pub const ENDPOINT_LABELS: [&str; 9] = [
 /// stacks by the dispatch functions of common HTTP and gRPC servers.
 pub const OWN_CODE_IN_HANDLERS_FILTER: &str =
     r"own focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/";
+/// A stack filter that drops the time in which Node.js waits for events. Node.js runs all requests on one thread, so the rest of its wall
+/// clock is what CPU time is to other runtimes.
+pub const NOT_IDLE_FILTER: &str = "ignore=[(]idle[)]";
+
+/// Returns a stack filter that selects the same stacks as `filter`, but does not hide the frames of libraries.
+pub fn keep_library_frames(filter: &str) -> String {
+    let terms = filter.split(' ').map(|term| if term == "own" { "focus=origin:own" } else { term });
+    Vec::from_iter(terms).join(" ")
+}
 
 /// The category of a kind of measurement. An overview lists the topics in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]

@@ -359,7 +359,10 @@ impl LeakDetector {
         uptimes.sort_by_key(|uptime| uptime.span);
         let least = self.rise_min(self.usage.per_process);
         let newest_ms = uptimes.iter().map(|uptime| uptime.span.until_ms).max().unwrap_or_default();
-        if !uptimes.iter().any(|uptime| uptime.span.until_ms + HOUR_MS >= newest_ms && uptime.has_risen_lately(least)) {
+        if !uptimes
+            .iter()
+            .any(|uptime| uptime.span.until_ms + HOUR_MS >= newest_ms && uptime.climb.has_risen_lately(least))
+        {
             return LeakVerdict::Steady;
         }
 
@@ -373,7 +376,8 @@ impl LeakDetector {
         // A process can keep its labels across a restart, so restarts are inferred from drops in usage. A buffer that is emptied causes
         // such drops too. Assume a buffer if the time between drops is short and the usage does not rise steeply.
         let is_buffer = |uptime: &Uptime| uptime.restarts.contains(&true) && is_short(uptime) && !is_steep(uptime);
-        let rising = Vec::from_iter(uptimes.iter().filter(|uptime| uptime.keeps_rising(least) && !is_buffer(uptime)));
+        let rising =
+            Vec::from_iter(uptimes.iter().filter(|uptime| uptime.climb.keeps_rising(least) && !is_buffer(uptime)));
         let sum = |of: fn(&Uptime) -> f64| rising.iter().copied().map(of).sum::<f64>();
         let rising_ms = sum(|uptime| uptime.span.length_ms() as f64);
         let is_common = rising_ms
@@ -381,7 +385,7 @@ impl LeakDetector {
             && count_covered_ms(rising.iter().map(|uptime| uptime.span)) >= RISING_MIN_MS;
         let steep_ms = count_covered_ms(rising.iter().filter(|uptime| is_steep(uptime)).map(|uptime| uptime.span));
         // A cache that is filling also grows, but more and more slowly.
-        let levels_off = sum(|uptime| uptime.late_rises()[0]) < sum(|uptime| uptime.late_rises()[1]);
+        let levels_off = sum(|uptime| uptime.climb.late_rise()) < sum(Uptime::late_rise_of_cache);
         let last = rising.iter().max_by_key(|uptime| (uptime.span.until_ms / STEEP_MIN_MS, uptime.span.length_ms()));
         let Some(last) = last.filter(|_| (is_common || steep_ms >= STEEP_MIN_MS) && !levels_off) else {
             return LeakVerdict::Unclear;

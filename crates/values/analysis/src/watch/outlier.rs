@@ -17,12 +17,8 @@ use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use crate::judge::kinds::CostHistory;
 use crate::judge::subject::MeasuredResource;
+use crate::peers::{find_odd_cost, find_usual_cost};
 
-const PEERS_MIN: usize = 2;
-/// A process is a likely outlier while its CPU use is at least this multiple of the median for its version and environment. If the test of
-/// its stacks confirms that, the whole period is reported. The test itself covers only the last hour of the period. Processes below this
-/// threshold can be tested too, in a second pass.
-const OVER_MEDIAN: f64 = 1.5;
 /// An outlier must use at least this much more CPU than expected, in nanoseconds per second. That is 0.05 cores.
 const EXTRA_MIN: f64 = 0.05 * 1e9;
 /// Maximum number of processes that [`find_cpu_outlier_processes`] tests in each of its two passes. The first pass tests processes with
@@ -69,8 +65,8 @@ pub fn find_cpu_outlier_processes(
     let mut outliers: Vec<CpuOutlierProcess> = Vec::new();
     // The first pass tests the processes that use much more CPU than the median. The second pass has no such threshold, so it also tests
     // processes whose total CPU use looks normal.
-    for factor in [OVER_MEDIAN, 0.0] {
-        let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, factor)));
+    for must_be_odd in [true, false] {
+        let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, must_be_odd)));
         episodes.sort_by_key(|(_, process, span)| {
             Reverse((
                 span.until_ms / USAGE_HISTORY_STEP_MS,
@@ -88,7 +84,7 @@ pub fn find_cpu_outlier_processes(
                 try_process(
                     group,
                     process,
-                    if factor > 0.0 { span } else { span.truncate_to_last_ms(HOUR_MS) },
+                    if must_be_odd { span } else { span.truncate_to_last_ms(HOUR_MS) },
                     read_stacks,
                 ),
             ) {
@@ -102,11 +98,11 @@ pub fn find_cpu_outlier_processes(
     outliers
 }
 
-/// Returns the processes of `group` whose CPU use was at least `factor` times the group's median for an hour or more. Each comes with the
-/// most recent such period.
+/// Returns the processes of `group` that were busy for an hour or more, and odd among their peers if `must_be_odd` is set. Each comes with
+/// the most recent such period.
 fn find_episodes(
     group: &ServiceUsageHistory,
-    factor: f64,
+    must_be_odd: bool,
 ) -> Vec<(&ServiceUsageHistory, &ProcessUsageHistory, TimeSpan)> {
     let mut cells: BTreeMap<i64, Vec<(f64, usize, TimeSpan)>> = BTreeMap::new();
     for (at, process) in group.processes.iter().enumerate() {
@@ -116,12 +112,9 @@ fn find_episodes(
         }
     }
     let mut high: BTreeMap<usize, Vec<TimeSpan>> = BTreeMap::new();
-    for mut cell in cells.into_values().filter(|cell| cell.len() > PEERS_MIN) {
-        cell.sort_by(|left, right| left.0.total_cmp(&right.0));
-        // With an even number of processes, take the lower of the two middle values as the median. Otherwise, of two processes, the outlier
-        // itself would be the median.
-        let median = cell[(cell.len() - 1) / 2].0;
-        let least = (factor * median).max(EXTRA_MIN);
+    for cell in cells.into_values() {
+        let Some(usual) = find_usual_cost(cell.iter().map(|(value, ..)| *value)) else { continue };
+        let least = if must_be_odd { find_odd_cost(usual, EXTRA_MIN) } else { EXTRA_MIN };
         cell.iter().filter(|usage| usage.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
     }
     let is_long = |span: &TimeSpan| span.length_ms() >= HOUR_MS - USAGE_HISTORY_STEP_MS / 10;

@@ -1,19 +1,14 @@
-//! Splits the memory usage of a process into *uptimes*, the periods between restarts, and measures how the *floor* rises in each. The floor
-//! is the lower quartile of the usage, so it ignores short peaks.
+//! Splits the memory usage of a process into *uptimes*, the periods between restarts, and measures how it climbs in each.
 //!
 //! A pod keeps its labels when it is killed, so a restart is recognised by its effect: most of what was gained is lost at once.
 
 use flamelake_model::HOUR_MS;
 
 use super::fleet::TimeSpan;
-use crate::judge::noise::quantile;
+use crate::climb::{Climb, measure_jitter};
 
 /// The shortest uptime that is examined. In a shorter one, a filling cache cannot be distinguished from a leak.
 pub(super) const UPTIME_MIN_MS: i64 = 3 * HOUR_MS / 2;
-const POINTS_MIN: usize = 7;
-/// Each uptime (period between restarts) is divided into this many equal parts. Growth is measured by comparing the lower quartile of the
-/// usage from part to part.
-const PARTS: usize = 6;
 /// A drop in usage counts as a restart if it exceeds all three of these thresholds:
 ///
 /// - `LOST_OF_GAIN` times the growth since the last restart,
@@ -38,19 +33,13 @@ pub(super) struct Uptime {
     /// Whether the uptime begins with a restart, and whether it ends with one. False means that the profiles begin or
     /// end there.
     pub(super) restarts: [bool; 2],
-    /// The lower quartile of the usage in each of the [`PARTS`] equal parts of the uptime. Empty if the uptime is too short.
-    floors: Vec<f64>,
-    /// The factor that extrapolates the measured rise in usage to the whole time between two restarts. It is above 1, because the rise is
-    /// measured between the first and last entries of `floors`. Each entry represents the middle of its part of that time, so half a part
-    /// is missing at each end.
-    stretch: f64,
-    /// The median absolute change in usage between consecutive ten-minute intervals.
-    jitter: f64,
+    /// How the usage climbed. It has no floors if the uptime is too short.
+    pub(super) climb: Climb,
 }
 
 /// Splits the usage of one process into uptimes, at the drops that indicate a restart.
 pub(super) fn cut_uptimes(process: usize, levels: &[CellLevel]) -> Vec<Uptime> {
-    let jitter = quantile(levels.windows(2).map(|pair| (pair[1].1 - pair[0].1).abs()), 0.5);
+    let jitter = measure_jitter(&list_values(levels));
     let mut uptimes = Vec::new();
     let mut start = 0;
     let mut lowest = f64::INFINITY;
@@ -75,55 +64,30 @@ pub(super) fn cut_uptimes(process: usize, levels: &[CellLevel]) -> Vec<Uptime> {
     uptimes
 }
 
+fn list_values(levels: &[CellLevel]) -> Vec<f64> {
+    levels.iter().map(|(_, value)| *value).collect()
+}
+
 impl Uptime {
     fn new(process: usize, levels: &[CellLevel], restarts: [bool; 2], jitter: f64) -> Self {
         let span = TimeSpan::new(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms);
-        let warm = &levels[1..];
-        let floor = |part: usize| {
-            quantile(warm[warm.len() * part / PARTS..warm.len() * (part + 1) / PARTS].iter().map(|level| level.1), 0.25)
-        };
-        let is_long = span.length_ms() >= UPTIME_MIN_MS && levels.len() >= POINTS_MIN;
-        let stretch = levels.len() as f64 / (warm.len() * (PARTS - 1) / PARTS).max(1) as f64;
-        Self { process, span, restarts, stretch, floors: (0..PARTS).filter(|_| is_long).map(floor).collect(), jitter }
+        let is_long = span.length_ms() >= UPTIME_MIN_MS;
+        let climb = if is_long { Climb::measure(&list_values(levels), jitter) } else { Climb::default() };
+        Self { process, span, restarts, climb }
     }
 
     pub(super) fn is_long(&self) -> bool {
-        !self.floors.is_empty()
+        self.climb.first_floor().is_some()
     }
 
-    /// Returns how much the floor of the usage (its lower quartile) rose between two of the equal parts of this uptime. `from` and `to` are
-    /// indexes into `floors`.
-    fn rise_between(&self, from: usize, to: usize) -> f64 {
-        self.floors.get(to).map_or(0.0, |floor| floor - self.floors[from])
-    }
-
-    /// Returns how much the floor of the usage (its lower quartile) rose over this whole period between restarts.
+    /// Returns by how much the usage rose over this whole period between restarts.
     pub(super) fn rise(&self) -> f64 {
-        self.rise_between(0, PARTS - 1) * self.stretch
+        self.climb.rise()
     }
 
-    /// Whether the floor of the usage (its lower quartile) rises as it would with a leak. It must rise by at least `least` in total, and
-    /// never clearly fall. It must also rise in most parts of this period between restarts, including the last.
-    pub(super) fn keeps_rising(&self, least: f64) -> bool {
-        let usual = self.rise() / PARTS as f64;
-        let steps = || (1..PARTS).map(|to| self.rise_between(to - 1, to));
-        self.rise() >= least.max(5.0 * self.jitter)
-            && steps().all(|step| step > -0.3 * usual)
-            && steps().filter(|step| *step >= 0.3 * usual).count() >= 3
-            && self.rise_between(PARTS - 2, PARTS - 1) >= 0.15 * usual
-    }
-
-    /// Whether the floor of the usage (its lower quartile) rose noticeably in the second half of this period between restarts. A tenth of
-    /// the whole rise is enough, because a leak may pause at night. The late rise must also reach a quarter of `least`.
-    pub(super) fn has_risen_lately(&self, least: f64) -> bool {
-        self.rise_between(PARTS / 2 - 1, PARTS - 1) >= (0.1 * self.rise()).max(least / 4.0)
-    }
-
-    /// Returns two values that distinguish a leak from a filling cache. The first is how much the usage actually rose near the end of this
-    /// period between restarts. The second is how much a cache would have risen there: the rise near the start, reduced by an exponential
+    /// Returns how much a filling cache would have risen near the end of this period: the rise near the start, reduced by an exponential
     /// decay.
-    pub(super) fn late_rises(&self) -> [f64; 2] {
-        let decay = (-(self.span.length_ms() as f64) / 2.0 / LEVELLING_MS).exp();
-        [self.rise_between(PARTS - 3, PARTS - 1), self.rise_between(0, 2) * decay]
+    pub(super) fn late_rise_of_cache(&self) -> f64 {
+        self.climb.early_rise() * (-(self.span.length_ms() as f64) / 2.0 / LEVELLING_MS).exp()
     }
 }

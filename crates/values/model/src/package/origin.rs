@@ -5,16 +5,17 @@ use std::sync::LazyLock;
 
 use foldhash::HashSet;
 
+use super::dispatch::is_generated;
 use super::{
     FunctionSymbol, INSTALL_FOLDERS, NO_PACKAGE, is_interpreted, known, package_without_script, script_in,
-    split_around, standard_module, starts_with_digit,
+    split_around, standard_module, starts_with_digit, starts_with_path,
 };
 use crate::java_name::ALLOCATED_CLASS_PREFIX;
 
 /// Where a function's code comes from. The variants are ordered from the runtime to the service's own code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CodeOrigin {
-    /// The language's runtime or standard library, the operating system, or a frame that is not a function.
+    /// The language's runtime or standard library, the operating system, a generated proxy, or a frame that is not a function.
     Runtime,
     /// A widely used library, or an installed package of a scripting language.
     Library,
@@ -32,6 +33,7 @@ impl FunctionSymbol<'_> {
             || path.starts_with("<internal")
             || name.contains("[c function]")
             || is_runtime_frame(name)
+            || is_generated(name)
         {
             return CodeOrigin::Runtime;
         }
@@ -173,11 +175,6 @@ fn is_known_library(package: &str) -> bool {
     });
     let mut alike = package.bytes().next().into_iter().flat_map(|letter| &BY_LETTER[usize::from(letter)]);
     alike.any(|library| starts_with_path(package, library))
-}
-
-fn starts_with_path(package: &str, start: &str) -> bool {
-    let mut own = package.bytes().chain([b'/']);
-    start.bytes().all(|wanted| own.next().is_some_and(|byte| byte == wanted || (byte, wanted) == (b'.', b'/')))
 }
 
 #[cfg(test)]

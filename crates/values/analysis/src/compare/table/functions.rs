@@ -1,13 +1,17 @@
 //! Numbers the functions of a comparison. Names that differ only in details of the build get the same number.
 
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use flamelake_model::frame_name::FrameName;
 use flamelake_model::top_k::CallPathInterner;
 use flamelake_model::tree::NameId;
 
+use super::anonymous::{Position, match_positions};
+use super::{IN_BASELINE, IN_BOTH, IN_CANDIDATE};
 use crate::judge::call_paths::CallPaths;
+use crate::judge::names::POSITION_MARK;
 use crate::judge::runtime_work::COLLECTOR;
 use crate::judge::stable_paths::StablePaths;
 
@@ -26,7 +30,7 @@ pub(super) struct FunctionNumbers {
 struct StoredName<'a> {
     /// The name without the parts that differ between builds. Variants of one function have the same stable name.
     stable: Cow<'a, str>,
-    /// A bit mask: 1 if the name occurs in the baseline, plus 2 if it occurs in the candidate.
+    /// [`IN_BASELINE`], [`IN_CANDIDATE`] or [`IN_BOTH`].
     sides: u8,
     text: &'a str,
     id: NameId,
@@ -37,7 +41,7 @@ impl FunctionNumbers {
     /// of each path on each side.
     ///
     /// If the baseline or the candidate has several names for one function, the name to show omits the line number or address.
-    pub(super) fn new(paths: &mut StablePaths, sums: &[Vec<i64>; 2]) -> (Self, Vec<String>) {
+    pub(super) fn new(paths: &mut StablePaths, sums: [&[i64]; 2]) -> (Self, Vec<String>) {
         let sides = list_sides(&paths.stored, sums);
         let mut order = paths.sort_names();
         order.retain(|name| sides[*name as usize] != 0);
@@ -55,8 +59,9 @@ impl FunctionNumbers {
             variants.clear();
             variants.extend(ids.iter().map(describe));
             tell_apart_by_file(&mut variants);
+            tell_apart_by_position(&mut variants);
             for same in variants.chunk_by(|left, right| left.stable == right.stable) {
-                let is_shared = same.iter().fold(0, |sides, name| sides | name.sides) == 0b11;
+                let is_shared = same.iter().fold(0, |sides, name| sides | name.sides) == IN_BOTH;
                 same.iter().for_each(|name| by_name[name.id as usize] = Some((names.len() as u32, is_shared)));
                 names.push(choose_shown_name(same).to_owned());
             }
@@ -89,7 +94,7 @@ impl FunctionNumbers {
 }
 
 /// Returns for each name on which sides it occurs in a stack with a non-zero cost, as in [`StoredName::sides`].
-fn list_sides(paths: &CallPathInterner, [before, after]: &[Vec<i64>; 2]) -> Vec<u8> {
+fn list_sides(paths: &CallPathInterner, [before, after]: [&[i64]; 2]) -> Vec<u8> {
     let mut of_paths =
         Vec::from_iter(before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1));
     let mut of_names = vec![0; paths.names().len()];
@@ -119,10 +124,31 @@ fn tell_apart_by_file(variants: &mut [StoredName<'_>]) {
     variants.sort_unstable();
 }
 
+/// Distinguishes the anonymous functions of a JavaScript file, such as the handlers of Express. Keeps `variants` sorted.
+fn tell_apart_by_position(variants: &mut [StoredName<'_>]) {
+    if variants.len() < 2 {
+        return;
+    }
+    let mut sides = BTreeMap::<Position, u8>::new();
+    for name in &*variants {
+        if let Some(position) = Position::parse(name.text) {
+            *sides.entry(position).or_default() |= name.sides;
+        }
+    }
+    let matches = match_positions(&sides);
+    for name in &mut *variants {
+        let matched = Position::parse(name.text).and_then(|position| matches.get(&position));
+        if let Some((Position { line, column }, (start, _))) = matched.zip(name.text.split_once(POSITION_MARK)) {
+            name.stable = format!("{start}{POSITION_MARK}{line}:C#{column})").into();
+        }
+    }
+    variants.sort_unstable();
+}
+
 /// `variants` are the sorted names of one function.
 fn choose_shown_name<'a>(variants: &'a [StoredName<'_>]) -> &'a str {
     match variants {
-        [name] | [StoredName { sides: 0b01, .. }, name @ StoredName { sides: 0b10, .. }] => name.text,
+        [name] | [StoredName { sides: IN_BASELINE, .. }, name @ StoredName { sides: IN_CANDIDATE, .. }] => name.text,
         _ => &variants[0].stable,
     }
 }

@@ -124,9 +124,30 @@ pub(super) fn compare_fleets_with_paths(
         cost: (fleets[0].measure == AggregationMethod::Rate).then_some(watch::MeasuredResource::Cpu),
         ..ComparisonParameters::default()
     };
+    compare_fleets_as(paths, fleets, &subject, options)
+}
+
+/// Compares two fleets whose costs are waits. `cpu_growth` is the factor by which their CPU time grew, if they send it.
+pub(super) fn compare_waits(fleets: [&SimulatedFleet; 2], cpu_growth: Option<f64>) -> Comparison {
+    let cores = |together: f64| AggregatedProfileValue { together, ..AggregatedProfileValue::default() };
+    let subject = ComparisonParameters {
+        unit: "nanoseconds".to_owned(),
+        is_waiting: true,
+        cpu_time: cpu_growth.map(|growth| [1.0, growth].map(cores)),
+        ..ComparisonParameters::default()
+    };
+    compare_fleets_as(StablePaths::default(), fleets, &subject, &ProfileComparisonOptions::default()).0
+}
+
+fn compare_fleets_as(
+    paths: StablePaths,
+    fleets: [&SimulatedFleet; 2],
+    subject: &ComparisonParameters,
+    options: &ProfileComparisonOptions,
+) -> (Comparison, Option<StablePaths>) {
     let sides = fleets.map(SimulatedFleet::observe);
     let trees = fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]);
-    let mut table = ComparisonTable::with_paths(paths, [&trees[0], &trees[1]], subject.typical_value_per_sample());
+    let mut table = ComparisonTable::with_paths(paths, [&trees[0], &trees[1]], subject);
     for (side, fleet) in fleets.into_iter().enumerate() {
         let step = fleet.costs[0].len().div_ceil(TIME_SLICES_MAX);
         for slice in 0..TIME_SLICES_MAX {
@@ -144,5 +165,5 @@ pub(super) fn compare_fleets_with_paths(
             );
         }
     }
-    (compare_profile_sets(sides.each_ref(), &table, &subject, options), table.into_paths())
+    (compare_profile_sets(sides.each_ref(), &table, subject, options), table.into_paths())
 }

@@ -1,0 +1,230 @@
+//! Chooses the services that the start page examines.
+//!
+//! The history of a thousand services would cost too much to read. So a few short samples of all services first show which ones may differ.
+//! A *probe* is one way of taking these samples: a kind of measurement, with or without a stack filter.
+
+use std::collections::BTreeMap;
+
+use flamelake_model::{DAY_MS, HOUR_MS};
+
+use super::episode::{BUSY_FACTOR, FALL_FACTOR, LASTING_MS};
+use super::level::min_reportable_absolute_change;
+use crate::peers::{find_odd_cost, find_usual_cost};
+use crate::reading::{AggregatedProfileValue, AggregationMethod};
+use crate::watch::TimeSpan;
+
+/// The number of earlier samples, and the index of the one that is taken before the range.
+const EARLIER_SAMPLES: usize = 4;
+const BEFORE_RANGE: usize = 2;
+/// CPU time is suspect from this rise over any earlier sample. The other kinds vary more, and need `OTHER_RISE_MIN` over most of them.
+const CPU_RISE_MIN: f64 = 0.15;
+const OTHER_RISE_MIN: f64 = 0.25;
+/// A sample is short and noisy, so a fall is suspect from this fraction of its threshold on.
+const LENIENCY: f64 = 0.8;
+
+/// When a sample was taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SampleTime {
+    /// At the end of the range. This sample has one value per pod.
+    Now,
+    /// At the earlier time with this index.
+    Earlier(usize),
+}
+
+/// Lists the samples that are taken for a range.
+pub fn list_sample_times(range: TimeSpan) -> Vec<(SampleTime, TimeSpan)> {
+    let now = range.truncate_to_last_ms(LASTING_MS);
+    let start = TimeSpan::new(range.from_ms, range.from_ms + LASTING_MS);
+    let earlier: [TimeSpan; EARLIER_SAMPLES] =
+        [start.shifted(range.length_ms() * 2 / 3), start, start.shifted(-HOUR_MS), now.shifted(-DAY_MS)];
+    let earlier = earlier.into_iter().enumerate().map(|(index, span)| (SampleTime::Earlier(index), span));
+    [(SampleTime::Now, now)].into_iter().chain(earlier).collect()
+}
+
+/// What the samples of a probe measure.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProbeKind {
+    /// CPU time, or a wall clock that is judged as CPU time.
+    CpuTime,
+    /// Waiting for locks.
+    Locks,
+    /// Anything else.
+    Other,
+}
+
+/// A service that may differ from usual.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Suspect {
+    /// The value of `service_name`.
+    pub service: String,
+    /// The indexes of the probes in which it may differ.
+    pub probes: Vec<usize>,
+}
+
+/// The samples of one service in one probe.
+#[derive(Debug, Default)]
+struct ProbeSamples {
+    /// The value of each pod now.
+    pods: Vec<f64>,
+    earlier: [Option<f64>; EARLIER_SAMPLES],
+    /// The smallest change that is worth reporting. It is 0 until there is a sample.
+    least: f64,
+    is_state: bool,
+}
+
+/// The samples of one service, by the index of the probe.
+#[derive(Debug, Default)]
+struct ServiceSamples(BTreeMap<usize, ProbeSamples>);
+
+/// The samples of all services.
+#[derive(Debug)]
+pub struct FleetSamples {
+    probes: Vec<ProbeKind>,
+    services: BTreeMap<String, ServiceSamples>,
+}
+
+impl FleetSamples {
+    /// Creates an empty collection. `probes` come in the order of an overview, so CPU time is first.
+    pub fn new(probes: Vec<ProbeKind>) -> Self {
+        Self { probes, services: BTreeMap::new() }
+    }
+
+    /// Records that a service has profiles of a probe in the range. It may have run only between two samples.
+    pub fn add_service(&mut self, service: String, probe: usize) {
+        self.services.entry(service).or_default().0.entry(probe).or_default();
+    }
+
+    /// Adds a sample. One of profiles without a duration is ignored, because it has no level.
+    pub fn add_sample(&mut self, service: String, probe: usize, time: SampleTime, reading: &AggregatedProfileValue) {
+        if reading.measure == AggregationMethod::Sum {
+            return;
+        }
+        let unit = if self.probes[probe] == ProbeKind::CpuTime { "cores" } else { &reading.value_unit };
+        let samples = self.services.entry(service).or_default().0.entry(probe).or_default();
+        samples.least = min_reportable_absolute_change(unit);
+        samples.is_state = reading.measure == AggregationMethod::Average;
+        match time {
+            SampleTime::Now => samples.pods.push(reading.value),
+            SampleTime::Earlier(index) => samples.earlier[index] = Some(reading.value),
+        }
+    }
+
+    /// Lists the services that may differ from usual. The probes and the silent services take turns, each with its most suspicious service
+    /// first. So many jobs that have ended, or many heaps that saw, do not hide a service whose CPU time rose.
+    pub fn list_suspects(&self) -> Vec<Suspect> {
+        let mut suspects = BTreeMap::<&str, Vec<usize>>::new();
+        // The first queue has the silent services, and the others those of one probe each.
+        let mut queues = vec![Vec::<(f64, &str)>::new(); 1 + self.probes.len()];
+        for (service, samples) in &self.services {
+            let is_silent = samples.is_silent();
+            for (probe, suspicion) in samples.list_suspicions(&self.probes) {
+                queues[if is_silent { 0 } else { 1 + probe }].push((suspicion, service));
+                suspects.entry(service).or_default().push(probe);
+            }
+        }
+        let mut turns = Vec::new();
+        for mut queue in queues {
+            queue.sort_by(|left, right| right.0.total_cmp(&left.0));
+            turns.extend(queue.into_iter().enumerate().map(|(turn, (_, service))| (turn, service)));
+        }
+        turns.sort_by_key(|(turn, _)| *turn);
+        let take = |(_, service): (usize, &str)| {
+            Some(Suspect { probes: suspects.remove(service)?, service: service.to_owned() })
+        };
+        turns.into_iter().filter_map(take).collect()
+    }
+}
+
+impl ServiceSamples {
+    fn is_silent(&self) -> bool {
+        self.0.values().all(|samples| samples.pods.is_empty())
+    }
+
+    /// Lists the probes in which the service is suspect, each with the factor by which it seems to exceed the nearest threshold. A silent
+    /// service is always suspect in its first probe, and the more so the more it has used.
+    fn list_suspicions(&self, probes: &[ProbeKind]) -> Vec<(usize, f64)> {
+        if self.is_silent() {
+            let measure_use =
+                |samples: &ProbeSamples| samples.list_earlier().map(|value| value / samples.least).sum::<f64>();
+            return self.0.iter().take(1).map(|(probe, samples)| (*probe, measure_use(samples))).collect();
+        }
+        let has_run = std::array::from_fn(|index| self.0.values().any(|samples| samples.earlier[index].is_some()));
+        let measure =
+            |(probe, samples): (&usize, &ProbeSamples)| (*probe, samples.measure_suspicion(probes[*probe], has_run));
+        self.0.iter().map(measure).filter(|(_, suspicion)| *suspicion >= 1.0).collect()
+    }
+}
+
+impl ProbeSamples {
+    fn list_earlier(&self) -> impl Iterator<Item = f64> {
+        self.earlier.iter().flatten().copied()
+    }
+
+    /// `has_run` says for each earlier time whether the service sent anything.
+    fn measure_suspicion(&self, kind: ProbeKind, has_run: [bool; EARLIER_SAMPLES]) -> f64 {
+        let sum: f64 = self.pods.iter().sum();
+        let now = if self.is_state { sum / self.pods.len().max(1) as f64 } else { sum };
+        let measure_rise = |usual: f64, rise_min: f64| (now - usual) / (rise_min * usual).max(self.least);
+        let of_service = match kind {
+            ProbeKind::CpuTime => {
+                let rises = self.list_earlier().map(|earlier| measure_rise(earlier, CPU_RISE_MIN));
+                let falls = self.list_earlier().map(|earlier| earlier / (FALL_FACTOR * now).max(self.least) / LENIENCY);
+                rises.chain(falls).fold(0.0, f64::max)
+            }
+            // Without a past, any notable wait for a lock gets a lead.
+            ProbeKind::Locks if !has_run[BEFORE_RANGE] => measure_rise(0.0, OTHER_RISE_MIN),
+            _ => self.find_usual(has_run).map_or(0.0, |usual| measure_rise(usual, OTHER_RISE_MIN)),
+        };
+        of_service.max(self.measure_costliest_pod())
+    }
+
+    /// Returns the lower median of the earlier samples. A service that ran but has no sample of a rate, such as a wait, had none of it.
+    fn find_usual(&self, has_run: [bool; EARLIER_SAMPLES]) -> Option<f64> {
+        let fill = |(value, has_run): (&Option<f64>, bool)| value.or((has_run && !self.is_state).then_some(0.0));
+        let mut values = Vec::from_iter(self.earlier.iter().zip(has_run).filter_map(fill));
+        values.sort_by(f64::total_cmp);
+        values.get(values.len().checked_sub(1)? / 2).copied()
+    }
+
+    fn measure_costliest_pod(&self) -> f64 {
+        let costliest = self.pods.iter().copied().fold(0.0, f64::max);
+        let usual = find_usual_cost(self.pods.iter().copied());
+        usual.map_or(0.0, |usual| costliest / find_odd_cost(usual, usual + BUSY_FACTOR * self.least))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CPU: usize = 0;
+    const WAITS: usize = 1;
+
+    fn add(fleet: &mut FleetSamples, service: &str, probe: usize, earlier: Option<f64>, pods: &[f64]) {
+        let reading = |value: f64| AggregatedProfileValue {
+            value,
+            measure: AggregationMethod::Rate,
+            value_unit: "seconds/s".to_owned(),
+            ..AggregatedProfileValue::default()
+        };
+        for (index, value) in (0..EARLIER_SAMPLES).filter_map(|index| Some((index, earlier?))) {
+            fleet.add_sample(service.to_owned(), probe, SampleTime::Earlier(index), &reading(value));
+        }
+        pods.iter().for_each(|pod| fleet.add_sample(service.to_owned(), probe, SampleTime::Now, &reading(*pod)));
+    }
+
+    #[test]
+    fn suspects_come_from_every_kind_in_turns() {
+        let mut fleet = FleetSamples::new(vec![ProbeKind::CpuTime, ProbeKind::Other]);
+        add(&mut fleet, "calm", CPU, Some(1.0), &[0.5, 0.55]);
+        add(&mut fleet, "calm", WAITS, Some(2.0), &[1.0, 1.1]);
+        add(&mut fleet, "loop", CPU, Some(1.0), &[5.0]);
+        add(&mut fleet, "odd-pod", CPU, Some(3.7), &[1.0, 1.0, 1.7]);
+        add(&mut fleet, "new-wait", CPU, Some(1.0), &[1.0]);
+        add(&mut fleet, "new-wait", WAITS, None, &[0.2]);
+        add(&mut fleet, "silent", CPU, Some(1.0), &[]);
+        let suspects = fleet.list_suspects();
+        let listed = Vec::from_iter(suspects.iter().map(|it| (it.service.as_str(), it.probes[0])));
+        assert_eq!(listed, [("silent", CPU), ("loop", CPU), ("new-wait", WAITS), ("odd-pod", CPU)]);
+    }
+}
