@@ -68,8 +68,8 @@ def folder() -> Iterator[pathlib.Path]:
 
 
 @contextlib.contextmanager
-def started(data: pathlib.Path, *more: str, program: pathlib.Path = SERVER) -> Iterator[Server]:
-    """A single process that keeps its state and its server logs in the folder `data`."""
+def started(data: pathlib.Path, *more: str, program: pathlib.Path = SERVER, ready_port: int | None = None) -> Iterator[Server]:
+    """A single process that keeps its state and its server logs in the folder `data`. If its public port has TLS, `ready_port` names one without."""
     port = exercised.free_port()
     # Profiles Drilldown lists recording rules. They require a URL for their samples, but the benchmarks create no rules.
     flags = ["--target=all", "--server.http-listen-address=127.0.0.1", f"--server.http-listen-port={port}", "--server.grpc-listen-address=127.0.0.1",
@@ -80,7 +80,7 @@ def started(data: pathlib.Path, *more: str, program: pathlib.Path = SERVER) -> I
         process = subprocess.Popen([program.resolve(), *flags], stdout=log, stderr=log)
     try:
         server = Server(port, [process.pid], data / "state")
-        if not exercised.is_ready(server.url, process):
+        if not exercised.is_ready(f"http://127.0.0.1:{ready_port or port}", process):
             sys.exit(f"{program} is not ready: {(data / 'server.log').read_text()}")
         yield server
     finally:
