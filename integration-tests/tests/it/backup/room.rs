@@ -58,6 +58,20 @@ async fn a_full_server_repairs_a_block_and_leaves_out_the_displaced_days() -> an
     Ok(())
 }
 
+#[tokio::test]
+async fn a_repair_goes_on_while_more_is_stored_than_a_smaller_size_allows() -> anyhow::Result<()> {
+    let mut server = Server::start(options()).await?;
+    for days_ago in 1..=11 {
+        push_day(&server, days_ago).await?;
+    }
+    server.stop().await?;
+    flip_a_bit(&server.data_folder(), |file| file.ends_with("frames.parquet"))?;
+    let smaller = [folder(&server.data_folder()), vec!["compactor.retention-size=4MiB".to_owned()]].concat();
+    let printed = run("blocks repair anonymous", &smaller, &Vec::new()).await?;
+    ensure!(printed.contains("was replaced"), "{printed}");
+    run("blocks verify anonymous", &smaller, &Vec::new()).await.map(drop)
+}
+
 /// The replaced blocks stay for two hours, so right after the delete they take all the room.
 #[tokio::test]
 async fn an_undo_needs_room_only_for_the_deleted_profiles() -> anyhow::Result<()> {

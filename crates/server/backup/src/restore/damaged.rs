@@ -11,7 +11,6 @@ use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::SalvageLevel;
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::{CatalogCommitOutcome, RemovalReason, Shard, estimate_disk_bytes};
-use flamelake_object_storage::RoomPurpose;
 
 use super::RestoreRequest;
 use super::census::{Census, Window, group_services, is_near, period_of, read_rows};
@@ -155,7 +154,7 @@ impl Transfer<'_> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let tenant = &self.target.tenant;
         if let Some(replacement) = &replacement {
-            self.run.make_room(estimate_disk_bytes(&replacement.meta), RoomPurpose::Replacement).await?;
+            self.run.make_room_for_repair(estimate_disk_bytes(&replacement.meta)).await?;
         }
         self.check_life().await?;
         self.check_no_new_delete().await?;

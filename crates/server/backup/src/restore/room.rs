@@ -65,8 +65,17 @@ impl Run<'_> {
         }
     }
 
+    /// Makes room for the replacement of a damaged block. Like the rewrite of a delete, a repair goes on even if it does not fit. The block
+    /// can be older than the size, or a smaller size can still be waiting.
+    pub(super) async fn make_room_for_repair(&self, bytes: u64) -> anyhow::Result<()> {
+        match self.make_room(bytes, RoomPurpose::Replacement).await {
+            Err(error) if is_no_room(&error) => Ok(()),
+            made => made,
+        }
+    }
+
     /// Fails unless `bytes` fit. If necessary, it first deletes the files of replaced blocks, as the server does when it lacks room.
-    pub(super) async fn make_room(&self, bytes: u64, purpose: RoomPurpose) -> anyhow::Result<()> {
+    async fn make_room(&self, bytes: u64, purpose: RoomPurpose) -> anyhow::Result<()> {
         let storage = self.request.storage;
         if self.has_room(bytes, purpose).await? {
             return Ok(());
