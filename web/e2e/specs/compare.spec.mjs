@@ -28,7 +28,7 @@ test('compares two versions', async ({ open }) => {
   await drawn(page);
   await expect(ranges).toHaveValue('');
   await ranges.selectOption({ label: 'With the time before' });
-  await page.waitForURL(/left\.from=now-20m1200s/);
+  await page.waitForURL(/left\.from=now-40m/);
   await drawn(page);
   await expect.poll(() => state(page).get('right.from')).toBe('now-20m');
   await expect(page.getByRole('region', { name: 'Baseline' })).toHaveText(/mean \d/, RENDERED);
