@@ -26,7 +26,10 @@ export const SHOTS = [
     height: 720,
     hasFindings: true,
     before: async (page) => {
-      await page.getByRole('link', { name: /^sessions/ }).click();
+      await page
+        .locator('.finding-list')
+        .getByRole('link', { name: /^sessions/ })
+        .click();
       await page.locator('.flame-scroll canvas').first().waitFor();
     },
   },

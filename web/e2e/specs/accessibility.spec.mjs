@@ -54,7 +54,7 @@ test('is usable at 360 px', { tag: '@chromium' }, async ({ open }) => {
   expect(to - from, `${from} to ${to}`).toBeLessThan(0.5);
   await page.evaluate(() => scrollTo(0, 0));
   await page.getByRole('button', { name: 'View: Explore' }).click();
-  await page.getByRole('button', { name: 'Files', exact: true }).click();
+  await page.getByRole('link', { name: 'Files', exact: true }).click();
   await page.waitForURL(/view=files/);
   await settled(page, 'main.files');
   expect(await page.evaluate(() => document.documentElement.scrollWidth), 'files').toBeLessThanOrEqual(360);

@@ -110,10 +110,10 @@ for (const colorScheme of ['light', 'dark']) {
     for (const table of ['Tokens', 'Limits', 'By service'])
       await expect(rowsOf(page, table).filter({ hasText: HTML })).toHaveCount(1);
     await check('tenant');
-    await page.getByRole('button', { name: 'Refused', exact: true }).click();
+    await page.getByRole('link', { name: 'Refused', exact: true }).click();
     await expect(page.getByRole('row').filter({ hasText: 'gone was removed' })).toContainText(HTML);
     await check('refused');
-    await page.getByRole('button', { name: 'Members' }).click();
+    await page.getByRole('link', { name: 'Members' }).click();
     await page.getByText('1 of 1 healthy').waitFor();
     await check('members');
     await page.goto(`${server.ui}/admin?tenant=gone`);

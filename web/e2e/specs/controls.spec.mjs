@@ -12,10 +12,10 @@ test.beforeAll(({ server }) => uploadSmallFile(server.url));
 const currentTab = (page) => page.locator('nav[aria-label=Views] > [aria-current=page]');
 
 async function chooseView(page, name) {
-  const tab = page.locator('nav[aria-label=Views] > button').filter({ hasText: name });
+  const tab = page.locator('nav[aria-label=Views] > a').filter({ hasText: name });
   if (await tab.count()) return tab.click();
   await page.locator('nav[aria-label=Views]').getByRole('button', { name: 'More views' }).click();
-  await page.locator('.choices').getByRole('button', { name, exact: true }).click();
+  await page.locator('.choices').getByRole('link', { name, exact: true }).click();
 }
 
 for (const [first, query] of [

@@ -11,7 +11,7 @@ const EXAMPLE = fileURLToPath(new URL('../../../docs/examples/shop.pb.gz', impor
 
 /** Takes the steps of the first section of docs/quick-start.md, word by word. */
 async function followQuickStart(page) {
-  await page.getByRole('table', { name: 'Services' }).getByRole('button', { name: 'checkout', exact: true }).click();
+  await page.getByRole('table', { name: 'Services' }).getByRole('link', { name: 'checkout', exact: true }).click();
   await expect(page.getByRole('region', { name: 'What stands out' })).toContainText('stock.Reserve');
   await page.locator('.overview .finding-list').getByRole('link').first().click();
   await page.getByRole('radio', { name: 'Lines' }).click();
@@ -24,7 +24,7 @@ async function followQuickStart(page) {
   const inTable = await page.locator('.table-row.marked .cell.number').nth(1).innerText();
   expect(totals.reduce((sum, text) => sum + parseFloat(text), 0)).toBeCloseTo(parseFloat(inTable), 1);
 
-  await page.getByRole('navigation', { name: 'Views' }).getByRole('button', { name: 'Services' }).click();
+  await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Services' }).click();
   const [trace] = (await page.getByRole('note').innerText()).match(/[0-9a-f]{32}/);
   await page.getByRole('searchbox').fill(trace);
   await expect(page.getByRole('region', { name: 'CPU in checkout' })).toContainText(/4\.20 s.*BestCoupons/);
@@ -46,7 +46,7 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();
     await page.getByRole('radio', { name: 'Lines' }).click();
     await expect(page.getByRole('region', { name: 'Lines' }).locator('td:first-child')).toHaveText(['71', '71', '87']);
-    await expect(page.getByRole('navigation', { name: 'Views' }).getByRole('button')).toHaveText([
+    await expect(page.getByRole('navigation', { name: 'Views' }).locator('a, button')).toHaveText([
       'Services',
       'Overview',
       'Explore',
@@ -88,8 +88,8 @@ test('an empty server notices its first profile, and gives advice on it and on a
 
 test('a service with spans has their view at the top', async ({ open }) => {
   const views = (await open()).getByRole('navigation', { name: 'Views' });
-  await expect(views.getByRole('button', { name: 'Spans' })).toBeVisible();
+  await expect(views.getByRole('link', { name: 'Spans' })).toBeVisible();
   await views.getByRole('button', { name: 'More views' }).click();
-  await views.getByRole('button', { name: 'Heatmap' }).click();
+  await views.getByRole('link', { name: 'Heatmap' }).click();
   await expect(views.page()).toHaveURL(/view=heatmap/);
 });

@@ -99,7 +99,7 @@ async function callTool(server, name, parameters) {
 }
 
 const openService = (page, name) =>
-  page.getByRole('table', { name: 'Services' }).getByRole('button', { name, exact: true }).click();
+  page.getByRole('table', { name: 'Services' }).getByRole('link', { name, exact: true }).click();
 
 for (const { name, service, id, culprit, place, row } of INCIDENTS) {
   test(`${name} leads to its line`, async ({ open, server }) => {

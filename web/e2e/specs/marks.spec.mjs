@@ -48,14 +48,14 @@ async function pushServices(url, now) {
 
 const test = base.extend({ server: [({}, use) => provideServer(pushServices, use), PER_WORKER] });
 
-const rowOf = (page, name) => page.locator('.service-row').filter({ has: page.getByRole('button', { name }) });
+const rowOf = (page, name) => page.locator('.service-row').filter({ has: page.getByRole('link', { name }) });
 
 test('services with a fault are red, show their lead and come before costlier ones', async ({ open }) => {
   const page = await open('');
   for (const [name, mark] of Object.entries({ looping: 'Rise', uneven: 'Odd pod', stopped: 'Silent' }))
     await expect(rowOf(page, name).locator('.mark.fault')).toHaveText(mark);
   await expect(rowOf(page, 'busier').locator('.mark:not(.fault)')).toHaveText('More work');
-  await expect(page.locator('.service-row .name button')).toHaveText([
+  await expect(page.locator('.service-row .name a')).toHaveText([
     'looping',
     'uneven',
     'stopped',
@@ -80,4 +80,26 @@ test('a service that sends only wall-clock time has a cost and a chart', async (
   const page = await open('');
   await expect(rowOf(page, 'front').locator('.cost')).toHaveText(/^0\.250\ss\/s\s*wall$/);
   await expect(rowOf(page, 'front').locator('.spark polyline')).toBeAttached();
+});
+
+test('a service and a tab open in a new tab, and leave this one as it is', { tag: '@chromium' }, async ({ open }) => {
+  const page = await open('from=now-30m');
+  const openBeside = async (name) => {
+    const address = page.url();
+    const [tab] = await Promise.all([
+      page.context().waitForEvent('page'),
+      page.getByRole('link', { name, exact: true }).click({ modifiers: ['ControlOrMeta'] }),
+    ]);
+    await tab.waitForURL(/from=now-30m/);
+    expect(page.url()).toBe(address);
+    return tab;
+  };
+  // The marks change the order of the rows.
+  await rowOf(page, 'looping').locator('.mark').waitFor();
+  const overview = await openBeside('large');
+  await expect(overview.getByRole('heading', { level: 1 })).toHaveText('large');
+  await overview.close();
+  const functions = await openBeside('Functions');
+  await expect(functions.locator('nav [aria-current=page]')).toHaveText('Functions');
+  await functions.close();
 });

@@ -35,7 +35,7 @@ async function expectEverywhere({ open, server }, type, unit, wanted) {
   await page.getByText('Top functions by total value').first().waitFor();
   await settled(page, '.trend');
   await expectLoad(page.locator('.legend.column li').filter({ hasText: 'main.serve' }), 'the trend');
-  await page.getByRole('button', { name: 'Compare', exact: true }).click();
+  await page.getByRole('link', { name: 'Compare', exact: true }).click();
   await settled(page, '.headline');
   await page.getByRole('button', { name: 'Sides and options' }).click();
   await page.getByRole('region', { name: 'Baseline' }).getByText(/mean/).first().waitFor();

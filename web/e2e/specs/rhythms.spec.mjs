@@ -136,7 +136,7 @@ test('known loads in every rhythm are the same numbers in all clients', async ({
     await page
       .locator('.service-row')
       .evaluateAll((rows) =>
-        rows.map((row) => [row.querySelector('button').textContent, row.querySelector('.value').textContent]),
+        rows.map((row) => [row.querySelector('a').textContent, row.querySelector('.value').textContent]),
       ),
   );
   const ranking = await flamelake('top', '--by', 'service_name', '--url', url, '--from', from, '--until', until);

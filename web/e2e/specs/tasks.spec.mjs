@@ -5,6 +5,7 @@ import { expect } from '../fixtures.mjs';
 import { KNOWN, SERVICE, SPIKE_FROM, SPIKE_UNTIL, lastMinutes, test, toQuery } from '../known-load.mjs';
 import { CPU, drawn, graph, RENDERED, settled, state } from '../page.mjs';
 
+const link = (page, name) => page.getByRole('link', { name, exact: true });
 const firstRow = (page) => page.locator('.table-row [data-name]').first().getAttribute('data-name');
 
 /** Declares a task that starts at the address with `parameters`, or at the service's CPU profiles. `steps` must click through the user that it is given. */
@@ -33,8 +34,7 @@ function task(name, { clicks, parameters }, steps) {
 }
 
 task('the hottest function of a service', { clicks: 1, parameters: { find: 'tasks' } }, async ({ page, click }) => {
-  await page.getByRole('button', { name: SERVICE, exact: true }).waitFor();
-  await click(SERVICE);
+  await click(link(page, SERVICE));
   await expect(page.getByRole('region', { name: 'CPU' }).locator('[data-name]').first()).toHaveAttribute(
     'data-name',
     'acme/parse.Run',
@@ -43,7 +43,7 @@ task('the hottest function of a service', { clicks: 1, parameters: { find: 'task
 
 task('what the last release changed', { clicks: 1 }, async ({ page, click }) => {
   await drawn(page);
-  await click('Compare');
+  await click(link(page, 'Compare'));
   await expect(page.locator('.sides-line')).toHaveText(/1\.9\.0.*2\.0\.0/);
   await drawn(page);
   // 0.35 cores a pod and 0.6 after it, with the spike in the time before.
@@ -169,7 +169,7 @@ task('compare two versions', { clicks: 3 }, async ({ page, click }) => {
 
 task('open a file of a colleague', { clicks: 2 }, async ({ page, click }) => {
   await drawn(page);
-  await click('Files');
+  await click(link(page, 'Files'));
   await click(
     page
       .getByRole('region', { name: 'Files, scrolls' })

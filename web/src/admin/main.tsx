@@ -34,14 +34,14 @@ function Admin() {
         </a>
         <nav aria-label="Views">
           {VIEWS.map(({ name, text }) => (
-            <button
-              type="button"
+            <a
               key={name}
+              className="tab"
+              href={`?view=${name}`}
               aria-current={name === current.name ? 'page' : undefined}
-              onClick={() => location.assign(`?view=${name}`)}
             >
               {text}
-            </button>
+            </a>
           ))}
         </nav>
         <span className="spacer" />

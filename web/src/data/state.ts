@@ -45,6 +45,11 @@ export function impliedBy(patch: Partial<State>, before: State): Partial<State> 
   };
 }
 
+/** Returns the state after a change. */
+export function patched(before: State, patch: Partial<State>): State {
+  return { ...before, ...impliedBy(patch, before), ...patch };
+}
+
 /**
  * Returns to the user's own range when a list of findings or leads is opened. The search for an id stays in the range
  * where it was seen.
@@ -95,8 +100,7 @@ export function useUrlState(): [State, Update] {
   const update = useCallback<Update>((patch, how = 'push') => {
     setState(() => {
       // The state is read from the address, so that two changes within one event both apply.
-      const before = parse(location.search);
-      const next = { ...before, ...impliedBy(patch, before), ...patch };
+      const next = patched(parse(location.search), patch);
       const link = `${location.pathname}${format(next)}`;
       if (link !== location.pathname + location.search)
         history[how === 'push' ? 'pushState' : 'replaceState'](null, '', link);

@@ -16,16 +16,27 @@ function firstService(names: string[] | undefined): Partial<State> {
   return names?.length === 1 ? { service: names[0] } : { service: ALL, group: 'service_name' };
 }
 
-export function showView(view: View, { state, update, notify }: Page, { isOneService, isList, known }: Scope): void {
-  if (view === 'overview' && !isOneService) return notify('Choose a service to see its overview');
-  const lacksService = SERVICE_VIEWS.includes(view) && !state.service;
-  if (lacksService && known.data?.length === 0) notify('There are no profiles in this range to show');
-  update({
+const lacksService = (view: View, { service }: State): boolean => SERVICE_VIEWS.includes(view) && !service;
+
+/** Returns the change of the state that opens a view. */
+export function viewPatch(view: View, state: State, { isList, known }: Scope): Partial<State> {
+  return {
     view,
     focus: '',
     ...(isList || view === 'services' ? { find: '' } : {}),
-    ...(lacksService ? firstService(known.data) : {}),
-  });
+    ...(lacksService(view, state) ? firstService(known.data) : {}),
+  };
+}
+
+/** Says why a view that was just opened has nothing to show. */
+export function warnIfEmpty(view: View, { state, notify }: Page, { known }: Scope): void {
+  if (lacksService(view, state) && known.data?.length === 0) notify('There are no profiles in this range to show');
+}
+
+export function showView(view: View, page: Page, scope: Scope): void {
+  if (view === 'overview' && !scope.isOneService) return page.notify('Choose a service to see its overview');
+  page.update(viewPatch(view, page.state, scope));
+  warnIfEmpty(view, page, scope);
 }
 
 export async function copyLink({ state, now, notify }: Page, { hasRange, range }: Scope): Promise<void> {

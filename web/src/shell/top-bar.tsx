@@ -1,5 +1,6 @@
 // The bar at the top of the page, with the tabs of the views.
 
+import type { MouseEvent } from 'react';
 import { heatmap } from '../data/api';
 import { ALL } from '../data/selector';
 import { usePage } from '../data/state';
@@ -7,9 +8,10 @@ import { OF_SERVICE, type View } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { Access, barred } from '../ui/access';
 import { Icon } from '../ui/icons';
+import { PageLink } from '../ui/page-link';
 import { Popover } from '../ui/popover';
 import { RefusalsMark } from '../ui/refusals';
-import { copyLink, showView } from './navigation';
+import { copyLink, viewPatch, warnIfEmpty } from './navigation';
 import type { Scope } from './use-scope';
 
 const VIEWS: { value: View; text: string; key: string }[] = [
@@ -53,12 +55,6 @@ export function TopBar({ scope, actions }: { scope: Scope; actions: MenuAction[]
   const hasSpans = useHasSpans(scope);
   const views = VIEWS.filter(({ value }) => value !== 'overview' || scope.isOneService);
   const hasTab = (view: View) => view === currentView || !RARE_VIEWS.includes(view) || (view === 'spans' && hasSpans);
-  const show = (view: View) => showView(view, page, scope);
-  const onTabClick = (view: View, isByPointer: boolean) => {
-    show(view);
-    // After a click, the user goes on to type a name. After a key, the next key may be another shortcut.
-    if (isByPointer && view === 'functions') requestAnimationFrame(() => document.getElementById('search')?.focus());
-  };
   return (
     <header className="top">
       <Brand />
@@ -66,24 +62,13 @@ export function TopBar({ scope, actions }: { scope: Scope; actions: MenuAction[]
         {views
           .filter(({ value }) => hasTab(value))
           .map(({ value, text, key }) => (
-            <button
-              type="button"
-              key={value}
-              aria-current={currentView === value ? 'page' : undefined}
-              aria-keyshortcuts={key}
-              onClick={(event) => onTabClick(value, event.detail > 0)}
-            >
+            <ViewLink key={value} view={value} scope={scope} shortcut={key}>
               {text}
-            </button>
+            </ViewLink>
           ))}
-        <ViewMenu
-          view={currentView}
-          views={views.filter(({ value }) => !hasTab(value))}
-          show={show}
-          actions={actions}
-        />
+        <ViewMenu scope={scope} views={views.filter(({ value }) => !hasTab(value))} actions={actions} />
       </nav>
-      <ViewMenu view={currentView} views={views} show={show} actions={actions} />
+      <ViewMenu scope={scope} views={views} actions={actions} />
       <span className="spacer" />
       <RefusalsMark />
       <Access isAsked={Boolean(scope.refused || barred(scope.longest.code, ''))} />
@@ -101,17 +86,43 @@ export function TopBar({ scope, actions }: { scope: Scope; actions: MenuAction[]
   );
 }
 
-function Brand() {
-  const { update } = usePage();
+interface ViewLinkProps {
+  view: View;
+  scope: Scope;
+  shortcut: string;
+  className?: string;
+  onFollow?: () => void;
+  children: string;
+}
+
+function ViewLink({ view, scope, shortcut, className = 'tab', onFollow, children }: ViewLinkProps) {
+  const page = usePage();
+  const follow = (event: MouseEvent) => {
+    onFollow?.();
+    warnIfEmpty(view, page, scope);
+    // After a click, the user goes on to type a name. After a key, the next key may be another shortcut.
+    const isByPointer = event.detail > 0;
+    if (isByPointer && view === 'functions') requestAnimationFrame(() => document.getElementById('search')?.focus());
+  };
   return (
-    <a
+    <PageLink
+      className={className}
+      aria-current={view === scope.currentView ? 'page' : undefined}
+      aria-keyshortcuts={shortcut}
+      patch={viewPatch(view, page.state, scope)}
+      onFollow={follow}
+    >
+      {children}
+    </PageLink>
+  );
+}
+
+function Brand() {
+  return (
+    <PageLink
       className="brand"
-      href="./"
       aria-label="Flamelake"
-      onClick={(event) => {
-        event.preventDefault();
-        update({ ...OF_SERVICE, view: 'services', service: '', search: '', find: '' });
-      }}
+      patch={{ ...OF_SERVICE, view: 'services', service: '', search: '', find: '' }}
     >
       <svg viewBox="0 0 16 16" width="18" height="18" aria-hidden="true">
         <g fill="currentColor">
@@ -121,20 +132,19 @@ function Brand() {
         </g>
       </svg>
       <span>Flamelake</span>
-    </a>
+    </PageLink>
   );
 }
 
 interface ViewMenuProps {
-  view: View;
+  scope: Scope;
   views: typeof VIEWS;
-  show: (view: View) => void;
   actions: MenuAction[];
 }
 
 /** Lists the views that have no room for a tab, and the actions that are seldom needed. */
-function ViewMenu({ view, views, show, actions }: ViewMenuProps) {
-  const current = views.find((each) => each.value === view)?.text;
+function ViewMenu({ scope, views, actions }: ViewMenuProps) {
+  const current = views.find((each) => each.value === scope.currentView)?.text;
   return (
     <Popover
       label={current ? `View: ${current}` : 'More views'}
@@ -149,18 +159,16 @@ function ViewMenu({ view, views, show, actions }: ViewMenuProps) {
       {(close) => (
         <div className="choices">
           {views.map((each) => (
-            <button
-              type="button"
+            <ViewLink
               key={each.value}
+              view={each.value}
+              scope={scope}
+              shortcut={each.key}
               className="option"
-              aria-current={each.value === view ? 'page' : undefined}
-              onClick={() => {
-                close();
-                show(each.value);
-              }}
+              onFollow={close}
             >
               {each.text}
-            </button>
+            </ViewLink>
           ))}
           <hr />
           {actions.map(({ text, key, run }) => (

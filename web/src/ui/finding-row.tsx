@@ -1,12 +1,13 @@
 // Shows one finding or release as a row. All sentences come from the server, and are never interpreted as markup.
 
-import type { MouseEvent, ReactNode } from 'react';
+import type { ReactNode } from 'react';
 import { evidenceState, setDismissed, type Finding } from '../data/findings';
 import { usePage, withHome } from '../data/state';
 import { localDate, localTime } from '../data/time';
-import { format, type State } from '../data/url';
+import type { State } from '../data/url';
 import { messageOf } from '../data/use-query';
 import { shortName } from '../flame/draw';
+import { PageLink } from './page-link';
 
 const KINDS = { regression: 'Regression', leak: 'Leak', outlier: 'Outlier', advice: 'Advice' };
 
@@ -14,7 +15,7 @@ const KINDS = { regression: 'Regression', leak: 'Leak', outlier: 'Outlier', advi
 export const momentText = (time: number, now: number): string =>
   `${localDate(time) === localDate(now) ? '' : `${localDate(time)} `}${localTime(time, 1e12)}`;
 
-/** A real link, so that it can be copied or opened in a new tab. */
+/** A link that replaces the whole state, and remembers the user's range. */
 export function StateLink({
   to,
   className = 'finding-link',
@@ -26,17 +27,11 @@ export function StateLink({
   label?: string;
   children?: ReactNode;
 }) {
-  const { state, update } = usePage();
-  const target = withHome(to, state);
-  const follow = (event: MouseEvent) => {
-    if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
-    event.preventDefault();
-    update(target);
-  };
+  const { state } = usePage();
   return (
-    <a className={className} aria-label={label} title={label} href={format(target)} onClick={follow}>
+    <PageLink className={className} aria-label={label} title={label} patch={withHome(to, state)}>
       {children}
-    </a>
+    </PageLink>
   );
 }
 

@@ -9,7 +9,7 @@ import { usePage } from '../data/state';
 import { describeRange, resolve } from '../data/time';
 import { preferredType } from '../data/types';
 import { formatCount, formatValue } from '../data/units';
-import { OF_SERVICE, type View } from '../data/url';
+import { OF_SERVICE, type State, type View } from '../data/url';
 import type { QueryState } from '../data/use-query';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
@@ -38,7 +38,7 @@ export function ServiceSearch() {
         value={state.find}
         onChange={(event) => update({ find: event.target.value }, 'replace')}
         onKeyDown={(event) => {
-          if (event.key === 'Enter') document.querySelector<HTMLElement>('.service-row button')?.click();
+          if (event.key === 'Enter') document.querySelector<HTMLElement>('.service-row a')?.click();
           else if (event.key === 'Escape' && state.find) update({ find: '' }, 'replace');
           else if (event.key === 'Escape') event.currentTarget.blur();
           else return;
@@ -55,7 +55,7 @@ export function ServiceSearch() {
 const isStartPage = (view: View) => ['services', 'overview', 'explore'].includes(view);
 
 export function Services() {
-  const { state, update, now, kinds: knownKinds } = usePage();
+  const { state, now, kinds: knownKinds } = usePage();
   const { from, until, order, ascending } = state;
   const kinds = knownKinds ?? NO_KINDS;
   const kind = chosenKind(kinds, state.type);
@@ -70,10 +70,10 @@ export function Services() {
   }, [rows, search, order, ascending]);
   const count = search ? `${formatCount(shown.length)} of ${formatCount(rows.length)}` : formatCount(rows.length);
 
-  const open = (row: ServiceRow) => {
+  const patchOf = (row: ServiceRow): Partial<State> => {
     const view = isStartPage(state.view) ? 'overview' : state.view;
     const type = kind?.types.find((id) => row.types.includes(id)) ?? preferredType(row.types);
-    update({ ...OF_SERVICE, view, service: row.name, type, find: '' });
+    return { ...OF_SERVICE, view, service: row.name, type, find: '' };
   };
   return (
     <section className={costs.stale ? 'card services stale' : 'card services'} aria-label="Services">
@@ -98,7 +98,7 @@ export function Services() {
                 total={costs.data?.total}
                 label={kind?.label ?? ''}
                 range={range}
-                open={open}
+                patchOf={patchOf}
               />
             ) : (
               <p className="nothing">{search ? `No service name contains “${search}”` : 'None'}</p>

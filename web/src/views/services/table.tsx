@@ -12,6 +12,7 @@ import type { State } from '../../data/url';
 import { formatRelative } from '../../ui/change-table';
 import { Sentence } from '../../ui/finding-row';
 import { LEADS } from '../../ui/leads';
+import { PageLink } from '../../ui/page-link';
 import { useWindow } from '../../ui/virtual-list';
 import { relativeChange, type ServiceRow } from './rows';
 
@@ -25,7 +26,8 @@ interface Props {
   /** The name of the kind whose costs are shown. */
   label: string;
   range: Instants;
-  open: (row: ServiceRow) => void;
+  /** Returns the change of the state that opens a service. */
+  patchOf: (row: ServiceRow) => Partial<State>;
 }
 
 /** A line of the table. A marked service has a second one, which shows its lead. */
@@ -36,7 +38,9 @@ interface Line {
 
 const toLines = (row: ServiceRow): Line[] => (row.mark ? [{ row }, { row, lead: row.mark }] : [{ row }]);
 
-export function ServiceTable({ rows, total, label, range, open }: Props) {
+export function ServiceTable({ rows, total, label, range, patchOf }: Props) {
+  const { update } = usePage();
+  const open = (row: ServiceRow) => update(patchOf(row));
   const scroller = useRef<HTMLDivElement>(null);
   const lines = useMemo(() => rows.flatMap(toLines), [rows]);
   const { first, last, top, height } = useWindow(scroller, lines.length, ROW_HEIGHT);
@@ -66,7 +70,7 @@ export function ServiceTable({ rows, total, label, range, open }: Props) {
                 className="service-row"
                 onClick={() => open(row)}
               >
-                <NameCell row={row} total={total} open={() => open(row)} />
+                <NameCell row={row} total={total} patch={patchOf(row)} />
                 <CostCell row={row} total={total} largestCost={largestCost} />
                 {isPriced && (
                   <div role="cell" className="cell yearly">
@@ -106,8 +110,8 @@ function LeadLine({ lead, index, open }: { lead: Mark; index: number; open: () =
 function moveFocus(event: KeyboardEvent<HTMLElement>): void {
   const by = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   if (!by) return;
-  const buttons = [...event.currentTarget.querySelectorAll<HTMLElement>('.service-row button')];
-  const next = buttons[Math.max(0, buttons.indexOf(document.activeElement as HTMLElement) + by)];
+  const links = [...event.currentTarget.querySelectorAll<HTMLElement>('.service-row a')];
+  const next = links[Math.max(0, links.indexOf(document.activeElement as HTMLElement) + by)];
   next?.focus();
   event.preventDefault();
   event.stopPropagation();
@@ -170,21 +174,13 @@ interface CellProps {
   total: Reading | undefined;
 }
 
-function NameCell({ row: { name, group, mark }, total, open }: CellProps & { open: () => void }) {
+function NameCell({ row: { name, group, mark }, total, patch }: CellProps & { patch: Partial<State> }) {
   const partTime = group && total && partTimeText(group, total);
   return (
     <div role="cell" className="cell name">
-      <button
-        type="button"
-        className="link plain"
-        title={name}
-        onClick={(event) => {
-          event.stopPropagation();
-          open();
-        }}
-      >
+      <PageLink className="link plain" title={name} patch={patch}>
         {name}
-      </button>
+      </PageLink>
       {mark && <span className={mark.is_fault ? 'mark fault' : 'mark'}>{LEADS[mark.kind] ?? mark.kind}</span>}
       {partTime && !mark && (
         <span className="part-time" title="The rate is spread over the time of all services, so that the rows add up">
