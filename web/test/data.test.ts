@@ -11,7 +11,7 @@ import {
 } from '../src/data/selector';
 import { describeRange, earlier, parseTime, rangeProblem, resolve, step, zoomRange } from '../src/data/time';
 import { closestType, preferredType, typeLabel } from '../src/data/types';
-import { columnFormat, formatChance, formatChange, formatShare, formatValue } from '../src/data/units';
+import { columnFormat, formatChance, formatChange, formatShare, formatValue, readingColumn } from '../src/data/units';
 import { DEFAULTS, format, parse } from '../src/data/url';
 
 const NOW = 1_800_000_000_000;
@@ -32,6 +32,20 @@ describe('units', () => {
     [0.25, 'cores', '0.250 cores'],
     [0.0284, 'cores', '0.0284 cores'],
   ])('%d %s is %s', (value, unit, wanted) => expect(formatValue(value, unit)).toBe(wanted));
+  it.each([
+    ['cores', [0.00119, 0.000953, 0], ['0.00119 cores', '<0.001 cores', '0 cores']],
+    ['cores', [0.000953, 0.00002], ['953 microcores', '20.0 microcores']],
+    ['seconds/s', [2, 0.0005], ['2.00 s/s', '<0.001 s/s']],
+    ['bytes', [60 * 2 ** 20, 512 * 1024, 12, 0], ['60.0 MiB', '0.500 MiB', '<0.001 MiB', '0 MiB']],
+    ['bytes/s', [2048, 512], ['2.00 KiB/s', '0.500 KiB/s']],
+    ['nanoseconds', [540e9, 30e9, 2e7], ['540 s', '30.0 s', '0.0200 s']],
+    ['nanoseconds', [10_800e9, 1800e9], ['3.00 h', '0.500 h']],
+    ['count', [9000, 22], ['9000', '22']],
+    ['count', [2e6, 9000], ['2.00M', '0.00900M']],
+    ['count/s', [1500, 30], ['1.50k/s', '0.0300k/s']],
+  ])('a column of %s has one unit: %j', (unit, values, wanted) =>
+    expect(values.map(readingColumn(values, unit))).toEqual(wanted),
+  );
   it('shares', () => {
     expect([formatShare(1, 3), formatShare(5, 100), formatShare(1, 1e9), formatShare(1, 0), formatShare(3, 3)]).toEqual(
       ['33.3 %', '5.00 %', '<0.01 %', '0 %', '100 %'],

@@ -42,7 +42,13 @@ async function pushServices(url, now) {
       './app.js:render:7': 0.25,
       ':(idle):0': 0.75,
     });
-    await push(url, '', [...ofGo, ofNode]);
+    const ofTiny = [0.002, 0.0005].map((cores, pod) =>
+      profileOf({ __name__: 'process_cpu', service_name: 'tiny', pod: `tiny-${pod}` }, timeMs, CPU, {
+        'main.poll': cores * 0.9,
+        'main.report': cores * 0.1,
+      }),
+    );
+    await push(url, '', [...ofGo, ...ofTiny, ofNode]);
   }
 }
 
@@ -61,6 +67,7 @@ test('services with a fault are red, show their lead and come before costlier on
     'stopped',
     'large',
     'busier',
+    'tiny',
     'front',
   ]);
   await expectAccessible(page, 'marks');
@@ -102,4 +109,11 @@ test('a service and a tab open in a new tab, and leave this one as it is', { tag
   const functions = await openBeside('Functions');
   await expect(functions.locator('nav [aria-current=page]')).toHaveText('Functions');
   await functions.close();
+});
+
+test('costs on both sides of a thousandth of a core have one unit', async ({ open }) => {
+  const page = await open('service=tiny&view=overview');
+  const costsIn = (name) => page.getByRole('region', { name, exact: true }).locator('.ranking-cost');
+  await expect(costsIn('CPU')).toHaveText(['0.00225 cores', '<0.001 cores']);
+  await expect(costsIn('Pods')).toHaveText(['0.00200 cores', '<0.001 cores']);
 });

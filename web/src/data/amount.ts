@@ -84,7 +84,7 @@ function withPrefix(value: number): string {
 }
 
 /** Three significant digits, or all digits before the point if there are more. */
-function significant(value: number): string {
+export function significant(value: number): string {
   let decimals = DECIMALS_MAX;
   while (decimals > 0 && Math.abs(round(value * 10 ** decimals)) >= 1000) decimals--;
   const digits = round(value * 10 ** decimals);

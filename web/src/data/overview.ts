@@ -8,6 +8,7 @@ import type { Destination, EmptyReason, MarkList, Overview, TraceReport } from '
 
 export type {
   Destination,
+  KindCost,
   KindOverview,
   LabelCosts,
   Lead,

@@ -1,6 +1,6 @@
 // Writes numbers, shares and units for display.
 
-import { formatReading, isTiny } from './amount';
+import { formatReading, isTiny, significant } from './amount';
 import type { Reading } from './readings';
 
 const BINARY = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'];
@@ -95,11 +95,37 @@ export function columnFormat(largest: number, unit: string, isNamed = true): (va
           ? 2
           : Math.min(6, 2 - Math.floor(Math.log10(most)));
   const least = 10 ** -decimals;
-  const gap = name === '' || /^[kMGTP]?(\/|$)/.test(name) ? '' : ' ';
+  const gap = gapBefore(name);
   return (value) => {
     const scaled = value / divisor;
     if (scaled === 0) return `0${gap}${name}`;
     return Math.abs(scaled) < least / 2 ? `<${least}${gap}${name}` : `${scaled.toFixed(decimals)}${gap}${name}`;
+  };
+}
+
+/** A bare prefix, as in `1.5k/s`, is part of its number. */
+const gapBefore = (name: string): string => (/^[kMGTP]?(\/|$)/.test(name) ? '' : ' ');
+
+/** A smaller part of a column's unit has too many zeros to be read. */
+const READABLE_MIN = 0.001;
+
+/**
+ * Returns the format for a column of the server's values. All get the unit of the largest, but unlike in `columnFormat`
+ * each keeps its digits, so that it is the same number as on the command line.
+ */
+export function readingColumn(values: readonly number[], unit: string): (value: number) => string {
+  const largest = values.reduce((most, value) => Math.max(most, Math.abs(value)), 0);
+  const unitIn = (text: string) => text.replace(/^[-<\d.]+ ?/, '');
+  const largestUnit = unitIn(formatValue(largest, unit));
+  const isPlainCount = largestUnit === '';
+  // With three digits for each value, hours are precise enough from the first one on.
+  const [divisor, name] = largestUnit === 'h' ? [3.6e12 / NANOSECONDS[unit], 'h'] : columnUnit(largest, unit);
+  return (value) => {
+    const text = formatValue(value, unit);
+    if (isPlainCount || unitIn(text) === name) return text;
+    const scaled = value / divisor;
+    const isReadable = scaled === 0 || Math.abs(scaled) >= READABLE_MIN;
+    return `${isReadable ? significant(scaled) : `<${READABLE_MIN}`}${gapBefore(name)}${name}`;
   };
 }
 

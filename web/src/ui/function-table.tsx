@@ -4,7 +4,15 @@
 import { useLayoutEffect, useMemo, useRef, useState, type KeyboardEvent, type RefObject } from 'react';
 import type { Place } from '../data/readings';
 import { usePage } from '../data/state';
-import { columnFormat, columnName, formatChange, formatShare, formatSigned, formatValue } from '../data/units';
+import {
+  columnFormat,
+  columnName,
+  formatChange,
+  formatShare,
+  formatSigned,
+  formatValue,
+  readingColumn,
+} from '../data/units';
 import { confirmedChanges } from '../flame/color';
 import { callersWithSameCosts, change, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
 import { matcher } from '../flame/search';
@@ -26,7 +34,7 @@ export interface TableContent {
 
 export interface ValueStyle {
   unit: string;
-  /** Whether each value is written as the server writes it. Otherwise a column has one unit. */
+  /** Whether each value has the digits that the server writes. Otherwise all have the same decimals. */
   isReading: boolean;
   isPerProcess: boolean;
   /** Whether there is room for a column of costs per year. Otherwise they show on hover. */
@@ -129,14 +137,14 @@ export function FunctionTable({ content, values, stale, search, choose, open }: 
   const format = useMemo(
     () =>
       isReading
-        ? (value: number) => formatValue(value, unit)
+        ? readingColumn([whole], unit)
         : columnFormat(sides ? Math.max(sides.leftTicks, sides.rightTicks) : whole, unit, !sides),
     [isReading, sides, whole, unit],
   );
   const classes = classNames('table', {
     double: sides !== null,
     values: sides !== null && !sides.byShare,
-    'long-values': unit === 'bytes/s',
+    'long-values': unit === 'bytes/s' || columnName(whole, unit) === 'microcores',
     stale,
   });
   return (
@@ -175,7 +183,7 @@ export function FunctionTable({ content, values, stale, search, choose, open }: 
                   confirmed={confirmed && (confirmed.get(row.label) ?? 0)}
                 />
               ) : (
-                <Costs row={row} whole={whole} format={format} yearly={yearly} />
+                <Costs row={row} whole={whole} unit={unit} format={format} yearly={yearly} />
               )}
             </div>
           ))}
@@ -190,10 +198,10 @@ export function FunctionTable({ content, values, stale, search, choose, open }: 
 type YearlyColumn = 'self' | 'total' | null;
 
 /** Returns what the head says about all values, so that the cells need not repeat it. */
-function unitRemark({ sides }: FlameTree, { unit, isPerProcess }: ValueStyle): string {
+function unitRemark({ tree: { sides, total }, root }: TableContent, { unit, isPerProcess }: ValueStyle): string {
   if (sides) return sides.byShare ? '' : `in ${columnName(Math.max(sides.leftTicks, sides.rightTicks), unit)}`;
   if (isPerProcess) return 'per process';
-  return unit === 'cores' ? 'in cores' : '';
+  return columnName(total[root], unit) === 'cores' ? 'in cores' : '';
 }
 
 interface HeadProps {
@@ -203,9 +211,10 @@ interface HeadProps {
   yearly: YearlyColumn;
 }
 
-function Head({ content: { tree, heading }, values, sortKey, yearly }: HeadProps) {
+function Head({ content, values, sortKey, yearly }: HeadProps) {
+  const { tree, heading } = content;
   const { state, update } = usePage();
-  const remark = unitRemark(tree, values);
+  const remark = unitRemark(content, values);
   const [direction, arrow] = state.ascending ? (['ascending', '↑'] as const) : (['descending', '↓'] as const);
   // Names begin at A, and numbers with the largest. A second click reverses the order.
   const sortBy = (key: SortKey) =>
@@ -250,15 +259,16 @@ function NameCell({ name, place, sameCallers }: { name: string; place?: Place; s
 interface CostsProps {
   row: FunctionRow;
   whole: number;
+  unit: string;
   format: (value: number) => string;
   yearly: YearlyColumn;
 }
 
-function Costs({ row, whole, format, yearly }: CostsProps) {
+function Costs({ row, whole, unit, format, yearly }: CostsProps) {
   return (
     <>
-      <Value value={row.self} whole={whole} text={format(row.self)} yearly={row.yearly?.self} />
-      <Value value={row.total} whole={whole} text={format(row.total)} yearly={row.yearly?.total} />
+      <Value value={row.self} whole={whole} unit={unit} text={format(row.self)} yearly={row.yearly?.self} />
+      <Value value={row.total} whole={whole} unit={unit} text={format(row.total)} yearly={row.yearly?.total} />
       {yearly && (
         <div role="cell" className="cell number yearly">
           {row.yearly?.[yearly]}
@@ -290,16 +300,23 @@ function copyNames(event: React.ClipboardEvent): void {
   event.preventDefault();
 }
 
-function Value({ value, whole, text, yearly }: { value: number; whole: number; text: string; yearly?: string }) {
+interface ValueProps {
+  value: number;
+  whole: number;
+  unit: string;
+  text: string;
+  yearly?: string;
+}
+
+function Value({ value, whole, unit, text, yearly }: ValueProps) {
   // The head of the table says "in cores", which leaves more room for names.
-  const isTiny = text.endsWith(' microcores');
-  const [shown, unit] = (isTiny ? '<0.001 cores' : text).split(/(?= cores$)/);
+  const [shown, cores] = text.split(/(?= cores$)/);
   return (
     <div role="cell" className="cell number" title={yearly && `About ${yearly} a year`}>
       <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, value / whole)})` }} aria-hidden="true" />
       <span className="value">
-        {isTiny ? <span title={text}>{shown}</span> : shown}
-        {unit && <span className="said-above">{unit}</span>}
+        {text.startsWith('<') ? <span title={formatValue(value, unit)}>{shown}</span> : shown}
+        {cores && <span className="said-above">{cores}</span>}
       </span>
       <span className="share">{formatShare(value, whole)}</span>
     </div>

@@ -8,7 +8,7 @@ import { ALL, chosenValues, selector, withoutLabel, withValues } from '../data/s
 import meanings from '../data/label-meanings.json';
 import { usePage } from '../data/state';
 import { useQuery } from '../data/use-query';
-import { formatCount, formatShare, formatValue, partTimeText } from '../data/units';
+import { formatCount, formatShare, partTimeText, readingColumn } from '../data/units';
 import { Icon } from './icons';
 import { Popover } from './popover';
 
@@ -226,7 +226,7 @@ function ValueCost({ text, group, report, most }: ValueCostProps) {
           {partTime}
         </span>
       )}
-      <span className="figure">{group ? formatValue(group.value, group.value_unit) : 'no profiles'}</span>
+      <span className="figure">{group ? readingColumn([most], group.value_unit)(group.value) : 'no profiles'}</span>
       {group && group.measure !== 'average' && <span className="muted">{formatShare(group.share, 1)}</span>}
       {group?.cost_per_year_text && (
         <span className="value-yearly" title={`At an assumed ${report?.prices?.text}`}>

@@ -5,7 +5,7 @@ import { useMemo, type ReactNode } from 'react';
 import { destinationState, type Destination, type Lead, type MissingKind, type PlacedFunction } from '../data/overview';
 import { usePage } from '../data/state';
 import { resolve, type Instants } from '../data/time';
-import { withSpace } from '../data/units';
+import { readingColumn, withSpace } from '../data/units';
 import type { State } from '../data/url';
 import { momentText, Sentence, StateLink } from './finding-row';
 import { fileLine, Name } from './name';
@@ -71,11 +71,20 @@ export function LeadRow({
   );
 }
 
+interface OwnFunctionsProps {
+  functions: PlacedFunction[];
+  to: Destination;
+  /** The unit of the functions' values. Without it, each cost is shown as the server wrote it. */
+  unit?: string;
+}
+
 /** Lists functions of the service's own code, each with a link to its lines. */
-export function OwnFunctions({ functions, to }: { functions: PlacedFunction[]; to: Destination }) {
+export function OwnFunctions({ functions, to, unit }: OwnFunctionsProps) {
+  const values = functions.map(({ value }) => value);
+  const format = unit === undefined ? null : readingColumn(values, unit);
   return (
     <ol className="ranking" aria-label="Own functions">
-      {functions.map(({ function: name, place, text }) => (
+      {functions.map(({ function: name, place, value, text }) => (
         <li key={name} title={place ? `${name}\n${place.file}` : name}>
           <DestinationLink
             to={{ ...to, function: name }}
@@ -84,7 +93,7 @@ export function OwnFunctions({ functions, to }: { functions: PlacedFunction[]; t
           >
             <Name of={name} file={place ? fileLine(place) : undefined} />
           </DestinationLink>
-          <span className="ranking-cost">{withSpace(text)}</span>
+          <span className="ranking-cost">{format ? format(value) : withSpace(text)}</span>
         </li>
       ))}
     </ol>

@@ -8,7 +8,7 @@ import { granularityOf, withGranularity } from '../data/stacks';
 import { usePage } from '../data/state';
 import { dateTime } from '../data/time';
 import { timelines } from '../data/timeline';
-import { formatChange, formatCount, formatValue } from '../data/units';
+import { formatChange, formatCount, formatValue, readingColumn } from '../data/units';
 import { NODES, type State } from '../data/url';
 import { useQuery, type QueryState, type Run } from '../data/use-query';
 import type { Theme } from '../flame/color';
@@ -312,7 +312,8 @@ function FileLines({ func, kind }: { func: string; kind: string }) {
     ),
   );
   const data = answer.data?.map(({ rows, whole, unit }) => {
-    const amount = (value: number) => ({ sum: value, value, share: value / whole, text: formatValue(value, unit) });
+    const format = readingColumn([whole], unit);
+    const amount = (value: number) => ({ sum: value, value, share: value / whole, text: format(value) });
     const lines = rows.flatMap(({ label, self, total }) => {
       const [, path = '', line = '0'] = label.slice(func.length).match(/^ (.*):(\d+)$/) ?? [];
       return label.startsWith(func) && (path || label === func)

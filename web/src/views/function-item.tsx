@@ -12,7 +12,7 @@ import { preferredType, typeLabel } from '../data/types';
 import { OF_SERVICE } from '../data/url';
 import { useQuery } from '../data/use-query';
 import type { IndexedService } from '../data/wire';
-import { formatCount, formatShare, formatValue } from '../data/units';
+import { formatCount, formatShare, readingColumn } from '../data/units';
 import { shortName } from '../flame/draw';
 import { packageOf } from '../flame/package';
 import { Icon } from '../ui/icons';
@@ -27,12 +27,14 @@ const AT_ONCE = 4;
 /** Shows a cost, such as `0.630 cores in 21 services`, with its share of all services. */
 export function Cost({ amount, total, services = 0 }: { amount: Amount; total: Reading; services?: number }) {
   // An average over the processes of all services would include those that do not run the function.
-  const value = total.measure === 'average' ? amount.share * total.together : amount.value;
+  const isAverage = total.measure === 'average';
+  const value = isAverage ? amount.share * total.together : amount.value;
+  const format = readingColumn([isAverage ? total.together : total.value], total.value_unit);
   return (
     <>
       <p className="ranked-cost">
         <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, amount.share)})` }} aria-hidden="true" />
-        <span className="value">{formatValue(value, total.value_unit)}</span>{' '}
+        <span className="value">{format(value)}</span>{' '}
         <span className="muted in-services">
           in {services === 1 ? '1 service' : `${formatCount(services)} services`}
         </span>{' '}
@@ -188,6 +190,7 @@ function Shares({ name, query, types, label, open }: SharesProps) {
     (signal) => loadShares({ name, query, types }, count, { tenant: state.tenant, signal }),
   );
   const { rows = [], more = 0 } = answer.data ?? {};
+  const largest = rows[0]?.amounts.total.value ?? 0;
   const per = rows[0]?.whole.measure === 'average' ? ' per process' : '';
   return (
     <>
@@ -228,8 +231,8 @@ function Shares({ name, query, types, label, open }: SharesProps) {
                     {place.service_name}
                   </button>
                 </td>
-                <td className="number">{formatValue(self.value, unit)}</td>
-                <td className="number">{formatValue(total.value, unit)}</td>
+                <td className="number">{readingColumn([largest], unit)(self.value)}</td>
+                <td className="number">{readingColumn([largest], unit)(total.value)}</td>
                 <td className="number bar-cell">
                   <span
                     className="share-bar"

@@ -9,7 +9,7 @@ import { usePage } from '../data/state';
 import { dateTime, localDate, localTime, step, type Instants } from '../data/time';
 import { parseType } from '../data/types';
 import { useQuery, type QueryState } from '../data/use-query';
-import { formatCount, formatValue } from '../data/units';
+import { formatCount, readingColumn } from '../data/units';
 import type { Theme } from '../flame/color';
 import { GraphState } from '../ui/graph-state';
 import { exemplarsOf, findCell, HeatGrid, type Cell } from '../ui/heat-grid';
@@ -102,6 +102,10 @@ export function Heatmap({ theme }: { theme: Theme }) {
 /** Lists the exemplars of the heatmap. A click opens the flame graph of one. */
 function SingleProfiles({ heat: { query, cell, setCell, exemplars }, unit }: { heat: Heat; unit: string }) {
   const { update } = usePage();
+  const format = readingColumn(
+    exemplars.map(({ value }) => value),
+    unit,
+  );
   const open = (each: Exemplar) =>
     update({
       view: 'explore',
@@ -141,7 +145,7 @@ function SingleProfiles({ heat: { query, cell, setCell, exemplars }, unit }: { h
             {exemplars.slice(0, EXEMPLARS).map((each) => (
               <tr key={`${each.profileId}${each.time}`} onClick={() => open(each)}>
                 <td>{timeWithin(each.time, query)}</td>
-                <td className="number">{formatValue(each.value, unit)}</td>
+                <td className="number">{format(each.value)}</td>
                 <td>
                   <button type="button" className="link" title={each.profileId} onClick={() => open(each)}>
                     {each.profileId.slice(0, 13)}…

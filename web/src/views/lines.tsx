@@ -6,7 +6,7 @@ import { useSetting } from '../data/settings';
 import { sourceLink } from '../data/sources';
 import { usePage } from '../data/state';
 import { valueOf, type Source } from '../data/tables';
-import { formatShare, formatValue } from '../data/units';
+import { formatShare, readingColumn } from '../data/units';
 import { useQuery, type QueryState } from '../data/use-query';
 import { GraphState } from '../ui/graph-state';
 import { Notes } from '../ui/notes';
@@ -31,8 +31,10 @@ export function Lines({ func, source, unit }: { func: string; source: Source; un
     ),
   );
   // The lines of a diff have the scale of the table beside them, which can be per pod, for the same work, or in shares.
+  const totals = answer.data?.flatMap(({ lines = [] }, side) => lines.map(({ total }) => valueOf(total, side, source)));
+  const format = readingColumn(totals ?? [], unit);
   const textOf: AmountText = (amount, side) =>
-    sides?.byShare ? formatShare(amount.share, 1) : formatValue(valueOf(amount, side, source), unit);
+    sides?.byShare ? formatShare(amount.share, 1) : format(valueOf(amount, side, source));
   return <LineTables func={func} owner={service} answer={answer} textOf={textOf} />;
 }
 

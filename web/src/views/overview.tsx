@@ -1,9 +1,15 @@
 // The first look at a service: what stands out, and every kind of measurement side by side (docs/design/overview.md).
 
-import { overviewOf, type KindOverview, type LabelCosts, type Overview as Answer } from '../data/overview';
+import {
+  overviewOf,
+  type KindCost,
+  type KindOverview,
+  type LabelCosts,
+  type Overview as Answer,
+} from '../data/overview';
 import { selector } from '../data/selector';
 import { usePage } from '../data/state';
-import { readingText, withSpace } from '../data/units';
+import { formatValue, readingColumn, readingText, withSpace } from '../data/units';
 import { useQuery } from '../data/use-query';
 import { FindingRow } from '../ui/finding-row';
 import { GraphState } from '../ui/graph-state';
@@ -116,14 +122,27 @@ function KindCard({ kind, releases }: { kind: KindOverview; releases: ChartRelea
         <span className="muted">{readingText(total)}</span>
       </div>
       <LevelChart kind={kind} releases={releases} />
-      <OwnFunctions functions={functions.slice(0, FUNCTIONS)} to={to} />
+      <OwnFunctions functions={functions.slice(0, FUNCTIONS)} to={to} unit={total.value_unit} />
     </section>
   );
+}
+
+/**
+ * Returns the format for the costs of one kind. The server sends only their shares and texts. So they get one unit only
+ * if each share of the total gives the server's text, which is not so for averages per process.
+ */
+function costFormat(rows: LabelCosts[], { to, total }: KindOverview): (cost: KindCost) => string {
+  const costs = rows.flatMap((row) => row.costs.filter((cost) => cost.to.kind === to.kind));
+  const valueOf = ({ share }: KindCost) => share * total.value;
+  const addsUp = costs.every((cost) => formatValue(valueOf(cost), total.value_unit) === withSpace(cost.text));
+  const format = readingColumn(costs.map(valueOf), total.value_unit);
+  return (cost) => (addsUp ? format(valueOf(cost)) : withSpace(cost.text));
 }
 
 /** Each cost leads to the profiles of its kind. */
 function Costs({ title, rows, kinds }: { title: string; rows: LabelCosts[]; kinds: KindOverview[] }) {
   const columns = kinds.filter(({ to }) => rows.some(({ costs }) => costs.some((cost) => cost.to.kind === to.kind)));
+  const formats = columns.map((kind) => costFormat(rows, kind));
   if (!rows.length) return null;
   return (
     <section className="card label-costs" aria-label={title}>
@@ -148,7 +167,7 @@ function Costs({ title, rows, kinds }: { title: string; rows: LabelCosts[]; kind
                   {value}
                 </DestinationLink>
               </th>
-              {columns.map(({ title: kind, to }) => {
+              {columns.map(({ title: kind, to }, column) => {
                 const cost = costs.find((each) => each.to.kind === to.kind);
                 return (
                   <td key={to.kind}>
@@ -156,9 +175,9 @@ function Costs({ title, rows, kinds }: { title: string; rows: LabelCosts[]; kind
                       <DestinationLink
                         to={cost.to}
                         className="ranking-cost"
-                        label={`${kind} of ${value}: ${withSpace(cost.text)}`}
+                        label={`${kind} of ${value}: ${formats[column](cost)}`}
                       >
-                        {withSpace(cost.text)}
+                        {formats[column](cost)}
                       </DestinationLink>
                     )}
                   </td>

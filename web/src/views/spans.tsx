@@ -10,7 +10,7 @@ import { fileName } from '../data/share';
 import { usePage } from '../data/state';
 import type { Instants } from '../data/time';
 import { parseType } from '../data/types';
-import { formatValue } from '../data/units';
+import { readingColumn } from '../data/units';
 import { useQuery } from '../data/use-query';
 import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
@@ -113,6 +113,7 @@ function SpanTable({ spans, range, unit }: { spans: ListedSpan[]; range: Instant
     else update({ span: next.join(','), trace: '', profile: '', focus: '' });
   };
   const most = spans[0]?.value ?? 1;
+  const format = readingColumn([most], unit);
   return (
     <table className="exemplars">
       <thead>
@@ -155,7 +156,7 @@ function SpanTable({ spans, range, unit }: { spans: ListedSpan[]; range: Instant
                 style={{ transform: `scaleX(${Math.min(1, each.value / most)})` }}
                 aria-hidden="true"
               />
-              <span className="value">{formatValue(each.value, unit)}</span>
+              <span className="value">{format(each.value)}</span>
             </td>
             <td>{timeWithin(each.time, range)}</td>
             <td>

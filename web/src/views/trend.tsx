@@ -8,7 +8,7 @@ import { readings, type Amount, type Report } from '../data/readings';
 import { useSelection } from '../data/selection';
 import { usePage } from '../data/state';
 import { fixedRange, step } from '../data/time';
-import { formatCount, formatShare, formatValue } from '../data/units';
+import { formatCount, formatShare, readingColumn } from '../data/units';
 import { TOPS } from '../data/url';
 import { useQuery } from '../data/use-query';
 import type { Theme } from '../flame/color';
@@ -160,6 +160,10 @@ interface LegendProps {
 }
 
 function Legend({ lines, amounts, unit, over, setOver, open }: LegendProps) {
+  const format = readingColumn(
+    amounts.map(({ value }) => value),
+    unit,
+  );
   return (
     <ol className="legend column" aria-label="Top functions">
       {lines.slice(0, amounts.length).map((line, i) => (
@@ -176,7 +180,7 @@ function Legend({ lines, amounts, unit, over, setOver, open }: LegendProps) {
           >
             <i style={{ background: line.color }} />
             <span className="legend-text">{shortName(line.label)}</span>
-            <span className="figure">{formatValue(amounts[i].value, unit)}</span>
+            <span className="figure">{format(amounts[i].value)}</span>
             <span className="muted">{formatShare(amounts[i].share, 1)}</span>
           </button>
         </li>

@@ -7,7 +7,7 @@ import type { Reading } from '../../data/readings';
 import { usePage } from '../../data/state';
 import type { Instants } from '../../data/time';
 import { sortTypes } from '../../data/types';
-import { formatShare, formatValue, partTimeText } from '../../data/units';
+import { formatShare, partTimeText, readingColumn } from '../../data/units';
 import type { State } from '../../data/url';
 import { formatRelative } from '../../ui/change-table';
 import { Sentence } from '../../ui/finding-row';
@@ -45,6 +45,7 @@ export function ServiceTable({ rows, total, label, range, patchOf }: Props) {
   const lines = useMemo(() => rows.flatMap(toLines), [rows]);
   const { first, last, top, height } = useWindow(scroller, lines.length, ROW_HEIGHT);
   const largestCost = rows.reduce((largest, { cost }) => Math.max(largest, cost ?? 0), Number.MIN_VALUE);
+  const format = useMemo(() => costFormat(rows), [rows]);
   const isPriced = total?.cost_per_year !== undefined;
   return (
     <div
@@ -71,7 +72,7 @@ export function ServiceTable({ rows, total, label, range, patchOf }: Props) {
                 onClick={() => open(row)}
               >
                 <NameCell row={row} total={total} patch={patchOf(row)} />
-                <CostCell row={row} total={total} largestCost={largestCost} />
+                <CostCell row={row} total={total} largestCost={largestCost} format={format} />
                 {isPriced && (
                   <div role="cell" className="cell yearly">
                     {row.group?.cost_per_year_text}
@@ -191,7 +192,23 @@ function NameCell({ row: { name, group, mark }, total, patch }: CellProps & { pa
   );
 }
 
-function CostCell({ row: { cost, group, wall }, total, largestCost }: CellProps & { largestCost: number }) {
+type CostFormat = (reading: Reading) => string;
+
+/** Rates, sums and wall-clock times can share the column. Each of them has one unit in all rows. */
+function costFormat(rows: ServiceRow[]): CostFormat {
+  const readings = rows.flatMap(({ group, wall }) => [group ?? [], wall ?? []].flat());
+  const valuesIn = (unit: string) => readings.filter((each) => each.value_unit === unit).map(({ value }) => value);
+  const units = [...new Set(readings.map((each) => each.value_unit))];
+  const formats = new Map(units.map((unit) => [unit, readingColumn(valuesIn(unit), unit)]));
+  return ({ value, value_unit: unit }) => formats.get(unit)!(value);
+}
+
+interface CostCellProps extends CellProps {
+  largestCost: number;
+  format: CostFormat;
+}
+
+function CostCell({ row: { cost, group, wall }, total, largestCost, format }: CostCellProps) {
   return (
     <div role="cell" className="cell cost">
       {group && (
@@ -201,7 +218,7 @@ function CostCell({ row: { cost, group, wall }, total, largestCost }: CellProps 
             style={{ transform: `scaleX(${(cost ?? 0) / largestCost})` }}
             aria-hidden="true"
           />
-          <span className="value">{formatValue(group.value, group.value_unit)}</span>
+          <span className="value">{format(group)}</span>
           {total?.measure !== 'average' && (
             <span className="share">{group.measure === total?.measure && formatShare(group.share, 1)}</span>
           )}
@@ -209,7 +226,7 @@ function CostCell({ row: { cost, group, wall }, total, largestCost }: CellProps 
       )}
       {wall && (
         <>
-          <span className="value">{formatValue(wall.value, wall.value_unit)}</span>
+          <span className="value">{format(wall)}</span>
           <span className="share" title="Wall clock in own code. This service does not send CPU time">
             wall
           </span>
