@@ -69,3 +69,15 @@ test('shows what counts as own code, and a tenant corrects it', async ({ open })
   await page.getByRole('button', { name: 'Save' }).click();
   await expect.poll(() => functionNames(page)).toEqual(['main', 'regexp/syntax']);
 });
+
+test('long names that begin alike show the part in which they differ', async ({ open, server }) => {
+  const lines = [12, 15, 140];
+  const body = lines.map((line) => `serve;orders-controller.js:(anonymous:L#${line}:C#3) ${line}\n`).join('');
+  await fetch(`${server.url}/ingest?name=express`, { method: 'POST', body });
+  const page = await open('service=express&pane=table', { realTime: true, viewport: { width: 360, height: 740 } });
+  const names = page.locator('.table-row .name-parts').filter({ hasText: 'anonymous' });
+  await expect(names.locator('.name-own')).toHaveText(['140:C#3)', '15:C#3)', '12:C#3)']);
+  const isCut = (parts) => parts.map((part) => part.scrollWidth > part.clientWidth);
+  expect(await names.locator('.name-shared').evaluateAll(isCut)).toEqual([true, true, true]);
+  expect(await names.locator('.name-head').evaluateAll(isCut)).toEqual([false, false, false]);
+});

@@ -4,7 +4,7 @@
 import { useMemo, useRef, useState, type KeyboardEvent } from 'react';
 import type { FunctionChange } from '../data/comparison';
 import { columnFormat, columnName, formatChance, formatChange, formatSigned } from '../data/units';
-import { Name } from './name';
+import { Name, rowsAround } from './name';
 
 export type ChangeKey = 'name' | 'left' | 'right' | 'change' | 'p';
 
@@ -81,7 +81,7 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
                 aria-pressed={row.name === marked}
                 onFocus={() => setActive(i)}
               >
-                <Name of={row.name} />
+                <Name of={row.name} among={rowsAround(sorted, i).map(({ name }) => name)} />
               </button>
             </div>
             <div role="cell" className="cell left">

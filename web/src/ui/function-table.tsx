@@ -19,7 +19,7 @@ import { matcher } from '../flame/search';
 import { wholes, type FlameTree } from '../flame/tree';
 import { formatRelative } from './change-table';
 import { classNames } from './class-names';
-import { fileLine, Name } from './name';
+import { fileLine, Name, rowsAround } from './name';
 import { reveal, useWindow } from './virtual-list';
 
 export interface TableContent {
@@ -174,7 +174,12 @@ export function FunctionTable({ content, values, stale, search, choose, open }: 
               }}
               onDoubleClick={() => open(row)}
             >
-              <NameCell name={row.label} place={places?.get(row.label)} sameCallers={sameCallers?.get(row.label)} />
+              <NameCell
+                name={row.label}
+                among={rowsAround(rows, first + i).map(({ label }) => label)}
+                place={places?.get(row.label)}
+                sameCallers={sameCallers?.get(row.label)}
+              />
               {sides ? (
                 <Compared
                   row={row}
@@ -246,12 +251,19 @@ function Head({ content, values, sortKey, yearly }: HeadProps) {
   );
 }
 
-function NameCell({ name, place, sameCallers }: { name: string; place?: Place; sameCallers?: string[] }) {
+interface NameCellProps {
+  name: string;
+  among: string[];
+  place?: Place;
+  sameCallers?: string[];
+}
+
+function NameCell({ name, among, place, sameCallers }: NameCellProps) {
   const line = place?.line ? `:${place.line}` : '';
   return (
     <div role="cell" className="cell name" title={place ? `${name}\n${place.file}${line}` : name}>
       <FoldedCallers names={sameCallers} />
-      <Name of={name} file={place && fileLine(place)} />
+      <Name of={name} among={among} file={place && fileLine(place)} />
     </div>
   );
 }

@@ -80,6 +80,7 @@ interface OwnFunctionsProps {
 
 /** Lists functions of the service's own code, each with a link to its lines. */
 export function OwnFunctions({ functions, to, unit }: OwnFunctionsProps) {
+  const names = functions.map((each) => each.function);
   const values = functions.map(({ value }) => value);
   const format = unit === undefined ? null : readingColumn(values, unit);
   return (
@@ -91,7 +92,7 @@ export function OwnFunctions({ functions, to, unit }: OwnFunctionsProps) {
             patch={place?.line ? { pane: 'lines' } : {}}
             className="ranking-name"
           >
-            <Name of={name} file={place ? fileLine(place) : undefined} />
+            <Name of={name} among={names} file={place ? fileLine(place) : undefined} />
           </DestinationLink>
           <span className="ranking-cost">{format ? format(value) : withSpace(text)}</span>
         </li>
