@@ -117,3 +117,11 @@ test('costs on both sides of a thousandth of a core have one unit', async ({ ope
   await expect(costsIn('CPU')).toHaveText(['0.00225 cores', '<0.001 cores']);
   await expect(costsIn('Pods')).toHaveText(['0.00200 cores', '<0.001 cores']);
 });
+
+test('the chart of a kind in trouble is large and has an axis', async ({ open }) => {
+  const page = await open('service=looping&view=overview');
+  const chart = page.locator('.kind.unusual .level-chart');
+  await expect(chart.locator('.level-tick')).toHaveText(['0', '1 core', '2 cores']);
+  expect((await chart.boundingBox()).height).toBeGreaterThan(120);
+  await expectAccessible(page, 'a kind in trouble');
+});

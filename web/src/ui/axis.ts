@@ -2,17 +2,42 @@
 
 import { localDate, localTime, type Instants } from '../data/time';
 import { parseType } from '../data/types';
-import { formatValue } from '../data/units';
+import { formatValue, readingColumn } from '../data/units';
 
 const DAY_MS = 8.64e7;
 
 /** A value on an axis, with its unit and without trailing zeros: `0.5 cores`, `4 MiB/s`. */
-export function axisValue(value: number, unit: string): string {
-  if (value === 0) return '0';
-  return formatValue(value, unit)
+export const axisValue = (value: number, unit: string): string =>
+  value === 0 ? '0' : trimmed(formatValue(value, unit));
+
+/** The same for all values of an axis, which get one unit. */
+export function axisValues(values: number[], unit: string): string[] {
+  const format = readingColumn(values, unit);
+  return values.map((value) => (value === 0 ? '0' : trimmed(format(value))));
+}
+
+function trimmed(text: string): string {
+  return text
     .replace(/(\.\d*?)0+(?!\d)/, '$1')
     .replace(/\.(?!\d)/, '')
     .replace(/^1 cores$/, '1 core');
+}
+
+/** Returns the smallest step of at least `least` that is 1, 2 or 5 times a power of ten. */
+export function niceStep(least: number): number {
+  const power = 10 ** Math.floor(Math.log10(least));
+  return ([1, 2, 5, 10].find((each) => each * power >= least * 0.999) ?? 10) * power;
+}
+
+/** The largest number of steps between the values of an axis. */
+const STEPS_MAX = 5;
+
+/** Returns round values from zero up to `highest`. Bytes are round in their binary unit, and counts are whole. */
+export function axisTicks(highest: number, unit: string): number[] {
+  if (!(highest > 0)) return [0];
+  const multiple = unit.startsWith('bytes') ? 1024 ** Math.floor(Math.log2(highest) / 10) : 1;
+  const step = Math.max(unit === 'count' ? 1 : 0, niceStep(highest / multiple / STEPS_MAX) * multiple);
+  return Array.from({ length: Math.floor(highest / step) + 1 }, (_, i) => i * step);
 }
 
 /** What an axis of plain numbers counts, such as `goroutines` or `objects/s`; '' if its values carry their unit. */

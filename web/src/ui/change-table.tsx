@@ -4,6 +4,7 @@
 import { useMemo, useRef, useState, type KeyboardEvent } from 'react';
 import type { FunctionChange } from '../data/comparison';
 import { columnFormat, columnName, formatChance, formatChange, formatSigned } from '../data/units';
+import { niceStep } from './axis';
 import { Name, rowsAround } from './name';
 
 export type ChangeKey = 'name' | 'left' | 'right' | 'change' | 'p';
@@ -196,12 +197,6 @@ export function scaleOf(rows: FunctionChange[]): Scale {
   const first = Math.ceil(least / step);
   const ticks = Array.from({ length: Math.floor(most / step) - first + 1 }, (_, i) => (first + i) * step || 0);
   return { x: (change) => ((change - from) / width) * 100, ticks };
-}
-
-/** Returns the smallest step of at least `least` that is 1, 2 or 5 times a power of ten. */
-function niceStep(least: number): number {
-  const power = 10 ** Math.floor(Math.log10(least));
-  return ([1, 2, 5, 10].find((each) => each * power >= least * 0.999) ?? 10) * power;
 }
 
 /**

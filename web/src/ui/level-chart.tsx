@@ -1,9 +1,10 @@
-// The small chart of one kind of measurement in the overview of a service.
+// The chart of one kind of measurement in the overview of a service. It is small, unless the kind is unusual.
 
 import type { KindOverview } from '../data/overview';
 import { usePage } from '../data/state';
 import { localTime } from '../data/time';
 import { formatValue } from '../data/units';
+import { axisTicks, axisValues } from './axis';
 import { momentText } from './finding-row';
 import { DestinationLink } from './leads';
 
@@ -36,9 +37,15 @@ export function LevelChart({
     )
     .join('');
   const format = (value: number) => formatValue(value, total.value_unit);
+  const ticks = deviations.length ? axisTicks(highest * HEADROOM, total.value_unit) : [];
   return (
     <>
       <div className="level-chart">
+        {axisValues(ticks, total.value_unit).map((text, i) => (
+          <span key={i} className="level-tick" style={{ top: `${y(ticks[i])}%` }} aria-hidden="true">
+            <span>{text}</span>
+          </span>
+        ))}
         <svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true">
           {usual !== null && <path className="usual" d={`M0 ${y(usual)}H100`} />}
           <path d={line} />

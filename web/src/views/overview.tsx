@@ -9,6 +9,7 @@ import {
 } from '../data/overview';
 import { selector } from '../data/selector';
 import { usePage } from '../data/state';
+import type { Instants } from '../data/time';
 import { formatValue, readingColumn, readingText, withSpace } from '../data/units';
 import { useQuery } from '../data/use-query';
 import { FindingRow } from '../ui/finding-row';
@@ -23,6 +24,9 @@ import { ReleaseRow } from './findings';
 
 const FUNCTIONS = 3;
 
+/** Whether the kind's card has a red band. */
+const isUnusual = ({ deviations }: KindOverview): boolean => deviations.length > 0;
+
 export function Overview() {
   const { state, update } = usePage();
   const range = useRange();
@@ -34,6 +38,8 @@ export function Overview() {
   );
   const overview = answer.data;
   const kinds = overview?.kinds.filter(({ total }) => total.profiles > 0) ?? [];
+  const releases = overview ? listReleases(overview) : [];
+  const cardOf = (kind: KindOverview) => <KindCard key={kind.to.kind} kind={kind} releases={releases} />;
   return (
     <GraphState query={answer}>
       {overview && (
@@ -46,11 +52,8 @@ export function Overview() {
               <WhyEmpty query={{ ...range, type: state.type, selector: selected }} />
             </Notice>
           )}
-          <div className="overview-grid">
-            {kinds.map((kind) => (
-              <KindCard key={kind.to.kind} kind={kind} releases={listReleases(overview)} />
-            ))}
-          </div>
+          <div className="overview-grid troubled">{kinds.filter(isUnusual).map(cardOf)}</div>
+          <div className="overview-grid">{kinds.filter((kind) => !isUnusual(kind)).map(cardOf)}</div>
           <div className="overview-tables">
             <Costs title="Endpoints" rows={overview.endpoints} kinds={kinds} />
             <Costs title="Pods" rows={overview.pods} kinds={kinds} />
@@ -61,13 +64,9 @@ export function Overview() {
   );
 }
 
-function StandingOut({
-  overview: { service, findings, releases, leads, compared, is_compared: isCompared },
-  isEmpty,
-}: {
-  overview: Answer;
-  isEmpty: boolean;
-}) {
+function StandingOut({ overview, isEmpty }: { overview: Answer; isEmpty: boolean }) {
+  const { service, findings, releases, leads } = overview;
+  const range = useRange();
   const [urgent, advice] = [
     findings.filter(({ kind }) => kind !== 'advice'),
     findings.filter(({ kind }) => kind === 'advice'),
@@ -75,27 +74,45 @@ function StandingOut({
   const findingRow = (finding: Answer['findings'][number]) => (
     <FindingRow key={`${finding.tenant} ${finding.id}`} finding={finding} />
   );
-  // A release with an open regression is listed as that finding.
   const rows = [
     ...urgent.map(findingRow),
     ...leads.map((lead) => <LeadRow key={lead.text} lead={lead} />),
-    ...releases
-      .filter(({ finding }) => finding?.state !== 'open')
-      .map((release) => (
-        <ReleaseRow key={`${release.tenant} ${release.version} ${release.since_ms}`} release={release} />
-      )),
+    ...releasesWorthListing(releases, range).map((release) => (
+      <ReleaseRow key={`${release.tenant} ${release.version} ${release.since_ms}`} release={release} />
+    )),
     ...advice.map(findingRow),
   ];
   return (
     <section className="card findings" aria-label="What stands out">
       <div className="card-head findings-head">
         <h1>{service}</h1>
-        {!isEmpty && urgent.length + leads.length === 0 && (
-          <span className="muted">{isCompared ? `Nothing stands out. ${compared}` : compared}</span>
-        )}
+        {!isEmpty && urgent.length + leads.length === 0 && <span className="muted">{textWithoutLeads(overview)}</span>}
       </div>
       {rows.length > 0 && <ul className="finding-list">{rows}</ul>}
     </section>
+  );
+}
+
+/** Says what was found and compared if there is neither a lead nor a finding. */
+export function textWithoutLeads({
+  kinds,
+  compared,
+  is_compared: isCompared,
+}: Pick<Answer, 'kinds' | 'compared' | 'is_compared'>): string {
+  const unusual = kinds.filter(isUnusual).map(({ title }) => title);
+  if (unusual.length) return `Unusual in the red periods, but no cause was found: ${unusual.join(', ')}. ${compared}`;
+  return isCompared ? `Nothing stands out. ${compared}` : compared;
+}
+
+/**
+ * A release with an open regression is listed as that finding. One that passed is news only if it is the newest, and
+ * began within the range.
+ */
+export function releasesWorthListing(releases: Answer['releases'], { start, end }: Instants): Answer['releases'] {
+  const newest = Math.max(...releases.map(({ since_ms: since }) => since).filter((since) => since <= end));
+  return releases.filter(
+    ({ finding, verdict, since_ms: since }) =>
+      finding?.state !== 'open' && (verdict !== 'pass' || (since === newest && since >= start)),
   );
 }
 
@@ -112,7 +129,7 @@ function listReleases({ releases, leads }: Answer): ChartRelease[] {
 function KindCard({ kind, releases }: { kind: KindOverview; releases: ChartRelease[] }) {
   const { title, total, to, functions } = kind;
   return (
-    <section className={kind.deviations.length ? 'card kind unusual' : 'card kind'} aria-label={title}>
+    <section className={isUnusual(kind) ? 'card kind unusual' : 'card kind'} aria-label={title}>
       <div className="card-head">
         <h2>
           <DestinationLink to={to} className="kind-link">

@@ -1,0 +1,37 @@
+// What the top of an overview says, and the axis of its charts.
+
+import { expect, test } from 'vitest';
+import type { KindOverview, Overview } from '../src/data/overview';
+import { axisTicks, axisValues } from '../src/ui/axis';
+import { releasesWorthListing, textWithoutLeads } from '../src/views/overview';
+
+test('"Nothing stands out" is never said above a red period', () => {
+  const calm = { title: 'CPU', deviations: [] } as unknown as KindOverview;
+  const red = { ...calm, title: 'Goroutines', deviations: [{ from_ms: 0, until_ms: 1, is_spike: true, value: 9 }] };
+  const textOf = (kinds: KindOverview[]) => textWithoutLeads({ kinds, compared: 'Compared.', is_compared: true });
+  expect(textOf([calm])).toBe('Nothing stands out. Compared.');
+  expect(textOf([calm, red])).toBe('Unusual in the red periods, but no cause was found: Goroutines. Compared.');
+});
+
+test('a release that passed is listed only if it is the newest of the range', () => {
+  const releases = [
+    { since_ms: 40, verdict: 'pass' },
+    { since_ms: 30, verdict: 'pass' },
+    { since_ms: 20, verdict: 'fail' },
+    { since_ms: 10, verdict: 'fail', finding: { state: 'open' } },
+  ] as Overview['releases'];
+  const listed = (start: number, end: number) =>
+    releasesWorthListing(releases, { start, end }).map((each) => each.since_ms);
+  expect(listed(0, 50)).toEqual([40, 20]);
+  expect(listed(0, 35)).toEqual([30, 20]);
+  expect(listed(45, 50)).toEqual([20]);
+});
+
+test.each([
+  [1.43, 'cores', ['0', '0.5 cores', '1 core']],
+  [1.6 * 2 ** 30, 'bytes', ['0', '0.5 GiB', '1 GiB', '1.5 GiB']],
+  [2.2, 'count', ['0', '1', '2']],
+  [0, 'cores', ['0']],
+])('an axis up to %d %s has round values in one unit', (highest, unit, wanted) =>
+  expect(axisValues(axisTicks(highest, unit), unit)).toEqual(wanted),
+);
