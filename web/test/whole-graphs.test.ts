@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { invertedDiff } from '../src/data/all-stacks';
-import { breakName, costliestPath } from '../src/flame/call-layout';
+import { breakName, costliestPath, layOutCalls, openingBox } from '../src/flame/call-layout';
 import { confirmChanges, joinTrees } from '../src/flame/diff';
 import { scaledSides } from '../src/flame/tree';
 import { treeOf } from './trees';
@@ -16,6 +16,20 @@ test('a long name is broken between its parts, and keeps its end', () => {
   ]);
   expect(breakName('runtime.mallocgcSmallScanNoHeader')).toEqual(['runtime.mallocgc', 'SmallScanNoHeader']);
   expect(breakName(`${'x'.repeat(90)}.end`)).toEqual([`…${'x'.repeat(18)}`, 'x'.repeat(18), '.end']);
+});
+
+test('the call graph opens on the marked function, or on the costliest own code that it shows', () => {
+  const names = ['Thread.run', 'Valve.invoke', 'Servlet.service', 'Orders.list', 'Orders.load'];
+  const functions = names.map((name) => ({ function: name, self: 1, total: 10 }));
+  const calls = [0, 1, 2, 3].map((caller) => ({ caller, callee: caller + 1, value: 10, indirect: false }));
+  const layout = layOutCalls({ functions, calls, total: 10, functions_found: 6 }, { value: String, share: String });
+  const own = Object.entries({ 'Orders.list': 1, 'Orders.load': 2, 'Not.shown': 3 }).map(([label, self]) => ({
+    label,
+    self,
+  }));
+  expect(openingBox(layout, '', own)?.function).toBe('Orders.load');
+  expect(openingBox(layout, 'Thread.run', own)?.function).toBe('Thread.run');
+  expect(openingBox(layout, '', [])?.function).toBe('Servlet.service');
 });
 
 test('the costliest path starts at the costliest entry point, and leaves a circle of middleware', () => {

@@ -352,12 +352,12 @@ test('a function in many small stacks leads the inverted graph, the call graph a
   }
 });
 
-test('the call graph opens on its costliest path in text that can be read, and names boxes when it is fitted', async ({
+test('the call graph opens on own code in text that can be read, and names boxes when it is fitted', async ({
   open,
 }) => {
   const page = await open('service=catalog&pane=calls', { viewport });
   const region = page.getByRole('region', { name: 'Call graph' });
-  const handler = region.getByRole('button', { name: /^net\/http\.HandlerFunc\.ServeHTTP/ });
+  const handler = region.getByRole('button', { name: /^main\.slugify/ });
   await expect(region.locator('.costliest', { hasText: '→ main.handleSearch' })).toBeAttached();
   await expect(handler).toBeInViewport({ ratio: 1 });
   expect((await handler.locator('text').first().boundingBox()).height).toBeGreaterThanOrEqual(12);

@@ -163,6 +163,26 @@ export function layOutCalls(graph: CallGraph, format: CostFormat): CallLayout {
   return driftOf(rightAligned) < driftOf(leftAligned) ? rightAligned : leftAligned;
 }
 
+/** A function of own code. Its `self` includes the libraries that it calls. */
+export interface OwnCost {
+  label: string;
+  self: number;
+}
+
+/**
+ * Returns the box on which the graph opens: the marked function, or the costliest one of own code. Without either, it
+ * is the middle of the heavy part of the costliest path.
+ */
+export function openingBox(
+  { boxes, heavyPart }: CallLayout,
+  marked: string,
+  ownCode: readonly OwnCost[],
+): Box | undefined {
+  const byName = new Map(boxes.map((box) => [box.function, box]));
+  const [costliest] = ownCode.filter(({ label }) => byName.has(label)).sort((a, b) => b.self - a.self);
+  return byName.get(marked) ?? byName.get(costliest?.label) ?? heavyPart[Math.floor(heavyPart.length / 2)];
+}
+
 /** Returns an SVG path from the first point to the last, which bends round the points between them. */
 export function curveThrough(points: Point[]): string {
   const last = points.length - 1;

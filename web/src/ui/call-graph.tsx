@@ -9,11 +9,13 @@ import {
   layOutCalls,
   LETTER_WIDTH,
   LINE_HEIGHT,
+  openingBox,
   PADDING,
   type Arrow,
   type Box,
   type CallLayout,
   type CostFormat,
+  type OwnCost,
   type Point,
 } from '../flame/call-layout';
 import { matcher } from '../flame/search';
@@ -27,10 +29,12 @@ interface Props {
   unit: string;
   search: string;
   marked: string;
+  /** The functions of the service's own code, if they are known. */
+  ownCode: readonly OwnCost[];
   mark: (name: string) => void;
 }
 
-export function CallGraph({ graph, unit, search, marked, mark }: Props) {
+export function CallGraph({ graph, unit, search, marked, ownCode, mark }: Props) {
   const format = useMemo<CostFormat>(
     () => ({
       // The sentence above the graph says "in cores", which keeps the boxes narrow.
@@ -41,7 +45,7 @@ export function CallGraph({ graph, unit, search, marked, mark }: Props) {
   );
   const layout = useMemo(() => layOutCalls(graph, format), [graph, format]);
   const { boxes, arrows, width, height } = layout;
-  const { scroller, zoom, zoomTo, fit } = useViewport(layout, marked);
+  const { scroller, zoom, zoomTo, fit } = useViewport(layout, () => openingBox(layout, marked, ownCode));
   const isOverview = zoom < READABLE_ZOOM_MIN;
   const arrowhead = useId();
   const matches = matcher(search);
@@ -102,19 +106,11 @@ export function CallGraph({ graph, unit, search, marked, mark }: Props) {
   );
 }
 
-/**
- * Returns the box on which the graph opens: the marked function, or else the middle of the heavy part of the costliest
- * path.
- */
-function openingBox({ boxes, heavyPart }: CallLayout, marked: string): Box | undefined {
-  return boxes.find((box) => box.function === marked) ?? heavyPart[Math.floor(heavyPart.length / 2)];
-}
-
 /** Holds the zoom, and scrolls so that zooming keeps the middle of the view in place. */
-function useViewport(layout: CallLayout, marked: string) {
+function useViewport(layout: CallLayout, opening: () => Point | undefined) {
   const scroller = useRef<HTMLDivElement>(null);
-  const [view, setView] = useState({ layout, zoom: 1, centre: openingBox(layout, marked) as Point | undefined });
-  if (view.layout !== layout) setView({ layout, zoom: view.zoom, centre: openingBox(layout, marked) });
+  const [view, setView] = useState(() => ({ layout, zoom: 1, centre: opening() }));
+  if (view.layout !== layout) setView({ layout, zoom: view.zoom, centre: opening() });
   useLayoutEffect(() => {
     const element = scroller.current;
     const { centre, zoom } = view;

@@ -120,7 +120,9 @@ function MainPane({ analysis, shown, listing: { rows, ownRows }, pane, handles }
         />
       );
     case 'calls':
-      return <CallGraphPane stacks={allStacks!} unit={unit} query={query} />;
+      return (
+        <CallGraphPane stacks={allStacks!} unit={unit} query={query} ownCode={analysis.graph?.ownTable?.rows ?? []} />
+      );
     case 'sandwich':
       return (
         <Sandwich

@@ -5,6 +5,7 @@ import { invertedDiff, type AllStacks } from '../data/all-stacks';
 import { usePage } from '../data/state';
 import { useQuery } from '../data/use-query';
 import { leftHeavy } from '../flame/build';
+import type { OwnCost } from '../flame/call-layout';
 import { search } from '../flame/search';
 import { findKey, nodeKey, type FlameTree } from '../flame/tree';
 import { FlameGraph } from '../ui/flame-graph';
@@ -61,7 +62,14 @@ export function InvertedPane({ stacks, upright, arrange, query, ...look }: Inver
   );
 }
 
-export function CallGraphPane({ stacks, unit, query }: { stacks: AllStacks; unit: string; query: string }) {
+interface CallGraphProps {
+  stacks: AllStacks;
+  unit: string;
+  query: string;
+  ownCode: readonly OwnCost[];
+}
+
+export function CallGraphPane({ stacks, unit, query, ownCode }: CallGraphProps) {
   const { state, update } = usePage();
   const { tenant } = state;
   const answer = useQuery('the call graph', `call graph|${tenant}|${stacks.key}`, (signal, progress) =>
@@ -76,6 +84,7 @@ export function CallGraphPane({ stacks, unit, query }: { stacks: AllStacks; unit
             unit={unit}
             search={query}
             marked={state.func}
+            ownCode={ownCode}
             mark={(func) => update({ func }, 'replace')}
           />
         )}
