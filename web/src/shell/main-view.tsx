@@ -12,7 +12,6 @@ import { Notice } from '../ui/notice';
 import { FindingBanner, FindingView } from '../views/evidence';
 import { Explore } from '../views/explore';
 import { Findings } from '../views/findings';
-import { Functions } from '../views/functions';
 import { Overview } from '../views/overview';
 import { Services } from '../views/services';
 import { EmptyRange, MissingType, SilentService } from './missing-profiles';
@@ -23,6 +22,7 @@ import type { Scope } from './use-scope';
 // Few visits begin with these views, so the first view does not load them.
 const Compare = loadedOnUse(async () => (await import('../views/compare')).Compare);
 const Files = loadedOnUse(async () => (await import('../views/files')).Files);
+const Functions = loadedOnUse(async () => (await import('../views/functions')).Functions);
 const Heatmap = loadedOnUse(async () => (await import('../views/heatmap')).Heatmap);
 const Spans = loadedOnUse(async () => (await import('../views/spans')).Spans);
 const Trace = loadedOnUse(async () => (await import('../views/trace')).Trace);

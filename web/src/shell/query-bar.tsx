@@ -10,7 +10,7 @@ import { LabelFilter } from '../ui/label-filter';
 import { LabelValues } from '../ui/label-values';
 import { Picker } from '../ui/picker';
 import { TimePicker } from '../ui/time-picker';
-import { FunctionSearch } from '../views/functions';
+import { FunctionSearch } from '../views/function-search';
 import { ServiceSearch } from '../views/services';
 import { Refresh } from './refresh';
 import type { Scope } from './use-scope';

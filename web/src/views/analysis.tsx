@@ -19,9 +19,9 @@ import { availablePanes, COMPACT_PANES, layoutClassOf, showsAllStacks, showsOneF
 import { SearchBox } from './analysis/search-box';
 import { lookOf, useShownTree, type AnalysisProps, type ShownTree } from './analysis/shown-tree';
 import { TablePane, useListing, type Listing } from './analysis/table-pane';
-import { Lines } from './lines';
 import { Sandwich } from './sandwich';
 
+const Lines = loadedOnUse(async () => (await import('./lines')).Lines);
 const InvertedPane = loadedOnUse(async () => (await import('./whole-graphs')).InvertedPane);
 const CallGraphPane = loadedOnUse(async () => (await import('./whole-graphs')).CallGraphPane);
 

@@ -15,7 +15,6 @@ import { useQuery } from '../data/use-query';
 import { asRegex, quoteRegex } from '../flame/search';
 import { CostChoice } from '../ui/cost-choice';
 import { GraphState } from '../ui/graph-state';
-import { Icon } from '../ui/icons';
 import { KindPicker } from '../ui/kind-picker';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
@@ -27,35 +26,6 @@ import { Cost, FunctionItem } from './function-item';
 const LIMIT = 200;
 /** A shorter search would match half of all functions. */
 const LETTERS_MIN = 2;
-
-/** The search field, which replaces the choice of a service in this view. */
-export function FunctionSearch() {
-  const { state, update } = usePage();
-  return (
-    <div className="search wide-search">
-      <Icon name="search" />
-      <input
-        id="search"
-        type="search"
-        aria-label="Find a function in all services"
-        aria-keyshortcuts="/"
-        placeholder="Find a function in all services"
-        title='Type a part of its name, a "whole name" or a /regular expression/'
-        spellCheck={false}
-        autoCapitalize="off"
-        value={state.find}
-        onChange={(event) => update({ find: event.target.value, func: '' }, 'replace')}
-        onKeyDown={(event) => {
-          if (event.key !== 'Escape') return;
-          event.stopPropagation();
-          if (state.find) update({ find: '', func: '' }, 'replace');
-          else event.currentTarget.blur();
-        }}
-      />
-      <kbd>/</kbd>
-    </div>
-  );
-}
 
 /** Converts a search to the regular expression that the index of functions accepts. */
 function pattern(text: string): string {
