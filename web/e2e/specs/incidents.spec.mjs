@@ -219,6 +219,15 @@ test('the function in the verdict of a comparison leads to its lines', async ({ 
   await expect(page.getByRole('region', { name: 'Lines' })).toContainText('Baseline: lines of main.slugify');
 });
 
+test('the filter that the server chooses for a wait is told in words', async ({ open }) => {
+  const page = await open('service=checkout&view=overview');
+  await page
+    .locator('.kind-link')
+    .filter({ hasText: /^Block/ })
+    .click();
+  await expect(page.getByRole('list', { name: 'Filter of stacks' })).toContainText('Stacks that serve a request');
+});
+
 test('middleware is folded until it is clicked', async ({ open }) => {
   const page = await open('service=catalog', { viewport });
   await drawn(page);

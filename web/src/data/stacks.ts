@@ -28,6 +28,34 @@ export const formatTerms = (terms: readonly Term[]): string =>
     )
     .join(' ');
 
+/** Terms that the server or a control writes, and whose text would tell the user little. */
+const KNOWN_TERMS = new Map([
+  ['own', 'Only own code'],
+  ['hide=origin:runtime', 'Without runtime frames'],
+  ['focus=origin:own', 'Stacks through own code'],
+  [
+    'focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/',
+    'Stacks that serve a request',
+  ],
+  ['ignore=[(]idle[)]', 'Without idle time'],
+]);
+const WORDS = new Map([
+  ['focus', 'Stacks through'],
+  ['ignore', 'Without stacks through'],
+  ['hide', 'Without frames of'],
+  ['show', 'Only frames of'],
+  ['show_from', 'Stacks begin at'],
+  ['prune_from', 'Stacks end at'],
+  ['granularity', 'By'],
+]);
+
+/** Says in words what a term does. A term that is not understood stays as it was typed. */
+export function describeTerm(term: Term): string {
+  const text = formatTerms([term]);
+  const words = term.value && WORDS.get(term.word);
+  return KNOWN_TERMS.get(text) ?? (words ? `${words} ${term.value.replace(/^name:/, '')}` : text);
+}
+
 export const hasTerm = (text: string, term: Term): boolean =>
   parseTerms(text).some(({ word, value }) => word === term.word && value === term.value);
 

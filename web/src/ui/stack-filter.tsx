@@ -3,6 +3,7 @@
 import { useState } from 'react';
 import { ALL } from '../data/selector';
 import {
+  describeTerm,
   formatTerms,
   granularityOf,
   hasTerm,
@@ -180,7 +181,7 @@ export function StackTerms() {
               title={`Remove ${formatTerms([term])}`}
               onClick={() => update({ stacks: formatTerms(terms.filter((each) => each !== term)), focus: '' })}
             >
-              <span className="legend-text">{formatTerms([term])}</span> ×
+              <span className="legend-text">{describeTerm(term)}</span> ×
             </button>
           </li>
         ))}
