@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, test, uiOf } from '../fixtures.mjs';
-import { settled } from '../page.mjs';
+import { RENDERED, settled } from '../page.mjs';
 import { binary, startDemo, startServer } from '../server.mjs';
 
 const EXAMPLE = fileURLToPath(new URL('../../../docs/examples/shop.pb.gz', import.meta.url));
@@ -20,9 +20,9 @@ async function followQuickStart(page) {
 
   // The comparison is per pod, and so are its lines. Together they cost what the table says of their function.
   await settled(page);
-  const totals = await lines.locator('section').last().locator('td:nth-child(3)').allInnerTexts();
+  const totals = await lines.locator('tbody td:nth-child(5)').allInnerTexts();
   const inTable = await page.locator('.table-row.marked .cell.number').nth(1).innerText();
-  expect(totals.reduce((sum, text) => sum + parseFloat(text), 0)).toBeCloseTo(parseFloat(inTable), 1);
+  expect(totals.reduce((sum, text) => sum + (parseFloat(text) || 0), 0)).toBeCloseTo(parseFloat(inTable), 1);
 
   await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Services' }).click();
   const [trace] = (await page.getByRole('note').innerText()).match(/[0-9a-f]{32}/);
@@ -45,7 +45,10 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     await expect(page.locator('.service-lead').first()).toContainText(/Mutex delay.*stock\.Reserve/);
     await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();
     await page.getByRole('radio', { name: 'Lines' }).click();
-    await expect(page.getByRole('region', { name: 'Lines' }).locator('td:first-child')).toHaveText(['71', '71', '87']);
+    await expect(page.getByRole('region', { name: 'Lines' }).locator('tbody tr')).toHaveText(
+      [/^71\s+([\d.]+ cores\s*){2}/, /^87\s+[\d.]+ cores/],
+      RENDERED,
+    );
     await expect(page.getByRole('navigation', { name: 'Views' }).locator('a, button')).toHaveText([
       'Services',
       'Overview',

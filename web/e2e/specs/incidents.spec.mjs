@@ -216,7 +216,9 @@ test('the function in the verdict of a comparison leads to its lines', async ({ 
   const page = await open('service=catalog&view=compare', { viewport });
   await drawn(page);
   await page.locator('.headline').getByRole('button', { name: 'main.slugify' }).click();
-  await expect(page.getByRole('region', { name: 'Lines' })).toContainText('Baseline: lines of main.slugify');
+  const lines = page.getByRole('region', { name: 'Lines' });
+  await expect(lines).toContainText('Lines of main.slugify');
+  await expect(lines.getByRole('table').locator('.lines-sides th')).toHaveText(['Baseline', 'Comparison']);
 });
 
 test('the filter that the server chooses for a wait is told in words', async ({ open }) => {

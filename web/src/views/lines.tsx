@@ -1,6 +1,6 @@
 // The cost of each line of one function, beside its source if the user has opened the file.
 
-import { useState } from 'react';
+import { Fragment, useState } from 'react';
 import { readings, type Amount, type LineRow, type Report } from '../data/readings';
 import { useSetting } from '../data/settings';
 import { sourceLink } from '../data/sources';
@@ -14,7 +14,7 @@ import { Notes } from '../ui/notes';
 /** The number of lines of source around each line with a cost. */
 const CONTEXT = 5;
 const SIDES = ['Baseline', 'Comparison'];
-/** The files that were opened, by side and path. They never leave the browser. */
+/** The files that were opened, by owner and path. They never leave the browser. */
 const opened = new Map<string, string[]>();
 
 type LinesOfSide = Pick<Report, 'lines' | 'notes'>;
@@ -49,25 +49,28 @@ interface TablesProps {
   textOf: AmountText;
 }
 
-/** Each side has its own table, because an edit moves the lines. */
+/** Shows one table per source file. In a comparison, it has the columns of both sides. */
 export function LineTables({ func, owner, answer, textOf }: TablesProps) {
+  const sides = answer.data?.map(({ lines = [] }) => lines) ?? [];
+  const lines = sides.flat();
+  const notes = answer.data?.flatMap((side) => side.notes).filter(({ kind }) => kind === 'several_versions') ?? [];
   return (
     <div className={answer.stale ? 'pane lines stale' : 'pane lines'} role="region" aria-label="Lines" tabIndex={0}>
       <GraphState query={answer}>
-        {answer.data?.map(({ lines = [], notes }, side, all) => (
-          <section key={side}>
+        {answer.data && (
+          <section>
             <p className="half-title">
-              {all.length > 1 ? `${SIDES[side]}: lines` : 'Lines'} of <b>{func}</b>
+              Lines of <b>{func}</b>
             </p>
-            <Notes notes={notes.filter(({ kind }) => kind === 'several_versions')} />
+            <Notes notes={[...new Map(notes.map((note) => [note.text, note])).values()]} />
             {lines.some(({ line }) => line > 0) ? (
               [...new Set(lines.map(({ file }) => file))].map((file) => (
                 <Listing
                   key={file}
-                  id={`${owner}|${side}|${file}`}
+                  id={`${owner}|${file}`}
                   func={func}
-                  textOf={(amount) => textOf(amount, side)}
-                  rows={lines.filter((row) => row.file === file)}
+                  textOf={textOf}
+                  sides={sides.map((rows) => rows.filter((row) => row.file === file))}
                 />
               ))
             ) : (
@@ -78,7 +81,7 @@ export function LineTables({ func, owner, answer, textOf }: TablesProps) {
               </p>
             )}
           </section>
-        ))}
+        )}
       </GraphState>
     </div>
   );
@@ -87,23 +90,28 @@ export function LineTables({ func, owner, answer, textOf }: TablesProps) {
 interface ListingProps {
   id: string;
   func: string;
-  rows: LineRow[];
-  textOf: (amount: Amount) => string;
+  /** The lines of each side in one file. At least one side has some. */
+  sides: LineRow[][];
+  textOf: AmountText;
 }
 
-function Listing({ id, func, rows, textOf }: ListingProps) {
-  const cost = (amount?: Amount) => (amount?.sum ? textOf(amount) : '');
+function Listing({ id, func, sides, textOf }: ListingProps) {
+  const cost = (amount: Amount | undefined, side: number) => (amount?.sum ? textOf(amount, side) : '');
+  // An edit moves the lines, so the source and the highlights are those of the last side that has this file.
+  const shownSide = sides.findLastIndex((each) => each.length > 0);
+  const rows = sides[shownSide];
   const [, redraw] = useState(0);
   const template = useSetting('source');
   const [{ file, start_line: start }] = rows;
   const given = opened.get(id);
   const misfit = given && rows.find(({ line }) => line > 0 && /^\s*(\/\/|# |$)/.test(given[line - 1] ?? ''));
   const text = (!misfit && given) || [];
-  const byLine = new Map(rows.map((row) => [row.line, row]));
+  const byLine = sides.map((each) => new Map(each.map((row) => [row.line, row])));
+  const earlierStart = sides[0][0]?.start_line;
   const around = rows.flatMap(({ line }) => Array.from({ length: 2 * CONTEXT + 1 }, (_, at) => line - CONTEXT + at));
   const numbers = [
     ...new Set([
-      ...byLine.keys(),
+      ...sides.flat().map(({ line }) => line),
       ...[start, ...around].filter((line) => line >= Math.max(1, start) && line <= text.length),
     ]),
   ].sort((a, b) => a - b);
@@ -126,19 +134,17 @@ function Listing({ id, func, rows, textOf }: ListingProps) {
           The file does not fit the profile: line {misfit.line} has a cost, but no code. Open the version that ran.
         </p>
       )}
+      {earlierStart > 0 && start > 0 && earlierStart !== start && (
+        <p className="hint">
+          The function moved from line {earlierStart} to line {start}, so a row can be different code on the two sides.
+        </p>
+      )}
       <table>
-        <thead>
-          <tr>
-            {['Line', 'Self', 'Total', text.length ? 'Source' : 'Inlined calls'].map((name) => (
-              <th key={name} scope="col">
-                {name}
-              </th>
-            ))}
-          </tr>
-        </thead>
+        <Head sideCount={sides.length} hasSource={text.length > 0} />
         <tbody>
           {numbers.map((line) => {
-            const [row, link] = [byLine.get(line), sourceLink(template, func, { file, line })];
+            const row = byLine[shownSide].get(line);
+            const link = sourceLink(template, func, { file, line });
             return (
               <tr key={line} className={row && row.total.value >= most / 2 ? 'hot' : undefined}>
                 <td>
@@ -150,15 +156,15 @@ function Listing({ id, func, rows, textOf }: ListingProps) {
                     line || 'unknown'
                   )}
                 </td>
-                <td>{cost(row?.self)}</td>
-                <td>{cost(row?.total)}</td>
+                {byLine.map((ofSide, side) => (
+                  <Fragment key={side}>
+                    <td>{cost(ofSide.get(line)?.self, side)}</td>
+                    <td>{cost(ofSide.get(line)?.total, side)}</td>
+                  </Fragment>
+                ))}
                 <td>
                   {text[line - 1]}
-                  {Object.entries(row?.inlined ?? {}).map(([name, amount]) => (
-                    <div key={name} className="muted">
-                      inlined {name}: {textOf(amount)}
-                    </div>
-                  ))}
+                  <InlinedCalls sides={byLine.map((ofSide) => ofSide.get(line)?.inlined ?? {})} textOf={textOf} />
                 </td>
               </tr>
             );
@@ -167,4 +173,41 @@ function Listing({ id, func, rows, textOf }: ListingProps) {
       </table>
     </>
   );
+}
+
+function Head({ sideCount, hasSource }: { sideCount: number; hasSource: boolean }) {
+  const costs = SIDES.slice(0, sideCount).flatMap(() => ['Self', 'Total']);
+  return (
+    <thead>
+      {sideCount > 1 && (
+        <tr className="lines-sides">
+          <td />
+          {SIDES.map((name) => (
+            <th key={name} scope="colgroup" colSpan={2}>
+              {name}
+            </th>
+          ))}
+          <td />
+        </tr>
+      )}
+      <tr>
+        {['Line', ...costs, hasSource ? 'Source' : 'Inlined calls'].map((name, column) => (
+          <th key={column} scope="col">
+            {name}
+          </th>
+        ))}
+      </tr>
+    </thead>
+  );
+}
+
+/** Lists the functions that were inlined into a line, with their cost on each side. */
+function InlinedCalls({ sides, textOf }: { sides: Record<string, Amount>[]; textOf: AmountText }) {
+  const costsOf = (name: string) =>
+    sides.map((each, side) => (Object.hasOwn(each, name) ? textOf(each[name], side) : '0'));
+  return [...new Set(sides.flatMap(Object.keys))].map((name) => (
+    <div key={name} className="muted">
+      inlined {name}: {costsOf(name).join(' → ')}
+    </div>
+  ));
 }
