@@ -66,7 +66,9 @@ async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
         let after = installation.observe_neighbour(&step.action, &model.live).await?;
         ensure!(before == after, "another tenant has changed from {before:#?} to {after:#?}");
     }
-    ensure!(history.is_none_or(|history| history.has_lost_any()), "the server has never reached its size limit");
+    if let Some(history) = &mut history {
+        history.push_until_first_loss(&mut installation).await?;
+    }
     let mut errors = installation.server.logged_errors();
     errors.retain(|line| !installation.damaged_blocks.iter().any(|block| line.contains(block)));
     ensure!(errors.is_empty(), "{errors:?}");

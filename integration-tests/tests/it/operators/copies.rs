@@ -1,12 +1,14 @@
 //! Carries out backups and restores on the installation and on the model, and compares the counts that they print with the model's.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::query_cpu_tree;
 use flamelake_integration_tests::faults::none_if_not_found;
 use flamelake_integration_tests::now_ns;
 
 use super::installation::{BackupFolder, Installation, get_json};
-use super::model::{Model, Name, RestoreSource, StorageState};
+use super::model::{Model, Name, Profile, RestoreSource, StorageState, StoredForm};
 use super::story::{Action, Step};
 
 impl Action {
@@ -39,8 +41,14 @@ fn check_backed_up(printed: &str, names: &[Name], state: &StorageState) -> anyho
     for name in names {
         let line = printed.lines().find(|line| line.starts_with(&format!("done    {name}:")));
         let copied = line.and_then(|line| line.rsplit(' ').next()).map_or(Ok(0), str::parse)?;
-        let profiles = state.tenants[name].rows.len();
-        ensure!(copied == profiles, "the backup should have {profiles} profiles of {name}: {printed}");
+        let rows = &state.tenants[name].rows;
+        // A backup counts an hourly sum as one profile, and profiles of the same service and hour can share a sum.
+        let sum_or_own = |(profile, form): (&Profile, &StoredForm)| match form {
+            StoredForm::Summed => (profile.service, profile.age_days, None),
+            StoredForm::Single => (profile.service, profile.age_days, Some(profile.number)),
+        };
+        let expected = BTreeSet::from_iter(rows.iter().map(sum_or_own)).len()..=rows.len();
+        ensure!(expected.contains(&copied), "the backup should have {expected:?} profiles of {name}: {printed}");
     }
     Ok(())
 }

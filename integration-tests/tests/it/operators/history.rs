@@ -1,12 +1,13 @@
 //! Keeps a server at its size limit with the old profiles of a third tenant, and checks what displaces them.
 
-use anyhow::ensure;
+use anyhow::{bail, ensure};
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_sum};
 use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::push_cpu;
 use flamelake_integration_tests::pushes::random_stacks;
 
 use super::installation::Installation;
+use crate::size_limit::wait_for_cleanup;
 
 pub(super) const SIZE_FLAG: &str = "compactor.retention-size=24MiB";
 /// What `SIZE_FLAG` leaves for the history: nine tenths of the tenants' 16 MiB.
@@ -72,7 +73,16 @@ impl History {
         Ok(())
     }
 
-    pub(super) fn has_lost_any(&self) -> bool {
-        self.blocks < AGES_DAYS.count() as u64
+    /// Checks that the size limit displaces blocks. Cleanups may have freed some of the room that `fill` took, so this can need more pushes.
+    pub(super) async fn push_until_first_loss(&mut self, installation: &mut Installation) -> anyhow::Result<()> {
+        for _ in AGES_DAYS {
+            if self.blocks < AGES_DAYS.count() as u64 {
+                return Ok(());
+            }
+            self.push_new_block(installation).await?;
+            wait_for_cleanup(&installation.operator()).await?;
+            self.check_losses(installation).await?;
+        }
+        bail!("the server has never reached its size limit")
     }
 }
