@@ -312,7 +312,8 @@ impl Client {
         }
     }
 
-    fn request(&self, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
+    /// Starts building a request that has the client's tenant and credentials.
+    pub fn request(&self, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
         let request = self.http.request(method, format!("{}{path}", self.base));
         let request = match &self.tenant {
             Some(tenant) => request.header("x-scope-orgid", tenant),

@@ -241,6 +241,11 @@ impl Cluster {
         self.options = self.options.clone().flag(&format!("storage.s3.endpoint={endpoint}"));
     }
 
+    /// Makes the processes that are started from now on run this binary.
+    pub fn set_binary(&mut self, binary: &Path) {
+        self.options = self.options.clone().binary(binary);
+    }
+
     /// The flags that all processes share, each written as `key=value`.
     pub fn flags(&self) -> Vec<String> {
         self.options.list_flags()

@@ -21,6 +21,7 @@ pub struct ServerOptions {
     ulimit: Option<String>,
     environment: Vec<(String, String)>,
     authorities: Option<PathBuf>,
+    binary: Option<PathBuf>,
 }
 
 impl ServerOptions {
@@ -66,6 +67,12 @@ impl ServerOptions {
     /// Sets an environment variable for the process.
     pub fn env(mut self, name: &str, value: &str) -> Self {
         self.environment.push((name.to_owned(), value.to_owned()));
+        self
+    }
+
+    /// Runs this binary instead of the one under test, for example an earlier release.
+    pub fn binary(mut self, binary: &Path) -> Self {
+        self.binary = Some(binary.to_owned());
         self
     }
 
@@ -244,7 +251,7 @@ impl Server {
     fn spawn(&mut self, port: u16, internal_port: u16) -> anyhow::Result<Child> {
         self.starts += 1;
         let log = File::create(self.folder.path().join(format!("server-{:03}.log", self.starts)))?;
-        let binary = binary_path()?;
+        let binary = self.options.binary.clone().map_or_else(binary_path, Ok)?;
         let mut command = match &self.options.ulimit {
             None => Command::new(&binary),
             Some(arguments) => {

@@ -64,6 +64,7 @@ mod pushed_values;
 mod readings;
 mod real_clients;
 mod real_input;
+mod recorded_answers;
 mod recorded_profiles;
 mod recording_rules;
 mod repetitions;
