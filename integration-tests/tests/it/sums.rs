@@ -1,11 +1,16 @@
 //! Tests that the precomputed sums in merged day and week blocks give the same results as single profiles. The tests use random fleets,
 //! ranges and steps, and include late profiles and deletes.
 
+use std::collections::BTreeMap;
+
 use anyhow::{Context as _, ensure};
+use flamelake_api::google::v1::Profile;
 use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, wait_until};
+use flamelake_testkit::profile::gunzip;
 use flamelake_testkit::{ProfileBuilder, seeded_rng, test_iteration_count};
+use prost::Message as _;
 use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
@@ -144,6 +149,25 @@ async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midni
     Ok(())
 }
 
+/// Checks that a pprof export of a whole service gives each sample the label of its own pod.
+async fn check_exported_labels(server: &Server, ledger: &[Pushed], midnight_ms: i64) -> anyhow::Result<()> {
+    let query = r#"process_cpu:cpu:nanoseconds:cpu:nanoseconds{service_name="steady"}"#;
+    let range = format!("from={}&until={}", midnight_ms - DAY_MS, midnight_ms + DAY_MS);
+    let bytes = server.client().get_bytes(&format!("/api/v1/pprof?query={query}&{range}&label=pod")).await?;
+    let profile = Profile::decode(gunzip(&bytes).as_slice())?;
+    let mut exported = BTreeMap::new();
+    for sample in &profile.sample {
+        let pod: i64 = profile.string_table[sample.label[0].str as usize].parse()?;
+        *exported.entry(pod).or_insert(0) += sample.value[0];
+    }
+    let mut pushed = BTreeMap::new();
+    for it in ledger.iter().filter(|it| it.service == "steady") {
+        *pushed.entry(it.pod).or_insert(0) += it.costs.iter().sum::<i64>();
+    }
+    ensure!(exported == pushed, "{exported:?} instead of {pushed:?}");
+    Ok(())
+}
+
 #[tokio::test]
 async fn sums_of_days_and_weeks_answer_as_single_profiles_do() -> anyhow::Result<()> {
     let random = &mut seeded_rng("sums_of_days_and_weeks");
@@ -166,6 +190,7 @@ async fn sums_of_days_and_weeks_answer_as_single_profiles_do() -> anyhow::Result
         ensure!(list_files(&servers[0].data_folder())?.iter().any(|file| file.ends_with(table)), "{table}");
     }
     check(&servers, &ledger, random, midnight_ms).await?;
+    check_exported_labels(&servers[0], &ledger, midnight_ms).await?;
 
     send(&servers, &late, false).await?;
     ledger.extend(late);

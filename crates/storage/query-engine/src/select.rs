@@ -81,6 +81,10 @@ impl<'a> SeriesFilter<'a> {
                     query.cell_ms,
                 )))
             }
+            // The sums of a service do not say from which series a sample came, so they cannot give it labels.
+            PartialQuery::Pprof { filter, .. } if filter.stacks.as_ref().is_some_and(|it| !it.labels.is_empty()) => {
+                None
+            }
             PartialQuery::Tree { filter, .. }
             | PartialQuery::TreeSet { filter, .. }
             | PartialQuery::FunctionSums { filter, .. }
