@@ -4,7 +4,7 @@
 //! that deletes unused files) removes them. The commit replaces the sources with the result atomically, or changes nothing if a conflicting
 //! commit came first.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -21,7 +21,7 @@ use tracing::{error, info, warn};
 
 use crate::Compactor;
 use crate::config::{SMALL_MERGES, TENANTS_AT_ONCE};
-use crate::error::MergeError;
+use crate::error::{ExclusionReason, MergeError};
 use crate::merge::{KeptRows, MergeJob, MergeOutput, MergedBlock, merge};
 use crate::plan::{
     MergeInputs, MergePlanLimits, MergeTask, next_change_ns, next_completion_ns, plan_merges, plan_sharded_merges,
@@ -257,12 +257,18 @@ impl Compactor {
         let result_count = (task.cuts.len() + 1) << task.split_bits;
         let ids = (0..result_count).map(|_| self.deps.catalog.generate_replacement_block_id(state, &job.blocks));
         let ids: Vec<Ulid> = ids.collect();
+        // Hourly sums keep only a part of a block anyway. A block that is due to become such sums may first need other merges.
+        let expired_blocks = match task.hourly_labels {
+            Some(_) => job.blocks.clone(),
+            None => self.blocks_due_for_sums(tenant, state, self.deps.clock.unix_nanos()),
+        };
         let merge_job = MergeJob {
             ulids: &ids,
             task,
             is_format_2: state.supports_sharded_blocks(),
             rows_bytes_max: self.config.rows_bytes_max(),
             kept: KeptRows::All,
+            may_lose_unknown_data: &expired_blocks,
         };
         let MergeOutput { blocks, counts } = merge(&self.deps.bucket, tenant, merge_job).await?;
         // Wait for all uploads even if one fails, so that each failed upload is aborted properly.
@@ -311,6 +317,7 @@ impl Compactor {
             // The plan was outdated: another process has already merged the missing block, and its files have been deleted.
             (_, Some(missing)) if !is_live(&missing) => return Ok(()),
             (_, Some(missing)) => vec![missing],
+            (MergeError::UnknownData { block, .. }, _) => vec![*block],
             // The error cannot be attributed to one source block, so all blocks of the job are excluded from merging.
             (MergeError::Write(_) | MergeError::MixedShards, _) => job.blocks.clone(),
             (MergeError::Hourly(ProfileSourceError::Damaged { missing: false, .. }), _) => job.blocks.clone(),
@@ -323,16 +330,29 @@ impl Compactor {
         for block in &excluded {
             error!(%tenant, %block, error = &failed as &dyn std::error::Error, "cannot merge a block, and a retry would fail in the same way; the block is excluded from merging until the compactor restarts");
         }
+        let has_unknown_data = matches!(failed, MergeError::UnknownData { .. });
+        let reason = if has_unknown_data { ExclusionReason::UnknownData } else { ExclusionReason::Unmergeable };
+        let excluded = excluded.into_iter().map(|block| (block, reason));
         self.excluded.lock().entry(tenant.clone()).or_default().extend(excluded);
         Ok(())
     }
 
-    /// Returns the tenant's blocks that are excluded from merging. Blocks that the catalog no longer lists are dropped from the set.
+    /// Returns the tenant's blocks that are excluded from merging. Blocks that the catalog no longer lists are dropped from the set. So
+    /// are blocks with unknown data once they are due to become hourly sums.
     pub(crate) fn excluded_blocks(&self, tenant: &TenantId, state: &CatalogState) -> BTreeSet<Ulid> {
+        let due = self.blocks_due_for_sums(tenant, state, self.deps.clock.unix_nanos());
         let mut all = self.excluded.lock();
         let Some(excluded) = all.get_mut(tenant) else { return BTreeSet::new() };
-        excluded.retain(|block| state.blocks.contains_key(block));
-        excluded.clone()
+        excluded.retain(|block, reason| {
+            let has_expired = *reason == ExclusionReason::UnknownData && due.contains(block);
+            state.blocks.contains_key(block) && !has_expired
+        });
+        excluded.keys().copied().collect()
+    }
+
+    /// Whether any rewrite of the block would fail, even one that may lose unknown data.
+    pub(crate) fn is_unmergeable(&self, tenant: &TenantId, block: &Ulid) -> bool {
+        self.excluded.lock().get(tenant).and_then(|blocks| blocks.get(block)) == Some(&ExclusionReason::Unmergeable)
     }
 
     /// Runs one round of merges for all tenants that this compactor is responsible for. A tenant that fails is retried in the next round.
@@ -423,7 +443,7 @@ impl Compactor {
         for (level, count) in self.agenda.levels().into_iter().enumerate() {
             self.metrics.blocks.with_label_values(&[&level.to_string()]).set(count);
         }
-        let excluded: usize = self.excluded.lock().values().map(BTreeSet::len).sum();
+        let excluded: usize = self.excluded.lock().values().map(BTreeMap::len).sum();
         self.metrics.blocks_excluded.set(i64::try_from(excluded).unwrap_or(i64::MAX));
     }
 }

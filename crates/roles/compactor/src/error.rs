@@ -21,6 +21,14 @@ pub enum MergeError {
         #[source]
         source: ReadError,
     },
+    /// A source block has files or columns that the merged block would lack.
+    #[error("block {block} has data that this release would lose in a merge ({data}): upgrade the compactor")]
+    UnknownData {
+        /// The source block.
+        block: Ulid,
+        /// A list of the files and columns.
+        data: String,
+    },
     /// A block cannot be converted into hourly sums. The conversion first queries when the block's profiles were pushed, and that query
     /// failed.
     #[error("cannot replace old profiles with hourly summaries, because reading their timestamps failed")]
@@ -78,6 +86,15 @@ impl MergeError {
             _ => None,
         }
     }
+}
+
+/// Why a block is excluded from merging.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ExclusionReason {
+    /// The block is damaged, or its rows cannot be written.
+    Unmergeable,
+    /// A merge would lose files or columns that a later release has added.
+    UnknownData,
 }
 
 /// Why a step of a delete failed. The next round retries the step.

@@ -20,6 +20,7 @@ mod hourly;
 mod results;
 mod rows;
 mod slices;
+mod unknown_data;
 mod uploads;
 
 use std::collections::BTreeMap;
@@ -188,6 +189,8 @@ pub(crate) struct MergeJob<'a> {
     /// Maximum size of the rows held in memory.
     pub(crate) rows_bytes_max: u64,
     pub(crate) kept: KeptRows<'a>,
+    /// The source blocks whose unknown files and columns may be left out. Such data in any other source fails the merge.
+    pub(crate) may_lose_unknown_data: &'a [Ulid],
 }
 
 /// Reads the source blocks and encodes the result blocks. If the result is divided by service, every subset of services (shard) gets a
@@ -221,10 +224,15 @@ async fn encode(
     job: MergeJob<'_>,
     uploads: &mut BTreeMap<Ulid, Uploads>,
 ) -> Result<(Vec<FinishedBlock>, MergeCounts), MergeError> {
-    let MergeJob { ulids, task, is_format_2, rows_bytes_max, kept } = job;
+    let MergeJob { ulids, task, is_format_2, rows_bytes_max, kept, may_lose_unknown_data } = job;
     let open = |block: Ulid| async move {
         let failed = |source| MergeError::Read { block, source };
         let reader = BlockReader::open(bucket.clone(), tenant, block).await.map_err(failed)?;
+        match unknown_data::check(&reader, may_lose_unknown_data.contains(&block)).await {
+            // The tables of a damaged block may be unreadable. The salvage decides whether it can do without them.
+            Err(MergeError::Read { .. }) if matches!(kept, KeptRows::Salvaged(..)) => {}
+            result => result?,
+        }
         match kept {
             KeptRows::Salvaged(_, level) => reader.into_salvaging(level).await.map_err(failed),
             _ => Ok(reader),

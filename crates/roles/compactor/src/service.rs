@@ -23,6 +23,7 @@ use tracing::warn;
 use crate::active_merges::ActiveMerges;
 use crate::agenda::{Agenda, CatalogSummary};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
+use crate::error::ExclusionReason;
 use crate::metrics::Metrics;
 use crate::ownership::TenantOwnership;
 use crate::shared_tenants::SharedTenants;
@@ -70,7 +71,7 @@ pub struct Compactor {
     /// The size of the uploaded files of each tenant that has a limit on its stored bytes, at its last cleanup.
     pub(crate) upload_bytes: Mutex<BTreeMap<TenantId, u64>>,
     /// The blocks that are excluded from merging until a restart, because merging them failed permanently.
-    pub(crate) excluded: Mutex<BTreeMap<TenantId, BTreeSet<Ulid>>>,
+    pub(crate) excluded: Mutex<BTreeMap<TenantId, BTreeMap<Ulid, ExclusionReason>>>,
     /// For each tenant, the blocks whose profiles are due to be replaced by one sum per hour, oldest first.
     pub(crate) summable: Mutex<BTreeMap<TenantId, Vec<Ulid>>>,
     /// The number of failed cleanups at the end of the last round.

@@ -20,10 +20,10 @@ impl Compactor {
     pub fn status(&self) -> CompactorStatus {
         let round = |work: &str| self.metrics.last_round.with_label_values(&[work]).get().saturating_mul(1000);
         let excluded = self.excluded.lock();
-        let of_tenant = |(tenant, blocks): (&TenantId, &std::collections::BTreeSet<Ulid>)| {
+        let of_tenant = |(tenant, blocks): (&TenantId, &std::collections::BTreeMap<Ulid, _>)| {
             let block =
                 |block: &Ulid| BlockExcludedFromMerging { tenant: tenant.to_string(), block: block.to_string() };
-            blocks.iter().map(block).collect::<Vec<_>>()
+            blocks.keys().map(block).collect::<Vec<_>>()
         };
         CompactorStatus {
             merges: self.active_merges.all(),

@@ -17,6 +17,7 @@ mod sums;
 mod ahead;
 mod samples_ahead;
 mod salvage;
+mod unknown;
 
 use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};

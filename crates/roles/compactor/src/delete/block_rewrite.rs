@@ -102,10 +102,11 @@ impl<'a> BlockRewrite<'a> {
         let blocks = [&[self.source.ulid], other_blocks].concat();
         let job = MergeJob {
             ulids: &[self.result],
-            task: &MergeTask::from(MergeInputs { level: self.source.level, blocks }),
+            task: &MergeTask::from(MergeInputs { level: self.source.level, blocks: blocks.clone() }),
             is_format_2: self.is_format_2,
             rows_bytes_max: self.rows_bytes_max,
             kept,
+            may_lose_unknown_data: &blocks,
         };
         let MergeOutput { mut blocks, counts } = merge(self.bucket, self.tenant, job).await?;
         match blocks.pop().filter(|merged| !merged.block.meta.partitions.is_empty()) {

@@ -80,7 +80,7 @@ impl Compactor {
         }
         let before = self.deps.catalog.load_without_periodic_listing(tenant).await?;
         let Some(meta) = before.blocks.get(block) else { return Ok(Summing::Done { freed_bytes: 0 }) };
-        if is_non_final_block_of_flush(meta) || self.excluded_blocks(tenant, &before).contains(block) {
+        if is_non_final_block_of_flush(meta) || self.is_unmergeable(tenant, block) {
             return Ok(Summing::Never);
         }
         if !before.supports_sharded_blocks() || !self.may_write_version_3(&before) {

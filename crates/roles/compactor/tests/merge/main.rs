@@ -7,6 +7,7 @@ mod deletes;
 mod marks;
 mod rounds;
 mod shards;
+mod unknown_data;
 mod world;
 
 use std::time::Duration;

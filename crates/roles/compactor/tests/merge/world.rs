@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_api::roles::{ClusterMemberClient, IngesterAdminApi, StandaloneIngester};
-use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
+use flamelake_block::meta::{BLOCK_VERSION_MAX, BlockMeta, WriteAheadLogRange};
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
@@ -197,6 +197,14 @@ impl World {
             Arc::new(SingleCompactorOwnership),
             Arc::new(Arc::new(Limits::default())),
         )
+    }
+
+    /// Creates another compactor that has these limits, and may write every format.
+    pub(crate) fn compactor_with_limits_and_newest_format(&self, limits: Limits) -> Compactor {
+        let catalog =
+            catalog(&self.bucket, &self.clock).with_automatic_format_upgrades(|| Some(BLOCK_VERSION_MAX), drop);
+        let limits = Arc::new(Arc::new(limits));
+        self.compactor_on(catalog, CompactorConfig::default(), Arc::new(SingleCompactorOwnership), limits)
     }
 
     /// Creates a second compactor that behaves like a separate process: it shares only the bucket and the clock with the first.

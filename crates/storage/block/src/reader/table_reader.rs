@@ -75,6 +75,10 @@ impl TableReader {
         self.metadata.metadata().memory_size() + self.whole.as_ref().map_or(0, FetchedBytes::memory_bytes)
     }
 
+    pub(super) fn column_names(&self) -> impl Iterator<Item = &str> {
+        self.metadata.schema().fields().iter().map(|field| field.name().as_str())
+    }
+
     pub(super) fn damaged(&self, reason: impl Into<String>) -> ReadError {
         self.file.damaged(reason.into())
     }
