@@ -5,6 +5,9 @@
 //!
 //! Within a key, [jobs](JobId) are served in rotation. So a small query does not wait behind all parts of its tenant's large query.
 //!
+//! Some keys may be *urgent*. They never wait for the others, and so can hold all permits a second time. The others get what the urgent
+//! keys leave, and always one permit, so that they cannot starve.
+//!
 //! There are two ways to use it:
 //!
 //! - [`FairSemaphore::acquire`] returns a permit that is held until it is dropped.
@@ -54,7 +57,7 @@ pub struct FairSemaphore<K: FairnessKey> {
 impl<K: FairnessKey> std::fmt::Debug for FairSemaphore<K> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let inner = self.inner.lock();
-        f.debug_struct("FairSemaphore").field("free", &inner.free).field("keys_waiting", &inner.rotation.len()).finish()
+        f.debug_struct("FairSemaphore").field("held", &inner.held).field("keys_waiting", &inner.rotation.len()).finish()
     }
 }
 
@@ -65,7 +68,10 @@ impl<K: FairnessKey> Clone for FairSemaphore<K> {
 }
 
 struct Inner<K: FairnessKey> {
-    free: usize,
+    permits: usize,
+    urgent_permits: usize,
+    is_urgent: fn(&K) -> bool,
+    held: HeldPermits,
     /// The waiting jobs of each key, in the order in which they are served. Empty queues are removed.
     waiting: HashMap<K, VecDeque<WaitingJob<K>>>,
     /// The keys of `waiting`, in the order in which ties are broken.
@@ -74,6 +80,18 @@ struct Inner<K: FairnessKey> {
     taken: HashMap<K, u64>,
     /// The number of permits that all keys together have taken.
     all_taken: u64,
+}
+
+#[derive(Debug, Default)]
+struct HeldPermits {
+    urgent: usize,
+    others: usize,
+}
+
+impl HeldPermits {
+    fn of(&mut self, is_urgent: bool) -> &mut usize {
+        if is_urgent { &mut self.urgent } else { &mut self.others }
+    }
 }
 
 /// The waiters of one job, in the order of their arrival.
@@ -88,12 +106,14 @@ struct WaitingJob<K: FairnessKey> {
 pub struct FairPermit<K: FairnessKey> {
     /// The semaphore to which this permit returns. `None` if it has already been released.
     owner: Option<FairSemaphore<K>>,
+    is_urgent: bool,
 }
 
 impl<K: FairnessKey> Drop for FairPermit<K> {
     fn drop(&mut self) {
         if let Some(turns) = self.owner.take() {
-            turns.release();
+            *turns.inner.lock().held.of(self.is_urgent) -= 1;
+            turns.serve_waiters();
         }
     }
 }
@@ -101,8 +121,16 @@ impl<K: FairnessKey> Drop for FairPermit<K> {
 impl<K: FairnessKey> FairSemaphore<K> {
     /// Creates a semaphore with `permits` permits, but at least one.
     pub fn new(permits: usize) -> Self {
+        Self::with_urgent_keys(permits, |_| false)
+    }
+
+    /// Like [`new`](Self::new), but the keys for which `is_urgent` is true come first.
+    pub fn with_urgent_keys(permits: usize, is_urgent: fn(&K) -> bool) -> Self {
         let inner = Inner {
-            free: permits.max(1),
+            permits: permits.max(1),
+            urgent_permits: permits.max(1),
+            is_urgent,
+            held: HeldPermits::default(),
             waiting: HashMap::new(),
             rotation: VecDeque::new(),
             taken: HashMap::new(),
@@ -111,17 +139,15 @@ impl<K: FairnessKey> FairSemaphore<K> {
         Self { inner: Arc::new(Mutex::new(inner)) }
     }
 
-    /// Creates a semaphore with one permit per CPU core.
-    pub fn one_per_core() -> Self {
-        Self::new(crate::usable_cpu_cores())
+    /// Changes how many permits the urgent keys may hold, to at least one.
+    pub fn set_urgent_permits(&self, permits: usize) {
+        self.inner.lock().urgent_permits = permits.max(1);
+        self.serve_waiters();
     }
 
-    /// Takes a permit without waiting, if one is free. This cannot overtake a waiter, because permits are free only while the queue is
-    /// empty.
+    /// Takes a permit that is not urgent without waiting, if one is free and nobody waits for it.
     pub fn try_acquire(&self) -> Option<FairPermit<K>> {
-        let mut inner = self.inner.lock();
-        inner.free = inner.free.checked_sub(1)?;
-        Some(FairPermit { owner: Some(self.clone()) })
+        self.inner.lock().try_take(false).then(|| FairPermit { owner: Some(self.clone()), is_urgent: false })
     }
 
     /// Waits for a permit, and counts it as used by `key`. Dropping the returned future leaves the queue.
@@ -133,11 +159,10 @@ impl<K: FairnessKey> FairSemaphore<K> {
         loop {
             let turn = {
                 let mut inner = self.inner.lock();
-                // Taking a free permit cannot overtake a waiter, because permits are free only while the queue is empty.
-                if let Some(free) = inner.free.checked_sub(1) {
-                    inner.free = free;
+                let is_urgent = (inner.is_urgent)(key);
+                if inner.try_take(is_urgent) {
                     inner.count(key);
-                    return FairPermit { owner: Some(self.clone()) };
+                    return FairPermit { owner: Some(self.clone()), is_urgent };
                 }
                 inner.enqueue(key, job)
             };
@@ -156,34 +181,52 @@ impl<K: FairnessKey> FairSemaphore<K> {
     }
 
     /// Decides whether `key`, which holds a permit, should hand it to a waiter. It should if some waiting key has recently taken as many
-    /// permits as `key`, or fewer. Otherwise `key` keeps the permit, and its count of permits taken grows by one.
+    /// permits as `key`, or fewer, or if urgent keys have taken its place. Otherwise `key` keeps the permit, and its count of permits taken grows by one.
     fn should_yield(&self, key: &K) -> bool {
         let mut inner = self.inner.lock();
         let own = inner.taken_by(key);
-        if inner.waiting.keys().any(|other| inner.taken_by(other) <= own) {
+        let is_urgent = (inner.is_urgent)(key);
+        let is_displaced = !is_urgent && inner.held.others > inner.permits_of(false);
+        let comes_first = |other: &K| (inner.is_urgent)(other) == is_urgent && inner.taken_by(other) <= own;
+        if is_displaced || inner.waiting.keys().any(comes_first) {
             return true;
         }
         inner.count(key);
         false
     }
 
-    fn release(&self) {
-        let mut turn = FairPermit { owner: Some(self.clone()) };
+    /// Hands the free permits to waiters.
+    fn serve_waiters(&self) {
         loop {
-            let Some(next) = self.inner.lock().next() else {
-                turn.owner = None;
-                return;
-            };
-            // If the waiter has left the queue, the send fails and returns the permit, which is then offered to the next waiter.
-            match next.send(turn) {
-                Ok(()) => return,
-                Err(back) => turn = back,
+            let Some((waiter, is_urgent)) = self.inner.lock().next() else { return };
+            // If the waiter has left the queue, the permit comes back. Dropping it would call this function again, for each such waiter.
+            if let Err(mut back) = waiter.send(FairPermit { owner: Some(self.clone()), is_urgent }) {
+                back.owner = None;
+                *self.inner.lock().held.of(is_urgent) -= 1;
             }
         }
     }
 }
 
 impl<K: FairnessKey> Inner<K> {
+    /// How many permits the urgent keys, or the others, may hold now.
+    fn permits_of(&self, is_urgent: bool) -> usize {
+        if is_urgent { self.urgent_permits } else { self.permits.saturating_sub(self.held.urgent).max(1) }
+    }
+
+    fn has_free_permit(&self, is_urgent: bool) -> bool {
+        let held = if is_urgent { self.held.urgent } else { self.held.others };
+        held < self.permits_of(is_urgent)
+    }
+
+    /// Takes a free permit, unless that would overtake a waiter.
+    fn try_take(&mut self, is_urgent: bool) -> bool {
+        let is_taken =
+            self.has_free_permit(is_urgent) && !self.rotation.iter().any(|key| (self.is_urgent)(key) == is_urgent);
+        *self.held.of(is_urgent) += usize::from(is_taken);
+        is_taken
+    }
+
     fn enqueue(&mut self, key: &K, id: Option<JobId>) -> oneshot::Receiver<FairPermit<K>> {
         let (sender, receiver) = oneshot::channel();
         if !self.waiting.contains_key(key) {
@@ -217,10 +260,9 @@ impl<K: FairnessKey> Inner<K> {
         }
     }
 
-    /// Removes and returns the waiter that gets a released permit. If the queue is empty, the permit is counted as free.
-    fn next(&mut self) -> Option<oneshot::Sender<FairPermit<K>>> {
-        // Choose the key that has recently taken the fewest permits. In a tie, `min_by_key` picks the key that has waited longest.
-        while let Some(at) = (0..self.rotation.len()).min_by_key(|at| self.taken_by(&self.rotation[*at])) {
+    /// Takes a free permit for a waiter. Returns that waiter, and whether it is urgent.
+    fn next(&mut self) -> Option<(oneshot::Sender<FairPermit<K>>, bool)> {
+        while let Some(at) = self.choose_key() {
             let Some(key) = self.rotation.remove(at) else { break };
             let Some(mut queue) = self.waiting.remove(&key) else { continue };
             let Some(mut job) = queue.pop_front() else { continue };
@@ -229,16 +271,24 @@ impl<K: FairnessKey> Inner<K> {
                 queue.push_back(job);
             }
             self.count(&key);
+            let is_urgent = (self.is_urgent)(&key);
             if !queue.is_empty() {
                 self.waiting.insert(key.clone(), queue);
                 self.rotation.push_back(key);
             }
-            if next.is_some() {
-                return next;
+            if let Some(next) = next {
+                *self.held.of(is_urgent) += 1;
+                return Some((next, is_urgent));
             }
         }
-        self.free += 1;
         None
+    }
+
+    /// Returns the position in `rotation` of the key that is served next. Urgent keys come first, and then the key that has recently taken
+    /// the fewest permits. In a tie, `min_by_key` picks the one that has waited longest.
+    fn choose_key(&self) -> Option<usize> {
+        let servable = self.rotation.iter().enumerate().filter(|(_, key)| self.has_free_permit((self.is_urgent)(key)));
+        servable.min_by_key(|(_, key)| (!(self.is_urgent)(key), self.taken_by(key))).map(|(at, _)| at)
     }
 }
 
@@ -477,5 +527,25 @@ mod tests {
         assert!(turns.try_acquire().is_some());
         drop(sender);
         assert!(waits.await.unwrap().is_err());
+    }
+
+    #[tokio::test]
+    async fn urgent_keys_never_wait_for_the_others_and_leave_them_one_permit() {
+        use futures::FutureExt as _;
+        let turns = FairSemaphore::with_urgent_keys(2, |key: &&str| *key == "push");
+        let take = |key: &'static str| turns.acquire(&key).now_or_never();
+        let mut queries = vec![take("query").unwrap(), take("query").unwrap()];
+        let pushes = [take("push").unwrap(), take("push").unwrap()];
+        assert!(take("push").is_none(), "pushes have a limit of their own");
+        assert!(turns.should_yield(&"query"), "one of two queries makes room");
+        queries.pop();
+        assert!(!turns.should_yield(&"query") && take("query").is_none());
+        queries.pop();
+        let _query = take("query").expect("one query always runs");
+
+        let mut waiting = Box::pin(turns.acquire(&"query"));
+        assert!((&mut waiting).now_or_never().is_none());
+        drop(pushes);
+        assert!(waiting.now_or_never().is_some());
     }
 }

@@ -5,6 +5,7 @@ pub mod clock;
 pub mod memory;
 pub mod metrics;
 pub mod query_memory;
+pub mod cache;
 pub mod system;
 mod cores;
 mod blocking;

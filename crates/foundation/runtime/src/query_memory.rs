@@ -8,8 +8,8 @@
 //! for a damaged block or a failed server process.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -31,12 +31,6 @@ const ATTEMPTS_MAX: u32 = 3;
 /// How long a query waits for memory that is about to be freed. The allocator returns freed memory to the system after a second.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_millis(20);
-
-static PROCESS_BUDGET: OnceLock<Arc<QueryMemoryBudget>> = OnceLock::new();
-
-tokio::task_local! {
-    static CURRENT: QueryMemoryAccount;
-}
 
 /// The error for a query that does not fit into the budget.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -92,7 +86,9 @@ struct Attempt {
     is_done: AtomicBool,
 }
 
-/// The account to which a query's memory is charged. Clones refer to the same query.
+/// The account to which the memory of one attempt at a query is charged. Clones refer to the same attempt.
+///
+/// The default belongs to no attempt. Nothing could be cancelled to free its memory, so it reserves none.
 #[derive(Clone, Debug, Default)]
 pub struct QueryMemoryAccount(Option<(Arc<QueryMemoryBudget>, Arc<Attempt>)>);
 
@@ -101,15 +97,6 @@ pub struct QueryMemoryAccount(Option<(Arc<QueryMemoryBudget>, Arc<Attempt>)>);
 pub struct MemoryReservation {
     memory: QueryMemoryAccount,
     bytes: u64,
-}
-
-/// Runs a query within the budget of the process, if one is installed. `start_attempt` is called again if the query was cancelled to free
-/// memory.
-pub async fn run_within_memory_budget<F: Future>(start_attempt: impl Fn() -> F) -> Result<F::Output, QueryTooLarge> {
-    match PROCESS_BUDGET.get() {
-        Some(budget) => budget.run_query_with_restarts(start_attempt).await,
-        None => Ok(start_attempt().await),
-    }
 }
 
 impl QueryMemoryBudget {
@@ -128,11 +115,6 @@ impl QueryMemoryBudget {
         })
     }
 
-    /// Makes this the budget that [`run_within_memory_budget`] uses. Call it once, at startup.
-    pub fn install_as_global(self: &Arc<Self>) {
-        PROCESS_BUDGET.get_or_init(|| Arc::clone(self));
-    }
-
     /// The bytes that queries currently hold.
     pub fn reserved_bytes(&self) -> u64 {
         self.accounts.lock().bytes
@@ -146,14 +128,15 @@ impl QueryMemoryBudget {
         }
     }
 
-    /// Runs a query within this memory budget. The memory of a nested query counts towards the outer query, for example when the querier
-    /// calls an ingester in the same process.
+    /// Runs a query within this budget. `start_attempt` is called again if the query was cancelled to free memory. If `outer` belongs to
+    /// an attempt, the query is a part of that one, as when the querier calls an ingester in the same process.
     pub async fn run_query_with_restarts<F: Future>(
         self: &Arc<Self>,
-        start_attempt: impl Fn() -> F,
+        outer: &QueryMemoryAccount,
+        start_attempt: impl Fn(QueryMemoryAccount) -> F,
     ) -> Result<F::Output, QueryTooLarge> {
-        if QueryMemoryAccount::current().0.is_some() {
-            return Ok(start_attempt().await);
+        if outer.0.is_some() {
+            return Ok(start_attempt(outer.clone()).await);
         }
         if let Some(output) = self.attempt(false, &start_attempt).await {
             return Ok(output);
@@ -176,11 +159,15 @@ impl QueryMemoryBudget {
     }
 
     /// Runs one attempt. Returns `None` if it was cancelled.
-    async fn attempt<F: Future>(self: &Arc<Self>, is_frugal: bool, work: &impl Fn() -> F) -> Option<F::Output> {
+    async fn attempt<F: Future>(
+        self: &Arc<Self>,
+        is_frugal: bool,
+        work: &impl Fn(QueryMemoryAccount) -> F,
+    ) -> Option<F::Output> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         let attempt = Arc::new(Attempt { id, is_frugal, dropped: CancellationToken::new(), is_done: false.into() });
         let memory = QueryMemoryAccount(Some((Arc::clone(self), Arc::clone(&attempt))));
-        let output = attempt.dropped.run_until_cancelled(memory.set_as_current_during(async { work().await })).await;
+        let output = attempt.dropped.run_until_cancelled(work(memory)).await;
         attempt.is_done.store(output.is_some(), Ordering::Relaxed);
         output
     }
@@ -260,15 +247,16 @@ impl QueryMemoryBudget {
 }
 
 impl QueryMemoryAccount {
-    /// Returns the memory account of the query that the current task is running. Outside a query, the account is unlimited. Spawned tasks
-    /// do not inherit it; pass it on with [`set_as_current_during`](Self::set_as_current_during).
-    pub fn current() -> Self {
-        CURRENT.try_with(Self::clone).unwrap_or_default()
+    /// Returns a reservation of 0 bytes.
+    pub fn reserve_nothing(&self) -> MemoryReservation {
+        MemoryReservation { memory: self.clone(), bytes: 0 }
     }
 
-    /// Runs `future` with this account as the [`current`](Self::current) one.
-    pub fn set_as_current_during<F: Future>(self, future: F) -> impl Future<Output = F::Output> {
-        CURRENT.scope(self, future)
+    /// Reserves `bytes`. Like [`MemoryReservation::resize_to_bytes`], it waits or cancels the query if they do not fit into the budget.
+    pub async fn reserve(&self, bytes: usize) -> MemoryReservation {
+        let mut charge = self.reserve_nothing();
+        charge.resize_to_bytes(bytes).await;
+        charge
     }
 
     /// Whether the query was restarted for lack of memory. If so, it should save memory even at the cost of time.
@@ -278,19 +266,6 @@ impl QueryMemoryAccount {
 }
 
 impl MemoryReservation {
-    /// Creates a memory reservation of 0 bytes for the query that the current task is running.
-    pub fn empty() -> Self {
-        Self { memory: QueryMemoryAccount::current(), bytes: 0 }
-    }
-
-    /// Reserves `bytes` of memory for the current query. Like [`resize_to_bytes`](Self::resize_to_bytes), it waits or cancels the query if
-    /// they do not fit into the budget.
-    pub async fn reserve(bytes: usize) -> Self {
-        let mut charge = Self::empty();
-        charge.resize_to_bytes(bytes).await;
-        charge
-    }
-
     /// Changes the size of this memory reservation. If the new size does not fit into the budget, this waits for memory, or the query is
     /// cancelled by dropping its future.
     pub async fn resize_to_bytes(&mut self, bytes: usize) {

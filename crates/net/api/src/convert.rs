@@ -4,18 +4,20 @@ mod answer;
 mod flamegraph;
 mod heatmap;
 mod function_series;
-mod function_sums;
+mod table;
+mod table_of_0_5;
 mod function_index;
 mod coverage;
 mod local_top_k;
 mod whole_trees;
+mod kind;
 mod query;
 
 use flamelake_model::{Labels, ProfileType, StatusError};
 
 pub use answer::{QueryAnswerChunkAssembler, encode_answer_as_chunks};
-pub use function_sums::FunctionSumsEncoding;
 pub use query::parse_tenant_id;
+pub use table_of_0_5::TableEncoding;
 
 use crate::types::v1;
 

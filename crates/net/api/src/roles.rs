@@ -6,6 +6,7 @@ mod ingester;
 mod store_gateway;
 mod queries;
 mod query_executor;
+mod budget;
 mod derived;
 mod own_code;
 mod source_maps;
@@ -13,6 +14,7 @@ mod upload_quota;
 pub mod inquiry;
 pub mod meter;
 
+pub use self::budget::{Budget, CoreUser};
 pub use self::derived::{BlockThatMayLoseProfiles, ProfileRemovalListener};
 pub use self::ingester::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
@@ -25,7 +27,7 @@ pub use self::queries::{
     ProfileAbsenceQuery, ProfileQueryRunner, ProfileTotalsQuery, ProfileTotalsReader, QueryPriority,
     SeriesGroupAggregate, StacktraceMerger,
 };
-pub use self::query_executor::{ComparedPaths, QueryExecutor, RequestWork};
+pub use self::query_executor::{Allowance, QuerierRequest, QueryExecutor, RequestOrigin, RequestWork};
 pub use self::source_maps::{SourceMapLookupResult, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
 pub use self::upload_quota::UploadQuota;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use bytes::Bytes;
 use criterion::{Criterion, criterion_group, criterion_main};
-use flamelake_api::roles::{AppendRequest, IngesterAppendApi};
+use flamelake_api::roles::{AppendRequest, Budget, IngesterAppendApi};
 use flamelake_config::Limits;
 use flamelake_distributor::{
     Distributor, DistributorConfig, DistributorCountFn, DistributorDeps, IncomingSeries, ProfileContent, PushBatch,
@@ -56,6 +56,7 @@ fn distributor() -> Arc<Distributor> {
         ingester: Arc::new(NullIngester),
         distributors: DistributorCountFn::single(),
         registry: prometheus::Registry::new(),
+        budget: Budget::without_memory_limit(),
     };
     Distributor::new(DistributorConfig::default(), deps)
 }

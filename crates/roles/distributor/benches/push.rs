@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use criterion::{Criterion, Throughput, criterion_group, criterion_main};
-use flamelake_api::roles::{AppendRequest, IngesterAppendApi};
+use flamelake_api::roles::{AppendRequest, Budget, IngesterAppendApi};
 use flamelake_config::Limits;
 use flamelake_distributor::{
     Distributor, DistributorConfig, DistributorCountFn, DistributorDeps, IncomingSeries, ProfileContent, PushBatch,
@@ -39,6 +39,7 @@ fn distributor() -> Arc<Distributor> {
         ingester: Arc::new(NullIngester),
         distributors: DistributorCountFn::single(),
         registry: prometheus::Registry::new(),
+        budget: Budget::without_memory_limit(),
     };
     Distributor::new(DistributorConfig::default(), deps)
 }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_api::roles::meter::UsageMeter;
-use flamelake_api::roles::{IngesterAppendApi, SourceMaps};
+use flamelake_api::roles::{Budget, IngesterAppendApi, SourceMaps};
 use flamelake_config::LimitsSource;
 use flamelake_model::relabel::RelabelRules;
 use flamelake_runtime::clock::SharedClock;
@@ -34,6 +34,8 @@ pub struct DistributorDeps {
     pub registry: Registry,
     /// Finds the original function names of bundled JavaScript in uploaded source maps, unless uploads are disabled.
     pub source_maps: Option<Arc<dyn SourceMaps>>,
+    /// The cores and the memory that the roles of this process share.
+    pub budget: Budget,
 }
 
 impl std::fmt::Debug for DistributorDeps {
@@ -58,13 +60,13 @@ pub struct Distributor {
 impl Distributor {
     /// Creates a distributor.
     pub fn new(config: DistributorConfig, deps: DistributorDeps) -> Arc<Self> {
-        let DistributorDeps { clock, limits, ingester, distributors, registry, source_maps } = deps;
+        let DistributorDeps { clock, limits, ingester, distributors, registry, source_maps, budget } = deps;
         let refusals = Refusals::new(Arc::clone(&clock), limits.lives());
         let metrics = Metrics::register(&registry, refusals, config.tenant_metrics_max);
         let limiter = RateLimiter::new(Arc::clone(&clock), distributors);
         let series = Arc::new(ActiveSeries::new(Arc::clone(&clock), limits.lives()));
         let preparer = Preparer::new(limiter, Arc::clone(&series), Arc::clone(&clock), metrics.clone());
-        let workers = Workers::new(config.decode_threads, preparer, source_maps);
+        let workers = Workers::new(budget, config.decode_threads, preparer, source_maps);
         // If `distributor.inflight-bytes-max` is 0 (no limit), export the limit as `i64::MAX` instead of 0, because an alert divides by
         // this gauge.
         let limit = i64::try_from(config.inflight_bytes_max.0).ok().filter(|max| *max > 0);

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::{SourceMapLookupResult, SourceMaps};
+use flamelake_api::roles::{Budget, CoreUser, SourceMapLookupResult, SourceMaps};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{StatusError, TenantId, label_name};
-use flamelake_runtime::fair::{FairPermit, FairSemaphore};
+use flamelake_runtime::fair::FairPermit;
 use flamelake_runtime::spawn_blocking;
 
 use crate::error::PushError;
@@ -23,16 +23,23 @@ const INLINE_BODY_BYTES_MAX: u64 = 4 << 10;
 /// The decoding threads. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Workers {
-    threads: FairSemaphore<TenantId>,
+    budget: Budget,
     preparer: Arc<Preparer>,
     source_maps: Option<Arc<dyn SourceMaps>>,
 }
 
 impl Workers {
-    /// Creates the workers. If `threads` is 0, there is one thread per CPU.
-    pub(crate) fn new(threads: usize, preparer: Preparer, source_maps: Option<Arc<dyn SourceMaps>>) -> Self {
-        let threads = if threads == 0 { FairSemaphore::one_per_core() } else { FairSemaphore::new(threads) };
-        Self { threads, preparer: Arc::new(preparer), source_maps }
+    /// Creates the workers. If `threads` is 0, there is one thread per core.
+    pub(crate) fn new(
+        budget: Budget,
+        threads: usize,
+        preparer: Preparer,
+        source_maps: Option<Arc<dyn SourceMaps>>,
+    ) -> Self {
+        if threads > 0 {
+            budget.set_push_threads(threads);
+        }
+        Self { budget, preparer: Arc::new(preparer), source_maps }
     }
 
     /// Prepares one profile when a thread is free. Returns `None` if the profile is dropped, or has no samples and was refused. Neither is
@@ -42,7 +49,7 @@ impl Workers {
         request: Arc<Request>,
         job: ProfileJob,
     ) -> Result<Option<PreparedProfile>, PushError> {
-        let turn = self.threads.acquire(&request.tenant).await;
+        let turn = self.budget.take_core_for_push(&request.tenant).await;
         let is_small = request.bytes_estimate(&job.content) <= INLINE_BYTES_MAX;
         let labels = Arc::clone(&job.labels);
         let mut versions = WellKnownLabelKind::Version.label_names().iter().map(|name| labels::get(&labels, name));
@@ -60,7 +67,7 @@ impl Workers {
             Some((maps, version)) => maps.find_originals(&request.tenant, service, version, &frames).await,
             None => SourceMapLookupResult::default(),
         };
-        let turn = self.threads.acquire(&request.tenant).await;
+        let turn = self.budget.take_core_for_push(&request.tenant).await;
         let preparer = Arc::clone(&self.preparer);
         let finish = move || {
             half.apply_source_maps(originals);
@@ -76,7 +83,7 @@ impl Workers {
         bytes: u64,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, StatusError> {
-        let turn = self.threads.acquire(tenant).await;
+        let turn = self.budget.take_core_for_push(tenant).await;
         run(turn, bytes <= INLINE_BODY_BYTES_MAX, work).await
     }
 }
@@ -84,7 +91,7 @@ impl Workers {
 /// Runs small work inline and other work on a blocking thread. The thread slot (`turn`) is held until the work ends, even if the caller is
 /// cancelled.
 async fn run<T: Send + 'static>(
-    turn: FairPermit<TenantId>,
+    turn: FairPermit<CoreUser>,
     is_small: bool,
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StatusError> {

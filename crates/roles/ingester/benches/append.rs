@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
-use flamelake_api::roles::{AppendRequest, IngesterAppendApi as _};
+use flamelake_api::roles::{AppendRequest, Budget, IngesterAppendApi as _};
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
@@ -34,6 +34,7 @@ async fn ingester() -> Ingester {
         registrar: Arc::new(NoopRingRegistrar),
         clock,
         registry,
+        budget: Budget::without_memory_limit(),
     };
     Ingester::start("bench", IngesterConfig::default(), journal, deps)
         .await

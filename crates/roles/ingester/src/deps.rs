@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use flamelake_api::roles::Budget;
 use flamelake_catalog::CatalogStore;
 use flamelake_debuginfo::Symboliser;
 use flamelake_journal::LogStore;
@@ -52,4 +53,6 @@ pub struct IngesterDeps {
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
+    /// The cores and the memory that the roles of this process share.
+    pub budget: Budget,
 }

@@ -5,8 +5,7 @@ use flamelake_api::roles::IngesterQuery;
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_query_engine::{ProfileSourceError, execute_query_with_cache};
-use flamelake_runtime::query_memory::run_within_memory_budget;
+use flamelake_query_engine::{ProfileSourceError, QueryContext, execute_query_with_cache};
 
 use crate::error::IngesterError;
 use crate::head::Head;
@@ -33,18 +32,16 @@ pub(crate) async fn answer(
     let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());
     // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
     let source = SymbolisedProfileSource::new(&source, &names, &results);
-    // This is a closure because `run_within_memory_budget` may run the query again in a mode that needs less memory.
-    let attempt = || {
-        shared
-            .cores
-            .run_with_permit(request.tenant.clone(), execute_query_with_cache(&source, &request.query, &results))
+    let attempt = async |memory| {
+        let context = QueryContext { cache: results.clone(), memory };
+        let answer =
+            shared.budget.compute(&request.tenant, execute_query_with_cache(&source, &request.query, &context)).await;
+        answer.map_err(|error| match error {
+            ProfileSourceError::Status(status) => status,
+            damaged @ ProfileSourceError::Damaged { .. } => StatusError::internal(damaged.to_string()),
+        })
     };
-    let answer =
-        run_within_memory_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?;
-    let mut answer = answer.map_err(|error| match error {
-        ProfileSourceError::Status(status) => status,
-        damaged @ ProfileSourceError::Damaged { .. } => StatusError::internal(damaged.to_string()),
-    })?;
+    let mut answer = shared.budget.run_query(&request.memory, attempt).await?;
     let lookups = results.hits_and_misses();
     shared.metrics.sums_computed.inc_by(lookups.misses);
     shared.metrics.sums_reused.inc_by(lookups.hits);
@@ -63,11 +60,6 @@ fn snapshot(head: &Head, request: &IngesterQuery) -> Result<HeadSnapshot, Ingest
         |tenant: &TenantId| IngesterError::StaleCatalog { tenant: tenant.clone(), version: request.catalog_version };
     let through = watermark_lookup(request.watermarks.iter().map(|mark| (mark.log.as_str(), mark.through)));
     tenant
-        .snapshot(
-            request.catalog_version,
-            &request.query.selection().selector,
-            request.query.scan_time_range(),
-            through,
-        )
+        .snapshot(request.catalog_version, &request.query.selection.selector, request.query.scan_time_range(), through)
         .ok_or_else(|| stale(&request.tenant))
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_api::roles::Budget;
 use flamelake_catalog::CatalogStore;
 use flamelake_debuginfo::Symboliser;
 use flamelake_journal::{Journal, ReplayableLogHandle};
@@ -13,7 +14,6 @@ use flamelake_object_storage::Bucket;
 use flamelake_query_engine::SharedQueryResultCache;
 use flamelake_runtime::BackgroundTasks;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::fair::FairSemaphore;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -48,8 +48,8 @@ pub(crate) struct IngesterState {
     pub(crate) symboliser: Option<Symboliser>,
     pub(crate) results: SharedQueryResultCache,
     pub(crate) clock: SharedClock,
-    /// Limits running queries to one per core. Tenants take turns.
-    pub(crate) cores: FairSemaphore<TenantId>,
+    /// The cores and the memory that the roles of this process share.
+    pub(crate) budget: Budget,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) flush_requested: Arc<Notify>,
     pub(crate) stopping: CancellationToken,
@@ -112,7 +112,7 @@ impl IngesterState {
             symboliser: deps.symboliser.clone(),
             results: SharedQueryResultCache::new(head_bytes_max / RESULTS_SHARE),
             clock: Arc::clone(&deps.clock),
-            cores: FairSemaphore::one_per_core(),
+            budget: deps.budget.clone(),
             metrics,
             flush_requested,
             stopping: CancellationToken::new(),

@@ -5,10 +5,12 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{IngesterMembershipSnapshot, QueryIngesterLocator, StoreGatewayApi};
+use flamelake_api::roles::{
+    Allowance, IngesterMembershipSnapshot, IngesterQuery, QueryIngesterLocator, StoreGatewayApi,
+};
 use flamelake_catalog::{CatalogState, WriteAheadLogRange};
 use flamelake_model::merge::ResultSizeLimits;
-use flamelake_model::query::{PartialQuery, PartialResultWithStats};
+use flamelake_model::query::{PartialResultWithStats, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use futures::FutureExt as _;
@@ -19,10 +21,10 @@ use crate::error::QuerierError;
 use crate::failover::FailoverDeadline;
 use crate::members::AllIngesters;
 use crate::merge::{await_and_charge, gather, merge};
-use crate::metering::count_rows;
 use crate::metrics::Metrics;
 use crate::plan::{Catalog, Plan};
-use crate::request_view;
+use crate::request::RequestState;
+use crate::request_view::RequestView;
 use crate::tenant_label::{CorrectionsByTenant, TenantQuery};
 
 /// The maximum number of times that a query is planned again.
@@ -74,26 +76,30 @@ macro_rules! span {
 
 impl FanOut {
     /// Runs the query for each tenant and merges the results.
-    ///
-    /// The query is refused if it covers more than `samples_max` samples in a tenant's blocks; 0 = no limit.
     pub(crate) async fn query(
         &self,
-        tenants: &[TenantId],
-        query: &PartialQuery,
+        request: &RequestState,
+        query: &Query,
         corrections: &CorrectionsByTenant,
-        samples_max: u64,
+        allowance: &Allowance,
     ) -> Result<PartialResultWithStats, StatusError> {
+        let tenants = &request.tenants;
         let mut parts = Vec::with_capacity(tenants.len());
         for batch in tenants.chunks(TENANTS_CONCURRENT_MAX) {
             let queries = batch.iter().filter_map(|tenant| TenantQuery::new(tenant, query, tenants.len() > 1));
             let queries = Vec::from_iter(queries.map(|own| own.correct_own_code(corrections)));
-            parts
-                .extend(gather(Vec::from_iter(queries.iter().map(|own| self.query_labelled(own, samples_max)))).await?);
+            parts.extend(
+                gather(
+                    Vec::from_iter(queries.iter().map(|own| self.query_labelled(request, own, allowance))),
+                    &allowance.memory,
+                )
+                .await?,
+            );
         }
-        let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
+        let answer = merge(query, parts, &allowance.memory).instrument(span!("merge", tenants = tenants.len())).await?;
         // Most size limits are checked during the merge. The rest can only be checked on the final result.
-        ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes())
-            .check_final_result_size(&answer.result)?;
+        let limits = ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes());
+        answer.result.check_size(&limits, true)?;
         self.metrics.samples.inc_by(answer.stats.samples);
         self.metrics.profiles.inc_by(answer.stats.profiles);
         if !answer.stats.excluded.is_empty() {
@@ -105,21 +111,25 @@ impl FanOut {
     /// Runs the query of one tenant, adds the label `__tenant_id__` to the answer, and meters the rows that were read.
     async fn query_labelled(
         &self,
+        request: &RequestState,
         own: &TenantQuery<'_>,
-        samples_max: u64,
+        allowance: &Allowance,
     ) -> Result<PartialResultWithStats, StatusError> {
-        let mut answer = self.query_tenant(own.tenant, &own.query, samples_max).await?;
+        let mut answer = self.query_tenant(&request.view, own.tenant, &own.query, allowance).await?;
         own.add_tenant_label(&mut answer.result);
-        count_rows(own.tenant, &own.query, &answer.stats);
+        if let Some(meter) = &request.meter {
+            meter.count_rows(own.tenant, &own.query, &answer.stats);
+        }
         Ok(answer)
     }
 
     /// Runs the query of one tenant, and plans it again if data has moved or the ring has changed in the meantime.
     async fn query_tenant(
         &self,
+        view: &RequestView,
         tenant: &TenantId,
-        query: &PartialQuery,
-        samples_max: u64,
+        query: &Query,
+        allowance: &Allowance,
     ) -> Result<PartialResultWithStats, StatusError> {
         let mut replans = 0;
         // The catalog version at which an earlier attempt of this query found a block's file missing. `None` if that has not happened.
@@ -138,10 +148,10 @@ impl FanOut {
             // If a block's file was missing and the catalog has not changed since, the block was not merged or deleted. Treat it as
             // damaged.
             let plan = |state: &CatalogState| {
-                let plan = Plan::new(tenant, state, query, missed == Some(state.version));
-                plan.complete(&*self.catalog, samples_max).boxed()
+                let plan = Plan::new(tenant, state, query, missed == Some(state.version), &allowance.memory);
+                plan.complete(&*self.catalog, allowance.samples_max).boxed()
             };
-            let (state, answer) = self.query_newest_version(tenant, epoch, &ingesters, plan).await?;
+            let (state, answer) = self.query_newest_version(view, tenant, epoch, &ingesters, plan).await?;
             let (cause, message) = match answer {
                 Ok(answer) if answer.stats.ring_epoch > epoch => {
                     // The answer reports a newer version of the member list, so an ingester may have joined that was not queried. Update
@@ -158,7 +168,7 @@ impl FanOut {
                     None => return Err(error),
                 },
             };
-            request_view::forget(tenant);
+            view.forget(tenant);
             self.metrics.replans.with_label_values(&[cause.label()]).inc();
             match cause {
                 ReplanCause::BlockMissing => missed = Some(state.version),
@@ -195,14 +205,15 @@ impl FanOut {
     /// If they differ, the first result is discarded and the query runs again.
     async fn query_newest_version<'a>(
         &self,
+        view: &RequestView,
         tenant: &TenantId,
         ring_epoch: u64,
         ingesters: &AllIngesters,
         plan: impl Fn(&CatalogState) -> BoxFuture<'a, Result<Plan, StatusError>>,
     ) -> Result<(Arc<CatalogState>, Result<PartialResultWithStats, StatusError>), StatusError> {
-        let newest = pin!(request_view::load(&*self.catalog, tenant, ring_epoch).instrument(span!("plan", %tenant)));
+        let newest = pin!(view.load(&*self.catalog, tenant, ring_epoch).instrument(span!("plan", %tenant)));
         let newest = if let Some(known) = self.catalog.cached_state(tenant) {
-            let early = pin!(self.run_plan(ingesters, plan(&known)));
+            let early = pin!(self.run_plan(view, ingesters, plan(&known)));
             let (newest, early) = match select(newest, early).await {
                 Either::Left((newest, early)) => (newest?, Either::Left(early)),
                 Either::Right((answer, newest)) => (newest.await?, Either::Right(answer)),
@@ -220,35 +231,36 @@ impl FanOut {
         } else {
             newest.await?
         };
-        let answer = self.run_plan(ingesters, plan(&newest)).await;
+        let answer = self.run_plan(view, ingesters, plan(&newest)).await;
         Ok((newest, answer))
     }
 
     /// Queries ingesters and store-gateways concurrently. The first error cancels the remaining calls.
     async fn run_plan(
         &self,
+        view: &RequestView,
         ingesters: &AllIngesters,
         plan: BoxFuture<'_, Result<Plan, StatusError>>,
     ) -> Result<PartialResultWithStats, StatusError> {
         let plan = plan.await?;
-        let query = plan.ingesters.query.clone();
-        let recent = ingesters.query(&plan.ingesters, &plan.marked).instrument(span!("ask ingesters"));
+        let IngesterQuery { query, memory, .. } = &plan.ingesters;
+        let recent = ingesters.query(&plan.ingesters, &plan.marked, view).instrument(span!("ask ingesters"));
         if plan.gateways.is_none() && plan.narrowed.is_none() {
-            return merge(&query, [recent.await?].into_iter().chain(plan.catalog_answer).collect()).await;
+            return merge(query, [recent.await?].into_iter().chain(plan.catalog_answer).collect(), memory).await;
         }
         let committed = Vec::from_iter(plan.gateways.into_iter().chain(plan.narrowed).map(|gateways| {
             self.metrics.blocks.inc_by(gateways.blocks.len() as u64);
             let span = span!("ask store-gateways", blocks = gateways.blocks.len());
-            await_and_charge(self.gateways.query(gateways).instrument(span))
+            await_and_charge(self.gateways.query(gateways).instrument(span), memory)
         }));
         let ((recent, _), committed) =
-            futures::try_join!(await_and_charge(recent), futures::future::try_join_all(committed))?;
+            futures::try_join!(await_and_charge(recent, memory), futures::future::try_join_all(committed))?;
         let parts = [recent]
             .into_iter()
             .chain(committed.into_iter().map(|(part, _)| part))
             .chain(plan.catalog_answer)
             .collect();
-        merge(&query, parts).await
+        merge(query, parts, memory).await
     }
 }
 

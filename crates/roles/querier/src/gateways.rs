@@ -12,10 +12,10 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{ClusterMemberClient, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
-use flamelake_model::query::{PartialQuery, PartialResultWithStats};
+use flamelake_model::query::{PartialResultWithStats, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::future::{BoxFuture, try_join_all};
 use parking_lot::Mutex;
 use tracing::{debug, warn};
@@ -41,8 +41,9 @@ pub struct ShardedStoreGatewayClient {
 /// The parts of a query that are the same in the calls to all store-gateways.
 struct Request {
     tenant: TenantId,
-    query: PartialQuery,
+    query: Query,
     exclude_missing: bool,
+    memory: QueryMemoryAccount,
 }
 
 /// The blocks that are requested from one store-gateway.
@@ -203,9 +204,10 @@ impl ShardedStoreGatewayClient {
             blocks: blocks.clone(),
             query: request.query.clone(),
             exclude_missing: request.exclude_missing,
+            memory: request.memory.clone(),
         };
-        query.query.divide_tree_size_limit(*calls);
-        let part = await_and_charge(member.api.query(query)).await.inspect_err(|error| {
+        query.query.limit_whole_sums(|bytes| bytes / *calls);
+        let part = await_and_charge(member.api.query(query), &request.memory).await.inspect_err(|error| {
             if is_unavailable(error) {
                 warn!(gateway = member.name, %error, "a store-gateway is unavailable, so its blocks are requested from another store-gateway");
             }
@@ -256,7 +258,7 @@ impl std::fmt::Debug for ShardedStoreGatewayClient {
 #[async_trait]
 impl StoreGatewayApi for ShardedStoreGatewayClient {
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
-        let StoreGatewayQuery { tenant, mut blocks, query, exclude_missing } = request;
+        let StoreGatewayQuery { tenant, mut blocks, query, exclude_missing, memory } = request;
         // With partial results, the query does not wait for store-gateways to join the ring.
         if !self.partial {
             self.members.wait_until_readable().await;
@@ -264,7 +266,7 @@ impl StoreGatewayApi for ShardedStoreGatewayClient {
         // A block that is named twice could go to two store-gateways, and would then count twice.
         blocks.sort_unstable();
         blocks.dedup();
-        let request = Request { tenant, query, exclude_missing };
+        let request = Request { tenant, query, exclude_missing, memory };
         let Answers { parts, unanswered } = self.query_blocks(&request, &blocks, Attempts::default()).await?;
         let mut parts: Vec<_> = parts.into_iter().map(|(part, _)| part).collect();
         for note in unanswered {
@@ -273,7 +275,7 @@ impl StoreGatewayApi for ShardedStoreGatewayClient {
             }
             parts.push(excluded_answer(&request.query, note));
         }
-        merge(&request.query, parts).await
+        merge(&request.query, parts, &request.memory).await
     }
 }
 

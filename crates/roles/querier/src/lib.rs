@@ -13,7 +13,9 @@
 mod config;
 mod service;
 mod plan;
+mod request;
 mod request_view;
+mod trie_cache;
 mod tenant_label;
 mod metering;
 mod fan_out;

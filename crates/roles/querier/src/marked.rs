@@ -48,12 +48,13 @@ impl MarkedIngesters {
 
 /// Returns a copy of the request that has only the watermarks of the named ingester's write-ahead logs.
 pub(crate) fn request_for_ingester(ingester: &str, request: &IngesterQuery) -> IngesterQuery {
-    let IngesterQuery { tenant, catalog_version, watermarks, query } = request;
+    let IngesterQuery { tenant, catalog_version, watermarks, query, memory } = request;
     let own = watermarks.iter().filter(|mark| mark.log.split_once('/').is_none_or(|(name, _)| name == ingester));
     IngesterQuery {
         tenant: tenant.clone(),
         catalog_version: *catalog_version,
         watermarks: own.cloned().collect(),
         query: query.clone(),
+        memory: memory.clone(),
     }
 }

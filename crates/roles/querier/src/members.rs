@@ -3,13 +3,13 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::roles::{ClusterMemberClient, IngesterQuery, IngesterQueryApi};
-use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
+use flamelake_model::query::{PartialResultWithStats, Query, QueryStats};
 use flamelake_model::{ErrorCode, StatusError};
 
 use crate::failover::{FailoverDeadline, query_with_retry};
 use crate::marked::{MarkedIngesters, request_for_ingester};
 use crate::merge::{gather, merge};
-use crate::request_view;
+use crate::request_view::RequestView;
 
 /// The ingesters in the ring at the time a query was planned, and how to handle their failures.
 #[derive(Debug)]
@@ -29,6 +29,7 @@ impl AllIngesters {
         &self,
         request: &IngesterQuery,
         marked: &MarkedIngesters,
+        view: &RequestView,
     ) -> Result<PartialResultWithStats, StatusError> {
         if self.members.is_empty() {
             return Err(StatusError::unavailable(
@@ -37,48 +38,48 @@ impl AllIngesters {
         }
         let may_have_rows =
             marked.ingester_filter(&self.members.iter().map(|member| member.name.as_str()).collect(), &self.marking);
-        let is_needed = |name: &str| may_have_rows(name) && !request_view::ends_before_head(name, request);
+        let is_needed = |name: &str| may_have_rows(name) && !view.ends_before_head(name, request);
         let asked: Vec<_> = self.members.iter().filter(|member| is_needed(&member.name)).collect();
         if asked.is_empty() {
-            return Ok(PartialResultWithStats {
-                result: PartialResult::empty(&request.query),
-                stats: QueryStats::default(),
-            });
+            return Ok(PartialResultWithStats { result: request.query.empty_result(), stats: QueryStats::default() });
         }
         let mut shared = request.clone();
         // Ingesters may send back complete call trees up to a total size in bytes that the query sets. Give each ingester an equal share of
         // that size.
-        shared.query.divide_tree_size_limit(asked.len());
+        shared.query.limit_whole_sums(|bytes| bytes / asked.len());
         let request = &shared;
-        let parts = gather(asked.into_iter().map(|member| async move {
-            // A watermark is the last segment of a write-ahead log that is stored in blocks. Each ingester needs the watermarks of its own
-            // logs only. But if there is just one ingester, send it all of them, because a single server can have logs under an earlier
-            // name.
-            let own = (self.members.len() > 1).then(|| request_for_ingester(&member.name, request));
-            let request = own.as_ref().unwrap_or(request);
-            let answer = match &self.failover {
-                Some(failover) => failover.query(member, request).await,
-                None => query_with_retry(member, request).await,
-            };
-            if let Ok(answer) = &answer {
-                request_view::record_head_start(&member.name, request, &answer.stats);
-            }
-            match answer {
-                Err(error) if self.partial && error.code == ErrorCode::Unavailable => {
-                    Ok(excluded_answer(&request.query, error.message))
+        let parts = gather(
+            asked.into_iter().map(|member| async move {
+                // A watermark is the last segment of a write-ahead log that is stored in blocks. Each ingester needs the watermarks of its own
+                // logs only. But if there is just one ingester, send it all of them, because a single server can have logs under an earlier
+                // name.
+                let own = (self.members.len() > 1).then(|| request_for_ingester(&member.name, request));
+                let request = own.as_ref().unwrap_or(request);
+                let answer = match &self.failover {
+                    Some(failover) => failover.query(member, request).await,
+                    None => query_with_retry(member, request).await,
+                };
+                if let Ok(answer) = &answer {
+                    view.record_head_start(&member.name, request, &answer.stats);
                 }
-                answer => answer,
-            }
-        }))
+                match answer {
+                    Err(error) if self.partial && error.code == ErrorCode::Unavailable => {
+                        Ok(excluded_answer(&request.query, error.message))
+                    }
+                    answer => answer,
+                }
+            }),
+            &request.memory,
+        )
         .await?;
-        merge(&request.query, parts).await
+        merge(&request.query, parts, &request.memory).await
     }
 }
 
 /// Builds an empty result in place of data that could not be read. `note` tells the user which data is missing.
-pub(crate) fn excluded_answer(query: &PartialQuery, note: String) -> PartialResultWithStats {
+pub(crate) fn excluded_answer(query: &Query, note: String) -> PartialResultWithStats {
     let stats = QueryStats { excluded: vec![note], ..QueryStats::default() };
-    PartialResultWithStats { result: PartialResult::empty(query), stats }
+    PartialResultWithStats { result: query.empty_result(), stats }
 }
 
 #[cfg(test)]

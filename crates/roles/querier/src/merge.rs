@@ -2,16 +2,17 @@
 
 use flamelake_model::StatusError;
 use flamelake_model::merge::QueryResultMerger;
-use flamelake_model::query::{PartialQuery, PartialResultWithStats};
+use flamelake_model::query::{PartialResultWithStats, Query};
 use flamelake_pprof::PprofMerger;
-use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 use crate::error::QuerierError;
 
 /// Merges partial answers into one answer over all their rows.
 pub(crate) async fn merge(
-    query: &PartialQuery,
+    query: &Query,
     mut parts: Vec<PartialResultWithStats>,
+    memory: &QueryMemoryAccount,
 ) -> Result<PartialResultWithStats, StatusError> {
     if parts.len() == 1 {
         return Ok(parts.remove(0));
@@ -19,7 +20,7 @@ pub(crate) async fn merge(
     let mut merger = QueryResultMerger::<PprofMerger>::new(query, flamelake_runtime::memory::memory_limit_bytes());
     let is_quick = parts.is_empty() || merger.is_quick_to_merge(&parts);
     let held: usize = parts.iter().map(|part| part.result.memory_bytes()).sum();
-    let charge = MemoryReservation::reserve(held + merger.estimate_merge_memory_bytes(&parts)).await;
+    let charge = memory.reserve(held + merger.estimate_merge_memory_bytes(&parts)).await;
     let merge = move || {
         let _charge = charge;
         parts.into_iter().try_for_each(|part| merger.add(part))?;
@@ -31,17 +32,21 @@ pub(crate) async fn merge(
 /// Runs the calls concurrently. Each result is charged to the memory budget while it waits for the others.
 pub(crate) async fn gather<F: Future<Output = Result<PartialResultWithStats, StatusError>>>(
     calls: impl IntoIterator<Item = F>,
+    memory: &QueryMemoryAccount,
 ) -> Result<Vec<PartialResultWithStats>, StatusError> {
-    let charged = futures::future::try_join_all(calls.into_iter().map(await_and_charge)).await?;
+    let charged =
+        futures::future::try_join_all(Vec::from_iter(calls.into_iter().map(|call| await_and_charge(call, memory))))
+            .await?;
     Ok(charged.into_iter().map(|(part, _)| part).collect())
 }
 
 /// Awaits a call and charges the size of its result to the memory budget.
 pub(crate) async fn await_and_charge(
     call: impl Future<Output = Result<PartialResultWithStats, StatusError>>,
+    memory: &QueryMemoryAccount,
 ) -> Result<(PartialResultWithStats, MemoryReservation), StatusError> {
     let part = call.await?;
-    let charge = MemoryReservation::reserve(part.result.memory_bytes()).await;
+    let charge = memory.reserve(part.result.memory_bytes()).await;
     Ok((part, charge))
 }
 

@@ -10,14 +10,14 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, ServiceNamesInSelector, Ulid};
-use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::hourly::HourlySumsBlock as _;
 use flamelake_model::query::{
-    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, TimeSpan,
+    Kind, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query, QueryStats, Reads, TimeSpan,
 };
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use crate::marked::MarkedIngesters;
 
@@ -87,7 +87,13 @@ pub(crate) struct Plan {
 impl Plan {
     /// Plans a query at one catalog version. A missing block file normally makes the querier plan again, because the block may have been
     /// merged. If `exclude_missing` is true, the block is treated as damaged and left out instead.
-    pub(crate) fn new(tenant: &TenantId, state: &CatalogState, query: &PartialQuery, exclude_missing: bool) -> Self {
+    pub(crate) fn new(
+        tenant: &TenantId,
+        state: &CatalogState,
+        query: &Query,
+        exclude_missing: bool,
+        memory: &QueryMemoryAccount,
+    ) -> Self {
         let filter = BlockFilter::new(query);
         let may_match = state.blocks.iter().filter(|(_, block)| filter.may_match(block));
         let mut summarised = Vec::new();
@@ -96,7 +102,7 @@ impl Plan {
         let mut narrowed = None;
         // This query asks only for the times of the first and the last profile. The catalog has these times for each block, so no
         // store-gateway is needed.
-        if matches!(query, PartialQuery::TimeSpan(_)) {
+        if matches!(query.kind, Kind::TimeSpan(_)) {
             // A block that has only empty profiles lists no type, and does not count as data.
             let with_data = may_match.filter(|(_, block)| match &block.summary {
                 Some(summary) => summary.types > 0,
@@ -111,7 +117,7 @@ impl Plan {
             for (ulid, block) in may_match {
                 // When old profiles are summed per hour, some labels are dropped. The matcher `pod!="a"` would match a sum without the
                 // label `pod`, although the sum may include profiles of pod `a`.
-                let selector = &query.selection().selector;
+                let selector = &query.selection.selector;
                 let lost = Vec::from_iter(
                     selector.matchers().iter().filter(|matcher| block.may_have_dropped_matcher_label(matcher)),
                 );
@@ -123,6 +129,7 @@ impl Plan {
                         blocks: Vec::new(),
                         query: require_labels(query, &lost),
                         exclude_missing,
+                        memory: memory.clone(),
                     };
                     narrowed.get_or_insert_with(new).blocks.push(ulid.to_string());
                 } else {
@@ -138,12 +145,14 @@ impl Plan {
             catalog_version: state.version,
             watermarks: watermarks.collect(),
             query: query.clone(),
+            memory: memory.clone(),
         };
         let gateways = (!blocks.is_empty()).then(|| StoreGatewayQuery {
             tenant: tenant.clone(),
             blocks,
             query: query.clone(),
             exclude_missing,
+            memory: memory.clone(),
         });
         let rows = filter.estimate_rows(state);
         Self {
@@ -171,10 +180,10 @@ impl Plan {
 }
 
 /// Restricts a query to the series that have a non-empty value for every label that `matchers` mention.
-fn require_labels(query: &PartialQuery, matchers: &[&Matcher]) -> PartialQuery {
+fn require_labels(query: &Query, matchers: &[&Matcher]) -> Query {
     let present = matchers.iter().filter_map(|matcher| Matcher::new(matcher.name(), MatchOp::NotEqual, "").ok());
     let mut query = query.clone();
-    let selector = &mut query.selection_mut().selector;
+    let selector = &mut query.selection.selector;
     *selector = selector.clone().and(Selector::from_matchers(present.collect()));
     query
 }
@@ -189,12 +198,15 @@ enum Work {
 }
 
 impl Work {
-    fn of(query: &PartialQuery) -> Self {
-        use PartialQuery::{Functions, LabelNames, LabelValues, Series, TimeSpan};
-        match query {
-            LabelNames(_) | LabelValues { .. } | Series { .. } | Functions(_) | TimeSpan(_) => Self::Nothing,
-            _ if reads_samples(query) => Self::Samples,
-            _ => Self::Profiles,
+    fn of(query: &Query) -> Self {
+        let reads = query.reads();
+        let selects_ids = !CorrelationIdMatcher::from_selector(&query.selection.selector).is_empty();
+        if !reads.has_values() {
+            Self::Nothing
+        } else if reads.has_samples() || selects_ids {
+            Self::Samples
+        } else {
+            Self::Profiles
         }
     }
 
@@ -205,21 +217,6 @@ impl Work {
             Self::Samples => samples,
         }
     }
-}
-
-/// Whether the query reads the samples of profiles, and not only their totals.
-fn reads_samples(query: &PartialQuery) -> bool {
-    let by_kind = match query {
-        PartialQuery::Tree { .. }
-        | PartialQuery::TreeSet { .. }
-        | PartialQuery::FunctionSums { .. }
-        | PartialQuery::Pprof { .. }
-        | PartialQuery::FunctionSeries(_) => true,
-        PartialQuery::TimeSeries(series) => series.filter.may_drop_stacks(),
-        PartialQuery::Heatmap(heatmap) => heatmap.kind == HeatmapDotKind::Span,
-        _ => false,
-    };
-    by_kind || !CorrelationIdMatcher::from_selector(&query.selection().selector).is_empty()
 }
 
 /// The conditions under which a block may hold rows that match the query.
@@ -233,12 +230,12 @@ struct BlockFilter<'a> {
 }
 
 impl<'a> BlockFilter<'a> {
-    fn new(query: &'a PartialQuery) -> Self {
+    fn new(query: &'a Query) -> Self {
         let (from, to) = query.scan_time_range();
-        let selection = query.selection();
+        let selection = &query.selection;
         // A coverage query asks when each process pushed profiles, so it must also find profiles without samples. The catalog does not list
         // the types of those profiles, so do not filter blocks by type.
-        let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));
+        let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query.reads(), Reads::Pushes(_)));
         let services = ServiceNamesInSelector::from_selector(&selection.selector);
         let work = Work::of(query);
         Self { from, to, type_id: profile_type.map(ToString::to_string), selection, services, work }
@@ -300,13 +297,14 @@ impl<'a> BlockFilter<'a> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::query::{ExemplarKind, SampleFilter, TimeSeriesQuery};
+    use flamelake_model::query::kind;
+    use flamelake_model::query::{ExemplarKind, SampleFilter};
     use flamelake_model::{ErrorCode, TimeRange, TimestampMs};
 
     use super::*;
 
     /// Plans a query on one block of 100 s, in which the services `a` and `b` have 1,000 samples in 10 profiles each.
-    fn plan(selector: &str, until_s: i64, query: fn(ProfileSelectionCriteria) -> PartialQuery) -> Plan {
+    fn plan(selector: &str, until_s: i64, query: fn(ProfileSelectionCriteria) -> Query) -> Plan {
         let partition = |part, service| {
             serde_json::json!({"part": part, "service_name": service, "profile_types": ["x:y:z:p:q"], "min_time_ns": 0,
                 "max_time_ns": 100_000_000_000_i64, "series": 1, "profiles": 10, "samples": 1000})
@@ -320,17 +318,17 @@ mod tests {
         let range = TimeRange::new(TimestampMs(0), TimestampMs(until_s * 1000)).unwrap();
         let selection =
             ProfileSelectionCriteria { profile_type: None, selector: Selector::parse(selector).unwrap(), range };
-        Plan::new(&TenantId::anonymous(), &state, &query(selection), false)
+        Plan::new(&TenantId::anonymous(), &state, &query(selection), false, &QueryMemoryAccount::default())
     }
 
-    fn tree(selection: ProfileSelectionCriteria) -> PartialQuery {
-        PartialQuery::Tree { selection, filter: SampleFilter::default() }
+    fn tree(selection: ProfileSelectionCriteria) -> Query {
+        Query::new(selection, kind::CallTree::default())
     }
 
-    fn totals(selection: ProfileSelectionCriteria) -> PartialQuery {
+    fn totals(selection: ProfileSelectionCriteria) -> Query {
         let filter = SampleFilter::default();
         let exemplars = ExemplarKind::None;
-        PartialQuery::TimeSeries(TimeSeriesQuery { selection, filter, group_by: Vec::new(), step_ms: 1000, exemplars })
+        Query::new(selection, kind::TimeSeries { group_by: Vec::new(), step_ms: 1000, exemplars }).with_filter(filter)
     }
 
     #[test]
@@ -340,7 +338,7 @@ mod tests {
         assert_eq!(plan(r#"{service_name="a"}"#, 25, tree).rows, 250);
         assert_eq!(plan("{}", 999, totals).rows, 20);
         assert_eq!(plan(r#"{span_id!=""}"#, 999, totals).rows, 2000);
-        assert_eq!(plan("{}", 999, PartialQuery::LabelNames).rows, 0);
+        assert_eq!(plan("{}", 999, |selection| Query::new(selection, kind::LabelNames)).rows, 0);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Gives all queries of one request the same view of where a tenant's rows are (docs/design/queries.md#one-request-one-plan). They share one
+//! Gives all queries of one request the same view of where a tenant's rows are (docs/design/queries.md#a-request). They share one
 //! version of the catalog, so that the request waits for the bucket only once. They also share what each ingester has said about its head,
 //! so that it is not asked for times that only blocks hold.
 
@@ -39,55 +39,50 @@ impl HeadSelection {
             tenant: request.tenant.clone(),
             catalog_version: request.catalog_version,
             ingester: ingester.to_owned(),
-            selector: request.query.selection().selector.to_string(),
+            selector: request.query.selection.selector.to_string(),
         }
     }
 }
 
-tokio::task_local! {
-    /// The view of the request that this task serves.
-    static VIEW: Mutex<View>;
-}
+/// What the queries of one request have learnt.
+#[derive(Default)]
+pub(crate) struct RequestView(Mutex<View>);
 
-/// Runs a request whose queries share one view.
-pub(crate) fn share_view<F: Future>(request: F) -> impl Future<Output = F::Output> {
-    VIEW.scope(Mutex::default(), request)
-}
-
-/// Returns a catalog that has all changes from before the request began. Outside of a request, it loads the newest one.
-///
-/// `ring_epoch` must have been read before this call. An ingester that has left the ring has written its rows to blocks, which an earlier
-/// catalog does not list. So a catalog is shared only by queries that saw the same ingesters.
-pub(crate) async fn load(
-    catalog: &dyn Catalog,
-    tenant: &TenantId,
-    ring_epoch: u64,
-) -> Result<Arc<CatalogState>, StatusError> {
-    let shared = VIEW.try_with(|view| Arc::clone(view.lock().loads.entry((tenant.clone(), ring_epoch)).or_default()));
-    shared.unwrap_or_default().get_or_try_init(|| catalog.load(tenant)).await.cloned()
-}
-
-/// Remembers when an ingester's head starts, from its answer to `request`. An ingester that reports missing rows gets every query, so
-/// that every answer has its warning.
-pub(crate) fn record_head_start(ingester: &str, request: &IngesterQuery, answer: &QueryStats) {
-    if let Some(start) = answer.head_start.filter(|_| answer.excluded.is_empty()) {
-        let _ = VIEW.try_with(|view| view.lock().head_starts.insert(HeadSelection::new(ingester, request), start));
+impl RequestView {
+    /// Returns a catalog that has all changes from before the request began.
+    ///
+    /// `ring_epoch` must have been read before this call. An ingester that has left the ring has written its rows to blocks, which an earlier
+    /// catalog does not list. So a catalog is shared only by queries that saw the same ingesters.
+    pub(crate) async fn load(
+        &self,
+        catalog: &dyn Catalog,
+        tenant: &TenantId,
+        ring_epoch: u64,
+    ) -> Result<Arc<CatalogState>, StatusError> {
+        let shared = Arc::clone(self.0.lock().loads.entry((tenant.clone(), ring_epoch)).or_default());
+        shared.get_or_try_init(|| catalog.load(tenant)).await.cloned()
     }
-}
 
-/// Whether an earlier answer has shown that the ingester has no rows for `request`. Rows that it has received since were pushed after the
-/// request began, so the request need not see them.
-pub(crate) fn ends_before_head(ingester: &str, request: &IngesterQuery) -> bool {
-    let start = VIEW.try_with(|view| view.lock().head_starts.get(&HeadSelection::new(ingester, request)).copied());
-    let (_, end) = request.query.scan_time_range();
-    start.ok().flatten().is_some_and(|start| end < start)
-}
+    /// Remembers when an ingester's head starts, from its answer to `request`. An ingester that reports missing rows gets every query, so
+    /// that every answer has its warning.
+    pub(crate) fn record_head_start(&self, ingester: &str, request: &IngesterQuery, answer: &QueryStats) {
+        if let Some(start) = answer.head_start.filter(|_| answer.excluded.is_empty()) {
+            self.0.lock().head_starts.insert(HeadSelection::new(ingester, request), start);
+        }
+    }
 
-/// Makes the next query of the request look at the tenant's catalog and heads again, because data has moved since.
-pub(crate) fn forget(tenant: &TenantId) {
-    let _ = VIEW.try_with(|view| {
-        let mut view = view.lock();
+    /// Whether an earlier answer has shown that the ingester has no rows for `request`. Rows that it has received since were pushed after the
+    /// request began, so the request need not see them.
+    pub(crate) fn ends_before_head(&self, ingester: &str, request: &IngesterQuery) -> bool {
+        let start = self.0.lock().head_starts.get(&HeadSelection::new(ingester, request)).copied();
+        let (_, end) = request.query.scan_time_range();
+        start.is_some_and(|start| end < start)
+    }
+
+    /// Makes the next query of the request look at the tenant's catalog and heads again, because data has moved since.
+    pub(crate) fn forget(&self, tenant: &TenantId) {
+        let mut view = self.0.lock();
         view.loads.retain(|(loaded, _), _| loaded != tenant);
         view.head_starts.retain(|head, _| head.tenant != *tenant);
-    });
+    }
 }

@@ -10,15 +10,16 @@
 use std::any::Any;
 use std::sync::{Arc, Weak};
 
-use flamelake_api::flamelake::query::v1;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_debuginfo::PerQuerySymbolTableLookup;
-use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, PartialResult, PartialResultWithStats, SampleFilter};
-use flamelake_model::top_k::{CallTrie, HeaviestNodesRequest};
+use flamelake_model::query::{
+    CachedBlocks, Kind, PartialResult, PartialResultWithStats, Query, Reads, SumDetail, kind,
+};
+use flamelake_model::top_k::CallTrie;
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    CacheKey, CacheableQueryResult, MergedProfile, MergedProfileBuilder, ProfileMergeOutcome, QueryCacheHandle,
-    query_needs_symbols,
+    BlocksKey, CacheKey, CacheableQueryResult, Keyed, MergedProfile, MergedProfileBuilder, ProfileMergeOutcome,
+    QueryCacheHandle, query_needs_symbols,
 };
 use foldhash::HashMap;
 use parking_lot::Mutex;
@@ -32,9 +33,6 @@ const SUM_SHARE: u64 = 2;
 /// While a service's samples are being summed by stack for the cache, the memory limit is this multiple of the limit for the finished sum.
 /// The extra memory is for temporary lookup tables, which are as large as the sum itself.
 const BUILDING_FACTOR: usize = 2;
-/// The minimum number of blocks whose call trees are worth merging into one cached tree. Blocks share most of their call paths, so the
-/// merged tree is much smaller than the separate ones together.
-const TREES_MIN: usize = 4;
 /// A block of at least this compaction level is *lasting*. Blocks of lower levels are soon merged, which makes their cached answers
 /// useless.
 const LASTING_LEVEL: u32 = 2;
@@ -72,6 +70,10 @@ impl BlockOutline {
     }
 }
 
+impl Keyed for BlockOutline {
+    type Key = Ulid;
+}
+
 impl CacheableQueryResult for BlockOutline {
     fn own_bytes(&self) -> usize {
         const TEXT_BYTES: usize = 48;
@@ -87,7 +89,7 @@ impl CachedAnswer {
     fn new(mut answer: PartialResultWithStats) -> Self {
         // Copy the call trees, so that the cached answer does not keep a reference to the query's `HeaviestNodesRequest`. That request can
         // refer to all call paths in the querier's cache, which could then not be freed.
-        if let PartialResult::TreeSet(trees) = &mut answer.result {
+        if let PartialResult::Sums(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
             trees.append(own, usize::MAX);
         }
@@ -95,22 +97,30 @@ impl CachedAnswer {
     }
 }
 
+impl Keyed for CachedAnswer {
+    type Key = BlocksKey;
+}
+
 impl CacheableQueryResult for CachedAnswer {
     fn own_bytes(&self) -> usize {
         match &self.0.result {
-            PartialResult::TreeSet(trees) => trees.memory_bytes_excluding_call_tries(),
+            PartialResult::Sums(trees) => trees.memory_bytes_excluding_call_tries(),
             other => other.memory_bytes(),
         }
     }
 
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
-        let PartialResult::TreeSet(trees) = &self.0.result else { return Vec::new() };
+        let PartialResult::Sums(trees) = &self.0.result else { return Vec::new() };
         trees.call_tries().cloned().collect()
     }
 }
 
 /// A cache entry which records that the merged call tree of some blocks is too large to cache. Later queries then do not merge it again.
 struct OversizedTreeMarker;
+
+impl Keyed for OversizedTreeMarker {
+    type Key = BlocksKey;
+}
 
 impl CacheableQueryResult for OversizedTreeMarker {
     fn own_bytes(&self) -> usize {
@@ -123,11 +133,8 @@ pub(crate) struct Subquery {
     /// The ids of the blocks, in ascending order.
     blocks: Vec<Ulid>,
     is_lasting: bool,
-    /// The part of the cache key that identifies the input data: the blocks, and the version of the uploaded symbols used for their native
-    /// addresses.
-    sources: CacheKey,
     /// The cache key of the subquery's answer.
-    key: CacheKey,
+    key: BlocksKey,
     /// The part of the query's range in which the blocks have profiles.
     range: TimeRange,
     /// If the query asks for per-function time series that have only one point, the timestamp of that point.
@@ -139,55 +146,49 @@ impl Subquery {
     /// not mix blocks below the compaction level `LASTING_LEVEL` with blocks at or above it.
     async fn new(
         outlines: &[Arc<BlockOutline>],
-        query: &PartialQuery,
+        query: &Query,
         names: &PerQuerySymbolTableLookup,
     ) -> Result<Option<Self>, StatusError> {
         let Some(range) = find_range(outlines, query) else { return Ok(None) };
         let is_lasting = outlines[0].is_lasting;
-        let is_worth = match query {
-            PartialQuery::Tree { .. } => is_lasting,
-            // Caching a merged call tree does not pay off for few blocks, because a flame graph is built just as fast from their separate
-            // trees. It does pay off if the query needs all nodes, as a comparison does for each time slice.
-            PartialQuery::TreeSet { demand, .. } => {
-                is_lasting && (outlines.len() >= TREES_MIN || demand.requests_all_nodes())
-            }
-            // The listed functions of a table change with each refresh, so an answer would seldom be used again. Handing on the trees of a
-            // few blocks costs nothing.
-            PartialQuery::FunctionSums { is_by_service: true, may_defer: true, .. } => is_lasting,
-            _ => true,
-        };
-        let Some(kept_query) = is_worth.then(|| restrict(query.clone(), range)).flatten() else { return Ok(None) };
+        let cached = CachedBlocks { range, count: outlines.len(), are_lasting: is_lasting };
+        let Some(kept_query) = query.to_cache_key(cached) else { return Ok(None) };
         let blocks = Vec::from_iter(outlines.iter().map(|outline| outline.ulid));
         let names_version = names.symbols_cache_key(&list_build_ids(outlines, query)).await?;
         let sources = CacheKey::from_inputs(&(&blocks, names_version));
-        let timestamp = if let PartialQuery::FunctionSeries(series) = query { find_only_point(series) } else { None };
-        Ok(Some(Self { blocks, is_lasting, sources, key: make_key(sources, &kept_query), range, timestamp }))
+        let timestamp = if let Reads::SumsOverTime(series) = query.reads() {
+            series.find_only_point(&query.selection)
+        } else {
+            None
+        };
+        Ok(Some(Self { blocks, is_lasting, key: BlocksKey { blocks: sources, query: kept_query }, range, timestamp }))
     }
 
     /// Returns the ids of the subquery's blocks, in ascending order.
     pub(crate) fn blocks(&self) -> &[Ulid] {
         &self.blocks
     }
+
+    /// Returns the key of the service sum that `builder` makes of these blocks.
+    fn sum_key(&self, builder: &MergedProfileBuilder) -> BlocksKey {
+        BlocksKey { blocks: self.key.blocks, query: Query::clone(builder.sample_selection_query()) }
+    }
 }
 
 /// Returns the part of the query's range in which the blocks have profiles.
-fn find_range(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Option<TimeRange> {
+fn find_range(outlines: &[Arc<BlockOutline>], query: &Query) -> Option<TimeRange> {
     let (from, to) = query.scan_time_range();
     let first = outlines.iter().map(|outline| outline.first).min()?;
     let last = outlines.iter().map(|outline| outline.last).max()?;
     TimeRange::new(first.max(from.to_ms()), last.min(to.to_ms())).ok()
 }
 
-fn find_only_point(series: &FunctionSeriesQuery) -> Option<TimestampMs> {
-    Some(series.last_point_time()).filter(|last| *last == series.selection.range.start())
-}
-
 /// Lists the build ids of the binaries whose symbols can change the answer. Services that the query does not select are ignored.
-fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Vec<Arc<str>> {
+fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &Query) -> Vec<Arc<str>> {
     if !query_needs_symbols(query) {
         return Vec::new();
     }
-    let selector = &query.selection().selector;
+    let selector = &query.selection.selector;
     let native = outlines.iter().flat_map(|outline| &outline.native);
     let selected =
         native.filter(|service| selector.may_match_series_with_label(label_name::SERVICE_NAME, &service.name));
@@ -197,57 +198,9 @@ fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Vec<A
     ids.into_iter().cloned().collect()
 }
 
-/// Rewrites a query into the form that is used as its cache key. `range` is the time in which the cached blocks have profiles. Queries that
-/// get the same answer from these profiles are rewritten to the same form. Returns `None` if the answer is not cached.
-fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
-    match &mut query {
-        PartialQuery::TreeSet { selection, filter, demand } => {
-            selection.range = range;
-            clip_processes(filter, range);
-            *demand = HeaviestNodesRequest::default();
-        }
-        PartialQuery::Tree { selection, filter, .. } | PartialQuery::FunctionSums { selection, filter, .. } => {
-            selection.range = range;
-            clip_processes(filter, range);
-        }
-        PartialQuery::Coverage(query) => query.selection.range = range,
-        PartialQuery::FunctionSeries(query) => {
-            // Normalise the range, so that a dashboard whose range moves by whole steps keeps the same cache key. Only the step and the
-            // offset of the points within a step (`phase_ms`) affect the answer. With a single point, not even these matter.
-            if find_only_point(query).is_some() {
-                query.step_ms = 0;
-            }
-            let FunctionSeriesQuery { selection, filter, step_ms, .. } = query;
-            let phase_ms = selection.range.start().0.rem_euclid(1.max(*step_ms));
-            // Do not cache the answer if the first profile is exactly on the boundary between two points of the series. Which point it
-            // belongs to then depends on where the query's range starts, and the cache key omits that.
-            if *step_ms > 0 && range.start().0.rem_euclid(*step_ms) == phase_ms {
-                return None;
-            }
-            selection.range = TimeRange::since(TimestampMs(phase_ms));
-            filter.within = Some(range);
-            clip_processes(filter, range);
-        }
-        _ => return None,
-    }
-    Some(query)
-}
-
-/// In a rate, the profiles at both ends of the query's range have weights of their own. So the filter of each weight group changes with
-/// every refresh, but only outside the cached blocks.
-fn clip_processes(filter: &mut SampleFilter, range: TimeRange) {
-    if let Some(processes) = &mut filter.processes {
-        *processes = Arc::new(processes.clip((range.start().0, range.end().0)));
-    }
-}
-
-fn make_key(sources: CacheKey, query: &PartialQuery) -> CacheKey {
-    CacheKey::from_inputs(&(sources, format!("{:?}", v1::PartialQuery::from(query))))
-}
-
 /// Caches the basic metadata of a block that a query has opened. Later queries need it to look up cached answers without opening the block.
 pub(crate) fn cache_block_outline(cache: &QueryCacheHandle, block: &BlockMeta) {
-    let key = CacheKey::from_inputs(&block.ulid);
+    let key = &block.ulid;
     if cache.get::<BlockOutline>(key).is_none() {
         cache.try_insert(key, &Arc::new(BlockOutline::new(block)));
     }
@@ -260,12 +213,12 @@ pub(crate) async fn choose_subqueries(
     cache: &QueryCacheHandle,
     names: &PerQuerySymbolTableLookup,
     blocks: &[Ulid],
-    query: &PartialQuery,
+    query: &Query,
 ) -> Result<Vec<Subquery>, StatusError> {
     let (from, to) = query.scan_time_range();
     let from = from.to_ms();
     let to = to.to_ms();
-    let outlines = blocks.iter().filter_map(|block| cache.get::<BlockOutline>(CacheKey::from_inputs(block)));
+    let outlines = blocks.iter().filter_map(|block| cache.get::<BlockOutline>(block));
     let (mut lasting, mut newer): (Vec<_>, Vec<_>) = outlines.partition(|outline| outline.is_lasting);
     drop_outermost(&mut lasting);
     let is_whole = |outline: &Arc<BlockOutline>| from <= outline.first && outline.last <= to;
@@ -286,9 +239,10 @@ pub(crate) async fn choose_subqueries(
 
 /// Whether a weight group of a table has only some of a process's profiles in the block. That is usual near the ends of the range, and
 /// moves with it. Such a block would change the cache key of all others with each refresh.
-fn is_cut_by_weights(outline: &BlockOutline, query: &PartialQuery) -> bool {
-    let PartialQuery::FunctionSums { filter, .. } = query else { return false };
-    filter.processes.as_ref().is_some_and(|processes| processes.changes_within((outline.first.0, outline.last.0)))
+fn is_cut_by_weights(outline: &BlockOutline, query: &Query) -> bool {
+    let is_table = matches!(query.reads(), Reads::Sums(SumDetail::Functions));
+    is_table
+        && query.process_filter().is_some_and(|processes| processes.changes_within((outline.first.0, outline.last.0)))
 }
 
 /// Removes the oldest and the newest blocks from the set whose answer is cached, if enough blocks remain. As a dashboard's range moves,
@@ -297,7 +251,7 @@ fn drop_outermost(outlines: &mut Vec<Arc<BlockOutline>>) {
     let Some(newest) = outlines.iter().map(|outline| outline.first).max() else { return };
     let Some(oldest) = outlines.iter().map(|outline| outline.last).min() else { return };
     let is_inner = |outline: &Arc<BlockOutline>| oldest < outline.first && outline.last < newest;
-    if outlines.iter().filter(|outline| is_inner(outline)).count() >= TREES_MIN {
+    if outlines.iter().filter(|outline| is_inner(outline)).count() >= kind::MERGED_BLOCKS_MIN {
         outlines.retain(is_inner);
     }
 }
@@ -322,18 +276,13 @@ impl AnswerCache {
         }
     }
 
-    pub(crate) fn get(
-        cache: &QueryCacheHandle,
-        subquery: &Subquery,
-        query: &PartialQuery,
-    ) -> Option<PartialResultWithStats> {
-        let kept = cache.get::<CachedAnswer>(subquery.key)?;
-        let mut result = match (&kept.0.result, query) {
-            (PartialResult::TreeSet(trees), PartialQuery::TreeSet { demand, .. }) => {
-                let keeper: Arc<dyn Any + Send + Sync> = Arc::<CachedAnswer>::clone(&kept);
-                PartialResult::TreeSet(Box::new(trees.clone_referencing_cache_entry(demand.clone(), &keeper)))
-            }
-            (other, _) => other.clone(),
+    pub(crate) fn get(cache: &QueryCacheHandle, subquery: &Subquery, query: &Query) -> Option<PartialResultWithStats> {
+        let kept = cache.get::<CachedAnswer>(&subquery.key)?;
+        let mut result = if let (PartialResult::Sums(sums), Kind::CallTree(tree)) = (&kept.0.result, &query.kind) {
+            let keeper: Arc<dyn Any + Send + Sync> = Arc::<CachedAnswer>::clone(&kept);
+            Box::new(sums.clone_referencing_cache_entry(tree.demand.clone(), &keeper)).into()
+        } else {
+            kept.0.result.clone()
         };
         // The cached point has the timestamp of the query that computed it, so replace it with this query's timestamp.
         if let (PartialResult::FunctionSeries(series), Some(timestamp)) = (&mut result, subquery.timestamp) {
@@ -345,8 +294,8 @@ impl AnswerCache {
 
     /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`. The query can then be answered from that
     /// sum, which is cached. Returns `None` if the sum cannot answer the query or is not worth building.
-    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<MergedProfileBuilder> {
-        let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
+    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &Query) -> Option<MergedProfileBuilder> {
+        let is_worth = subquery.is_lasting && subquery.blocks.len() >= kind::MERGED_BLOCKS_MIN;
         MergedProfileBuilder::for_query_if_cacheable(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
             .filter(|_| is_worth)
     }
@@ -362,9 +311,9 @@ impl AnswerCache {
         builder: &MergedProfileBuilder,
         build: impl Future<Output = Result<ProfileMergeOutcome, StatusError>>,
     ) -> Result<Arc<MergedProfile>, StatusError> {
-        let key = make_key(subquery.sources, builder.sample_selection_query());
-        let _only_builder = self.find_lock(key).lock_owned().await;
-        if let Some(sum) = cache.get(key) {
+        let key = &subquery.sum_key(builder);
+        let _only_builder = self.find_lock(CacheKey::from_inputs(key)).lock_owned().await;
+        if let Some(sum) = cache.get::<MergedProfile>(key) {
             return Ok(sum);
         }
         let ProfileMergeOutcome { sum, is_complete } = build.await?;
@@ -377,9 +326,9 @@ impl AnswerCache {
 
     /// If the cache has a sum of a service's samples that can answer `subquery`, marks that sum as recently used. This keeps it from being
     /// evicted while queries are served from cached answers. Rebuilding the sum would require reading the block of every day.
-    pub(crate) fn touch_sum(&self, cache: &QueryCacheHandle, subquery: &Subquery, query: &PartialQuery) {
+    pub(crate) fn touch_sum(&self, cache: &QueryCacheHandle, subquery: &Subquery, query: &Query) {
         if let Some(builder) = self.plan_sum(subquery, query) {
-            cache.get::<MergedProfile>(make_key(subquery.sources, builder.sample_selection_query()));
+            cache.get::<MergedProfile>(&subquery.sum_key(&builder));
         }
     }
 
@@ -399,12 +348,12 @@ impl AnswerCache {
         subquery: &Subquery,
         mut answer: PartialResultWithStats,
     ) -> Result<PartialResultWithStats, StatusError> {
-        if !answer.stats.excluded.is_empty() || cache.get::<OversizedTreeMarker>(subquery.key).is_some() {
+        if !answer.stats.excluded.is_empty() || cache.get::<OversizedTreeMarker>(&subquery.key).is_some() {
             return Ok(answer);
         }
         let bytes_max = self.answer_bytes_max;
         let fits = match answer.result {
-            PartialResult::TreeSet(mut trees) => {
+            PartialResult::Sums(mut trees) => {
                 let compact = move || {
                     (trees.try_merge_into_single_tree(bytes_max) && trees.current_memory_bytes() <= bytes_max, trees)
                 };
@@ -412,15 +361,15 @@ impl AnswerCache {
                 let (fits, trees) =
                     done.map_err(|error| StatusError::from_error_with_code(&StoreGatewayError::Worker(error)))?;
                 if !fits {
-                    cache.try_insert_long_lived(subquery.key, &Arc::new(OversizedTreeMarker));
+                    cache.try_insert_long_lived(&subquery.key, &Arc::new(OversizedTreeMarker));
                 }
-                answer.result = PartialResult::TreeSet(trees);
+                answer.result = PartialResult::Sums(trees);
                 fits
             }
             ref other => other.memory_bytes() <= bytes_max,
         };
         if fits {
-            cache.try_insert_long_lived(subquery.key, &Arc::new(CachedAnswer::new(answer.clone())));
+            cache.try_insert_long_lived(&subquery.key, &Arc::new(CachedAnswer::new(answer.clone())));
         }
         Ok(answer)
     }

@@ -15,7 +15,6 @@ mod query;
 mod total;
 mod shares;
 mod turns;
-mod read_budget;
 mod warm_up;
 mod error;
 mod metrics;
@@ -23,6 +22,6 @@ mod rpc;
 
 pub use config::StoreGatewayConfig;
 pub use error::StoreGatewayError;
-pub use read_budget::MEMORY_PER_BLOCK_READ_BYTES;
 pub use rpc::{RemoteStoreGateway, StoreGatewayRpc, store_gateway_service};
 pub use service::{StoreGateway, StoreGatewayDeps};
+pub use turns::MEMORY_PER_BLOCK_READ_BYTES;

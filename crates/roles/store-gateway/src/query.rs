@@ -3,18 +3,17 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use flamelake_api::roles::StoreGatewayQuery;
+use flamelake_api::roles::{CoreUser, StoreGatewayQuery};
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
-use flamelake_model::query::{PartialQuery, PartialResultWithStats};
+use flamelake_model::query::{PartialResultWithStats, Query, Reads};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    BlockReadPlan, MergedProfileBuilder, PartitionSubsetView, ProfileMergeOutcome, ProfileSourceError,
-    QueryCacheHandle, execute_query, execute_query_with_cache, partitions_with_cached_call_trees,
+    BlockReadPlan, MergedProfileBuilder, PartitionSubsetView, ProfileMergeOutcome, ProfileSourceError, QueryContext,
+    execute_query, execute_query_with_cache, partitions_with_cached_call_trees,
 };
 use flamelake_runtime::fair::{JobId, PermitGatedFuture};
-use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount, run_within_memory_budget};
 use futures::FutureExt as _;
 use futures::future::try_join_all;
 use tokio::task::JoinSet;
@@ -22,11 +21,9 @@ use tracing::{Instrument, warn};
 
 use crate::answer_cache::{AnswerCache, Subquery, cache_block_outline, choose_subqueries};
 use crate::error::StoreGatewayError;
-use crate::read_budget::ReadReservation;
 use crate::shared::GatewayState;
 use crate::shares::split_by_work;
 use crate::total::{MergedAnswer, PartialAnswers};
-use crate::turns::QueryLane;
 
 /// A query that is short of memory reads a block in batches of about this many stacks. A service is never split, so one with more stacks
 /// makes a larger batch.
@@ -45,29 +42,28 @@ pub(crate) async fn query(
     request: StoreGatewayQuery,
 ) -> Result<PartialResultWithStats, StatusError> {
     let blocks = parse(shared, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
-    let StoreGatewayQuery { tenant, query, exclude_missing, .. } = request;
+    let StoreGatewayQuery { tenant, query, exclude_missing, memory, .. } = request;
     let read = BlockRead {
         shared: Arc::clone(shared),
-        results: shared.results.begin_query(&tenant, shared.clock.monotonic()),
+        context: QueryContext { cache: shared.results.begin_query(&tenant, shared.clock.monotonic()), memory },
         names: Arc::new(PerQuerySymbolTableLookup::new(&tenant, shared.symboliser.as_ref())),
         tenant,
         query: Arc::new(query),
         exclude_missing,
-        lane: QueryLane::default(),
         job: JobId::unique(),
         sum: None,
     };
-    let attempt = || async {
-        match QueryMemoryAccount::current().should_minimise_memory_use() {
+    let attempt = async |memory| {
+        let mut read = read.clone();
+        read.context.memory = memory;
+        match read.context.memory.should_minimise_memory_use() {
             true => Box::pin(read_sequentially(&read, &blocks)).await?.finish().await,
             false => Box::pin(read_with_cache(&read, &blocks)).await?.finish().await,
         }
     };
-    let answer = run_within_memory_budget(attempt)
-        .await
-        .map_err(|error| StatusError::resource_exhausted(error.to_string()))??;
+    let answer = shared.budget.run_query(&read.context.memory, attempt).await?;
     shared.metrics.samples.inc_by(answer.stats.samples);
-    let lookups = read.results.hits_and_misses();
+    let lookups = read.context.cache.hits_and_misses();
     shared.metrics.sums_computed.inc_by(lookups.misses);
     shared.metrics.sums_reused.inc_by(lookups.hits);
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
@@ -78,12 +74,11 @@ pub(crate) async fn query(
 #[derive(Clone)]
 struct BlockRead {
     shared: Arc<GatewayState>,
-    results: QueryCacheHandle,
+    context: QueryContext,
     names: Arc<PerQuerySymbolTableLookup>,
     tenant: TenantId,
-    query: Arc<PartialQuery>,
+    query: Arc<Query>,
     exclude_missing: bool,
-    lane: QueryLane,
     job: JobId,
     /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
     /// Reading a block then returns a partial answer only for the rows that the builder could not take.
@@ -92,7 +87,7 @@ struct BlockRead {
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
 async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
-    let subqueries = choose_subqueries(&read.results, &read.names, blocks, &read.query).await?;
+    let subqueries = choose_subqueries(&read.context.cache, &read.names, blocks, &read.query).await?;
     let is_in_subquery =
         |block: &Ulid| subqueries.iter().any(|subquery| subquery.blocks().binary_search(block).is_ok());
     let others = Vec::from_iter(blocks.iter().copied().filter(|block| !is_in_subquery(block)));
@@ -106,21 +101,16 @@ async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnsw
 
 /// Returns the cached answer for the blocks of `subquery`, or else computes and caches it.
 async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<PartialAnswers, StatusError> {
-    read.shared.answers.touch_sum(&read.results, subquery, &read.query);
-    let answer = match AnswerCache::get(&read.results, subquery, &read.query) {
+    read.shared.answers.touch_sum(&read.context.cache, subquery, &read.query);
+    let answer = match AnswerCache::get(&read.context.cache, subquery, &read.query) {
         Some(answer) => answer,
         None => {
-            let mut joining = read.clone();
-            // Deferred call trees would keep their own cache entries alive.
-            if let PartialQuery::FunctionSums { may_defer, .. } = Arc::make_mut(&mut joining.query) {
-                *may_defer = false;
-            }
-            let answer = Box::pin(read_subquery(&joining, subquery)).await?.finish().await?;
-            read.shared.answers.insert(&read.results, subquery, answer).await?
+            let answer = Box::pin(read_subquery(read, subquery)).await?.finish().await?;
+            read.shared.answers.insert(&read.context.cache, subquery, answer).await?
         }
     };
     let mut parts = PartialAnswers::default();
-    parts.push(answer).await;
+    parts.push(answer, &read.context.memory).await;
     Ok(parts)
 }
 
@@ -131,18 +121,18 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
     let Some(builder) = shared.answers.plan_sum(subquery, query).map(Arc::new) else {
         return read_concurrently(read, subquery.blocks()).await;
     };
-    let mut total = MergedAnswer::new(query);
+    let mut total = MergedAnswer::new(query, &read.context.memory);
     let build = async {
         total = read_concurrently(&BlockRead { sum: Some(Arc::clone(&builder)), ..read.clone() }, subquery.blocks())
             .await?;
         let ProfileMergeOutcome { sum, is_complete } = builder.finish();
         Ok(ProfileMergeOutcome { sum, is_complete: is_complete && total.is_complete() })
     };
-    let sum = shared.answers.get_or_build_sum(&read.results, subquery, &builder, Box::pin(build)).await?;
-    let _charge = MemoryReservation::reserve(sum.memory_bytes()).await;
+    let sum = shared.answers.get_or_build_sum(&read.context.cache, subquery, &builder, Box::pin(build)).await?;
+    let _charge = read.context.memory.reserve(sum.memory_bytes()).await;
     let mut parts = PartialAnswers::default();
-    match read.compute(sum.run_query(query, &read.results)).await {
-        Ok(answer) => parts.push(answer).await,
+    match read.compute(sum.run_query(query, &read.context)).await {
+        Ok(answer) => parts.push(answer, &read.context.memory).await,
         Err(ProfileSourceError::Status(status)) => return Err(status),
         Err(error) => return Err(StatusError::internal(error.to_string())),
     }
@@ -151,23 +141,24 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
 
 /// Reads several blocks at a time. This is fast, but each block in progress holds its own answer in memory.
 async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
-    let mut total = MergedAnswer::new(&read.query);
+    let mut total = MergedAnswer::new(&read.query, &read.context.memory);
     // Dropping the set aborts its tasks, so a cancelled query stops reading.
     let mut tasks = JoinSet::new();
-    let mut sum_charge = MemoryReservation::empty();
+    let mut sum_charge = read.context.memory.reserve_nothing();
     let mut waiting = blocks.iter().copied().peekable();
     loop {
-        while let Some(&block) = waiting.peek()
-            && let Some(reservation) = reserve(&read.shared, tasks.len())
-        {
+        while let Some(&block) = waiting.peek() {
+            let turns = &read.shared.turns;
+            let turn =
+                if tasks.is_empty() { Some(turns.take_first(&read.tenant).await) } else { turns.try_take_further() };
+            let Some(turn) = turn else { break };
             waiting.next();
-            let read = QueryMemoryAccount::current().set_as_current_during(read.clone().execute_all(block));
-            let read = read.instrument(tracing::trace_span!(target: "flamelake::span", "read block", %block));
-            tasks.spawn(read.map(|done| (done, reservation)));
+            let span = tracing::trace_span!(target: "flamelake::span", "read block", %block);
+            tasks.spawn(read.clone().execute_all(block).instrument(span).map(|done| (done, turn)));
         }
         let Some(done) = tasks.join_next().await else { return Ok(total) };
-        // Keep the reservation until the partial answer is merged, because it uses memory until then.
-        let (done, _reservation) =
+        // The turn is kept until the answer is merged, because that uses memory until then.
+        let (done, _turn) =
             done.map_err(|error| StatusError::from_error_with_code(&StoreGatewayError::Worker(error)))?;
         match done? {
             BlockAnswer::Answer(parts) => total = total.add(parts).await?,
@@ -181,10 +172,9 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAn
 /// If a block is damaged, the services that were already read from it remain in the answer.
 async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
     let BlockRead { shared, tenant, query, .. } = read;
-    let mut total = MergedAnswer::new(query);
-    let _reservation = shared.budget.reserve();
+    let mut total = MergedAnswer::new(query, &read.context.memory);
     for &block in blocks {
-        let _turn = shared.turns.acquire(tenant, &read.lane).await;
+        let _turn = shared.turns.take_first(tenant).await;
         let mut next = Some(0);
         while let Some(first) = next.take() {
             let few = execute_block(read, block, |meta| next_partition_batch(meta, first)).await;
@@ -212,17 +202,6 @@ fn next_partition_batch(meta: &BlockMeta, first: usize) -> Range<usize> {
     first..first + meta.partitions.iter().skip(first).take_while(has_room).count()
 }
 
-/// Reserves the memory for reading one more block. `reading` is the number of blocks that the query is already reading. Returns `None` if
-/// the query must wait.
-fn reserve(shared: &GatewayState, reading: usize) -> Option<ReadReservation> {
-    match reading {
-        // The first block is always allowed, even above the budget, so that every query makes progress.
-        0 => Some(shared.budget.reserve()),
-        _ if reading < shared.config.blocks_concurrent_max => shared.budget.try_reserve(),
-        _ => None,
-    }
-}
-
 fn parse(shared: &GatewayState, request: &StoreGatewayQuery) -> Result<Vec<Ulid>, StoreGatewayError> {
     let blocks = request.blocks.len();
     let max = shared.config.blocks_per_query_max;
@@ -239,13 +218,12 @@ fn parse(shared: &GatewayState, request: &StoreGatewayQuery) -> Result<Vec<Ulid>
 
 impl BlockRead {
     /// Runs a part of the query in its turns on the CPU cores.
-    fn compute<F: Future>(&self, part: F) -> PermitGatedFuture<TenantId, F> {
-        self.shared.cores.run_with_permit(self.tenant.clone(), part).part_of(self.job)
+    fn compute<F: Future>(&self, part: F) -> PermitGatedFuture<CoreUser, F> {
+        self.shared.budget.compute(&self.tenant, part).part_of(self.job)
     }
 
     async fn execute_all(self, block: Ulid) -> Result<BlockAnswer, StatusError> {
-        let Self { shared, tenant, .. } = &self;
-        let _turn = shared.turns.acquire(tenant, &self.lane).await;
+        let shared = &self.shared;
         match execute_block(&self, block, |meta| 0..meta.partitions.len()).await {
             Ok((parts, _)) => {
                 shared.metrics.blocks_read.inc();
@@ -289,7 +267,7 @@ async fn execute_block(
 ) -> Result<(PartialAnswers, Option<usize>), ProfileSourceError> {
     let BlockRead { shared, tenant, query, sum, .. } = read;
     let reader = shared.cache.get(tenant, block).await.map_err(|error| ProfileSourceError::from(&*error))?;
-    cache_block_outline(&read.results, reader.meta());
+    cache_block_outline(&read.context.cache, reader.meta());
     let before = reader.memory_bytes();
     let selected = select(reader.meta());
     let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.sample_selection_query()));
@@ -300,8 +278,12 @@ async fn execute_block(
             parts = answer_from_sums(read, &reader, &query, &mut unread).await?;
         }
         let some = PartitionSubsetView::new(&reader, &unread);
-        BlockReadPlan::for_query(&reader, &SymbolisedProfileSource::new(&some, &read.names, &read.results), &query)
-            .await
+        BlockReadPlan::for_query(
+            &reader,
+            &SymbolisedProfileSource::new(&some, &read.names, &read.context.cache),
+            &query,
+        )
+        .await
     };
     let plan = read.compute(Box::pin(planning)).await?;
     let mut rest = None;
@@ -310,7 +292,7 @@ async fn execute_block(
             parts.append(execute_plan(read, &reader, &query, plan).await?);
             rest = Some(selected.end).filter(|rest| *rest < reader.meta().partitions.len());
         }
-        None => parts.push(read.compute(execute_query(&*reader, &query)).await?).await,
+        None => parts.push(read.compute(execute_query(&*reader, &query)).await?, &read.context.memory).await,
     }
     // A reader caches the data that it has loaded, so update its size in the block cache.
     if reader.memory_bytes() != before {
@@ -319,8 +301,8 @@ async fn execute_block(
     Ok((parts, rest))
 }
 
-fn list_selected_services(partitions: &[PartitionMeta], query: &PartialQuery) -> Vec<u16> {
-    let selector = &query.selection().selector;
+fn list_selected_services(partitions: &[PartitionMeta], query: &Query) -> Vec<u16> {
+    let selector = &query.selection.selector;
     let selected = partitions
         .iter()
         .filter(|partition| selector.may_match_series_with_label(label_name::SERVICE_NAME, &partition.service_name));
@@ -332,22 +314,29 @@ fn list_selected_services(partitions: &[PartitionMeta], query: &PartialQuery) ->
 async fn answer_from_sums(
     read: &BlockRead,
     reader: &BlockReader,
-    query: &PartialQuery,
+    query: &Query,
     unread: &mut Vec<u16>,
 ) -> Result<PartialAnswers, ProfileSourceError> {
-    let BlockRead { names, results, .. } = read;
+    let BlockRead { names, context, .. } = read;
     let mut summed = Vec::from_iter(unread.iter().copied().filter(|part| reader.are_series_cached(*part)));
     let candidates = PartitionSubsetView::new(reader, &summed);
-    let found =
-        partitions_with_cached_call_trees(&SymbolisedProfileSource::new(&candidates, names, results), query, results)
-            .await?;
+    let found = partitions_with_cached_call_trees(
+        &SymbolisedProfileSource::new(&candidates, names, &context.cache),
+        query,
+        context,
+    )
+    .await?;
     summed.retain(|part| found.binary_search(&u32::from(*part)).is_ok());
     unread.retain(|part| summed.binary_search(part).is_err());
     let mut parts = PartialAnswers::default();
     if !summed.is_empty() {
         let some = PartitionSubsetView::new(reader, &summed);
         parts
-            .push(execute_query_with_cache(&SymbolisedProfileSource::new(&some, names, results), query, results).await?)
+            .push(
+                execute_query_with_cache(&SymbolisedProfileSource::new(&some, names, &context.cache), query, context)
+                    .await?,
+                &read.context.memory,
+            )
             .await;
     }
     Ok(parts)
@@ -357,27 +346,21 @@ async fn answer_from_sums(
 /// example, a range that ends now does not cover all of today, although it covers all of today's profiles in the block.
 ///
 /// An end of the range is moved only if the block has no profiles beyond it, so the result does not change. It is moved to at least one day
-/// before the block's first profile, or after its last. Only queries for call trees, function sums and pprof are widened.
-fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
+/// before the block's first profile, or after its last. Only queries for one sum are widened.
+fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<Query>) -> Arc<Query> {
     const DAY_MS: i64 = 86_400_000;
     let mut query = Arc::clone(query);
-    if !matches!(
-        *query,
-        PartialQuery::Tree { .. }
-            | PartialQuery::TreeSet { .. }
-            | PartialQuery::FunctionSums { .. }
-            | PartialQuery::Pprof { .. }
-    ) {
+    if !matches!(query.reads(), Reads::Sums(_)) {
         return query;
     }
     let first = TimestampNs(meta.min_time_ns).to_ms().0;
     let last = TimestampNs(meta.max_time_ns).to_ms().0;
-    let start = query.selection().range.start();
-    let end = query.selection().range.end();
+    let start = query.selection.range.start();
+    let end = query.selection.range.end();
     let start = if start.0 <= first { TimestampMs(start.0.min(first.saturating_sub(DAY_MS))) } else { start };
     let end = if end.0 >= last { TimestampMs(end.0.max(last.saturating_add(DAY_MS))) } else { end };
     if let Ok(range) = TimeRange::new(start, end) {
-        Arc::make_mut(&mut query).selection_mut().range = range;
+        Arc::make_mut(&mut query).selection.range = range;
     }
     query
 }
@@ -385,7 +368,7 @@ fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<Parti
 async fn execute_plan(
     read: &BlockRead,
     reader: &Arc<BlockReader>,
-    query: &Arc<PartialQuery>,
+    query: &Arc<Query>,
     plan: BlockReadPlan,
 ) -> Result<PartialAnswers, ProfileSourceError> {
     let plan = Arc::new(plan);
@@ -406,8 +389,7 @@ async fn execute_plan(
         });
         // Run the first group of partitions in the current task, so that a small query spawns no tasks.
         let first = shares.next();
-        let mut others: JoinSet<_> =
-            shares.map(|share| QueryMemoryAccount::current().set_as_current_during(share).in_current_span()).collect();
+        let mut others: JoinSet<_> = shares.map(Instrument::in_current_span).collect();
         if let Some(first) = first {
             answers.append(first.await?);
         }
@@ -424,7 +406,7 @@ async fn execute_plan(
 async fn execute_partitions(
     read: BlockRead,
     reader: Arc<BlockReader>,
-    query: Arc<PartialQuery>,
+    query: Arc<Query>,
     plan: Arc<BlockReadPlan>,
     parts: Vec<u16>,
     ahead_bytes_max: u64,
@@ -437,12 +419,17 @@ async fn execute_partitions(
             let step = samples.leading_partitions_that_fit(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.prefetch_samples(&reader, step).boxed().await?;
             let some = PartitionSubsetView::new(&reader, step);
-            let source = SymbolisedProfileSource::new(&some, &read.names, &read.results);
+            let source = SymbolisedProfileSource::new(&some, &read.names, &read.context.cache);
             match &read.sum {
-                None => answers.push(execute_query_with_cache(&source, &query, &read.results).await?).await,
+                None => {
+                    answers
+                        .push(execute_query_with_cache(&source, &query, &read.context).await?, &read.context.memory)
+                        .await
+                }
                 Some(sum) => {
+                    let uncached = QueryContext { memory: read.context.memory.clone(), ..QueryContext::default() };
                     for full in sum.add_samples_and_spill(&source, &query).await? {
-                        answers.push(full.run_query(&read.query, &QueryCacheHandle::default()).await?).await;
+                        answers.push(full.run_query(&read.query, &uncached).await?, &read.context.memory).await;
                     }
                 }
             }

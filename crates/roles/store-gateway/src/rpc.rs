@@ -11,13 +11,12 @@ use flamelake_api::flamelake::storegateway::v1::store_gateway_service_server::{
     StoreGatewayService, StoreGatewayServiceServer,
 };
 use flamelake_api::roles::{StoreGatewayApi, StoreGatewayQuery};
-use flamelake_api::{FunctionSumsEncoding, QueryAnswerChunkAssembler, encode_answer_as_chunks};
+use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
 use flamelake_model::StatusError;
 use flamelake_model::query::PartialResultWithStats;
 use flamelake_rpc::code::to_grpc_status;
 use flamelake_rpc::large_answers;
 use flamelake_rpc::peer::{self, PeerChannels};
-use flamelake_runtime::query_memory::MemoryReservation;
 use futures::{Stream, stream};
 use tonic::{Request, Response, Status};
 
@@ -46,11 +45,11 @@ impl StoreGatewayService for StoreGatewayRpc {
 
     async fn query(&self, request: Request<v1::QueryRequest>) -> Result<Response<Self::QueryStream>, Status> {
         let peer::PeerRequest { message: request, timeout } = peer::unpack_peer_request(request)?;
-        let sums_encoding = FunctionSumsEncoding::accepted_by(request.query.as_ref());
+        let table_encoding = TableEncoding::accepted_by(request.query.as_ref());
         let request = StoreGatewayQuery::try_from(request).map_err(|error| to_grpc_status(&error))?;
         let answer = peer::with_deadline(timeout, self.gateway.query(request)).await?;
         let chunks = large_answers::offload_to_thread_if_large(answer.result.memory_bytes(), move || {
-            encode_answer_as_chunks(answer, sums_encoding)
+            encode_answer_as_chunks(answer, table_encoding)
         })
         .await;
         Ok(Response::new(Box::pin(stream::iter(chunks.map_err(|error| to_grpc_status(&error))?.map(Ok)))))
@@ -82,11 +81,11 @@ impl StoreGatewayApi for RemoteStoreGateway {
         let bytes_max = config.message_bytes_max.as_usize();
         let mut client =
             StoreGatewayServiceClient::new(self.peers.channel(&self.address)?).max_decoding_message_size(bytes_max);
-        request.query.cap_tree_size_limit(bytes_max / 8 * 7);
+        request.query.limit_whole_sums(|bytes| bytes.min(bytes_max / 8 * 7));
         let message = peer::build_peer_request(v1::QueryRequest::from(&request), config.query_timeout);
         let mut pieces = client.query(message).await.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler = QueryAnswerChunkAssembler::new(&request.query, bytes_max);
-        let mut charge = MemoryReservation::empty();
+        let mut charge = request.memory.reserve_nothing();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
             assembler.add_chunk(piece)?;
             charge.resize_to_bytes(assembler.estimate_memory_to_decode()).await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{StoreGatewayApi, StoreGatewayQuery};
+use flamelake_api::roles::{Budget, StoreGatewayApi, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_debuginfo::Symboliser;
 use flamelake_model::query::PartialResultWithStats;
@@ -12,7 +12,6 @@ use flamelake_object_storage::Bucket;
 use flamelake_query_engine::SharedQueryResultCache;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::fair::FairSemaphore;
 use flamelake_runtime::memory::MemoryPressure;
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -21,7 +20,6 @@ use crate::answer_cache::AnswerCache;
 use crate::block_cache::BlockCache;
 use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
-use crate::read_budget::ReadBudget;
 use crate::shared::GatewayState;
 use crate::turns::BlockTurns;
 use crate::{query, warm_up};
@@ -51,6 +49,8 @@ pub struct StoreGatewayDeps {
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
+    /// The cores and the memory that the roles of this process share.
+    pub budget: Budget,
 }
 
 /// Runs queries on committed blocks. Cheap to clone.
@@ -67,12 +67,11 @@ impl StoreGateway {
         let result_bytes = config.cache_bytes_max.0 - block_bytes;
         let answers = AnswerCache::new(result_bytes);
         let cache = BlockCache::new(deps.bucket, block_bytes, metrics.clone());
-        let turns = BlockTurns::new(config.blocks_concurrent_max);
-        let cores = FairSemaphore::one_per_core();
+        let turns = BlockTurns::new(config.blocks_concurrent_max, deps.memory, Arc::clone(&deps.clock));
         let logged_damage = Mutex::default();
         let clock = deps.clock;
         let symboliser = deps.symboliser;
-        let budget = ReadBudget::new(deps.memory, Arc::clone(&clock));
+        let budget = deps.budget;
         Self {
             shared: Arc::new(GatewayState {
                 config,
@@ -80,7 +79,6 @@ impl StoreGateway {
                 results: SharedQueryResultCache::new(result_bytes),
                 answers,
                 turns,
-                cores,
                 symboliser,
                 budget,
                 metrics,

@@ -2,19 +2,18 @@
 
 use std::collections::HashSet;
 
+use flamelake_api::roles::Budget;
 use flamelake_block::meta::Ulid;
 use flamelake_debuginfo::Symboliser;
 use flamelake_model::TenantId;
 use flamelake_query_engine::SharedQueryResultCache;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::fair::FairSemaphore;
 use parking_lot::Mutex;
 
 use crate::answer_cache::AnswerCache;
 use crate::block_cache::BlockCache;
 use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
-use crate::read_budget::ReadBudget;
 use crate::turns::BlockTurns;
 
 /// Maximum number of damaged blocks that are remembered as logged. At this limit the set is cleared, so a block may be logged again.
@@ -29,10 +28,8 @@ pub(crate) struct GatewayState {
     pub(crate) answers: AnswerCache,
     /// Limits the number of concurrent block reads.
     pub(crate) turns: BlockTurns,
-    /// Limits CPU-bound work to one task per core. Waiting tenants take turns.
-    pub(crate) cores: FairSemaphore<TenantId>,
     pub(crate) symboliser: Option<Symboliser>,
-    pub(crate) budget: ReadBudget,
+    pub(crate) budget: Budget,
     pub(crate) metrics: Metrics,
     pub(crate) clock: SharedClock,
     pub(crate) logged_damage: Mutex<HashSet<(TenantId, Ulid)>>,

@@ -1,9 +1,9 @@
 //! Merges the partial answers of one query, and counts the growing result against the query's memory budget.
 
 use flamelake_model::StatusError;
-use flamelake_model::query::{PartialQuery, PartialResultWithStats};
+use flamelake_model::query::{PartialResultWithStats, Query};
 use flamelake_query_engine::PartialAnswerMerger;
-use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 use crate::error::StoreGatewayError;
 
@@ -15,8 +15,8 @@ pub(crate) struct PartialAnswers {
 }
 
 impl PartialAnswers {
-    pub(crate) async fn push(&mut self, answer: PartialResultWithStats) {
-        self.charges.push(MemoryReservation::reserve(answer.result.memory_bytes()).await);
+    pub(crate) async fn push(&mut self, answer: PartialResultWithStats, memory: &QueryMemoryAccount) {
+        self.charges.push(memory.reserve(answer.result.memory_bytes()).await);
         self.answers.push(answer);
     }
 
@@ -35,10 +35,10 @@ pub(crate) struct MergedAnswer {
 }
 
 impl MergedAnswer {
-    pub(crate) fn new(query: &PartialQuery) -> Self {
+    pub(crate) fn new(query: &Query, memory: &QueryMemoryAccount) -> Self {
         Self {
             merger: PartialAnswerMerger::new(query, flamelake_runtime::memory::memory_limit_bytes()),
-            charge: MemoryReservation::empty(),
+            charge: memory.reserve_nothing(),
             is_complete: true,
         }
     }

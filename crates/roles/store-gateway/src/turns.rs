@@ -1,50 +1,124 @@
-//! Decides which blocks are read at the same time. A query over many blocks must not take all turns, or each small query would wait until
-//! one of those blocks is done.
+//! Decides which blocks are read at the same time. This is the one gate before a block is read.
+//!
+//! A query waits for the turn of its first block, and tenants get those fairly. It reads further blocks only if a turn is free at once,
+//! and the memory too. They never take all turns, or each small query would wait until a block of a large one is done.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flamelake_model::TenantId;
+use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::fair::{FairPermit, FairSemaphore};
-use tokio::sync::{Mutex, OwnedMutexGuard};
+use flamelake_runtime::memory::MemoryPressure;
+use parking_lot::Mutex;
 
-/// One in so many turns is left for queries that are not reading any other block.
+/// The memory that is reserved for reading one block: enough for the symbols of a large service and its partial answer.
+pub const MEMORY_PER_BLOCK_READ_BYTES: u64 = 32 << 20;
+
+/// How long a measurement of the process's memory is reused. Measuring takes a tenth of the time of a small query.
+const MEASURE_EVERY: Duration = Duration::from_millis(10);
+
+/// One in so many turns is left for the first blocks of queries.
 const RESERVED_SHARE: usize = 4;
 
-/// The turns of a store-gateway. Waiting tenants get them fairly.
+/// The turns of a store-gateway.
 #[derive(Debug)]
 pub(crate) struct BlockTurns {
-    all: FairSemaphore<TenantId>,
-    /// Limits the blocks that queries read beside their first.
-    further: FairSemaphore<TenantId>,
+    turns: FairSemaphore<TenantId>,
+    /// While this many blocks are being read, no query gets a further one.
+    shared_max: usize,
+    /// Each [`BlockTurn`] holds a clone, so the count of references tells how many blocks are being read.
+    reads: Arc<()>,
+    memory: MemoryPressure,
+    clock: SharedClock,
+    measured: Mutex<Measurement>,
 }
 
-/// The right of one query to read a block at a time, whatever other queries read beside their first.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct QueryLane(Arc<Mutex<()>>);
+#[derive(Debug, Default)]
+struct Measurement {
+    fitting: usize,
+    valid_until: Duration,
+}
 
 /// The right to read one block, until it is dropped.
 #[derive(Debug)]
 pub(crate) struct BlockTurn {
     _turn: FairPermit<TenantId>,
-    _lane: Option<OwnedMutexGuard<()>>,
-    _further: Option<FairPermit<TenantId>>,
+    _counted: Arc<()>,
 }
 
 impl BlockTurns {
-    pub(crate) fn new(blocks_max: usize) -> Self {
+    pub(crate) fn new(blocks_max: usize, memory: MemoryPressure, clock: SharedClock) -> Self {
         Self {
-            all: FairSemaphore::new(blocks_max),
-            further: FairSemaphore::new(blocks_max - blocks_max / RESERVED_SHARE),
+            turns: FairSemaphore::new(blocks_max),
+            shared_max: blocks_max - blocks_max / RESERVED_SHARE,
+            reads: Arc::default(),
+            memory,
+            clock,
+            measured: Mutex::default(),
         }
     }
 
-    /// Waits until the query that owns `lane` may read a block.
-    pub(crate) async fn acquire(&self, tenant: &TenantId, lane: &QueryLane) -> BlockTurn {
-        let (lane, further) = tokio::select! {
-            biased;
-            lane = Arc::clone(&lane.0).lock_owned() => (Some(lane), None),
-            further = self.further.acquire(tenant) => (None, Some(further)),
-        };
-        BlockTurn { _turn: self.all.acquire(tenant).await, _lane: lane, _further: further }
+    /// Waits for the turn of a query that reads no other block. It comes even if memory is short, so that every query makes progress.
+    pub(crate) async fn take_first(&self, tenant: &TenantId) -> BlockTurn {
+        BlockTurn { _turn: self.turns.acquire(tenant).await, _counted: Arc::clone(&self.reads) }
+    }
+
+    /// Takes the turn of a further block, if there is room for it now.
+    pub(crate) fn try_take_further(&self) -> Option<BlockTurn> {
+        let counted = Arc::clone(&self.reads);
+        let reads = Arc::strong_count(&counted) - 1;
+        let has_room = reads <= self.shared_max && reads <= self.fitting();
+        Some(BlockTurn { _turn: has_room.then(|| self.turns.try_acquire())??, _counted: counted })
+    }
+
+    /// How many reads fit into the free memory. An ingester or uploads in the same process may use most of it.
+    fn fitting(&self) -> usize {
+        let now = self.clock.monotonic();
+        let mut measured = self.measured.lock();
+        if now >= measured.valid_until {
+            let fitting =
+                self.memory.headroom_bytes().map_or(usize::MAX, |room| (room / MEMORY_PER_BLOCK_READ_BYTES) as usize);
+            *measured = Measurement { fitting, valid_until: now + MEASURE_EVERY };
+        }
+        measured.fitting
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::{AtomicU64, Ordering};
+
+    use flamelake_testkit::FakeClock;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn queries_share_the_free_memory() {
+        let memory = MemoryPressure::with_limit_and_usage_probe(3 * MEMORY_PER_BLOCK_READ_BYTES, || {
+            Some(MEMORY_PER_BLOCK_READ_BYTES)
+        });
+        let turns = BlockTurns::new(16, memory, FakeClock::default().to_shared_clock());
+        let first_query = [turns.take_first(&TenantId::anonymous()).await, turns.try_take_further().unwrap()];
+        let _second_query = turns.take_first(&TenantId::anonymous()).await;
+        assert!(turns.try_take_further().is_none());
+        drop(first_query);
+        assert!(turns.try_take_further().is_some());
+    }
+
+    #[test]
+    fn a_measurement_is_reused_for_a_short_time() {
+        let clock = FakeClock::default();
+        let used = Arc::new(AtomicU64::new(0));
+        let seen = Arc::clone(&used);
+        let memory = MemoryPressure::with_limit_and_usage_probe(MEMORY_PER_BLOCK_READ_BYTES, move || {
+            Some(seen.load(Ordering::Relaxed))
+        });
+        let turns = BlockTurns::new(16, memory, clock.to_shared_clock());
+        assert!(turns.try_take_further().is_some());
+        used.store(1, Ordering::Relaxed);
+        assert!(turns.try_take_further().is_some());
+        clock.advance(MEASURE_EVERY);
+        assert!(turns.try_take_further().is_none());
     }
 }

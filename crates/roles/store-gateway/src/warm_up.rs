@@ -51,7 +51,7 @@ async fn load(
     if shared.cache.bytes() + reader.estimate_index_bytes() as u64 > bytes_max {
         return Ok(None);
     }
-    shared.cores.run_with_permit(tenant.clone(), reader.load_index()).await.map_err(Arc::new)?;
+    shared.budget.compute(tenant, reader.load_index()).await.map_err(Arc::new)?;
     let bytes = reader.memory_bytes() as u64;
     shared.cache.update_weight(tenant, block, reader).await;
     Ok(Some(bytes))

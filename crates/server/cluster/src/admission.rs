@@ -140,11 +140,13 @@ impl IngesterAdminApi for AdmittingIngester {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
+    use flamelake_model::query::kind;
+    use flamelake_model::query::{ProfileSelectionCriteria, Query, QueryStats};
     use flamelake_model::selector::Selector;
     use flamelake_model::{TimeRange, TimestampMs};
     use flamelake_ring::{InMemoryMemberStore, Ring, RingConfig, RingDeps};
     use flamelake_runtime::clock::SystemClock;
+    use flamelake_runtime::query_memory::QueryMemoryAccount;
     use prometheus::Registry;
 
     use super::*;
@@ -161,7 +163,7 @@ mod tests {
     #[async_trait]
     impl IngesterQueryApi for AcceptingIngester {
         async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
-            Ok(PartialResultWithStats { result: PartialResult::empty(&request.query), stats: QueryStats::default() })
+            Ok(PartialResultWithStats { result: request.query.empty_result(), stats: QueryStats::default() })
         }
 
         async fn query_for(
@@ -226,7 +228,8 @@ mod tests {
             tenant: TenantId::anonymous(),
             catalog_version: 0,
             watermarks: Vec::new(),
-            query: PartialQuery::LabelNames(selection),
+            query: Query::new(selection, kind::LabelNames),
+            memory: QueryMemoryAccount::default(),
         };
         assert_eq!(admitting.query(request).await.unwrap().stats.ring_epoch, ring.handle().member_list_version());
     }

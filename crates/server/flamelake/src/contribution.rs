@@ -6,11 +6,16 @@ use std::sync::Arc;
 use axum::Router;
 use flamelake_api::roles::meter::UsageMeter;
 use flamelake_cluster::ProcessLifecycle;
+use flamelake_model::TenantId;
 use flamelake_rpc::RouterBuilder;
+use futures::future::BoxFuture;
 use tokio_util::sync::CancellationToken;
 
 /// A callback that starts background tasks of the process by registering them with its `ProcessLifecycle`.
 pub(crate) type Task = Box<dyn FnOnce(&mut ProcessLifecycle) + Send>;
+
+/// Drops what a cache holds of a tenant.
+pub(crate) type ForgetTenant = Arc<dyn Fn(TenantId) -> BoxFuture<'static, ()> + Send + Sync>;
 
 /// The routes and tasks of one part of the server, grouped by port. The default is empty.
 #[derive(Default)]
@@ -30,6 +35,8 @@ pub(crate) struct Contribution {
     pub(crate) members: RouterBuilder,
     /// The usage counters of the roles, from which each tenant's usage is computed.
     pub(crate) meters: Vec<Arc<UsageMeter>>,
+    /// The caches from which a removed tenant must go.
+    pub(crate) caches: Vec<ForgetTenant>,
     pub(crate) tasks: Vec<Task>,
 }
 
@@ -51,6 +58,15 @@ impl Contribution {
         })
     }
 
+    /// Adds a cache. `forget` is called for each tenant that is removed.
+    pub(crate) fn with_cache<F: Future<Output = ()> + Send + 'static>(
+        mut self,
+        forget: impl Fn(TenantId) -> F + Send + Sync + 'static,
+    ) -> Self {
+        self.caches.push(Arc::new(move |tenant| Box::pin(forget(tenant))));
+        self
+    }
+
     /// Adds a callback that runs at startup, and registers its own tasks with the supervisor of the process.
     pub(crate) fn on_start(mut self, start: impl FnOnce(&mut ProcessLifecycle) + Send + 'static) -> Self {
         self.tasks.push(Box::new(start));
@@ -67,6 +83,7 @@ impl Contribution {
             guarded: self.guarded.merge(other.guarded),
             members: self.members.merge(other.members),
             meters: [self.meters, other.meters].concat(),
+            caches: [self.caches, other.caches].concat(),
             tasks: self.tasks,
         }
     }

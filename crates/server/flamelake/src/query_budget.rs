@@ -1,7 +1,8 @@
-//! Installs the memory budget for the queries of this process, and reports it at every scrape.
+//! Creates the budget of this process, and reports its memory at every scrape.
 
 use std::sync::Arc;
 
+use flamelake_api::roles::Budget;
 use flamelake_runtime::memory::MemoryPressure;
 use flamelake_runtime::metrics::{Metric as _, register_metrics_collector};
 use flamelake_runtime::query_memory::{QueryMemoryBudget, QueryRestartAndRefusalCounts};
@@ -20,16 +21,16 @@ struct BudgetMetrics {
     updating: std::sync::Mutex<()>,
 }
 
-/// Installs the memory budget for queries. Together they may hold 5/8 of `memory.limit`. They also get no more memory once the whole
+/// Creates the budget. All queries together may hold 5/8 of `memory.limit`. They also get no more memory once the whole
 /// process uses 13/16 of the limit. Queries are thus held back before pushes are refused, which happens at 14/16.
-pub(crate) fn install(process: &Process) {
+pub(crate) fn create(process: &Process) -> Budget {
     let limit = process.settings.memory_limit.0;
     let budget = QueryMemoryBudget::new(
         limit / 8 * 5,
         MemoryPressure::with_limit_bytes(limit / 16 * 13),
         Arc::clone(&process.clock),
     );
-    budget.install_as_global();
+    let shared = Budget::new(Arc::clone(&budget));
     register_metrics_collector(
         &process.registry,
         Box::new(BudgetMetrics {
@@ -52,6 +53,7 @@ pub(crate) fn install(process: &Process) {
             updating: std::sync::Mutex::default(),
         }),
     );
+    shared
 }
 
 impl Collector for BudgetMetrics {

@@ -25,7 +25,7 @@ use crate::single::Ownership;
 use crate::target::Roles;
 use crate::tls::Tls;
 use crate::wiring::{self, BuiltRoles};
-use crate::{certificates, check, disks, guard, membership, memory, private_folders, query_budget, self_profiling};
+use crate::{certificates, check, disks, guard, membership, memory, private_folders, self_profiling};
 
 /// The conditions that a process can be waiting for, as `/ready` names them.
 const RING: &str = "ring (etcd)";
@@ -50,7 +50,6 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     let started = clock.monotonic();
     let process = Process { tls: Tls::open(&settings)?, settings, roles, clock, registry };
     let Process { settings, clock, registry, .. } = &process;
-    query_budget::install(&process);
     let state = State::new();
     let mut lifecycle = ProcessLifecycle::new(Arc::clone(clock));
 

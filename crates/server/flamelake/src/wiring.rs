@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use flamelake_admin::TenantDirectory;
 use flamelake_api::roles::{
-    ClusterMemberClient, IngesterAdminApi, IngesterApi, IngesterDiscoveryForDeletes, IngesterQueryApi,
+    Budget, ClusterMemberClient, IngesterAdminApi, IngesterApi, IngesterDiscoveryForDeletes, IngesterQueryApi,
     QueryIngesterLocator, StandaloneIngester, StoreGatewayApi,
 };
 use flamelake_auth::TokensFile;
@@ -57,7 +57,8 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let tokens = tokens_file.map(|file| TokensFile::open(file.as_ref()).map(Arc::new)).transpose()?;
     let peers = PeerChannels::new(settings.peers.clone()).with_tls(process.tls.peers.clone());
     let inquiries = ClusterRequestBroadcaster::new(cluster.ring_handle(), cluster.local_member_id().clone(), peers);
-    let deps = Deps { settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, inquiries };
+    let budget = crate::query_budget::create(process);
+    let deps = Deps { budget, settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, inquiries };
     let (store, fetching_symbols) = store::open(&deps, &limits).await?;
     // Build the ingester and the store-gateway first, because the other roles call them. A role that does not run in this process
     // contributes nothing.
@@ -79,7 +80,8 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let (admin, operating) =
         admin::build(&deps, &store, &local, ingester.clone(), tokens.clone(), serving.meters.clone()).await;
     let compacting = compactor::build(&deps, &store, &local, admin).await;
-    let contribution = Contribution::from_iter([serving, operating, compacting]);
+    let forgetting = removed_tenants::watch(&deps, serving.caches.clone());
+    let contribution = Contribution::from_iter([serving, operating, compacting, forgetting]);
     Ok(BuiltRoles {
         contribution,
         ingester,
@@ -99,6 +101,7 @@ struct Deps<'a> {
     registry: &'a Registry,
     limits: Arc<dyn LimitsSource>,
     inquiries: Arc<ClusterRequestBroadcaster>,
+    budget: Budget,
 }
 
 impl Deps<'_> {

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use flamelake_query_engine::CacheableQueryResult;
+use flamelake_query_engine::{CacheKey, CacheableQueryResult, Keyed, PartitionContentId};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::{
     FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId,
@@ -107,6 +107,19 @@ impl Default for NameLayer {
             later_children: HashMap::new(),
         }
     }
+}
+
+/// Describes the addresses that were resolved, and the version of the uploaded symbols.
+#[derive(Hash)]
+pub(crate) enum NameLayerKey {
+    /// The symbols of a block get a new id whenever they are decoded, so the partition stands for them.
+    Block(PartitionContentId, Option<CacheKey>),
+    /// The symbols of a head keep their id across flushes.
+    Head(SymbolTableId, Option<CacheKey>),
+}
+
+impl Keyed for NameLayer {
+    type Key = NameLayerKey;
 }
 
 impl CacheableQueryResult for NameLayer {

@@ -15,7 +15,7 @@ use hashbrown::HashMap;
 
 use crate::build_id::BuildId;
 use crate::names::{PerQuerySymbolTableLookup, TableList};
-use crate::overlay::{NameLayer, NewLocation, Overlay};
+use crate::overlay::{NameLayer, NameLayerKey, NewLocation, Overlay};
 use crate::symboliser::{LoadedTable, Symboliser};
 use crate::table::FrameView;
 
@@ -60,16 +60,14 @@ impl<'a> SymbolisedProfileSource<'a> {
 
     async fn overlay(&self, part: u32, tables: &TableList) -> Result<Overlay, ProfileSourceError> {
         let base = self.source.symbols(part, SymbolDetailLevel::Locations).await?;
-        // Choose the key under which the resolved names are cached. The symbols of a block get a new id whenever they are decoded, so use
-        // the block's id. For rows in an ingester's memory, use the id of their symbols, which stays the same across flushes.
         let key = match self.native(part).and_then(|partition| partition.rows_id) {
-            Some(block @ PartitionContentId::Block(..)) => Some(CacheKey::from_inputs(&(block, tables))),
-            _ => base.table_id().map(|id| CacheKey::from_inputs(&(id, tables))),
+            Some(block @ PartitionContentId::Block(..)) => Some(NameLayerKey::Block(block, tables.version())),
+            _ => base.table_id().map(|id| NameLayerKey::Head(id, tables.version())),
         };
-        let mut layer = key.and_then(|key| self.cache.get::<NameLayer>(key)).unwrap_or_default();
+        let mut layer = key.as_ref().and_then(|key| self.cache.get::<NameLayer>(key)).unwrap_or_default();
         if layer.stack_count() < base.stack_count() {
             self.extend(Arc::make_mut(&mut layer), &*base, tables).await?;
-            if let Some(key) = key {
+            if let Some(key) = &key {
                 self.cache.try_insert(key, &layer);
             }
         }

@@ -14,9 +14,9 @@ use flamelake_analysis::watch::{
 };
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_config::Limits;
-use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
+use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::query::{FunctionSeriesQuery, PartialResult, ProfileSelectionCriteria, Query, SampleFilter, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
 use flamelake_model::tree::{InputTreeNode, Tree};
@@ -116,7 +116,7 @@ impl ProfileReader {
         Some(ProfileSelectionCriteria { profile_type: profile_type.cloned(), selector: selector.clone(), range })
     }
 
-    async fn read(&self, query: PartialQuery) -> Result<PartialResult, StatusError> {
+    async fn read(&self, query: Query) -> Result<PartialResult, StatusError> {
         self.querier.read(&self.tenant, query, self.urgency).await
     }
 
@@ -133,7 +133,9 @@ impl ProfileReader {
             .chain(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS))
             .map(str::to_owned);
         let label_names = own.chain(version_labels.iter().cloned()).collect();
-        let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
+        let PartialResult::LabelSets(sets) =
+            self.read(Query::new(selection, kind::LabelSets { names: label_names })).await?
+        else {
             return Err(mismatch());
         };
         let mut by_service: BTreeMap<&str, Vec<&Labels>> = BTreeMap::new();
@@ -148,7 +150,7 @@ impl ProfileReader {
     /// Lists only the names of the services, which needs no series to be read.
     pub(crate) async fn list_names(&self, span: TimeSpan) -> Result<BTreeSet<String>, StatusError> {
         let Some(selection) = self.select(None, &Selector::all(), span) else { return Ok(BTreeSet::new()) };
-        let query = PartialQuery::Series { selection, label_names: vec![label_name::SERVICE_NAME.to_owned()] };
+        let query = Query::new(selection, kind::LabelSets { names: vec![label_name::SERVICE_NAME.to_owned()] });
         let PartialResult::LabelSets(sets) = self.read(query).await? else { return Err(mismatch()) };
         Ok(sets.iter().map(|set| set.value_or_empty(label_name::SERVICE_NAME).to_owned()).collect())
     }
@@ -218,10 +220,12 @@ impl ProfileReader {
         };
         let own_only = || Arc::new(StackFilter { is_own_only: true, ..StackFilter::default() });
         let filter = SampleFilter { stacks: part.is_own_only.then(own_only), ..SampleFilter::default() };
-        match self.read(PartialQuery::Tree { selection, filter }).await? {
-            PartialResult::Tree(tree) => Ok(tree),
-            _ => Err(mismatch()),
-        }
+        let query = Query::new(selection, kind::CallTree::default()).with_filter(filter);
+        let sums = self.read(query).await?;
+        let merged = flamelake_runtime::spawn_blocking(move || Tree::try_from(sums)).await;
+        merged.map_err(|error| {
+            StatusError::internal(format!("internal error: a call tree could not be merged: {error}"))
+        })?
     }
 
     /// Reads the cost of each source line of a function. `focus` is a stack filter in text form, and only stacks that match it are counted.
@@ -237,10 +241,10 @@ impl ProfileReader {
         let filter = SampleFilter { stacks: Some(Arc::new(stacks)), ..SampleFilter::default() };
         let functions = FunctionSelector::Regex(SourceLineInFunction::regex_for_lines_of_function(function)?);
         let result = self
-            .read(PartialQuery::FunctionSums { selection, filter, functions, is_by_service: false, may_defer: false })
+            .read(Query::new(selection, kind::Table { functions, is_by_service: false }).with_filter(filter))
             .await?;
         let mut table = FunctionCostTable::default();
-        table.add_function_costs(result.into_function_sums().ok_or_else(mismatch)?, 1.0);
+        table.add_function_costs(&result.try_into()?, 1.0);
         let (lines, _) = table.list_line_costs(function, &AggregatedProfileValue::default());
         Ok(lines)
     }
@@ -295,12 +299,10 @@ impl ProfileReader {
         let query = FunctionSeriesQuery {
             selection,
             filter: SampleFilter::default(),
-            functions,
-            group_by: Vec::new(),
-            step_ms: 1,
+            kind: kind::FunctionSeries { functions, group_by: Vec::new(), step_ms: 1 },
         };
         let PartialResult::FunctionSeries(series) =
-            self.read(PartialQuery::FunctionSeries(query.with_aligned_buckets(USAGE_HISTORY_STEP_MS))).await?
+            self.read(Query::from(query.with_aligned_buckets(USAGE_HISTORY_STEP_MS))).await?
         else {
             return Err(mismatch());
         };

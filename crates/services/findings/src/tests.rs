@@ -17,7 +17,7 @@ use flamelake_api::roles::{
 use flamelake_config::{Limits, Secret};
 use flamelake_model::coverage::ProfilingActivity;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
@@ -55,9 +55,9 @@ impl ProfileTotalsReader for EmptyQuerier {
 
 #[async_trait]
 impl ProfileQueryRunner for EmptyQuerier {
-    async fn read(&self, _: &TenantId, query: PartialQuery, _: QueryPriority) -> Result<PartialResult, StatusError> {
+    async fn read(&self, _: &TenantId, query: Query, _: QueryPriority) -> Result<PartialResult, StatusError> {
         self.queries.fetch_add(1, Ordering::Relaxed);
-        Ok(PartialResult::empty(&query))
+        Ok(query.empty_result())
     }
 
     async fn read_pushes(

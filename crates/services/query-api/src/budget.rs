@@ -4,7 +4,7 @@ use flamelake_model::StatusError;
 use flamelake_model::merge::estimate_pprof_merge_bytes;
 use flamelake_model::tree::Tree;
 use flamelake_rpc::RequestMemoryAccount;
-use flamelake_runtime::query_memory::{MemoryReservation, run_within_memory_budget};
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 use crate::blocking::run_blocking;
 
@@ -19,15 +19,6 @@ const COUNTED_NODES_MIN: usize = 50_000;
 /// How many bytes of memory a response needs for each byte of its encoded pprof profile. This covers the decoded message with its 64-bit
 /// ids, and the same message as JSON.
 const PROFILE_SENT_FACTOR: usize = 10;
-
-/// Runs a query within the memory budget. `attempt` is called again if the query had to release its memory for other queries.
-pub(crate) async fn in_budget<T, F: Future<Output = Result<T, StatusError>>>(
-    attempt: impl Fn() -> F,
-) -> Result<T, StatusError> {
-    Box::pin(run_within_memory_budget(attempt))
-        .await
-        .map_err(|error| StatusError::resource_exhausted(error.to_string()))?
-}
 
 /// A call tree, together with the memory that is reserved for turning it into a flame graph.
 pub(crate) struct ChargedTree {
@@ -49,20 +40,25 @@ impl ChargedTree {
     /// Reserves the memory needed to truncate and draw `tree`.
     ///
     /// `copies` is the number of times that drawing holds the nodes in memory. It is 2 for a diff, which builds the union of its two trees.
-    pub(crate) async fn new(tree: Tree, max_nodes: Option<usize>, copies: usize) -> Result<Self, StatusError> {
-        let charge = MemoryReservation::reserve((tree.memory_bytes() + tree.len() * CUT_NODE_BYTES) * copies).await;
+    pub(crate) async fn new(
+        memory: &QueryMemoryAccount,
+        tree: Tree,
+        max_nodes: Option<usize>,
+        copies: usize,
+    ) -> Result<Self, StatusError> {
+        let charge = memory.reserve((tree.memory_bytes() + tree.len() * CUT_NODE_BYTES) * copies).await;
         let (drawn, tree, charge) = match tree.len() {
             nodes @ ..COUNTED_NODES_MIN => (nodes.min(max_nodes.unwrap_or(nodes)), tree, charge),
             _ => run_blocking(move || (tree.count_nodes_after_truncation(max_nodes), tree, charge)).await?,
         };
-        charge_drawing(drawn).await;
+        charge_drawing(memory, drawn).await;
         Ok(Self { tree, _charge: charge })
     }
 }
 
 /// Reserves the memory for a flame graph with `nodes` nodes. The reservation lasts until the response has been sent.
-pub(crate) async fn charge_drawing(nodes: usize) {
-    hold_until_sent(MemoryReservation::reserve(nodes * DRAWN_NODE_BYTES).await);
+pub(crate) async fn charge_drawing(memory: &QueryMemoryAccount, nodes: usize) {
+    hold_until_sent(memory.reserve(nodes * DRAWN_NODE_BYTES).await);
 }
 
 /// Like [`charge_drawing`], but does not wait. Returns whether the memory was added to the reservation `charge`. If so, the caller must
@@ -72,13 +68,13 @@ pub(crate) fn try_charge_drawing(charge: &mut MemoryReservation, nodes: usize) -
 }
 
 /// Reserves, in the memory budget of queries, what is needed to decode a profile, truncate it and encode it again.
-pub(crate) async fn charge_profile_cut(encoded: &[u8]) -> MemoryReservation {
-    MemoryReservation::reserve(encoded.len() + estimate_pprof_merge_bytes(encoded.len())).await
+pub(crate) async fn charge_profile_cut(memory: &QueryMemoryAccount, encoded: &[u8]) -> MemoryReservation {
+    memory.reserve(encoded.len() + estimate_pprof_merge_bytes(encoded.len())).await
 }
 
 /// Reserves the memory for building a response from an encoded pprof profile. The reservation lasts until the response has been sent.
-pub(crate) async fn charge_profile_response(encoded: &[u8]) {
-    hold_until_sent(MemoryReservation::reserve(encoded.len() * PROFILE_SENT_FACTOR).await);
+pub(crate) async fn charge_profile_response(memory: &QueryMemoryAccount, encoded: &[u8]) {
+    hold_until_sent(memory.reserve(encoded.len() * PROFILE_SENT_FACTOR).await);
 }
 
 /// Keeps the memory reservation `charge` until the response has been sent, because the response is encoded after the query has ended.

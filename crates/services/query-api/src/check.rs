@@ -8,7 +8,8 @@ mod heatmap;
 mod functions;
 
 use flamelake_config::FlameGraphNodeLimit;
-use flamelake_model::query::{ExemplarKind, GoPgoOptions, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery};
+use flamelake_model::query::kind::GoPgoOptions;
+use flamelake_model::query::{ExemplarKind, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TimeRange, TimestampMs};
 
@@ -18,6 +19,8 @@ pub(crate) use self::heatmap::{CheckedHeatmap, HeatmapInput};
 pub(crate) use self::range::Now;
 use crate::hourly_sums::HourlySums;
 use crate::limits::QueryLimits;
+use crate::notices::Notices;
+use crate::range_cut::RangeCut;
 
 /// The maximum number of distinct names in `group_by`.
 const GROUP_BY_MAX: usize = 64;
@@ -31,6 +34,8 @@ pub(crate) struct Checker<'a> {
     pub(crate) limits: &'a QueryLimits,
     pub(crate) now: Now,
     pub(crate) sums: &'a HourlySums,
+    /// Where a range that was cut is recorded.
+    pub(crate) notices: &'a Notices,
 }
 
 /// A request for merged stack traces, before validation.
@@ -159,7 +164,7 @@ impl Checker<'_> {
         let exemplars = exemplar_kind(input.exemplar_type)?;
         let group_by = unique(&input.group_by)?;
         let filter = input.filter.check()?;
-        let query = TimeSeriesQuery { selection, filter, group_by, step_ms, exemplars };
+        let query = TimeSeriesQuery { selection, filter, kind: kind::TimeSeries { group_by, step_ms, exemplars } };
         let limit = usize::try_from(input.limit).ok().filter(|limit| *limit > 0);
         Ok(Some(CheckedSeries { query, average: input.average, limit, shift_ms }))
     }
@@ -182,6 +187,7 @@ impl Checker<'_> {
 
     /// Validates only the time range.
     pub(crate) fn range(&self, start: i64, end: i64) -> Result<Option<TimeRange>, StatusError> {
+        self.notices.record_cut(RangeCut::check(start, end, self.now.0, self.limits));
         range::check(TimestampMs(start), TimestampMs(end), self.now, self.limits, self.sums)
     }
 }

@@ -24,13 +24,13 @@ use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, Que
 use flamelake_analysis::watch::{MeasuredResource, REGRESSION_LOOKBACK_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
-use self::kept_paths::KeptPaths;
+pub(crate) use self::kept_paths::KeptPaths;
+use self::kept_paths::Subject;
 use self::side::SideReader;
 use crate::QueryApi;
 use crate::blocking::run_blocking;
-use crate::budget::{hold_until_sent, in_budget};
+use crate::budget::hold_until_sent;
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::selection::missing_data_notes;
 use crate::service::Caller;
@@ -51,7 +51,10 @@ impl QueryApi {
         options: ProfileComparisonOptions,
     ) -> Result<Comparison, StatusError> {
         let [before, after] = &Box::pin(self.fit_to_sums(caller, sides)).await?;
-        in_budget(|| Box::pin(self.read_and_compare(caller, [before, after], options))).await
+        self.in_budget(caller, |caller| {
+            Box::pin(async move { self.read_and_compare(&caller, [before, after], options).await })
+        })
+        .await
     }
 
     /// Adjusts the time ranges of the baseline and the candidate where old profiles are stored as one sum per hour. Queries widen each
@@ -91,9 +94,10 @@ impl QueryApi {
         options: ProfileComparisonOptions,
     ) -> Result<Comparison, StatusError> {
         let (mut before, mut after) =
-            read_both(inputs.map(|ranges| Box::pin(SideReader::read_coverage(self, caller, ranges)))).await?;
+            read_both(caller, inputs.map(|ranges| Box::pin(SideReader::read_coverage(self, caller, ranges)))).await?;
         let unit = common_unit(&before, &after)?;
-        let ((mut baseline, old), (mut candidate, new)) = read_both([before.read_whole(), after.read_whole()]).await?;
+        let ((mut baseline, old), (mut candidate, new)) =
+            read_both(caller, [before.read_whole(), after.read_whole()]).await?;
         baseline.name = name(&before.selector, &after.selector);
         candidate.name = name(&after.selector, &before.selector);
         let has_two_selections = !baseline.name.is_empty() || !candidate.name.is_empty();
@@ -109,10 +113,10 @@ impl QueryApi {
         }
         let sides = [baseline, candidate];
         let parameters = setup.clone();
-        let kept = KeptPaths::new(self, caller, inputs);
-        let paths = kept.take();
+        let subject = Subject::new(&caller.tenants, self.list_tenant_lives(caller), inputs);
+        let paths = self.kept_paths().take(&subject).unwrap_or_default();
         let mut table = run_blocking(move || ComparisonTable::with_paths(paths, [&old, &new], &parameters)).await?;
-        let _table_memory = MemoryReservation::reserve(table.memory_bytes()).await;
+        let _table_memory = caller.memory.reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
             table = reader.read_slices(table, ComparisonRowScope::Slice(side)).await?;
             table = reader
@@ -162,7 +166,7 @@ impl QueryApi {
             table.set_application_functions(own_code);
             (found, table) = compare(table).await?;
         }
-        kept.keep(table);
+        self.keep_paths(caller, &subject, table);
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
         if let Some(RegressionCulprit { name: function, explanation }) = found.regression_culprit_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.stack_filter_for_costly_callee())).await
@@ -173,8 +177,17 @@ impl QueryApi {
         found.notes.splice(0..0, notes_of_sides(&before.notes, &after.notes));
         found.notes.splice(0..0, missing_data_notes(None, &caller.list_excluded()));
         let rows = found.changed.len() + found.unjudged.len() + found.functions.len();
-        hold_until_sent(MemoryReservation::reserve(rows * ROW_BYTES).await);
+        hold_until_sent(caller.memory.reserve(rows * ROW_BYTES).await);
         Ok(found)
+    }
+
+    fn keep_paths(&self, caller: &Caller, subject: &Subject, table: ComparisonTable) {
+        let Some(paths) = table.into_paths() else { return };
+        self.kept_paths().keep(subject, paths);
+        // A tenant may have been removed, and cleared from the caches, while its comparison ran.
+        if self.list_tenant_lives(caller) != subject.lives {
+            caller.tenants.iter().for_each(|tenant| self.evict_tenant_caches(tenant));
+        }
     }
 
     /// Reads the CPU time of the baseline and of the candidate, if both have it. It only refines a comparison, so a failure is ignored.
@@ -190,7 +203,7 @@ impl QueryApi {
         };
         let ranges = inputs.map(|ranges| Vec::from_iter(ranges.iter().map(to_cpu_time)));
         let reads = ranges.each_ref().map(|ranges| SideReader::read_coverage(self, caller, ranges));
-        let (before, after) = read_both(reads).await.ok()?;
+        let (before, after) = read_both(caller, reads).await.ok()?;
         Some([before.reading?, after.reading?])
     }
 
@@ -207,9 +220,12 @@ impl QueryApi {
 
 /// Reads the baseline and the candidate concurrently. If the query was restarted for lack of memory, it reads them one after the other
 /// instead.
-async fn read_both<T>(sides: [impl Future<Output = Result<T, StatusError>>; 2]) -> Result<(T, T), StatusError> {
+async fn read_both<T>(
+    caller: &Caller,
+    sides: [impl Future<Output = Result<T, StatusError>>; 2],
+) -> Result<(T, T), StatusError> {
     let [before, after] = sides.map(Box::pin);
-    if QueryMemoryAccount::current().should_minimise_memory_use() {
+    if caller.memory.should_minimise_memory_use() {
         Ok((before.await?, after.await?))
     } else {
         futures::try_join!(before, after)

@@ -2,9 +2,9 @@
 //! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
 
 use flamelake_analysis::reading::{ProfileAggregationParams, ProfileAggregator, TimeSteps};
-use flamelake_model::coverage::{ProfilingActivity, ProfilingActivityQuery};
+use flamelake_model::coverage::ProfilingActivity;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::query::{ProfileSelectionCriteria, Query, SampleFilter, kind};
 use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
 
 use crate::QueryApi;
@@ -90,9 +90,7 @@ impl QueryApi {
             let mut all = Vec::new();
             let mut new_labels = SampleLabelNamesByService::default();
             for selection in &input.selections {
-                let query = ProfilingActivityQuery {
-                    selection: selection.clone(),
-                    profile_ids: input.profile_ids.clone(),
+                let kind = kind::Coverage {
                     // Also group by the label `SAMPLING_RULE_LABEL`, which says what fraction of the pushed profiles was stored.
                     // `ProfileAggregator::new` expects it to be the last label.
                     group_by: [&input.group_by[..], &[label_name::SAMPLING_RULE_LABEL.to_owned()]].concat(),
@@ -100,7 +98,9 @@ impl QueryApi {
                     sample_labels: sample_labels.clone(),
                     may_pool: input.may_pool,
                 };
-                let mut answer: ProfilingActivity = self.execute(caller, PartialQuery::Coverage(query)).await?;
+                let filter = SampleFilter { profile_ids: input.profile_ids.clone(), ..SampleFilter::default() };
+                let query = Query::new(selection.clone(), kind).with_filter(filter);
+                let mut answer: ProfilingActivity = self.execute(caller, query).await?;
                 new_labels.merge(std::mem::take(&mut answer.new_sample_labels));
                 all.push(answer);
             }

@@ -5,7 +5,8 @@ mod top;
 mod index;
 
 use flamelake_model::StatusError;
-use flamelake_model::function_series::{FunctionSeriesQuery, FunctionSeriesResult};
+use flamelake_model::function_series::FunctionSeriesResult;
+use flamelake_model::query::FunctionSeriesQuery;
 
 pub(crate) use self::grid::{Grid, check_points, check_values};
 pub(crate) use self::top::TopFunctions;

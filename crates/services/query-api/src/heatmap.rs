@@ -8,7 +8,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use flamelake_api::types::v1;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
+use flamelake_model::query::HeatmapQuery;
 use flamelake_model::{StatusError, TimestampMs};
 
 use crate::check::CheckedHeatmap;
@@ -49,7 +50,7 @@ fn too_many_slots() -> StatusError {
 }
 
 fn labels(group: &HeatmapDotGroup, query: &HeatmapQuery) -> Vec<v1::LabelPair> {
-    let pairs = query.group_by.iter().zip(&group.group);
+    let pairs = query.kind.group_by.iter().zip(&group.group);
     pairs.filter_map(|(name, value)| value.clone().map(|value| v1::LabelPair { name: name.clone(), value })).collect()
 }
 
@@ -108,8 +109,8 @@ fn slots(group: &HeatmapDotGroup, checked: &CheckedHeatmap, rows: &Rows) -> Vec<
         timestamp,
         y_min: y_min.clone(),
         counts: slot.counts.to_vec(),
-        exemplars: if query.labels {
-            slot.best.into_iter().flatten().map(|dot| exemplar(dot, query.kind)).collect()
+        exemplars: if query.kind.labels {
+            slot.best.into_iter().flatten().map(|dot| exemplar(dot, query.kind.dots)).collect()
         } else {
             Vec::new()
         },
@@ -120,11 +121,11 @@ fn slots(group: &HeatmapDotGroup, checked: &CheckedHeatmap, rows: &Rows) -> Vec<
 /// Returns the end of the slot that contains a dot. Dots before the start of the range belong to the first slot.
 fn right_edge(dot: &HeatmapDot, query: &HeatmapQuery) -> TimestampMs {
     let start_ms = i128::from(query.selection.range.start().0);
-    let step = i128::from(query.step_ms.max(1));
+    let step = i128::from(query.kind.step_ms.max(1));
     let after_start = i128::from(dot.key.time.to_ms().0) - start_ms;
     // Round the time up to the end of its slot. With a step of 10 s, a dot 13 s after the start belongs to the slot that ends at 20 s.
     let slot = if after_start <= 0 { 0 } else { (after_start - 1) / step + 1 };
-    TimestampMs(i64::try_from(start_ms + slot * i128::from(query.step_ms)).unwrap_or(i64::MAX))
+    TimestampMs(i64::try_from(start_ms + slot * i128::from(query.kind.step_ms)).unwrap_or(i64::MAX))
 }
 
 fn exemplar(dot: &HeatmapDot, kind: HeatmapDotKind) -> v1::Exemplar {

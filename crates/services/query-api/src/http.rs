@@ -28,7 +28,7 @@ use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs, label_name};
 use flamelake_rpc::{HttpError, TenancyMode};
 use flamelake_wire::parameters::{SampleFilterParameters, parameters_from_pairs};
-use http::{HeaderMap, header};
+use http::header;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tower_http::compression::CompressionLayer;
@@ -38,6 +38,7 @@ use self::timeline::{Axis, BARS, step_seconds};
 use crate::blocking::run_blocking;
 use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QueryApiError;
+use crate::notices::RequestHead;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::{Caller, PossiblyIncompleteAnswer};
 use crate::{QueryApi, about};
@@ -78,14 +79,14 @@ impl QueryApi {
             .with_state(routes)
             .merge(packed)
             .merge(self.prometheus(tenancy))
-            .layer(axum::middleware::from_fn(crate::range_cut::add_header))
+            .layer(axum::middleware::from_fn(crate::notices::add_header))
     }
 }
 
 impl Routes {
-    fn caller(&self, headers: &HeaderMap) -> Result<Caller, StatusError> {
+    fn caller(&self, head: &RequestHead) -> Result<Caller, StatusError> {
         // Pass `false` to hide UTF-8 label names. These HTTP routes are older than such names, so their clients may not support them.
-        Ok(Caller::new(self.tenancy.tenants(headers)?.as_slice(), false))
+        Ok(self.api.begin_request(self.tenancy.tenants(&head.headers)?.as_slice(), false, head.notices.clone()))
     }
 }
 
@@ -177,18 +178,18 @@ fn stacktraces(query: &TypedSelector, (from, until): (TimestampMs, TimestampMs),
     }
 }
 
-async fn tenant_limits(State(routes): State<Arc<Routes>>, headers: HeaderMap) -> Result<Response, HttpError> {
-    let tenants = routes.tenancy.tenants(&headers)?;
+async fn tenant_limits(State(routes): State<Arc<Routes>>, head: RequestHead) -> Result<Response, HttpError> {
+    let tenants = routes.tenancy.tenants(&head.headers)?;
     let limits = routes.api.tenant_limits(tenants.require_single_tenant("limits")?);
     Ok(Json(about::limits(&limits)).into_response())
 }
 
 async fn render(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let query = TypedSelector::parse("query", params.get("query"))?;
@@ -248,10 +249,10 @@ async fn render(
 
 async fn render_diff(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     params.format(&["json"])?;
@@ -271,10 +272,10 @@ async fn render_diff(
 /// Lists the values of a label. For `__name__`, it lists the profile type ids. The range defaults to the last hour.
 async fn label_values(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let name = match params.get("label") {
@@ -291,10 +292,10 @@ async fn label_values(
 /// Lists the label names. The range defaults to the last hour.
 async fn label_names(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let (start, end, matchers) = label_query_params(&params, api)?;

@@ -12,6 +12,8 @@ mod http;
 mod check;
 mod limits;
 mod range_cut;
+mod notices;
+mod request;
 mod hourly_sums;
 mod budget;
 mod blocking;

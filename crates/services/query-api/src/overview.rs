@@ -91,7 +91,7 @@ impl QueryApi {
                 "an overview requires exactly one service: select it with service_name=\"NAME\"",
             )
         })?;
-        match findings(caller.tenants.clone(), overview.service.clone()).await {
+        match findings(caller.tenants.to_vec(), overview.service.clone()).await {
             Ok(found) => {
                 overview.findings = found.open_findings;
                 overview.releases = found.newest_releases;

@@ -7,12 +7,12 @@ use async_trait::async_trait;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_model::coverage::ProfilingActivity;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::QueryApi;
 use crate::coverage::CoverageInput;
-use crate::service::{Caller, PossiblyIncompleteAnswer, ResultPayload};
+use crate::service::{Caller, PossiblyIncompleteAnswer};
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
@@ -20,22 +20,16 @@ const YIELD_PAUSE: Duration = Duration::from_millis(50);
 /// new releases of services for regressions.
 const YIELD_PAUSES_MAX: u32 = 10;
 
-impl ResultPayload for PartialResult {
-    fn from_result(result: PartialResult) -> Option<Self> {
-        Some(result)
-    }
-}
-
 #[async_trait]
 impl ProfileQueryRunner for QueryApi {
     async fn read(
         &self,
         tenant: &TenantId,
-        mut query: PartialQuery,
+        mut query: Query,
         urgency: QueryPriority,
     ) -> Result<PartialResult, StatusError> {
-        let caller = Caller::new(std::slice::from_ref(tenant), true);
-        self.exclude_sums(&caller, query.selection_mut()).await?;
+        let caller = self.begin_own_request(tenant);
+        self.exclude_sums(&caller, &mut query.selection).await?;
         Box::pin(self.run_complete(&caller, urgency, self.execute(&caller, query))).await
     }
 
@@ -46,7 +40,7 @@ impl ProfileQueryRunner for QueryApi {
         cell_ms: i64,
         urgency: QueryPriority,
     ) -> Result<(ProfilingActivity, SampleLabelNamesByService), StatusError> {
-        let caller = Caller::new(std::slice::from_ref(tenant), true);
+        let caller = self.begin_own_request(tenant);
         self.exclude_sums(&caller, &mut selection).await?;
         let input = CoverageInput::per_process(selection, None);
         let mut sample_labels = SampleLabelNamesByService::default();

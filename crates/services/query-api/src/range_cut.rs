@@ -1,29 +1,13 @@
-//! Notifies the client if the look-back limit or the retention has shortened the range of a query, or if the range has hourly sums.
-//!
-//! Validating a range records these notices in a task-local variable of the current request. Every route then sends them in a header, and
-//! some routes also include them in the response body.
+//! Tells whether the look-back limit or the retention shortens the range of a query.
 
-use std::cell::RefCell;
 use std::fmt;
 use std::time::Duration;
 
-use axum::extract::Request;
-use axum::middleware::Next;
-use axum::response::Response;
 use chrono::{DateTime, SecondsFormat};
 use flamelake_config::format_duration;
 use flamelake_model::TimestampMs;
-use http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::limits::QueryLimits;
-
-/// The response header that tells the client that the time range of its query was shortened. See [`RangeCut`].
-const RANGE_CUT_HEADER: HeaderName = HeaderName::from_static("x-flamelake-range-cut");
-
-tokio::task_local! {
-    /// The notices of the request that this task serves: how its range was shortened, and how hourly sums affect it.
-    static RECORDED: RefCell<(Option<RangeCut>, Option<String>)>;
-}
 
 /// Records that a query's range was shortened, because it starts before the oldest readable data. `Display` writes a notice for the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,8 +30,7 @@ pub(crate) fn format_time(ms: i64) -> String {
 }
 
 impl RangeCut {
-    /// Checks whether the look-back limit or the retention shortens a query's range. If so, it records a notice for the response to the
-    /// current request.
+    /// Checks whether the look-back limit or the retention shortens a query's range.
     ///
     /// Returns `None` if only a negligible part of the range is lost. For example, a query for the last 30 days with a retention of 30 days
     /// starts slightly too early, which is not worth a notice.
@@ -57,10 +40,7 @@ impl RangeCut {
         let is_passed = |age: &Duration| !age.is_zero() && subtract(now, *age).saturating_sub(start) > negligible;
         let lookback = Some(limits.lookback).filter(|age| is_passed(age) && start != 0 && start <= end)?;
         let key = if limits.hourly_after.is_zero() { "retention_period" } else { "hourly_retention_period" };
-        let cut = Self { now, end, lookback, retention_key: (limits.lookback == limits.retention).then_some(key) };
-        // If a request has several ranges, only the first shortened one is reported. Outside a request, nothing is recorded.
-        let _ = RECORDED.try_with(|recorded| *recorded.borrow_mut().0.get_or_insert(cut));
-        Some(cut)
+        Some(Self { now, end, lookback, retention_key: (limits.lookback == limits.retention).then_some(key) })
     }
 }
 
@@ -79,40 +59,10 @@ impl fmt::Display for RangeCut {
     }
 }
 
-/// Records a notice about hourly sums for the current request. If the request runs several queries, the longest notice is kept.
-pub(crate) fn record_sums_notice(text: Option<&str>) {
-    let _ = RECORDED.try_with(|recorded| {
-        let known = &mut recorded.borrow_mut().1;
-        if text.map(str::len) > known.as_deref().map(str::len) {
-            *known = text.map(str::to_owned);
-        }
-    });
-}
-
 /// Builds one notice for the user from two optional ones: that the query's range was shortened, and that part of it is stored as hourly
 /// sums.
 pub(crate) fn join(cut: Option<RangeCut>, sums: Option<String>) -> Option<String> {
     cut.map(|cut| cut.to_string()).into_iter().chain(sums).reduce(|cut, sums| format!("{cut} {sums}"))
-}
-
-/// Returns the notices that the current request has recorded so far, joined into one text.
-pub(crate) fn recorded() -> Option<String> {
-    let (cut, sums) = RECORDED.try_with(|recorded| recorded.borrow().clone()).ok()?;
-    join(cut, sums)
-}
-
-/// Runs a request handler, and returns its result together with the header that carries the recorded notices, if there are any.
-pub(crate) async fn with_header<T>(serve: impl Future<Output = T>) -> (T, HeaderMap) {
-    let (result, cut) = RECORDED.scope(RefCell::default(), async { (serve.await, recorded()) }).await;
-    let value = cut.and_then(|cut| HeaderValue::try_from(cut).ok());
-    (result, value.map(|value| (RANGE_CUT_HEADER, value)).into_iter().collect())
-}
-
-/// Middleware that adds the header `x-flamelake-range-cut` to the responses of the plain HTTP routes.
-pub(crate) async fn add_header(request: Request, next: Next) -> Response {
-    let (mut response, headers) = with_header(next.run(request)).await;
-    response.headers_mut().extend(headers);
-    response
 }
 
 #[cfg(test)]
@@ -152,12 +102,5 @@ mod tests {
         }
         assert!(sentence(&Limits::default(), 30 * DAY + 5000, 30 * DAY - 5000).is_some(), "half of it is lost");
         assert_eq!(sentence(&Limits { retention_period: Duration::ZERO, ..Limits::default() }, 999 * DAY, 0), None);
-    }
-
-    #[tokio::test]
-    async fn the_header_belongs_to_its_request() {
-        let (told, headers) = with_header(async { sentence(&Limits::default(), 31 * DAY, 0) }).await;
-        assert_eq!(headers[RANGE_CUT_HEADER], told.unwrap());
-        assert!(with_header(async { sentence(&Limits::default(), DAY, 0) }).await.1.is_empty());
     }
 }

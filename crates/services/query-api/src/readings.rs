@@ -7,16 +7,16 @@ use flamelake_analysis::reading::{ProfileAggregationParams, ProfileAggregator, Q
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::totals::{FilteredProfileAggregates, KeyedGroupRow};
 use flamelake_analysis::weighted_tree::CallTreeLimits;
-use flamelake_model::function_series::{FunctionSeriesQuery, SelfOrTotal};
+use flamelake_model::function_series::SelfOrTotal;
 use flamelake_model::process::SampleLabelNamesByService;
+use flamelake_model::query::FunctionSeriesQuery;
 use flamelake_model::{ProfileType, StatusError, TimeRange, TimestampMs};
-use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_wire::parameters::ProfileReportSection;
 
 use self::tables::TableReader;
 use crate::QueryApi;
 use crate::blocking::run_blocking;
-use crate::budget::{hold_until_sent, in_budget};
+use crate::budget::hold_until_sent;
 use crate::check::{FunctionSeriesInput, FunctionsInput};
 use crate::functions::{check_points, check_values};
 use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data_notes, presumed_type};
@@ -98,7 +98,8 @@ impl QueryApi {
         let mut report = match self.check_functions(caller, &untyped).await? {
             Some(query) => {
                 let checked = CheckedReadings { input, query, focus, max_nodes };
-                in_budget(|| Box::pin(self.report(caller, &checked))).await?
+                let checked = &checked;
+                self.in_budget(caller, |caller| Box::pin(async move { self.report(&caller, checked).await })).await?
             }
             None => too_old(input)?,
         };
@@ -122,7 +123,7 @@ impl QueryApi {
         checked: &CheckedReadings<'_>,
     ) -> Result<AggregatedProfileReport, StatusError> {
         let CheckedReadings { input, query, .. } = checked;
-        let step_ms = (input.has_steps() && input.is_step_given).then_some(query.step_ms);
+        let step_ms = (input.has_steps() && input.is_step_given).then_some(query.kind.step_ms);
         check_points(TimeSteps::new(query.selection.range, step_ms).count() as i128)?;
         let StoredSelections { selections, is_stored, notes } =
             self.resolve_types(caller, &input.query.profile_type, &query.selection).await?;
@@ -154,7 +155,7 @@ impl QueryApi {
         report.notes.extend(totals.stack_filter_caveat().filter(|_| query.filter.call_site.is_empty()));
         report.notes.extend(notes.into_iter().filter(|_| is_stored || report.total.profiles == 0));
         let own_input = (*input).clone();
-        let group_by = query.group_by.clone();
+        let group_by = query.kind.group_by.clone();
         let add_groups =
             move || (with_groups(report, &totals, &group_by, &own_input), totals.readings.steps_per_push_interval());
         let (report, steps_per_round) = run_blocking(add_groups).await?;
@@ -166,7 +167,7 @@ impl QueryApi {
         if let Some(prices) = self.prices(caller) {
             report.apply_prices(&prices);
         }
-        hold_until_sent(MemoryReservation::reserve(response_bytes(&report)).await);
+        hold_until_sent(caller.memory.reserve(response_bytes(&report)).await);
         Ok(report)
     }
 }

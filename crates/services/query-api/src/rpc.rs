@@ -7,15 +7,17 @@ use flamelake_api::querier::v1;
 use flamelake_api::roles::StacktraceMerger;
 use flamelake_api::types::v1 as types;
 use flamelake_api::{FastEncodingDiffResponse, FastEncodingStacktracesResponse};
-use flamelake_model::query::{GoPgoOptions, TimeSpan};
+use flamelake_model::query::TimeSpan;
+use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::{MethodIdempotence, RequestContext, ResponseWithHeaders, RpcRouter};
 use http::{HeaderName, HeaderValue};
 
 use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
+use crate::notices::Notices;
 use crate::render::ProfileConsumer;
 use crate::service::{Caller, PossiblyIncompleteAnswer};
-use crate::{QueryApi, about, range_cut};
+use crate::{QueryApi, about};
 
 /// The response header that lists the data that an answer had to exclude.
 pub(crate) const PARTIAL_HEADER: HeaderName = HeaderName::from_static("x-flamelake-partial");
@@ -30,9 +32,9 @@ macro_rules! in_turn {
         move |context: RequestContext, request| {
             let api = api.clone();
             async move {
-                let caller = caller(&context);
+                let caller = begin_request(&api, &context);
                 let call = Box::pin(api.run(&caller, $name, $handler(&api, &caller, request)));
-                reply(call).await
+                call.await.map(|answer| reply(&caller, answer))
             }
         }
     }};
@@ -85,15 +87,15 @@ fn stacktraces(router: RpcRouter, api: QueryApi, answers: Arc<dyn StacktraceMerg
         move |context, request: v1::SelectMergeStacktracesRequest| {
             let api = api.clone();
             let answers = Arc::clone(&answers);
-            reply(async move {
-                // If the look-back limit shortens the range, a response header must say so. An asynchronous query validates its range in
-                // another task, which cannot set that header, so check the range here.
-                api.range_cut(&caller(&context), (request.start, request.end), &request.label_selector, &[]);
-                Ok(answers
-                    .merge_stacktraces(context.tenants.as_slice(), request)
-                    .await?
-                    .map(FastEncodingStacktracesResponse))
-            })
+            async move {
+                let caller = begin_request(&api, &context);
+                let range = (request.start, request.end);
+                let selector = request.label_selector.clone();
+                let answer = answers.merge_stacktraces(context.tenants.as_slice(), request).await?;
+                // The query is a request of its own, because it may run in another task. So the notices of this one are made here.
+                api.range_cut(&caller, range, &selector, &[]);
+                Ok(reply(&caller, answer.map(FastEncodingStacktracesResponse)))
+            }
         },
     )
 }
@@ -111,25 +113,22 @@ impl StacktraceMerger for QueryApi {
             ));
         }
         // Support for UTF-8 label names does not matter here, because the response contains no label names.
-        let caller = Caller::new(tenants, false);
+        let caller = self.begin_request(tenants, false, Notices::default());
         let call = merge_stacktraces(self, &caller, request);
         Box::pin(self.run(&caller, "SelectMergeStacktraces", call)).await
     }
 }
 
-fn caller(context: &RequestContext) -> Caller {
-    Caller::new(context.tenants.as_slice(), context.utf8_label_names)
+fn begin_request(api: &QueryApi, context: &RequestContext) -> Caller {
+    api.begin_request(context.tenants.as_slice(), context.utf8_label_names, Notices::default())
 }
 
-async fn reply<T>(
-    call: impl Future<Output = Result<PossiblyIncompleteAnswer<T>, StatusError>>,
-) -> Result<ResponseWithHeaders<T>, StatusError> {
-    let (answer, mut headers) = range_cut::with_header(call).await;
-    let answer = answer?;
+fn reply<T>(caller: &Caller, answer: PossiblyIncompleteAnswer<T>) -> ResponseWithHeaders<T> {
+    let mut headers = caller.notices.to_headers();
     if let Some(value) = partial_header(&answer.excluded) {
         headers.insert(PARTIAL_HEADER, value);
     }
-    Ok(ResponseWithHeaders { message: answer.value, headers })
+    ResponseWithHeaders { message: answer.value, headers }
 }
 
 pub(crate) fn partial_header(excluded: &[String]) -> Option<HeaderValue> {

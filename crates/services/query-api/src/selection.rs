@@ -21,23 +21,20 @@ use flamelake_analysis::weighted_tree::{
     IntegerWeights, WeightedCallTree, approximate_weights_as_integers, fit_to_js_safe_integers,
     tree_view_to_flame_graph,
 };
-use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
-use flamelake_model::function_sum_set::FunctionSumSet;
+use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesResult};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, Query, SampleFilter, kind};
 use flamelake_model::selector::MatchOp;
+use flamelake_model::table::FunctionTable;
 use flamelake_model::top_k::{CallTreeSet, HeaviestCallTreeNodes, HeaviestNodesRequest};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
 pub(crate) use self::types::{ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::coverage::CoverageInput;
 use crate::service::Caller;
-
-/// A table takes this many deferred call trees at a time. In between, its memory is reserved, and the query can be cancelled.
-const TREES_PER_STEP: usize = 128;
 
 /// How much detail a caller needs from a selection. With less detail, similar processes may be read as one *pool*, which is cheaper than
 /// reading each process.
@@ -72,7 +69,7 @@ impl QueryApi {
         if owner == SelfValueOwner::OutsideRuntime {
             query.filter.leaf_skips = runtime_leaf_skips(&query.selection);
         }
-        self.execute(caller, PartialQuery::FunctionSeries(query)).await
+        self.execute(caller, Query::from(query)).await
     }
 }
 
@@ -114,7 +111,7 @@ impl<'a> ResolvedSelection<'a> {
         detail: Detail,
     ) -> Result<(Self, ProfileAggregator), StatusError> {
         let profile_ids = query.filter.profile_ids.clone();
-        let group_by = query.group_by.clone();
+        let group_by = query.kind.group_by.clone();
         let may_pool = detail != Detail::Processes;
         let mut input = CoverageInput { selections: selections.to_vec(), profile_ids, group_by, step_ms, may_pool };
         loop {
@@ -164,6 +161,11 @@ impl<'a> ResolvedSelection<'a> {
             }
         };
         Self { api, caller, groups: selections.iter().map(group).collect() }
+    }
+
+    /// Returns the account to which results of this selection are charged.
+    pub(crate) fn memory(&self) -> &'a QueryMemoryAccount {
+        &self.caller.memory
     }
 
     /// Adds the profiles of another selection with their weights, such as those of a further time range of the same query.
@@ -231,7 +233,7 @@ impl<'a> ResolvedSelection<'a> {
     pub(crate) async fn services(&self) -> Result<Vec<String>, StatusError> {
         let mut services = BTreeSet::new();
         for WeightGroup { selection, .. } in self.groups.clone() {
-            let query = PartialQuery::LabelValues { selection, name: label_name::SERVICE_NAME.to_owned() };
+            let query = Query::new(selection, kind::LabelValues { name: label_name::SERVICE_NAME.to_owned() });
             services.append(&mut self.api.execute(self.caller, query).await?);
         }
         Ok(services.into_iter().collect())
@@ -248,16 +250,20 @@ impl<'a> ResolvedSelection<'a> {
         mut sum: T,
         add: fn(&mut T, FunctionSeriesResult, f64) -> usize,
     ) -> Result<(T, MemoryReservation), StatusError> {
-        let mut charge = MemoryReservation::empty();
+        let mut charge = self.memory().reserve_nothing();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let functions = functions.clone();
             let group_by = group_by.to_vec();
-            let query = FunctionSeriesQuery { selection, filter, functions, group_by, step_ms: 1 };
+            let query = FunctionSeriesQuery {
+                selection,
+                filter,
+                kind: kind::FunctionSeries { functions, group_by, step_ms: 1 },
+            };
             let query = steps.map_or_else(
                 || query.with_one_step_covering_range(),
                 |steps| query.with_aligned_buckets(steps.step_ms()),
             );
-            let part = self.api.execute(self.caller, PartialQuery::FunctionSeries(query)).await?;
+            let part = self.api.execute(self.caller, Query::from(query)).await?;
             sum = add_charged(sum, &mut charge, move |sum| add(sum, part, factor)).await?;
         }
         Ok((sum, charge))
@@ -289,7 +295,7 @@ impl<'a> ResolvedSelection<'a> {
         steps: Option<TimeSteps>,
     ) -> Result<(SampleFilterOutcome, Vec<MemoryReservation>), StatusError> {
         let (kept, kept_charge) = match known {
-            Some(kept) => (kept, MemoryReservation::empty()),
+            Some(kept) => (kept, self.memory().reserve_nothing()),
             None => self.step_costs(BTreeSet::new(), group_by, steps).await?,
         };
         let unfiltered = self.refilter(|filter| {
@@ -307,27 +313,13 @@ impl<'a> ResolvedSelection<'a> {
         functions: &FunctionSelector,
     ) -> Result<(FunctionCostTable, MemoryReservation), StatusError> {
         let mut table = FunctionCostTable::default();
-        let mut charge = MemoryReservation::empty();
-        for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            // A filtered table is small, and is cached for many blocks together.
-            let may_defer = *functions == FunctionSelector::All && filter.stacks.is_none();
-            let functions = functions.clone();
-            let query = PartialQuery::FunctionSums { selection, filter, functions, is_by_service: false, may_defer };
-            let mut part: FunctionSumSet = self.api.execute(self.caller, query).await?;
-            // The partitions of a service have the same names, which are then still in the CPU's cache.
-            part.deferred.sort_by(|left, right| left.service.cmp(&right.service));
-            while part.deferred.len() > TREES_PER_STEP {
-                let deferred = part.deferred.split_off(part.deferred.len() - TREES_PER_STEP);
-                let add = move |table: &mut FunctionCostTable| {
-                    table.add_to_group(FunctionSumSet { deferred, ..FunctionSumSet::default() });
-                    table.memory_bytes()
-                };
-                table = add_charged(table, &mut charge, add).await?;
-            }
-            charge.resize_to_bytes(table.memory_bytes() + part.table.unpacked_bytes()).await;
+        let mut charge = self.memory().reserve_nothing();
+        for group in &self.groups {
+            let part = self.read_table(group, functions, false).await?;
+            let factor = group.factor;
+            charge.resize_to_bytes(table.memory_bytes() + part.unpacked_bytes()).await;
             let add = move |table: &mut FunctionCostTable| {
-                table.add_to_group(part);
-                table.end_group(factor);
+                table.add_function_costs(&part, factor);
                 table.memory_bytes()
             };
             table = add_charged(table, &mut charge, add).await?;
@@ -335,25 +327,32 @@ impl<'a> ResolvedSelection<'a> {
         Ok((table, charge))
     }
 
-    /// Reads the plain sums of functions in each service. Trees are deferred only if `functions` is a list of names.
-    pub(crate) async fn sums_by_service(
+    /// Reads the plain values of functions in each service.
+    pub(crate) async fn table_by_service(
         &self,
         functions: &FunctionSelector,
-    ) -> Result<(FunctionSumSet, MemoryReservation), StatusError> {
-        let mut sums = FunctionSumSet::default();
-        let mut charge = MemoryReservation::empty();
-        for WeightGroup { selection, filter, .. } in self.groups.clone() {
-            let may_defer = matches!(functions, FunctionSelector::Names(_)) && filter.stacks.is_none();
-            let functions = functions.clone();
-            let query = PartialQuery::FunctionSums { selection, filter, functions, is_by_service: true, may_defer };
-            let part: FunctionSumSet = self.api.execute(self.caller, query).await?;
-            let add = move |sums: &mut FunctionSumSet| {
-                sums.merge(part);
-                sums.memory_bytes() + sums.table.unpacked_bytes()
+    ) -> Result<(FunctionTable, MemoryReservation), StatusError> {
+        let mut table = FunctionTable::default();
+        let mut charge = self.memory().reserve_nothing();
+        for group in &self.groups {
+            let part = self.read_table(group, functions, true).await?;
+            let add = move |table: &mut FunctionTable| {
+                table.merge(part);
+                table.memory_bytes() + table.unpacked_bytes()
             };
-            sums = add_charged(sums, &mut charge, add).await?;
+            table = add_charged(table, &mut charge, add).await?;
         }
-        Ok((sums, charge))
+        Ok((table, charge))
+    }
+
+    async fn read_table(
+        &self,
+        group: &WeightGroup,
+        functions: &FunctionSelector,
+        is_by_service: bool,
+    ) -> Result<FunctionTable, StatusError> {
+        let kind = kind::Table { functions: functions.clone(), is_by_service };
+        self.api.execute(self.caller, Query::new(group.selection.clone(), kind).with_filter(group.filter.clone())).await
     }
 
     /// Reads only the `max_nodes` nodes of the call tree with the largest values, which is all that a flame graph shows. `sum` is the plain
@@ -385,7 +384,7 @@ impl<'a> ResolvedSelection<'a> {
     /// Reads the complete call tree, with each profile multiplied by its weight. Also returns the reservation for the tree's memory.
     pub(crate) async fn tree(&self) -> Result<(WeightedCallTree, MemoryReservation), StatusError> {
         let mut tree = WeightedCallTree::default();
-        let mut charge = MemoryReservation::empty();
+        let mut charge = self.memory().reserve_nothing();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let trees = self.api.tree_set(self.caller, selection, filter, HeaviestNodesRequest::default()).await?;
             charge.resize_to_bytes(tree.memory_bytes() + trees.memory_bytes()).await;
@@ -408,7 +407,7 @@ impl<'a> ResolvedSelection<'a> {
     /// Reads the complete call trees of each group of equally weighted profiles. The weights are not applied.
     pub(crate) async fn tree_sets(&self) -> Result<(Vec<CallTreeSet>, MemoryReservation), StatusError> {
         let mut parts = Vec::new();
-        let mut charge = MemoryReservation::empty();
+        let mut charge = self.memory().reserve_nothing();
         for WeightGroup { selection, filter, .. } in self.groups.clone() {
             parts.push(self.api.tree_set(self.caller, selection, filter, HeaviestNodesRequest::default()).await?);
             charge.resize_to_bytes(parts.iter().map(CallTreeSet::current_memory_bytes).sum::<usize>()).await;

@@ -31,7 +31,7 @@ fn compare_labels(left: &[v1::LabelPair], right: &[v1::LabelPair]) -> Ordering {
 }
 
 fn to_series(part: PartialTimeSeries, checked: &CheckedSeries) -> v1::Series {
-    let labels = checked.query.group_by.iter().zip(part.group);
+    let labels = checked.query.kind.group_by.iter().zip(part.group);
     v1::Series {
         labels: labels
             .filter_map(|(name, value)| value.map(|value| v1::LabelPair { name: name.clone(), value }))

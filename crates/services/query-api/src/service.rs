@@ -12,31 +12,31 @@ mod top_k;
 mod exports;
 mod answers;
 
-use std::collections::BTreeSet;
 use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::QueryExecutor;
+use flamelake_api::roles::{Allowance, Budget, QueryExecutor, RequestOrigin};
 use flamelake_config::{Limits, LimitsSource};
 pub(crate) use flamelake_model::PossiblyIncompleteAnswer;
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query, Reads};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, TenantLife, TimeRange, TimestampNs};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use futures::TryFutureExt as _;
-use parking_lot::Mutex;
 use prometheus::Registry;
 
-pub(crate) use self::answers::ResultPayload;
-use crate::budget::in_budget;
 use crate::check::{Checker, Now, check_selected_ids};
+use crate::compare::KeptPaths;
 use crate::error::QueryApiError;
 use crate::hourly_sums::HourlySums;
 use crate::limits::QueryLimits;
 use crate::metrics::Metrics;
+use crate::notices::Notices;
 use crate::range_cut::{self, RangeCut};
+pub(crate) use crate::request::Caller;
 
 /// The dependencies of a [`QueryApi`].
 pub struct QueryApiDeps {
@@ -46,10 +46,14 @@ pub struct QueryApiDeps {
     pub limits: Arc<dyn LimitsSource>,
     /// The value of `querier.promql-samples-max`.
     pub promql_samples_max: usize,
+    /// The memory in which the paths of comparisons are cached.
+    pub kept_paths_bytes_max: usize,
     /// The clock for timeouts, relative times and the look-back limit.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
+    /// The cores and the memory that the roles of this process share.
+    pub budget: Budget,
 }
 
 impl std::fmt::Debug for QueryApiDeps {
@@ -70,6 +74,8 @@ struct Shared {
     promql_samples_max: usize,
     clock: SharedClock,
     metrics: Metrics,
+    budget: Budget,
+    kept_paths: KeptPaths,
 }
 
 impl std::fmt::Debug for QueryApi {
@@ -78,32 +84,51 @@ impl std::fmt::Debug for QueryApi {
     }
 }
 
-/// The tenants of a request, the capabilities of its client, and the data that its queries had to leave out.
-#[derive(Debug)]
-pub(crate) struct Caller {
-    pub(crate) tenants: Vec<TenantId>,
-    pub(crate) utf8_label_names: bool,
-    /// Describes the data that was left out, such as damaged blocks. Each query appends its entries, so an entry can occur several times.
-    pub(crate) excluded: Mutex<Vec<String>>,
-}
-
-impl Caller {
-    pub(crate) fn new(tenants: &[TenantId], utf8_label_names: bool) -> Self {
-        Self { tenants: tenants.to_vec(), utf8_label_names, excluded: Mutex::default() }
-    }
-
-    /// Lists the data that was left out so far, sorted and without duplicates.
-    pub(crate) fn list_excluded(&self) -> Vec<String> {
-        BTreeSet::from_iter(self.excluded.lock().iter().cloned()).into_iter().collect()
-    }
-}
-
 impl QueryApi {
     /// Creates the API and registers its metrics.
     pub fn new(deps: QueryApiDeps) -> Self {
-        let QueryApiDeps { executor, limits, promql_samples_max, clock, registry } = deps;
+        let QueryApiDeps { executor, kept_paths_bytes_max, limits, promql_samples_max, clock, registry, budget } = deps;
         let metrics = Metrics::register(&registry);
-        Self { shared: Arc::new(Shared { executor, limits, promql_samples_max, clock, metrics }) }
+        let kept_paths = KeptPaths::new(kept_paths_bytes_max);
+        Self { shared: Arc::new(Shared { executor, kept_paths, limits, promql_samples_max, clock, metrics, budget }) }
+    }
+
+    /// Drops the cached data of a tenant that was removed.
+    pub fn evict_tenant_caches(&self, tenant: &TenantId) {
+        self.shared.kept_paths.forget(tenant);
+    }
+
+    pub(crate) fn kept_paths(&self) -> &KeptPaths {
+        &self.shared.kept_paths
+    }
+
+    /// Begins the request of a client.
+    pub(crate) fn begin_request(&self, tenants: &[TenantId], utf8_label_names: bool, notices: Notices) -> Caller {
+        let querier = self.executor().begin_request(tenants, RequestOrigin::Client);
+        Caller { tenants: tenants.into(), utf8_label_names, notices, querier, memory: QueryMemoryAccount::default() }
+    }
+
+    /// Begins a request of the server itself, which does not count towards the tenant's usage.
+    pub(crate) fn begin_own_request(&self, tenant: &TenantId) -> Caller {
+        let tenants = std::slice::from_ref(tenant);
+        let querier = self.executor().begin_request(tenants, RequestOrigin::Server);
+        Caller {
+            tenants: tenants.into(),
+            utf8_label_names: true,
+            notices: Notices::default(),
+            querier,
+            memory: QueryMemoryAccount::default(),
+        }
+    }
+
+    /// Runs a part of a request within the memory budget. `attempt` gets the request with an account for its memory. It is called again
+    /// if it had to release that memory for other queries.
+    pub(crate) async fn in_budget<T, F: Future<Output = Result<T, StatusError>>>(
+        &self,
+        caller: &Caller,
+        attempt: impl Fn(Caller) -> F,
+    ) -> Result<T, StatusError> {
+        self.shared.budget.run_query(&caller.memory, |memory| attempt(Caller { memory, ..caller.clone() })).await
     }
 
     /// Gives direct access to the querier. It is for cheap checks that should not wait in the query queue.
@@ -132,7 +157,7 @@ impl QueryApi {
     ) -> Result<PossiblyIncompleteAnswer<T>, StatusError> {
         let mut answer = None;
         let work = Box::pin(call.map_ok(|value| answer = Some(value)));
-        self.executor().run_in_turn(&caller.tenants, method, self.limits(caller).concurrency, work).await?;
+        caller.querier.run_in_turn(method, self.limits(caller).concurrency, work).await?;
         Ok(PossiblyIncompleteAnswer {
             value: answer.expect("a call that succeeds stores its answer"),
             excluded: caller.list_excluded(),
@@ -148,56 +173,54 @@ impl QueryApi {
         check: impl FnOnce(&Checker<'_>) -> Result<T, StatusError>,
     ) -> Result<T, StatusError> {
         let sums = &self.hourly_sums(caller, start).await?;
-        check(&Checker { limits: &self.limits(caller), now: self.now(), sums })
+        check(&Checker { limits: &self.limits(caller), now: self.now(), sums, notices: &caller.notices })
     }
 
     /// Returns the hours that are stored as sums, for a range that begins at `start`.
     pub(crate) async fn hourly_sums(&self, caller: &Caller, start: i64) -> Result<HourlySums, StatusError> {
-        self.executor().load_hourly_sums(&caller.tenants, start).await.map(HourlySums::new)
+        caller.querier.load_hourly_sums(start).await.map(HourlySums::new)
     }
 
     /// Like [`Self::hourly_sums`], but from the cached catalogs. They are up to date after a query, or after that method.
     pub(crate) fn cached_hourly_sums(&self, caller: &Caller) -> HourlySums {
-        HourlySums::new(self.executor().cached_hourly_sums(&caller.tenants))
+        HourlySums::new(caller.querier.cached_hourly_sums())
     }
 
     /// Has the querier run a query. This is step 2 in the module documentation. Data that cannot be read is left out of the answer and
     /// recorded in `caller`.
-    pub(crate) async fn execute<T: ResultPayload>(
+    pub(crate) async fn execute<T: TryFrom<PartialResult>>(
         &self,
         caller: &Caller,
-        query: PartialQuery,
+        query: Query,
     ) -> Result<T, StatusError> {
         let result = self.execute_any_kind(caller, query).await?;
-        T::from_result(result).ok_or_else(|| StatusError::from_error_with_code(&QueryApiError::Mismatch))
+        T::try_from(result).map_err(|_| StatusError::from_error_with_code(&QueryApiError::Mismatch))
     }
 
     /// The body of [`Self::execute`]. It has no type parameters, so it is compiled once instead of once per kind of result.
     #[boxed]
-    async fn execute_any_kind(&self, caller: &Caller, query: PartialQuery) -> Result<PartialResult, StatusError> {
+    async fn execute_any_kind(&self, caller: &Caller, query: Query) -> Result<PartialResult, StatusError> {
         let samples_max = self.limits(caller).samples;
-        let answer = in_budget(|| self.executor().execute(&caller.tenants, &query, samples_max)).await?;
+        let attempt = async |memory| caller.querier.execute(&query, &Allowance { samples_max, memory }).await;
+        let answer = self.shared.budget.run_query(&caller.memory, attempt).await?;
         self.report_sums(caller, &query);
         if answer.stats.profiles == 0 {
             check_selected_ids(&query)?;
         }
-        caller.excluded.lock().extend(answer.stats.excluded);
+        caller.notices.record_excluded(answer.stats.excluded);
         Ok(answer.result)
     }
 
     /// Records a notice for the user if part of the query's range is stored as one sum per hour instead of single profiles. Call it after
     /// the query has run. It reads the cached catalogs, which the query has then brought up to date.
-    fn report_sums(&self, caller: &Caller, query: &PartialQuery) {
-        let group_by = match query {
-            PartialQuery::TimeSpan(_) => return,
-            PartialQuery::TimeSeries(query) => &query.group_by[..],
-            PartialQuery::FunctionSeries(query) => &query.group_by[..],
-            PartialQuery::Coverage(query) => &query.group_by[..],
-            _ => &[],
-        };
-        let ProfileSelectionCriteria { range, selector, .. } = query.selection();
+    fn report_sums(&self, caller: &Caller, query: &Query) {
+        if matches!(query.reads(), Reads::Metadata) {
+            return;
+        }
+        let group_by = query.kind.group_by();
+        let ProfileSelectionCriteria { range, selector, .. } = &query.selection;
         let text = self.cached_hourly_sums(caller).describe(range.start().0, range.end().0, selector, group_by);
-        range_cut::record_sums_notice(text.as_deref());
+        caller.notices.record_hourly_sums(text.as_deref());
     }
 
     /// Returns the combined limits of all tenants of a request.
@@ -228,8 +251,9 @@ impl QueryApi {
         let sums = Some(self.cached_hourly_sums(caller)).filter(|sums| sums.overlap(range.0, range.1));
         let sums = sums
             .and_then(|sums| sums.describe(range.0, range.1, &Selector::parse(selector).unwrap_or_default(), group_by));
-        range_cut::record_sums_notice(sums.as_deref());
+        caller.notices.record_hourly_sums(sums.as_deref());
         let cut = RangeCut::check(range.0, range.1, self.now().0, &self.limits(caller));
+        caller.notices.record_cut(cut);
         range_cut::join(cut, sums)
     }
 

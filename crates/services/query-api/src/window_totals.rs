@@ -18,7 +18,7 @@ impl ProfileTotalsReader for QueryApi {
         &self,
         query: ProfileTotalsQuery,
     ) -> Result<PossiblyIncompleteAnswer<Vec<SeriesGroupAggregate>>, StatusError> {
-        let caller = Caller::new(std::slice::from_ref(&query.tenant), true);
+        let caller = self.begin_own_request(&query.tenant);
         let asked = async {
             match query.function.clone() {
                 _ if query.value != RecordingRuleAggregation::Sum => Box::pin(self.averages(&caller, &query)).await,

@@ -1,12 +1,13 @@
 //! Compact lists of the partitions of blocks, and a cache for these lists. A service that occurs in many blocks is
 //! stored only once.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_block::meta::{PartitionMeta, Ulid};
 use flamelake_model::TenantId;
+use flamelake_runtime::cache::{Cache, CacheValue, Evicts, SharedPart};
 
 use crate::CatalogConfig;
 use crate::footprint::text_bytes;
@@ -15,9 +16,9 @@ use crate::footprint::text_bytes;
 const CACHE_SHARE: usize = 4;
 /// Estimated overhead of one cached partition list or service: its map entry and its allocation.
 const OVERHEAD_BYTES: usize = 128;
-/// Minimum time between two clearings of the full cache. The cache is cleared as a whole instead of evicting the least recently used list.
-/// With LRU, a query that needs more lists than fit would evict each list before its next use.
-const FULL_FOR: Duration = Duration::from_secs(15 * 60);
+/// A new list evicts only lists that were not used for this long. Otherwise a query that needs more lists than fit would evict each one
+/// before its next use.
+const KEPT_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The partitions of a block. A partition is the part of a block that holds the data of one service.
 pub type PartitionList = Arc<[PartitionSummary]>;
@@ -46,71 +47,67 @@ pub struct ServiceWithProfileTypes {
     pub profile_types: Vec<String>,
 }
 
+struct CachedList(PartitionList);
+
+impl CacheValue for CachedList {
+    fn own_bytes(&self) -> usize {
+        OVERHEAD_BYTES + size_of_val(&*self.0)
+    }
+
+    fn visit_shared_parts(&self, visit: &mut dyn FnMut(SharedPart)) {
+        for PartitionSummary { service, .. } in self.0.iter() {
+            let texts = service.profile_types.iter().chain([&service.name]);
+            let bytes = OVERHEAD_BYTES + texts.map(|text| size_of::<String>() + text_bytes(text)).sum::<usize>();
+            visit(SharedPart::new(service, bytes));
+        }
+    }
+}
+
 #[derive(Debug)]
 pub(crate) struct PartitionListCache {
-    partition_lists: HashMap<(TenantId, Ulid), PartitionList>,
+    lists: Cache<(Ulid, TenantId), CachedList>,
+    /// The services of the cached lists.
     services: HashSet<Arc<ServiceWithProfileTypes>>,
-    bytes: usize,
-    bytes_max: usize,
-    emptied_at: Duration,
 }
 
 impl PartitionListCache {
     pub(crate) fn new(config: &CatalogConfig) -> Self {
-        let bytes_max = config.cache_bytes_max.as_usize() / CACHE_SHARE;
-        Self {
-            partition_lists: HashMap::new(),
-            services: HashSet::new(),
-            bytes: 0,
-            bytes_max,
-            emptied_at: Duration::ZERO,
-        }
+        Self { lists: Cache::new(config.cache_bytes_max.as_usize() / CACHE_SHARE), services: HashSet::new() }
     }
 
-    pub(crate) fn get(&self, tenant: &TenantId, block: Ulid) -> Option<PartitionList> {
-        self.partition_lists.get(&(tenant.clone(), block)).cloned()
+    /// `now` is a time on the monotonic clock.
+    pub(crate) fn get(&mut self, tenant: &TenantId, block: Ulid, now: Duration) -> Option<PartitionList> {
+        self.lists.set_time(now);
+        self.lists.get(&(block, tenant.clone())).map(|list| Arc::clone(&list.0))
     }
 
-    /// Converts a block's partitions to a compact list, and caches the list if there is room. `now` is a time on the
-    /// monotonic clock.
-    pub(crate) fn add(
-        &mut self,
-        tenant: &TenantId,
-        block: Ulid,
-        parts: Vec<PartitionMeta>,
-        now: Duration,
-    ) -> PartitionList {
-        if self.bytes >= self.bytes_max && now.saturating_sub(self.emptied_at) >= FULL_FOR {
-            self.partition_lists = HashMap::new();
-            self.services = HashSet::new();
-            self.bytes = 0;
-            self.emptied_at = now;
-        }
-        let has_room = self.bytes < self.bytes_max;
-        let entry = |part: PartitionMeta| {
+    /// Converts a block's partitions to a compact list, and caches the list if there is room.
+    pub(crate) fn add(&mut self, tenant: &TenantId, block: Ulid, parts: Vec<PartitionMeta>) -> PartitionList {
+        let summarise = |part: PartitionMeta| {
             let PartitionMeta {
                 service_name: name, profile_types, min_time_ns, max_time_ns, profiles, samples, ..
             } = part;
-            let service = self.share(ServiceWithProfileTypes { name, profile_types }, has_room);
+            let service = ServiceWithProfileTypes { name, profile_types };
+            let service = self.services.get(&service).cloned().unwrap_or_else(|| Arc::new(service));
             PartitionSummary { service, min_time_ns, max_time_ns, profiles, samples }
         };
-        let partition_list: PartitionList = parts.into_iter().map(entry).collect();
-        if has_room && self.partition_lists.insert((tenant.clone(), block), Arc::clone(&partition_list)).is_none() {
-            self.bytes += OVERHEAD_BYTES + size_of_val(&*partition_list);
+        let list: PartitionList = parts.into_iter().map(summarise).collect();
+        let cached = Arc::new(CachedList(Arc::clone(&list)));
+        if self.lists.insert(&(block, tenant.clone()), cached, Evicts::IdleFor(KEPT_FOR), 0) {
+            self.services.extend(list.iter().map(|part| Arc::clone(&part.service)));
         }
-        partition_list
+        self.drop_unused_services();
+        list
     }
 
-    fn share(&mut self, service: ServiceWithProfileTypes, has_room: bool) -> Arc<ServiceWithProfileTypes> {
-        if let Some(known) = self.services.get(&service) {
-            return Arc::clone(known);
+    pub(crate) fn forget_tenant(&mut self, tenant: &TenantId) {
+        self.lists.remove_where(|(_, owner)| owner == tenant);
+        self.drop_unused_services();
+    }
+
+    fn drop_unused_services(&mut self) {
+        if !self.lists.take_evicted().is_empty() {
+            self.services.retain(|service| Arc::strong_count(service) > 1);
         }
-        let service = Arc::new(service);
-        if has_room {
-            let texts = service.profile_types.iter().chain([&service.name]);
-            self.bytes += OVERHEAD_BYTES + texts.map(|text| size_of::<String>() + text_bytes(text)).sum::<usize>();
-            self.services.insert(Arc::clone(&service));
-        }
-        service
     }
 }

@@ -13,12 +13,17 @@ impl CatalogStore {
     /// Returns the partitions of a block, from the cache or with one request. Returns `None` if `block.json` is missing or damaged.
     #[boxed]
     pub async fn partition_list(&self, tenant: &TenantId, block: Ulid) -> Result<Option<PartitionList>, CatalogError> {
-        if let Some(partition_list) = self.inner.partition_lists.lock().get(tenant, block) {
+        if let Some(partition_list) = self.inner.partition_lists.lock().get(tenant, block, self.inner.clock.monotonic())
+        {
             return Ok(Some(partition_list));
         }
         let StoredMeta::Read(meta) = self.read_meta(tenant, block).await? else { return Ok(None) };
         let partitions = Arc::unwrap_or_clone(meta).partitions;
-        let now = self.inner.clock.monotonic();
-        Ok(Some(self.inner.partition_lists.lock().add(tenant, block, partitions, now)))
+        Ok(Some(self.inner.partition_lists.lock().add(tenant, block, partitions)))
+    }
+
+    /// Drops the cached partition lists of a tenant that was removed.
+    pub fn forget_partition_lists(&self, tenant: &TenantId) {
+        self.inner.partition_lists.lock().forget_tenant(tenant);
     }
 }

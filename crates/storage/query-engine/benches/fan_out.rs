@@ -13,9 +13,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
-use flamelake_model::query::{
-    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
-};
+use flamelake_model::query::{PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query, kind};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
@@ -89,14 +87,14 @@ fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> ProfilesOfOneSerie
 
 fn main() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    let query = PartialQuery::Tree {
-        selection: ProfileSelectionCriteria {
+    let query = Query::new(
+        ProfileSelectionCriteria {
             profile_type: Some(ProfileType::parse(CPU).expect("a literal")),
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(0), TimestampMs(15_000 * PROFILES as i64)).expect("a literal"),
         },
-        filter: SampleFilter::default(),
-    };
+        kind::CallTree::default(),
+    );
     println!("| store-gateways | samples | reading | travel | merging | merging, of all |\n|---|---|---|---|---|---|");
     for gateways in [1, 4, 16] {
         let blocks: Vec<BlockReader> = (0..gateways).map(|number| block(&runtime, number + 1)).collect();
@@ -117,7 +115,7 @@ fn main() {
 }
 
 /// Runs the query once. Returns the time for reading, for encoding and decoding, and for merging.
-fn run_once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[BlockReader]) -> [Duration; 3] {
+fn run_once(runtime: &tokio::runtime::Runtime, query: &Query, blocks: &[BlockReader]) -> [Duration; 3] {
     let started = Instant::now();
     let answers: Vec<PartialResultWithStats> =
         blocks.iter().map(|block| runtime.block_on(execute_query(block, query)).expect("an answer")).collect();
@@ -131,7 +129,8 @@ fn run_once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[B
 }
 
 fn round_trip(answer: PartialResultWithStats) -> PartialResultWithStats {
-    let PartialResult::Tree(tree) = answer.result else { return answer };
+    let PartialResult::Sums(sums) = answer.result else { return answer };
+    let tree = sums.into_merged_tree();
     let tree = Tree::decode(&tree.encode()).expect("the tree was just encoded");
-    PartialResultWithStats { result: PartialResult::Tree(tree), ..answer }
+    PartialResultWithStats { result: PartialResult::from(tree), ..answer }
 }

@@ -10,10 +10,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
-use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria, SampleFilter,
-    TimeSeriesQuery,
-};
+use flamelake_model::query::{ExemplarKind, FunctionSelector, ProfileSelectionCriteria, Query, SampleFilter, kind};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
@@ -88,26 +85,25 @@ fn selection() -> ProfileSelectionCriteria {
     }
 }
 
-fn time_series(call_site: &[&str]) -> PartialQuery {
+fn time_series(call_site: &[&str]) -> Query {
     let call_site = call_site.iter().map(|name| (*name).to_owned()).collect();
-    PartialQuery::TimeSeries(TimeSeriesQuery {
-        selection: selection(),
-        filter: SampleFilter { call_site, ..SampleFilter::default() },
-        group_by: vec!["pod".to_owned()],
-        step_ms: 15_000,
-        exemplars: ExemplarKind::Individual,
-    })
+    Query::new(
+        selection(),
+        kind::TimeSeries { group_by: vec!["pod".to_owned()], step_ms: 15_000, exemplars: ExemplarKind::Individual },
+    )
+    .with_filter(SampleFilter { call_site, ..SampleFilter::default() })
 }
 
 /// Builds a query for the time series of all functions, with sixty points each.
-fn function_series() -> PartialQuery {
-    PartialQuery::FunctionSeries(FunctionSeriesQuery {
-        selection: selection(),
-        filter: SampleFilter::default(),
-        functions: FunctionSelector::All,
-        group_by: Vec::new(),
-        step_ms: 15_000 * 2 * PROFILES as i64 / 60,
-    })
+fn function_series() -> Query {
+    Query::new(
+        selection(),
+        kind::FunctionSeries {
+            functions: FunctionSelector::All,
+            group_by: Vec::new(),
+            step_ms: 15_000 * 2 * PROFILES as i64 / 60,
+        },
+    )
 }
 
 fn growth(criterion: &mut Criterion) {
@@ -119,8 +115,8 @@ fn growth(criterion: &mut Criterion) {
         ("series", time_series(&[])),
         ("series-call-site", time_series(&["F0"])),
         ("function-series", function_series()),
-        ("tree", PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() }),
-        ("pprof", PartialQuery::Pprof { selection, filter, go_pgo: None, shown: None }),
+        ("tree", Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter.clone())),
+        ("pprof", Query::new(selection, kind::Pprof::default()).with_filter(filter)),
     ];
     for (kernel, query) in questions {
         let mut group = criterion.benchmark_group(format!("growth-query-{kernel}"));

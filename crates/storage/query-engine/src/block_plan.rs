@@ -1,6 +1,8 @@
 //! Plans which parts of a block a query needs, before any of them is read. With the plan, a block in a remote store can be fetched in a few
 //! round trips. The block's partitions, which each hold one service, can also be processed in parallel.
 
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use std::sync::Arc;
 
 use async_trait::async_trait;
@@ -10,8 +12,7 @@ use flamelake_block::reader::{
 };
 use flamelake_block::sums::PrecomputedSumsKind;
 use flamelake_model::TimestampNs;
-use flamelake_model::heatmap::HeatmapDotKind;
-use flamelake_model::query::{PartialQuery, SampleFilter};
+use flamelake_model::query::{Query, Reads, SampleFilter, SumDetail};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_runtime::boxed;
@@ -61,7 +62,7 @@ impl BlockReadPlan {
     pub async fn for_query(
         reader: &BlockReader,
         source: &dyn ProfileSource,
-        query: &PartialQuery,
+        query: &Query,
     ) -> Result<Option<Self>, ProfileSourceError> {
         let Some((mut needs, filter)) = needs(query) else { return Ok(None) };
         let mut admitted = source.partitions();
@@ -117,7 +118,7 @@ impl BlockReadPlan {
     pub async fn prefetch_query_inputs(
         &self,
         reader: &BlockReader,
-        query: &PartialQuery,
+        query: &Query,
         partition_numbers: &[u16],
     ) -> Result<PrefetchedData, ProfileSourceError> {
         let tables =
@@ -155,7 +156,7 @@ impl BlockReadPlan {
     pub async fn locate_samples(
         &self,
         reader: &BlockReader,
-        query: &PartialQuery,
+        query: &Query,
         partition_numbers: &[u16],
     ) -> Result<SampleFetchPlan, ProfileSourceError> {
         let Some((samples, (_, filter))) = self.needs.samples.zip(needs(query)) else {
@@ -179,7 +180,7 @@ impl BlockReadPlan {
 }
 
 /// Whether the answer to a query can depend on the names of functions.
-pub fn query_needs_symbols(query: &PartialQuery) -> bool {
+pub fn query_needs_symbols(query: &Query) -> bool {
     needs(query).is_some_and(|(needs, _)| has_symbols(needs))
 }
 
@@ -201,75 +202,35 @@ async fn has_uploaded_names(
 
 /// Returns which tables of a block the query reads, and the filter that selects its series. Returns `None` if the block's metadata
 /// (`block.json`) is enough to answer the query.
-fn needs(query: &PartialQuery) -> Option<(PartitionDataToRead, SeriesFilter<'_>)> {
+fn needs(query: &Query) -> Option<(PartitionDataToRead, SeriesFilter<'_>)> {
     // A query with a stack filter also needs the table of code locations. The filter can match source files and binaries, and the tree of
     // functions has only function names.
     let functions =
-        Some(if query.stack_filter().is_some() { SymbolDetailLevel::Locations } else { SymbolDetailLevel::Functions });
-    let needs = match query {
-        PartialQuery::TimeSpan(_) => return None,
-        PartialQuery::LabelNames(selection)
-        | PartialQuery::LabelValues { selection, .. }
-        | PartialQuery::Series { selection, .. } => {
-            let filter = SeriesFilter::for_labels(query, selection);
-            return needs_series(query).then(|| (PartitionDataToRead::default(), filter));
+        if query.stack_filter().is_some() { SymbolDetailLevel::Locations } else { SymbolDetailLevel::Functions };
+    let totals = PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() };
+    let stacks = |symbols, samples| PartitionDataToRead { symbols: Some(symbols), samples: Some(samples), ..totals };
+    let filter = &query.filter;
+    let needs = match query.reads() {
+        Reads::Metadata => return None,
+        Reads::Labels { .. } => {
+            return needs_series(query).then(|| (PartitionDataToRead::default(), SeriesFilter::for_labels(query)));
         }
-        PartialQuery::Functions(index_query) => {
+        Reads::FunctionNames => {
             let needs = PartitionDataToRead { functions: true, ..PartitionDataToRead::default() };
-            return Some((needs, SeriesFilter::for_labels(query, &index_query.selection)));
+            return Some((needs, SeriesFilter::for_labels(query)));
         }
-        PartialQuery::FunctionSums { filter, .. } if as_hiding_filter(filter).is_some() => PartitionDataToRead {
-            profiles: true,
-            symbols: Some(SymbolDetailLevel::Frames),
-            samples: Some(samples(filter)),
-            ..PartitionDataToRead::default()
-        },
-        PartialQuery::Tree { filter, .. }
-        | PartialQuery::TreeSet { filter, .. }
-        | PartialQuery::FunctionSums { filter, .. } => PartitionDataToRead {
-            profiles: true,
-            symbols: functions,
-            samples: Some(samples(filter)),
-            ..PartitionDataToRead::default()
-        },
-        PartialQuery::Pprof { filter, .. } => {
-            let symbols = Some(SymbolDetailLevel::Locations);
-            PartitionDataToRead {
-                profiles: true,
-                symbols,
-                samples: Some(samples(filter)),
-                ..PartitionDataToRead::default()
-            }
+        Reads::Totals | Reads::Pushes(_) => totals,
+        Reads::SpanIds => PartitionDataToRead { samples: Some(SampleGranularity::Each(ID_COLUMNS)), ..totals },
+        Reads::StacksOfEachProfile => stacks(functions, SampleGranularity::Each(OptionalSampleColumns::default())),
+        Reads::Sums(SumDetail::Functions) if as_hiding_filter(filter).is_some() => {
+            stacks(SymbolDetailLevel::Frames, samples(filter))
         }
-        PartialQuery::Coverage(_) => PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() },
-        PartialQuery::TimeSeries(series) if !series.filter.may_drop_stacks() => {
-            PartitionDataToRead { profiles: true, ..PartitionDataToRead::default() }
-        }
-        PartialQuery::TimeSeries(_) => {
-            let samples = Some(SampleGranularity::Each(OptionalSampleColumns::default()));
-            PartitionDataToRead { profiles: true, symbols: functions, samples, ..PartitionDataToRead::default() }
-        }
-        PartialQuery::FunctionSeries(series) => {
-            let columns = RowFilter::new(&series.filter).columns();
-            let samples =
-                if reads_rollups(series) { SampleGranularity::Summed } else { SampleGranularity::Each(columns) };
-            PartitionDataToRead {
-                profiles: true,
-                symbols: functions,
-                samples: Some(samples),
-                ..PartitionDataToRead::default()
-            }
-        }
-        PartialQuery::Heatmap(heatmap) => {
-            let ids = SampleGranularity::Each(OptionalSampleColumns { spans: true, traces: true });
-            PartitionDataToRead {
-                profiles: true,
-                samples: (heatmap.kind == HeatmapDotKind::Span).then_some(ids),
-                ..PartitionDataToRead::default()
-            }
-        }
+        Reads::Sums(SumDetail::Functions | SumDetail::Paths) => stacks(functions, samples(filter)),
+        Reads::Sums(SumDetail::Locations) => stacks(SymbolDetailLevel::Locations, samples(filter)),
+        Reads::SumsOverTime(series) if reads_rollups(query, series) => stacks(functions, SampleGranularity::Summed),
+        Reads::SumsOverTime(_) => stacks(functions, SampleGranularity::Each(RowFilter::new(filter).columns())),
     };
-    let selects_ids = !CorrelationIdMatcher::from_selector(&query.selection().selector).is_empty();
+    let selects_ids = !CorrelationIdMatcher::from_selector(&query.selection.selector).is_empty();
     let samples = if selects_ids { Some(SampleGranularity::Each(ID_COLUMNS)) } else { needs.samples };
     let filter = SeriesFilter::for_values(query);
     Some((PartitionDataToRead { samples, sums: filter.sums, ..needs }, filter))

@@ -15,14 +15,14 @@ use flamelake_block::sums::{
     ProfileTotalsSectionId,
 };
 use flamelake_model::coverage::{
-    GroupByValues, POOLED_PROCESSES_WEIGHT_LABEL, ProcessProfilingActivity, ProfilingActivity, ProfilingActivityQuery,
-    SampleSumsOfLabelGroup, append_or_merge_push, index_of_summary_containing, merge_adjacent_summaries,
+    GroupByValues, POOLED_PROCESSES_WEIGHT_LABEL, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup,
+    append_or_merge_push, index_of_summary_containing, merge_adjacent_summaries,
 };
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
+use flamelake_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, LabelsBuilder, TimestampNs, hourly, is_gauge_series, label_name};
-use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_runtime::yield_to_other_tasks;
 use foldhash::fast::RandomState;
 
@@ -41,22 +41,22 @@ const PUSH_BYTES: usize = 24;
 /// and run it again.
 pub(crate) async fn query_coverage(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    coverage_query: &ProfilingActivityQuery,
+    query: &Query,
+    kind: &kind::Coverage,
+    memory: &QueryMemoryAccount,
     stats: &mut QueryStats,
 ) -> Result<ProfilingActivity, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
     let rows =
-        RowFilter::new(&SampleFilter { profile_ids: coverage_query.profile_ids.clone(), ..SampleFilter::default() });
-    let mut found = ProfilingActivity::new(coverage_query.cell_ms);
+        RowFilter::new(&SampleFilter { profile_ids: query.filter.profile_ids.clone(), ..SampleFilter::default() });
+    let mut found = ProfilingActivity::new(kind.cell_ms);
     let mut points = 0;
     let mut parts = Vec::new();
-    let mut charge = MemoryReservation::empty();
+    let mut charge = memory.reserve_nothing();
     for partition in select_series(source, &filter).await? {
-        let mut scans =
-            Scan::plan(source, &partition, coverage_query, &filter, &rows, &mut found.new_sample_labels).await?;
+        let mut scans = Scan::plan(source, &partition, kind, &filter, &rows, &mut found.new_sample_labels).await?;
         for scan in &mut scans {
-            scan.find_pushes(&mut found.new_sample_labels, stats).await?;
+            scan.find_pushes(&mut found.new_sample_labels, memory, stats).await?;
         }
         // Skip adding up the totals if the scan found a new sample label, that is, a label that differs within one push. Each of its values
         // would wrongly count as a separate process, so the caller has to repeat the query anyway.
@@ -81,7 +81,7 @@ pub(crate) async fn query_coverage(
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
-    query: &'a ProfilingActivityQuery,
+    query: &'a kind::Coverage,
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
     /// The series that the query selects, in ascending order.
@@ -107,7 +107,7 @@ impl<'a> Scan<'a> {
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
-        query: &'a ProfilingActivityQuery,
+        query: &'a kind::Coverage,
         filter: &'a SeriesFilter<'a>,
         rows: &'a RowFilter,
         new_labels: &mut SampleLabelNamesByService,
@@ -244,11 +244,12 @@ impl<'a> Scan<'a> {
     async fn find_pushes(
         &mut self,
         new_labels: &mut SampleLabelNamesByService,
+        memory: &QueryMemoryAccount,
         stats: &mut QueryStats,
     ) -> Result<(), ProfileSourceError> {
         let Self { source, partition, rows, query, ref process_of, .. } = *self;
         let mut shared_pushes = BTreeSet::new();
-        let mut charge = MemoryReservation::empty();
+        let mut charge = memory.reserve_nothing();
         for run in self
             .stored
             .iter()

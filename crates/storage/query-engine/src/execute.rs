@@ -1,18 +1,16 @@
 //! The engine's entry point, which runs one query on one source of profiles: a block, or the rows in an ingester's memory.
 
-use flamelake_model::query::{
-    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, TimeSpan,
-};
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use flamelake_model::query::{Kind, PartialResultWithStats, Query, QueryStats, TimeSpan};
 use flamelake_runtime::boxed;
 
 use crate::id_filter::IdFilteredSource;
-use crate::partition_sum::PartitionSumReader;
 use crate::process_filter::ProcessFilteredSource;
 use crate::select::SeriesFilter;
-use crate::tree::TreeReader;
 use crate::{
-    ProfileSource, ProfileSourceError, QueryCacheHandle, coverage, function_series, functions, heatmap, labels, pprof,
-    time_series,
+    ProfileSource, ProfileSourceError, QueryContext, coverage, function_series, functions, heatmap, labels, pprof,
+    table, time_series, tree,
 };
 
 /// Runs a query on one block, or on the rows in an ingester's memory. Dropping the future cancels the query the next time that it yields or
@@ -23,17 +21,17 @@ use crate::{
 #[boxed]
 pub async fn execute_query(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
+    query: &Query,
 ) -> Result<PartialResultWithStats, ProfileSourceError> {
-    execute_query_with_cache(source, query, &QueryCacheHandle::default()).await
+    execute_query_with_cache(source, query, &QueryContext::default()).await
 }
 
-/// Like [`execute_query`], but reuses and stores intermediate results in `cache`.
+/// Like [`execute_query`], but with the cache and the memory of `context`.
 #[boxed]
 pub async fn execute_query_with_cache(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    cache: &QueryCacheHandle,
+    query: &Query,
+    context: &QueryContext,
 ) -> Result<PartialResultWithStats, ProfileSourceError> {
     // Apply the query's filters on span, trace and profile ids, and on processes, by wrapping `source` in views that hide non-matching
     // rows. The code for each kind of query then need not apply these filters.
@@ -42,61 +40,32 @@ pub async fn execute_query_with_cache(
     let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
     let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let mut stats = QueryStats::default();
-    let result = match query {
-        PartialQuery::LabelNames(selection) => {
-            PartialResult::Strings(labels::query_label_names(source, query, selection).await?)
+    let result = match &query.kind {
+        Kind::LabelNames(_) => labels::query_label_names(source, query).await?.into(),
+        Kind::LabelValues(kind) => labels::query_label_values(source, query, &kind.name).await?.into(),
+        Kind::LabelSets(kind) => labels::query_label_sets(source, query, &kind.names).await?.into(),
+        Kind::TimeSpan(_) => time_span(source, query).into(),
+        Kind::FunctionSearch(kind) => functions::search_functions(source, query, kind).await?.into(),
+        Kind::TimeSeries(kind) => {
+            time_series::query_time_series(source, query, kind, context, &mut stats).await?.into()
         }
-        PartialQuery::LabelValues { selection, name } => {
-            PartialResult::Strings(labels::query_label_values(source, query, selection, name).await?)
+        Kind::Heatmap(kind) => heatmap::query_heatmap(source, query, kind, &mut stats).await?.into(),
+        Kind::Coverage(kind) => {
+            coverage::query_coverage(source, query, kind, &context.memory, &mut stats).await?.into()
         }
-        PartialQuery::Series { selection, label_names } => {
-            PartialResult::LabelSets(labels::query_label_sets(source, query, selection, label_names).await?)
+        Kind::CallTree(kind) => Box::new(tree::query_call_tree(source, query, kind, context, &mut stats).await?).into(),
+        Kind::Table(kind) => table::query_table(source, query, kind, context, &mut stats).await?.into(),
+        Kind::FunctionSeries(kind) => {
+            function_series::query_function_series(source, query, kind, context, &mut stats).await?.into()
         }
-        PartialQuery::Tree { filter, .. } => {
-            let reader =
-                TreeReader { sums: PartitionSumReader::with_filter(source, query, filter, cache), stats: &mut stats };
-            PartialResult::Tree(reader.read_tree().await?)
-        }
-        PartialQuery::TreeSet { filter, demand, .. } => {
-            let reader =
-                TreeReader { sums: PartitionSumReader::with_filter(source, query, filter, cache), stats: &mut stats };
-            PartialResult::TreeSet(Box::new(reader.read_tree_set(demand).await?))
-        }
-        PartialQuery::FunctionSums { filter, functions, is_by_service, may_defer, .. } => {
-            let reader =
-                TreeReader { sums: PartitionSumReader::with_filter(source, query, filter, cache), stats: &mut stats };
-            PartialResult::FunctionSums(reader.read_function_sums(functions, *is_by_service, *may_defer).await?)
-        }
-        PartialQuery::Pprof { filter, go_pgo, shown, .. } => PartialResult::Pprof(
-            pprof::export_pprof(source, query, filter, *go_pgo, shown.as_deref(), &mut stats).await?,
-        ),
-        PartialQuery::TimeSeries(series) => {
-            PartialResult::TimeSeries(time_series::query_time_series(source, query, series, cache, &mut stats).await?)
-        }
-        PartialQuery::Coverage(pushes) => {
-            PartialResult::Coverage(coverage::query_coverage(source, query, pushes, &mut stats).await?)
-        }
-        PartialQuery::FunctionSeries(series) => PartialResult::FunctionSeries(
-            function_series::query_function_series(source, query, series, cache, &mut stats).await?,
-        ),
-        PartialQuery::Functions(index_query) => {
-            PartialResult::Functions(functions::search_functions(source, query, index_query).await?)
-        }
-        PartialQuery::Heatmap(heatmap) => {
-            PartialResult::Heatmap(heatmap::query_heatmap(source, query, heatmap, &mut stats).await?)
-        }
-        PartialQuery::TimeSpan(selection) => PartialResult::TimeSpan(time_span(source, query, selection)),
+        Kind::Pprof(kind) => pprof::export_pprof(source, query, kind, &context.memory, &mut stats).await?.into(),
     };
     Ok(PartialResultWithStats { result, stats })
 }
 
 /// Computes the time span from the partitions' metadata, without reading any series.
-fn time_span(
-    source: &dyn ProfileSource,
-    query: &PartialQuery,
-    selection: &ProfileSelectionCriteria,
-) -> Option<TimeSpan> {
-    let filter = SeriesFilter::for_labels(query, selection);
+fn time_span(source: &dyn ProfileSource, query: &Query) -> Option<TimeSpan> {
+    let filter = SeriesFilter::for_labels(query);
     let spans = source.partitions().into_iter().filter(|partition| filter.may_match_partition(partition));
     spans
         .map(|partition| Some(TimeSpan { min: partition.min_time, max: partition.max_time }))

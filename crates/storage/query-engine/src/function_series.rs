@@ -10,11 +10,10 @@ mod cells;
 
 use std::collections::HashMap;
 
-use flamelake_model::function_series::{FunctionSeriesQuery, FunctionSeriesResult};
-use flamelake_model::query::{PartialQuery, QueryStats};
+use flamelake_model::function_series::FunctionSeriesResult;
+use flamelake_model::query::{Query, QueryStats, kind};
 use flamelake_model::rows::SampleBatch;
 use flamelake_model::top_k::SelfAndTotalCalculator;
-use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolSource;
 
@@ -23,47 +22,47 @@ use self::slices::{Cell, Slice, Slices};
 use crate::call_site::CallSite;
 use crate::grid::TimeGrid;
 use crate::leaves::LeafMap;
-use crate::partition_sum::PartitionSumReader;
+use crate::partition_sum::{PartitionSumReader, starts_from_sums};
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::stack_filter::{function_tree, with_trie};
 use crate::stack_sums::{StackSums, read_samples, unknown_stack_error};
-use crate::{ProfileSource, ProfileSourceError, QueryCacheHandle};
+use crate::{ProfileSource, ProfileSourceError, QueryContext};
 
 /// Computes a time series for every selected function and every combination of `group_by` label values. For each combination, it also
 /// returns the total over all functions, from which callers calculate a function's share.
 pub(crate) async fn query_function_series(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    series_query: &FunctionSeriesQuery,
-    cache: &QueryCacheHandle,
+    query: &Query,
+    kind: &kind::FunctionSeries,
+    context: &QueryContext,
     stats: &mut QueryStats,
 ) -> Result<FunctionSeriesResult, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
-    let grid = TimeGrid::new(series_query.selection.range, series_query.step_ms).clip_to(series_query.filter.within);
-    if let Some(sums) = PartitionSumReader::new(source, query, cache) {
-        return from_partition_sums(&sums, series_query, grid, stats).await;
+    let grid = TimeGrid::new(query.selection.range, kind.step_ms).clip_to(query.filter.within);
+    if starts_from_sums(query) {
+        return from_partition_sums(&PartitionSumReader::new(source, query, context), kind, grid, context, stats).await;
     }
-    let rows = RowFilter::new(&series_query.filter);
-    let by_rollups = reads_rollups(series_query);
-    let has_functions = !series_query.functions.is_empty_name_set();
+    let rows = RowFilter::new(&query.filter);
+    let by_rollups = reads_rollups(query, kind);
+    let has_functions = !kind.functions.is_empty_name_set();
     let mut cells = FunctionSeriesBuilder::new(grid);
-    let mut charge = MemoryReservation::empty();
+    let mut charge = context.memory.reserve_nothing();
     for partition in select_series(source, &filter).await? {
-        let symbols = function_tree(source, &partition, &series_query.filter, has_functions, cache).await?;
-        let symbols = if has_functions { with_trie(symbols, cache) } else { symbols };
-        let site = CallSite::resolve(&*symbols, &series_query.filter.call_site);
+        let symbols = function_tree(source, &partition, &query.filter, has_functions, context).await?;
+        let symbols = if has_functions { with_trie(symbols, &context.cache) } else { symbols };
+        let site = CallSite::resolve(&*symbols, &query.filter.call_site);
         if site.rejects_all() {
             continue;
         }
-        let groups = Groups::of(&partition, &series_query.group_by, &mut cells);
+        let groups = Groups::of(&partition, &kind.group_by, &mut cells);
         let slices = Slices::plan(source, &partition, &filter, &rows, grid, &groups, by_rollups).await?;
         let reader = SliceReader {
             source,
             partition: &partition,
             symbols: &*symbols,
             site,
-            leaves: LeafMap::resolve(&*symbols, &series_query.filter.leaf_skips),
+            leaves: LeafMap::resolve(&*symbols, &query.filter.leaf_skips),
             filter: &filter,
             rows: &rows,
             grid,
@@ -84,7 +83,7 @@ pub(crate) async fn query_function_series(
                 if let Some(fold) = &mut fold {
                     values.sort_unstable_by_key(|(node, _)| *node);
                     let by_name_id = fold.compute_sums(&values);
-                    cells.add_functions(*cell, &by_name_id, &*symbols, &series_query.functions);
+                    cells.add_functions(*cell, &by_name_id, &*symbols, &kind.functions);
                     since_pause += by_name_id.function_name_ids().len();
                 }
                 cells.check_size()?;
@@ -104,19 +103,20 @@ pub(crate) async fn query_function_series(
 /// service's data. This works only if the query has a single time bucket, and groups by no label other than the service.
 async fn from_partition_sums(
     sums: &PartitionSumReader<'_>,
-    series_query: &FunctionSeriesQuery,
+    kind: &kind::FunctionSeries,
     grid: TimeGrid,
+    context: &QueryContext,
     stats: &mut QueryStats,
 ) -> Result<FunctionSeriesResult, ProfileSourceError> {
     let mut cells = FunctionSeriesBuilder::new(grid);
-    let mut charge = MemoryReservation::empty();
+    let mut charge = context.memory.reserve_nothing();
     for partition in sums.select_partitions().await? {
-        let groups = Groups::of(&partition, &series_query.group_by, &mut cells);
+        let groups = Groups::of(&partition, &kind.group_by, &mut cells);
         let Some(group) = groups.get(partition.series[0]) else { continue };
         let cell = Cell { bucket: 0, group };
         for tree in sums.read_trees(&partition, stats).await? {
             cells.add_total(cell, tree.total_value());
-            cells.add_table(cell, &tree.function_sums(&series_query.functions));
+            cells.add_table(cell, &tree.function_sums(&kind.functions));
         }
         cells.check_size()?;
         charge.resize_to_bytes(cells.memory_bytes()).await;

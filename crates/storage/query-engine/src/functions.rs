@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
+use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::label_name;
-use flamelake_model::query::PartialQuery;
+use flamelake_model::query::{Query, kind};
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::select::{SelectedPartition, SeriesFilter, select_series};
@@ -13,15 +13,15 @@ use crate::{PartitionInfo, ProfileSource, ProfileSourceError};
 /// Returns the functions whose names match, each with the services, profile types and time range of the partitions that contain it.
 pub(crate) async fn search_functions(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    index_query: &FunctionSearchQuery,
+    query: &Query,
+    search: &kind::FunctionSearch,
 ) -> Result<FunctionSearchResult, ProfileSourceError> {
     // The list of found functions stops growing at the query's limit on functions. Other limits on the size of the result are checked
     // later, after the results of all blocks and ingesters are merged.
-    let mut index = FunctionSearchResult::new(index_query.limit);
-    for place in partition_details(source, query, index_query).await? {
+    let mut index = FunctionSearchResult::new(search.limit);
+    for place in partition_details(source, query).await? {
         let mut sink = |name: &str, file: &str| {
-            if index_query.functions.is_match(name) {
+            if search.functions.is_match(name) {
                 if !index.has_room_for(name) {
                     index.more = true;
                     return;
@@ -46,10 +46,9 @@ struct PartitionDetails {
 
 async fn partition_details(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    index_query: &FunctionSearchQuery,
+    query: &Query,
 ) -> Result<Vec<PartitionDetails>, ProfileSourceError> {
-    let filter = SeriesFilter::for_labels(query, &index_query.selection);
+    let filter = SeriesFilter::for_labels(query);
     let partitions = source.partitions();
     if filter.matches_whole_partitions() {
         return Ok(partitions

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use flamelake_model::heatmap::{
-    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey, HeatmapQuery,
+    HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey,
 };
-use flamelake_model::query::{PartialQuery, QueryStats};
+use flamelake_model::query::{Query, QueryStats, kind};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{Labels, ProfileId, TimestampNs};
 
@@ -20,15 +20,15 @@ use flamelake_runtime::yield_to_other_tasks;
 /// Returns one dot per profile or span. The dots are grouped by the values of the query's `group_by` labels, and the groups are sorted.
 pub(crate) async fn query_heatmap(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    heatmap_query: &HeatmapQuery,
+    query: &Query,
+    kind: &kind::Heatmap,
     stats: &mut QueryStats,
 ) -> Result<Vec<HeatmapDotGroup>, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
-    let mut groups = Groups::new(heatmap_query);
+    let mut groups = Groups::new(kind);
     for partition in select_series(source, &filter).await? {
         groups.start_partition(&partition);
-        match heatmap_query.kind {
+        match kind.dots {
             HeatmapDotKind::Profile => profiles(source, &partition, &filter, &mut groups, stats).await?,
             HeatmapDotKind::Span => spans(source, &partition, &filter, &mut groups, stats).await?,
         }
@@ -101,7 +101,7 @@ fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut
 /// Collects the heatmap's dots for each combination of `group_by` label values. It also maps the series of the current partition to these
 /// groups.
 struct Groups<'a> {
-    query: &'a HeatmapQuery,
+    query: &'a kind::Heatmap,
     groups: HashMap<Vec<Option<String>>, usize>,
     dots: Vec<BTreeMap<HeatmapProfileOrSpanKey, HeatmapDot>>,
     count: usize,
@@ -110,7 +110,7 @@ struct Groups<'a> {
 }
 
 impl<'a> Groups<'a> {
-    fn new(query: &'a HeatmapQuery) -> Self {
+    fn new(query: &'a kind::Heatmap) -> Self {
         Self { query, groups: HashMap::new(), dots: Vec::new(), count: 0, series: HashMap::new() }
     }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_model::TimestampNs;
-use flamelake_model::query::PartialQuery;
+use flamelake_model::query::{Query, Reads};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::{CorrelationIdMatcher, CorrelationIds};
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource};
@@ -27,9 +27,9 @@ pub(crate) struct IdFilteredSource<'a> {
 
 impl<'a> IdFilteredSource<'a> {
     /// Wraps `source` in the filter. Returns `None` if the query's selector has no matcher on span, trace or profile ids.
-    pub(crate) fn new(source: &'a dyn ProfileSource, query: &PartialQuery) -> Option<Self> {
-        let matchers = CorrelationIdMatcher::from_selector(&query.selection().selector);
-        let keeps_profiles = matches!(query, PartialQuery::Coverage(_));
+    pub(crate) fn new(source: &'a dyn ProfileSource, query: &Query) -> Option<Self> {
+        let matchers = CorrelationIdMatcher::from_selector(&query.selection.selector);
+        let keeps_profiles = matches!(query.reads(), Reads::Pushes(_));
         (!matchers.is_empty()).then_some(Self { source, matchers, keeps_profiles })
     }
 }

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::query::{Query, Reads};
 use flamelake_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 use flamelake_model::{Label, Labels, empty_profile, label_name};
 
@@ -17,10 +17,9 @@ use crate::{ProfileSource, ProfileSourceError};
 /// Returns the label names of the matching series.
 pub(crate) async fn query_label_names(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    selection: &ProfileSelectionCriteria,
+    query: &Query,
 ) -> Result<BTreeSet<String>, ProfileSourceError> {
-    collect_strings(source, query, selection, |labels, found| {
+    collect_strings(source, query, |labels, found| {
         labels.iter().filter(|label| !is_annotation(&label.name)).for_each(|label| insert(found, &label.name));
     })
     .await
@@ -29,19 +28,18 @@ pub(crate) async fn query_label_names(
 /// Returns the values of one label in the matching series.
 pub(crate) async fn query_label_values(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    selection: &ProfileSelectionCriteria,
+    query: &Query,
     name: &str,
 ) -> Result<BTreeSet<String>, ProfileSourceError> {
     if is_annotation(name) {
         return Ok(BTreeSet::new());
     }
-    let filter = SeriesFilter::for_labels(query, selection);
+    let filter = SeriesFilter::for_labels(query);
     if !needs_series(query) {
         let sets = summaries(source, &filter, &[name.to_owned()])?;
         return Ok(sets.iter().filter_map(|set| set.get(name)).map(str::to_owned).collect());
     }
-    collect_strings(source, query, selection, |labels, found| {
+    collect_strings(source, query, |labels, found| {
         if let Some(value) = labels.get(name) {
             insert(found, value);
         }
@@ -52,11 +50,10 @@ pub(crate) async fn query_label_values(
 /// Returns the distinct label sets of the matching series.
 pub(crate) async fn query_label_sets(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    selection: &ProfileSelectionCriteria,
+    query: &Query,
     label_names: &[String],
 ) -> Result<BTreeSet<Labels>, ProfileSourceError> {
-    let filter = SeriesFilter::for_labels(query, selection);
+    let filter = SeriesFilter::for_labels(query);
     if !needs_series(query) {
         return summaries(source, &filter, label_names);
     }
@@ -75,19 +72,18 @@ pub(crate) async fn query_label_sets(
 
 /// Whether a label query has to read the labels of individual series. Some queries need only the service name and profile types, which are
 /// in each partition's metadata.
-pub(crate) fn needs_series(query: &PartialQuery) -> bool {
-    let is_hidden = matches!(query, PartialQuery::LabelValues { name, .. } if is_annotation(name));
+pub(crate) fn needs_series(query: &Query) -> bool {
+    let is_hidden = matches!(query.reads(), Reads::Labels { names: [name] } if is_annotation(name));
     !is_hidden && labels_if_query_lists_services(query).is_none()
 }
 
 async fn collect_strings(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    selection: &ProfileSelectionCriteria,
+    query: &Query,
     mut take: impl FnMut(&Labels, &mut BTreeSet<String>),
 ) -> Result<BTreeSet<String>, ProfileSourceError> {
     let mut found = BTreeSet::new();
-    for partition in select_series(source, &SeriesFilter::for_labels(query, selection)).await? {
+    for partition in select_series(source, &SeriesFilter::for_labels(query)).await? {
         for &at in &partition.series {
             take(&partition.entries[at as usize].labels, &mut found);
         }

@@ -5,10 +5,12 @@
 //! `model::query` defines it. The merged result therefore does not depend on how rows are spread over sources.
 //!
 //! The time for a query grows with the number of rows in its range, and with the size of the function trees that it touches. Deep stacks do
-//! not add a cost per sample. Label queries never read rows (docs/design/queries.md#queries-that-read-no-samples).
+//! not add a cost per sample. Label queries never read rows (docs/design/queries.md#a-query).
 
 mod source;
 mod result_cache;
+mod cache_keys;
+mod context;
 mod block_source;
 mod block_plan;
 mod execute;
@@ -24,6 +26,7 @@ mod stack_sums;
 mod partition_sum;
 mod shown_functions;
 mod tree;
+mod table;
 mod service_sum;
 mod shown_stacks;
 mod pprof;
@@ -37,10 +40,14 @@ mod merge;
 mod bounds;
 
 pub use block_plan::{BlockReadPlan, PartitionSubsetView, PrefetchedData, query_needs_symbols};
+pub use cache_keys::BlocksKey;
+pub use context::QueryContext;
 pub use execute::{execute_query, execute_query_with_cache};
 pub use merge::PartialAnswerMerger;
 pub use partition_sum::partitions_with_cached_call_trees;
-pub use result_cache::{CacheKey, CacheLookupCounts, CacheableQueryResult, QueryCacheHandle, SharedQueryResultCache};
+pub use result_cache::{
+    CacheKey, CacheLookupCounts, CacheableQueryResult, Keyed, QueryCacheHandle, SharedQueryResultCache,
+};
 pub use service_sum::{MergedProfile, MergedProfileBuilder, ProfileMergeOutcome};
 pub use source::{
     BlockReader, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, for_each_function,

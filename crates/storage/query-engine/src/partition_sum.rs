@@ -6,24 +6,26 @@
 //! and not the query that selected them. So the sum is reused by any query that covers the same rows of the partition, even with a shifted
 //! range or other services.
 
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use std::sync::Arc;
 
-use flamelake_model::function_series::{FunctionRegex, FunctionSeriesQuery};
-use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
+use flamelake_model::query::{Query, QueryStats, Reads, SampleFilter, SumDetail};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::top_k::{CallTrie, DataSourceCallTree};
 use flamelake_model::{TimestampMs, label_name};
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolSource;
 
+use crate::cache_keys::{PartitionSumKey, StackFilterKey};
 use crate::call_site::CallSite;
 use crate::leaves::LeafMap;
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::shown_functions::{ShownFunctionSums, as_hiding_filter, list_hidden_functions};
-use crate::stack_filter::{describe_stack_filter, function_tree, older_stacks_with_trie};
+use crate::stack_filter::{function_tree, older_stacks_with_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
+use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, QueryContext};
 
 /// The values of the samples that a query selects in one partition, added up by call path. Only samples with a positive value count.
 #[derive(Default)]
@@ -33,6 +35,10 @@ struct PartitionSum {
     trees: Vec<DataSourceCallTree>,
     /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
+}
+
+impl Keyed for PartitionSum {
+    type Key = PartitionSumKey;
 }
 
 impl CacheableQueryResult for PartitionSum {
@@ -48,7 +54,7 @@ impl CacheableQueryResult for PartitionSum {
 /// Adds up the samples that one query selects in each partition of a block or an ingester's memory. It reuses cached sums where possible.
 pub(crate) struct PartitionSumReader<'a> {
     source: &'a dyn ProfileSource,
-    cache: &'a QueryCacheHandle,
+    context: &'a QueryContext,
     series_filter: SeriesFilter<'a>,
     filter: &'a SampleFilter,
     /// Whether the query filters by span, trace or profile id. Such queries are rarely repeated, so the samples that they add up are not
@@ -57,33 +63,12 @@ pub(crate) struct PartitionSumReader<'a> {
 }
 
 impl<'a> PartitionSumReader<'a> {
-    /// Creates a reader for `query`. Returns `None` if this kind of query cannot be answered from one sum of samples per partition.
-    pub(crate) fn new(
-        source: &'a dyn ProfileSource,
-        query: &'a PartialQuery,
-        cache: &'a QueryCacheHandle,
-    ) -> Option<Self> {
-        let filter = match query {
-            PartialQuery::Tree { filter, .. }
-            | PartialQuery::TreeSet { filter, .. }
-            | PartialQuery::FunctionSums { filter, .. } => filter,
-            PartialQuery::FunctionSeries(series) if starts_from_sums(series) => &series.filter,
-            _ => return None,
-        };
-        Some(Self::with_filter(source, query, filter, cache))
-    }
-
-    /// Like `new`, but does not check that the query can be answered from one sum of samples per partition. The caller must already know
-    /// that. `filter` must be the query's own sample filter.
-    pub(crate) fn with_filter(
-        source: &'a dyn ProfileSource,
-        query: &'a PartialQuery,
-        filter: &'a SampleFilter,
-        cache: &'a QueryCacheHandle,
-    ) -> Self {
-        let has_id_matchers = !CorrelationIdMatcher::from_selector(&query.selection().selector).is_empty();
+    /// Creates a reader for a query that [starts from sums](starts_from_sums).
+    pub(crate) fn new(source: &'a dyn ProfileSource, query: &'a Query, context: &'a QueryContext) -> Self {
+        let filter = &query.filter;
+        let has_id_matchers = !CorrelationIdMatcher::from_selector(&query.selection.selector).is_empty();
         let selects_ids = has_id_matchers || !RowFilter::new(filter).accepts_all();
-        Self { source, cache, series_filter: SeriesFilter::for_values(query), filter, selects_ids }
+        Self { source, context, series_filter: SeriesFilter::for_values(query), filter, selects_ids }
     }
 
     pub(crate) async fn select_partitions(&self) -> Result<Vec<SelectedPartition>, ProfileSourceError> {
@@ -108,14 +93,14 @@ impl<'a> PartitionSumReader<'a> {
     ) -> Result<Option<Arc<ShownFunctionSums>>, ProfileSourceError> {
         let Some(stacks) = as_hiding_filter(self.filter) else { return Ok(None) };
         let key = self.make_key(self.filter, partition).await?;
-        if let Some(shown) = key.and_then(|key| self.cache.get::<ShownFunctionSums>(key)) {
-            self.cache.record_sum_lookup(true);
+        if let Some(shown) = key.as_ref().and_then(|key| self.context.cache.get::<ShownFunctionSums>(key)) {
+            self.context.cache.record_sum_lookup(true);
             return Ok(Some(shown));
         }
-        if key.and_then(|key| self.cache.get::<PartitionSum>(key)).is_some() {
+        if key.as_ref().and_then(|key| self.context.cache.get::<PartitionSum>(key)).is_some() {
             return Ok(None);
         }
-        let Some(hidden) = list_hidden_functions(self.source, partition, stacks, self.cache).await? else {
+        let Some(hidden) = list_hidden_functions(self.source, partition, stacks, &self.context.cache).await? else {
             return Ok(None);
         };
         let mut stats = QueryStats::default();
@@ -123,8 +108,8 @@ impl<'a> PartitionSumReader<'a> {
         let trees = self.read_trees_with(&unfiltered, partition, &mut stats).await?;
         let parts = trees.iter().map(|tree| tree.sum_functions_except(|name| hidden.contains(name))).collect();
         let shown = Arc::new(ShownFunctionSums { parts, stats });
-        if let Some(key) = key {
-            self.cache.try_insert(key, &shown);
+        if let Some(key) = &key {
+            self.context.cache.try_insert(key, &shown);
         }
         Ok(Some(shown))
     }
@@ -137,13 +122,13 @@ impl<'a> PartitionSumReader<'a> {
         stats: &mut QueryStats,
     ) -> Result<Vec<DataSourceCallTree>, ProfileSourceError> {
         let key = self.make_key(filter, partition).await?;
-        let kept = key.and_then(|key| self.cache.get::<PartitionSum>(key));
-        self.cache.record_sum_lookup(kept.is_some());
+        let kept = key.as_ref().and_then(|key| self.context.cache.get::<PartitionSum>(key));
+        self.context.cache.record_sum_lookup(kept.is_some());
         let (sum, is_kept) = match kept {
             Some(sum) => (sum, true),
             None => {
                 let sum = Arc::new(self.compute(filter, partition).await?);
-                let is_kept = key.is_some_and(|key| self.cache.try_insert(key, &sum));
+                let is_kept = key.as_ref().is_some_and(|key| self.context.cache.try_insert(key, &sum));
                 (sum, is_kept)
             }
         };
@@ -162,23 +147,20 @@ impl<'a> PartitionSumReader<'a> {
         &self,
         filter: &SampleFilter,
         partition: &SelectedPartition,
-    ) -> Result<Option<CacheKey>, ProfileSourceError> {
+    ) -> Result<Option<PartitionSumKey>, ProfileSourceError> {
         let Some(rows_id) = partition.rows_id.filter(|_| !self.selects_ids) else { return Ok(None) };
-        // Uploaded debug information can change the function names of the same rows, so its version is part of the cache key.
-        let names = self.source.debug_info_version(partition.part).await?;
-        let SampleFilter { call_site, leaf_skips, through, stacks, .. } = filter;
-        let leaf_skips = Vec::from_iter(leaf_skips.iter().map(FunctionRegex::as_str));
-        let stacks =
-            stacks.as_ref().map(|stacks| (describe_stack_filter(stacks, &partition.service), stacks.granularity as u8));
-        Ok(Some(CacheKey::from_inputs(&(
-            rows_id,
-            names,
-            self.list_rows(partition),
-            call_site,
-            leaf_skips,
-            through,
-            stacks,
-        ))))
+        Ok(Some(PartitionSumKey {
+            partition: rows_id,
+            symbols_version: self.source.debug_info_version(partition.part).await?,
+            rows: self.list_rows(partition),
+            call_site: filter.call_site.clone(),
+            leaf_skips: filter.leaf_skips.clone(),
+            through: filter.through.clone(),
+            stacks: filter
+                .stacks
+                .as_ref()
+                .map(|stacks| (StackFilterKey::new(stacks, &partition.service), stacks.granularity)),
+        }))
     }
 
     /// Lists each selected series with the first and last nanosecond to read, for use in a cache key. The times are clamped to the time
@@ -207,9 +189,9 @@ impl<'a> PartitionSumReader<'a> {
         filter: &SampleFilter,
         partition: &SelectedPartition,
     ) -> Result<PartitionSum, ProfileSourceError> {
-        let Self { source, cache, ref series_filter, .. } = *self;
+        let Self { source, context, ref series_filter, .. } = *self;
         let mut sum = PartitionSum::default();
-        let symbols = function_tree(source, partition, filter, true, cache).await?;
+        let symbols = function_tree(source, partition, filter, true, context).await?;
         let site = resolve_site(&*symbols, filter);
         if site.rejects_all() {
             return Ok(sum);
@@ -219,7 +201,7 @@ impl<'a> PartitionSumReader<'a> {
         let mut values = sums.into_parts();
         // Building the tree of all call paths (the call trie) is expensive, and an ingester keeps receiving new stacks. So reuse a tree
         // that was built for the older stacks, and put the newer stacks into a second, small tree.
-        if let Some(older) = (!values.is_empty()).then(|| older_stacks_with_trie(&*symbols, cache)).flatten() {
+        if let Some(older) = (!values.is_empty()).then(|| older_stacks_with_trie(&*symbols, &context.cache)).flatten() {
             let stacks = older.stack_count();
             let newer = values.extract_if(.., |(stack, _)| *stack >= stacks).collect();
             let site = resolve_site(&*older, filter);
@@ -232,7 +214,7 @@ impl<'a> PartitionSumReader<'a> {
     }
 }
 
-/// Lists the partitions for which `cache` already has the sum of the samples that this query selects. Their symbols and samples need not be
+/// Lists the partitions for which the cache already has the sum of the samples that this query selects. Their symbols and samples need not be
 /// fetched. To compute the cache keys, it reads the series of the partitions.
 ///
 /// # Errors
@@ -240,36 +222,46 @@ impl<'a> PartitionSumReader<'a> {
 #[boxed]
 pub async fn partitions_with_cached_call_trees(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    cache: &QueryCacheHandle,
+    query: &Query,
+    context: &QueryContext,
 ) -> Result<Vec<u32>, ProfileSourceError> {
     let mut summed = Vec::new();
-    let Some(reader) = PartitionSumReader::new(source, query, cache) else { return Ok(summed) };
+    if !starts_from_sums(query) {
+        return Ok(summed);
+    }
+    let reader = PartitionSumReader::new(source, query, context);
     for partition in reader.select_partitions().await? {
         let Some(key) = reader.make_key(reader.filter, &partition).await? else { continue };
-        let has_table =
-            matches!(query, PartialQuery::FunctionSums { .. }) && cache.get::<ShownFunctionSums>(key).is_some();
-        if has_table || cache.get::<PartitionSum>(key).is_some() {
+        let has_table = matches!(query.reads(), Reads::Sums(SumDetail::Functions))
+            && context.cache.get::<ShownFunctionSums>(&key).is_some();
+        if has_table || context.cache.get::<PartitionSum>(&key).is_some() {
             summed.push(partition.part);
         }
     }
     Ok(summed)
 }
 
-/// Whether the query needs only one sum per service: it has a single time bucket, and groups by no label other than `service_name`.
-pub(crate) fn is_one_sum_per_service(series: &FunctionSeriesQuery) -> bool {
-    series.last_point_time() == series.selection.range.start()
-        && series.group_by.iter().all(|name| name == label_name::SERVICE_NAME)
+/// Whether one sum for each service is enough to answer the query.
+pub(crate) fn is_one_sum_per_service(query: &Query) -> bool {
+    match query.reads() {
+        Reads::Sums(SumDetail::Functions | SumDetail::Paths) => true,
+        Reads::SumsOverTime(series) => {
+            series.find_only_point(&query.selection).is_some()
+                && series.group_by.iter().all(|name| name == label_name::SERVICE_NAME)
+        }
+        // A trie has no lines and addresses.
+        Reads::Sums(SumDetail::Locations) => false,
+        Reads::Metadata | Reads::Labels { .. } | Reads::FunctionNames => false,
+        Reads::Totals | Reads::Pushes(_) | Reads::SpanIds | Reads::StacksOfEachProfile => false,
+    }
 }
 
-/// Whether a query for the time series of functions can be answered by adding up each partition's samples once, which can be cached. Among
-/// other conditions, the query must have a single time bucket and group by nothing but the service.
-///
-/// Returns false if the query has a stack filter and requests only the total over all functions. That total needs no function names, so
-/// reading the samples directly is cheaper than building a call tree.
-fn starts_from_sums(series: &FunctionSeriesQuery) -> bool {
-    let needs_no_tree = series.functions.is_empty_name_set() && series.filter.stacks.is_some();
-    is_one_sum_per_service(series) && reads_rollups(series) && series.filter.through.is_none() && !needs_no_tree
+/// Whether the query is answered from partition sums.
+pub(crate) fn starts_from_sums(query: &Query) -> bool {
+    let Reads::SumsOverTime(series) = query.reads() else { return is_one_sum_per_service(query) };
+    // The total of the stacks that pass a filter needs no names, so it is cheaper without a trie.
+    let needs_no_trie = series.functions.is_empty_name_set() && query.filter.stacks.is_some();
+    is_one_sum_per_service(query) && reads_rollups(query, series) && query.filter.through.is_none() && !needs_no_trie
 }
 
 fn resolve_site(symbols: &dyn SymbolSource, filter: &SampleFilter) -> CallSite {

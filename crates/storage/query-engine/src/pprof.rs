@@ -7,13 +7,13 @@ use std::cmp::Ordering;
 use std::collections::HashSet;
 
 use flamelake_model::ProfileId;
-use flamelake_model::query::{GoPgoOptions, PartialQuery, QueryStats, SampleFilter};
+use flamelake_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::top_k::PrunedCallTree;
 use flamelake_pprof::frame::Line;
 use flamelake_pprof::{
     FunctionToIntern, MappingDescriptor, MappingRef, PprofBuilder, ProfileTimeMetadata, is_go_generic_instantiation,
 };
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_symbols::{FunctionAndLineNumber, SymbolDetailLevel, SymbolSource};
 
 use self::filtered::FilteredExport;
@@ -23,30 +23,30 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_ser
 use crate::shown_stacks::{KeptCallPaths, TruncatedStacks};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, ProfileSourceError};
-use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns an uncompressed `google.v1.Profile`, or no bytes if nothing matched.
 pub(crate) async fn export_pprof(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    filter: &SampleFilter,
-    go_pgo: Option<GoPgoOptions>,
-    shown: Option<&PrunedCallTree>,
+    query: &Query,
+    kind: &kind::Pprof,
+    memory: &QueryMemoryAccount,
     stats: &mut QueryStats,
 ) -> Result<Vec<u8>, ProfileSourceError> {
+    let filter = &query.filter;
+    let go_pgo = kind.go_pgo;
     let series_filter = SeriesFilter::for_values(query);
     let mut builder = PprofBuilder::with_go_pgo(go_pgo);
     let mut covered = CoverageCollector::default();
-    let shown = shown.map(KeptCallPaths::new);
-    let mut charge = MemoryReservation::empty();
+    let shown = kind.shown.as_deref().map(KeptCallPaths::new);
+    let mut charge = memory.reserve_nothing();
     // An export for Go's profile-guided optimisation (PGO) uses whole profiles, and ignores the filter on the call path
     // (docs/compatibility/query.md#flame-graphs).
     let call_site: &[String] = if go_pgo.is_some() { &[] } else { &filter.call_site };
     for partition in select_series(source, &series_filter).await? {
         if let Some(stacks) = &filter.stacks {
             let export =
-                FilteredExport { source, partition: &partition, series_filter: &series_filter, filter, stacks };
+                FilteredExport { source, partition: &partition, series_filter: &series_filter, filter, stacks, memory };
             export.add_to(&mut builder, &mut charge, stats).await?;
             covered.add(source, &partition, &series_filter, filter).await?;
             continue;

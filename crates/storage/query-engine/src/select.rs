@@ -1,10 +1,12 @@
 //! Selects the partitions and series that a query touches, by time, profile type and labels. It reads only metadata.
 
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use std::sync::Arc;
 
 use flamelake_block::sums::{BucketedTimeRange, PrecomputedSumsKind};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
-use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::query::{ProfileSelectionCriteria, Query, Reads, SumDetail, kind};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
 use flamelake_model::sample_ids::{CorrelationIdMatcher, may_have_matching_samples};
 use flamelake_model::selector::Matcher;
@@ -47,7 +49,8 @@ pub(crate) struct SeriesFilter<'a> {
 
 impl<'a> SeriesFilter<'a> {
     /// Creates the filter for a label query. It includes the series whose stacks were removed at ingestion by a sampling rule.
-    pub(crate) fn for_labels(query: &PartialQuery, selection: &'a ProfileSelectionCriteria) -> Self {
+    pub(crate) fn for_labels(query: &'a Query) -> Self {
+        let selection = &query.selection;
         let (from, to) = query.scan_time_range();
         let type_id = selection.profile_type.as_ref().map(ToString::to_string);
         Self { selection, type_id, stripped: true, sample_labels: None, processes: None, sums: None, from, to }
@@ -55,18 +58,18 @@ impl<'a> SeriesFilter<'a> {
 
     /// Creates the filter for a query that reads profile values. It excludes series with `__sampled__="true"`, unless the selector has a
     /// matcher for that label.
-    pub(crate) fn for_values(query: &'a PartialQuery) -> Self {
-        let selection = query.selection();
+    pub(crate) fn for_values(query: &'a Query) -> Self {
+        let selection = &query.selection;
         let stripped =
             selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::TOTALS_ONLY_LABEL);
-        let sample_labels = if let PartialQuery::Coverage(query) = query { Some(&query.sample_labels) } else { None };
-        let filter =
-            Self { stripped, sample_labels, processes: query.process_filter(), ..Self::for_labels(query, selection) };
+        let sample_labels =
+            if let Reads::Pushes(coverage) = query.reads() { Some(&coverage.sample_labels) } else { None };
+        let filter = Self { stripped, sample_labels, processes: query.process_filter(), ..Self::for_labels(query) };
         Self { sums: filter.choose_sums(query), ..filter }
     }
 
     /// Decides which precomputed sums of a block give the same result as reading the individual rows.
-    fn choose_sums(&self, query: &PartialQuery) -> Option<PrecomputedSumsKind> {
+    fn choose_sums(&self, query: &Query) -> Option<PrecomputedSumsKind> {
         self.type_id
             .as_ref()
             .filter(|_| !self.stripped && CorrelationIdMatcher::from_selector(&self.selection.selector).is_empty())?;
@@ -74,32 +77,26 @@ impl<'a> SeriesFilter<'a> {
         let is_by_service = |group_by: &[String], or: &str| {
             self.selects_only_by_service() && group_by.iter().all(|name| name == label_name::SERVICE_NAME || name == or)
         };
-        match query {
-            PartialQuery::Coverage(query) if query.profile_ids.is_empty() => {
-                let is_pooled = query.may_pool && is_by_service(&query.group_by, label_name::SAMPLING_RULE_LABEL);
-                Some(if is_pooled { PrecomputedSumsKind::Pools } else { PrecomputedSumsKind::Pushes }(cells(
-                    query.cell_ms,
-                )))
+        let has_whole_profiles = RowFilter::new(&query.filter).accepts_all();
+        match query.reads() {
+            Reads::Pushes(coverage) => {
+                let is_pooled = coverage.may_pool && is_by_service(&coverage.group_by, label_name::SAMPLING_RULE_LABEL);
+                let kind = if is_pooled { PrecomputedSumsKind::Pools } else { PrecomputedSumsKind::Pushes };
+                has_whole_profiles.then(|| kind(cells(coverage.cell_ms)))
             }
             // The sums of a service do not say from which series a sample came, so they cannot give it labels.
-            PartialQuery::Pprof { filter, .. } if filter.stacks.as_ref().is_some_and(|it| !it.labels.is_empty()) => {
-                None
+            Reads::Sums(SumDetail::Locations) if query.stack_filter().is_some_and(|it| !it.labels.is_empty()) => None,
+            Reads::Sums(_) => (self.selects_only_by_service() && has_whole_profiles)
+                .then(|| PrecomputedSumsKind::Stacks(cells(i64::MAX))),
+            Reads::SumsOverTime(series) => {
+                let is_round = query.selection.range.start().0.rem_euclid(series.step_ms) == series.step_ms - 1;
+                let has_one_point = series.find_only_point(&query.selection).is_some();
+                let cell_ms = if has_one_point { Some(i64::MAX) } else { is_round.then_some(series.step_ms) };
+                let is_exact = reads_rollups(query, series) && is_by_service(&series.group_by, "");
+                cell_ms.filter(|_| is_exact).map(cells).map(PrecomputedSumsKind::Stacks)
             }
-            PartialQuery::Tree { filter, .. }
-            | PartialQuery::TreeSet { filter, .. }
-            | PartialQuery::FunctionSums { filter, .. }
-            | PartialQuery::Pprof { filter, .. } => (self.selects_only_by_service()
-                && RowFilter::new(filter).accepts_all())
-            .then(|| PrecomputedSumsKind::Stacks(cells(i64::MAX))),
-            PartialQuery::FunctionSeries(query) if reads_rollups(query) && is_by_service(&query.group_by, "") => {
-                let first = query.selection.range.start();
-                let step_ms = query.step_ms;
-                let is_round = first.0.rem_euclid(step_ms) == step_ms - 1;
-                let cell_ms =
-                    if query.last_point_time() == first { Some(i64::MAX) } else { is_round.then_some(step_ms) };
-                cell_ms.map(cells).map(PrecomputedSumsKind::Stacks)
-            }
-            _ => None,
+            Reads::Metadata | Reads::Labels { .. } | Reads::FunctionNames => None,
+            Reads::Totals | Reads::SpanIds | Reads::StacksOfEachProfile => None,
         }
     }
 
@@ -172,8 +169,8 @@ impl<'a> SeriesFilter<'a> {
 
 /// Whether a query for the time series of functions can read rollups (precomputed sums) instead of individual profiles. This requires time
 /// buckets of at least ten minutes, and no filter on span, trace or profile ids.
-pub(crate) fn reads_rollups(series_query: &FunctionSeriesQuery) -> bool {
-    series_query.step_ms >= ROLLUP_STEP_MS && RowFilter::new(&series_query.filter).accepts_all()
+pub(crate) fn reads_rollups(query: &Query, series: &kind::FunctionSeries) -> bool {
+    series.step_ms >= ROLLUP_STEP_MS && RowFilter::new(&query.filter).accepts_all()
 }
 
 fn holds(sorted: &[Arc<str>], id: &str) -> bool {

@@ -7,9 +7,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_model::query::{
-    PartialQuery, PartialResultWithStats, ProfileSelectionCriteria, QueryStats, SampleFilter,
-};
+use flamelake_model::query::{PartialResultWithStats, ProfileSelectionCriteria, Query, QueryStats, SampleFilter, kind};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -24,7 +22,8 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SeriesFilter, select_series};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{
-    CacheableQueryResult, PartitionInfo, ProfileSource, ProfileSourceError, QueryCacheHandle, execute_query_with_cache,
+    BlocksKey, CacheableQueryResult, Keyed, PartitionInfo, ProfileSource, ProfileSourceError, QueryContext,
+    execute_query_with_cache,
 };
 
 /// The samples that a query selects from one service, added up by stack across many blocks. Only samples with a positive value count.
@@ -52,7 +51,7 @@ pub struct ProfileMergeOutcome {
 #[derive(Debug)]
 pub struct MergedProfileBuilder {
     /// A query that selects the rows to sum, and that reads their symbols in full detail.
-    query: Arc<PartialQuery>,
+    query: Arc<Query>,
     series: Arc<[SeriesLabelsAndTimeRange]>,
     bytes_max: usize,
     growing: Mutex<GrowingSum>,
@@ -73,18 +72,13 @@ impl MergedProfileBuilder {
     /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `memory_bytes_max` bytes.
     /// Returns `None` if the query needs more detail than one total value per stack, or if other queries are unlikely to reuse the
     /// result.
-    pub fn for_query_if_cacheable(query: &PartialQuery, range: TimeRange, memory_bytes_max: usize) -> Option<Self> {
-        let selection = query.selection();
-        let filter = query.sample_filter()?;
-        let is_one_sum = match query {
-            PartialQuery::Tree { .. } | PartialQuery::TreeSet { .. } | PartialQuery::FunctionSums { .. } => true,
-            PartialQuery::FunctionSeries(series) => is_one_sum_per_service(series),
-            _ => false,
-        };
+    pub fn for_query_if_cacheable(query: &Query, range: TimeRange, memory_bytes_max: usize) -> Option<Self> {
+        let selection = &query.selection;
+        let filter = &query.filter;
         let has_whole_profiles =
             RowFilter::new(filter).accepts_all() && CorrelationIdMatcher::from_selector(&selection.selector).is_empty();
         let is_one_process = filter.processes.as_ref().is_some_and(|processes| processes.ranges.len() <= 1);
-        if !is_one_sum || !has_whole_profiles || is_one_process {
+        if !is_one_sum_per_service(query) || !has_whole_profiles || is_one_process {
             return None;
         }
         let names_service = |it: &&Matcher| it.name() == label_name::SERVICE_NAME && it.op() == MatchOp::Equal;
@@ -93,18 +87,16 @@ impl MergedProfileBuilder {
         let labels = Labels::from_pairs([(label_name::PROFILE_TYPE, &*id), (label_name::SERVICE_NAME, service)]);
         let series =
             Arc::from([SeriesLabelsAndTimeRange { labels, min_time: range.start_ns(), max_time: range.start_ns() }]);
-        let query = Arc::new(PartialQuery::Pprof {
-            selection: ProfileSelectionCriteria { range, ..selection.clone() },
-            filter: SampleFilter { processes: filter.processes.clone(), ..SampleFilter::default() },
-            go_pgo: None,
-            shown: None,
-        });
+        let query = Arc::new(
+            Query::new(ProfileSelectionCriteria { range, ..selection.clone() }, kind::Pprof::default())
+                .with_filter(SampleFilter { processes: filter.processes.clone(), ..SampleFilter::default() }),
+        );
         Some(Self { query, series, bytes_max: memory_bytes_max, growing: Mutex::default() })
     }
 
     /// Returns the query that selects the samples to add up, and that reads their symbols. Callers use it as the cache key of the result,
     /// and to plan what to fetch from each block.
-    pub fn sample_selection_query(&self) -> &Arc<PartialQuery> {
+    pub fn sample_selection_query(&self) -> &Arc<Query> {
         &self.query
     }
 
@@ -124,7 +116,7 @@ impl MergedProfileBuilder {
     pub async fn add_samples_and_spill(
         &self,
         source: &dyn ProfileSource,
-        query: &PartialQuery,
+        query: &Query,
     ) -> Result<Vec<MergedProfile>, ProfileSourceError> {
         let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
         let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
@@ -206,13 +198,16 @@ impl MergedProfile {
     /// Fails like [`execute_query`](crate::execute_query()).
     pub async fn run_query(
         &self,
-        query: &PartialQuery,
-        cache: &QueryCacheHandle,
+        query: &Query,
+        context: &QueryContext,
     ) -> Result<PartialResultWithStats, ProfileSourceError> {
         let mut query = query.clone();
-        query.selection_mut().selector = Selector::all();
-        query.sample_filter_mut().into_iter().for_each(|filter| filter.processes = None);
-        Ok(PartialResultWithStats { stats: self.stats.clone(), ..execute_query_with_cache(self, &query, cache).await? })
+        query.selection.selector = Selector::all();
+        query.filter.processes = None;
+        Ok(PartialResultWithStats {
+            stats: self.stats.clone(),
+            ..execute_query_with_cache(self, &query, context).await?
+        })
     }
 
     /// Returns the memory use of the sum, in bytes.
@@ -226,6 +221,10 @@ impl MergedProfile {
         let samples_end = self.stacks.len() as u32;
         [ProfileRow { time_ns, id, duration_ns: 0, period: 0, total: 0, samples_start: 0, samples_end }]
     }
+}
+
+impl Keyed for MergedProfile {
+    type Key = BlocksKey;
 }
 
 impl CacheableQueryResult for MergedProfile {

@@ -9,17 +9,23 @@ use flamelake_model::query::{QueryStats, SampleFilter};
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::{CallTrie, FunctionSumsOfTrie};
 use flamelake_runtime::yield_to_other_tasks;
-use flamelake_symbols::{HiddenFunctions, StackFilterLocationMatcher, StackFilterProgress, SymbolDetailLevel};
+use flamelake_symbols::{
+    HiddenFunctions, StackFilterLocationMatcher, StackFilterProgress, SymbolDetailLevel, SymbolTableId,
+};
 
+use crate::cache_keys::{PartitionSumKey, StackFilterKey};
 use crate::select::SelectedPartition;
-use crate::stack_filter::describe_stack_filter;
-use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
+use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, QueryCacheHandle};
 
 /// The sums of the functions that a filter shows, with one part for each call tree of a partition sum.
 pub(crate) struct ShownFunctionSums {
     pub(crate) parts: Vec<FunctionSumsOfTrie>,
     /// The number of profiles and samples that were read to compute the sums.
     pub(crate) stats: QueryStats,
+}
+
+impl Keyed for ShownFunctionSums {
+    type Key = PartitionSumKey;
 }
 
 impl CacheableQueryResult for ShownFunctionSums {
@@ -30,6 +36,10 @@ impl CacheableQueryResult for ShownFunctionSums {
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
         self.parts.iter().map(|part| Arc::clone(part.trie())).collect()
     }
+}
+
+impl Keyed for HiddenFunctions {
+    type Key = (SymbolTableId, StackFilterKey);
 }
 
 impl CacheableQueryResult for HiddenFunctions {
@@ -54,16 +64,15 @@ pub(crate) async fn list_hidden_functions(
 ) -> Result<Option<Arc<HiddenFunctions>>, ProfileSourceError> {
     let symbols = source.symbols(partition.part, SymbolDetailLevel::Frames).await?;
     let Some(locations) = symbols.location_count() else { return Ok(None) };
-    let key =
-        symbols.table_id().map(|id| CacheKey::from_inputs(&(id, describe_stack_filter(stacks, &partition.service))));
-    let mut hidden = key.and_then(|key| cache.get::<HiddenFunctions>(key)).unwrap_or_default();
+    let key = symbols.table_id().map(|id| (id, StackFilterKey::new(stacks, &partition.service)));
+    let mut hidden = key.as_ref().and_then(|key| cache.get::<HiddenFunctions>(key)).unwrap_or_default();
     if !hidden.covers(locations) {
         let mut matcher = StackFilterLocationMatcher::new(&*symbols, stacks, &partition.service);
         let growing = Arc::make_mut(&mut hidden);
         while growing.examine_more(&mut matcher, locations) == StackFilterProgress::Unfinished {
             yield_to_other_tasks().await;
         }
-        if let Some(key) = key {
+        if let Some(key) = &key {
             cache.try_insert(key, &hidden);
         }
     }

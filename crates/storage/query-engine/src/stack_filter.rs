@@ -9,20 +9,25 @@ use std::sync::Arc;
 use flamelake_model::query::SampleFilter;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::top_k::CallTrie;
-use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
 use flamelake_symbols::{
     FilteredCallTree, StackFilterLocationMatcher, StackFilterProgress, SymbolDetailLevel, SymbolSource,
 };
 
+use crate::cache_keys::{StackFilterKey, TrieKey};
 use crate::select::SelectedPartition;
-use crate::{CacheKey, CacheableQueryResult, ProfileSource, ProfileSourceError, QueryCacheHandle};
+use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, QueryCacheHandle, QueryContext};
 
 /// Estimated memory of a tree of call paths, in bytes per node. It includes the function names and the table that maps stacks to nodes.
 const NODE_BYTES: usize = 12;
 /// Decides when the cached tree of an ingester's call paths is too outdated to reuse. With 8, the tree is rebuilt once it lacks more than
 /// one eighth of the partition's stacks.
 const GROWTH_SHARE: u32 = 8;
+
+impl Keyed for FilteredCallTree {
+    type Key = TrieKey;
+}
 
 impl CacheableQueryResult for FilteredCallTree {
     fn own_bytes(&self) -> usize {
@@ -34,14 +39,6 @@ impl CacheableQueryResult for FilteredCallTree {
     }
 }
 
-/// Describes a stack filter as two texts, for use in cache keys. The first text has the filter's rules. The second has the tenant's
-/// overrides of which code of `service` counts as the user's own, as opposed to libraries.
-///
-/// The texts do not say whether frames are functions, files or packages. Callers must add that granularity to the key themselves.
-pub(crate) fn describe_stack_filter(stacks: &StackFilter, service: &str) -> (String, Option<String>) {
-    (stacks.to_string(), stacks.corrections.get(service).map(ToString::to_string))
-}
-
 /// Returns a partition's function tree with the query's stack filter applied. If `needs_names` is false, the tree may lack function names
 /// and only show which stacks pass the filter.
 pub(crate) async fn function_tree(
@@ -49,26 +46,29 @@ pub(crate) async fn function_tree(
     partition: &SelectedPartition,
     filter: &SampleFilter,
     needs_names: bool,
-    cache: &QueryCacheHandle,
+    context: &QueryContext,
 ) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
+    let QueryContext { cache, memory } = context;
     let Some(stacks) = &filter.stacks else {
         return source.symbols(partition.part, SymbolDetailLevel::Functions).await;
     };
     let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
-    let granularity = (needs_names || !filter.call_site.is_empty()).then_some(stacks.granularity as u8);
-    let key = symbols
-        .table_id()
-        .map(|id| CacheKey::from_inputs(&(id, describe_stack_filter(stacks, &partition.service), granularity)));
-    let known = key.and_then(|key| cache.get::<FilteredCallTree>(key));
+    let granularity = (needs_names || !filter.call_site.is_empty()).then_some(stacks.granularity);
+    let key = symbols.table_id().map(|id| TrieKey {
+        symbols: id,
+        stacks: Some(StackFilterKey::new(stacks, &partition.service)),
+        granularity,
+    });
+    let known = key.as_ref().and_then(|key| cache.get::<FilteredCallTree>(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() == symbols.stack_count()) {
         return Ok(tree);
     }
-    let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
+    let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service, memory).await;
     let tree = Arc::new(match granularity {
         Some(_) => FilteredCallTree::new(&matcher),
         None => FilteredCallTree::for_totals_only(&matcher),
     });
-    if let Some(key) = key {
+    if let Some(key) = &key {
         cache.try_insert(key, &tree);
     }
     Ok(tree)
@@ -96,13 +96,13 @@ pub(crate) fn older_stacks_with_trie(
 }
 
 fn copy_with_trie(symbols: &dyn SymbolSource, stacks_min: u32, cache: &QueryCacheHandle) -> Arc<dyn SymbolSource> {
-    let key = symbols.table_id().map(|id| CacheKey::from_inputs(&id));
-    let known = key.and_then(|key| cache.get::<FilteredCallTree>(key));
+    let key = symbols.table_id().map(|id| TrieKey { symbols: id, stacks: None, granularity: None });
+    let known = key.as_ref().and_then(|key| cache.get::<FilteredCallTree>(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() >= stacks_min) {
         return tree;
     }
     let tree = Arc::new(FilteredCallTree::unfiltered(symbols));
-    if let Some(key) = key {
+    if let Some(key) = &key {
         cache.try_insert(key, &tree);
     }
     tree
@@ -114,11 +114,10 @@ pub(crate) async fn match_locations<'a>(
     symbols: &'a dyn SymbolSource,
     stacks: &'a StackFilter,
     service: &'a str,
+    memory: &QueryMemoryAccount,
 ) -> (StackFilterLocationMatcher<'a>, MemoryReservation) {
-    let charge = MemoryReservation::reserve(
-        symbols.stack_count() as usize * StackFilterLocationMatcher::SCRATCH_BYTES_PER_STACK,
-    )
-    .await;
+    let charge =
+        memory.reserve(symbols.stack_count() as usize * StackFilterLocationMatcher::SCRATCH_BYTES_PER_STACK).await;
     let mut matcher = StackFilterLocationMatcher::new(symbols, stacks, service);
     while matcher.match_more_locations() == StackFilterProgress::Unfinished {
         yield_to_other_tasks().await;

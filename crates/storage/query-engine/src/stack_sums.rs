@@ -13,7 +13,7 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, ProfileSourceError};
 use flamelake_runtime::yield_to_other_tasks;
 
-/// The sums move to a dense array when more than `1 / DENSE_SHARE` of all stacks have a value (docs/design/queries.md#adding-up-samples).
+/// The sums move to a dense array when more than `1 / DENSE_SHARE` of all stacks have a value (docs/design/queries.md#tries-and-sums).
 const DENSE_SHARE: u32 = 16;
 
 /// One hash table lookup takes as long as clearing and reading this number of array slots. The ratio decides whether sums are kept in a

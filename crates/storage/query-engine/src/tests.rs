@@ -8,14 +8,15 @@ mod function_index;
 mod function_series;
 mod stack_filter;
 
-use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
+use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::query::{
-    ExemplarKind, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult, PartialResultWithStats,
-    PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
+    ExemplarKind, FunctionSeriesQuery, HeatmapQuery, PartialResult, PartialResultWithStats, PartialTimeSeries,
+    ProfileSelectionCriteria, Query, SampleFilter, TimeSeriesQuery, kind,
 };
 use flamelake_model::selector::Selector;
+use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TimeRange, TimestampMs, label_name};
 use futures::executor::block_on;
 use proptest::prelude::*;
@@ -53,13 +54,13 @@ fn untyped(selector: &str, start: i64, end: i64) -> ProfileSelectionCriteria {
     ProfileSelectionCriteria { profile_type: None, ..selection(selector, start, end) }
 }
 
-fn ask(profiles: &[TestProfile], query: &PartialQuery) -> PartialResultWithStats {
+fn ask(profiles: &[TestProfile], query: &Query) -> PartialResultWithStats {
     block_on(execute_query(&MemorySource::new(profiles), query)).unwrap()
 }
 
 /// Renders a tree result as sorted folded stacks, each with its self value.
 fn folded(answer: &PartialResultWithStats) -> Vec<String> {
-    let PartialResult::Tree(tree) = &answer.result else { panic!("expected a tree: {answer:?}") };
+    let tree = Tree::try_from(answer.result.clone()).unwrap();
     tree.folded_stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect()
 }
 
@@ -132,7 +133,7 @@ fn pprof_meaning(bytes: &[u8]) -> Vec<String> {
 }
 
 fn pprof(filter: SampleFilter, go_pgo: Option<GoPgoOptions>) -> Vec<String> {
-    let query = PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter, go_pgo, shown: None };
+    let query = Query::new(selection("{}", 0, 1000), kind::Pprof { go_pgo, shown: None }).with_filter(filter);
     match ask(&fleet(), &query).result {
         PartialResult::Pprof(bytes) => pprof_meaning(&bytes),
         other => panic!("unexpected result, expected pprof: {other:?}"),
@@ -157,8 +158,8 @@ fn pgo_keeps_the_leaf_side_and_ignores_the_call_site() {
     assert_eq!(shaped, [" 3", "leaf:0 7", "other:0 11", "work:0 5"]);
 }
 
-fn tree_query(selector: &str, filter: SampleFilter) -> PartialQuery {
-    PartialQuery::Tree { selection: selection(selector, 0, 1_000_000), filter }
+fn tree_query(selector: &str, filter: SampleFilter) -> Query {
+    Query::new(selection(selector, 0, 1_000_000), kind::CallTree::default()).with_filter(filter)
 }
 
 fn strings(answer: PartialResultWithStats) -> Vec<String> {
@@ -218,13 +219,10 @@ fn ids_restrict_profiles_and_samples() {
 
 #[test]
 fn labels_come_from_metadata() {
-    let names = PartialQuery::LabelNames(untyped("{service_name=\"b\"}", 0, 1000));
+    let names = Query::new(untyped("{service_name=\"b\"}", 0, 1000), kind::LabelNames);
     assert_eq!(strings(ask(&fleet(), &names)), ["__name__", "__profile_type__", "service_name", "zone"]);
     let values = |name: &str, selector: &str| {
-        strings(ask(
-            &fleet(),
-            &PartialQuery::LabelValues { selection: untyped(selector, 0, 1000), name: name.to_owned() },
-        ))
+        strings(ask(&fleet(), &Query::new(untyped(selector, 0, 1000), kind::LabelValues { name: name.to_owned() })))
     };
     assert_eq!(values("pod", "{}"), ["p1", "p2"]);
     assert_eq!(values("pod", "{pod!=\"p1\"}"), ["p2"]);
@@ -238,7 +236,7 @@ fn labels_come_from_metadata() {
 fn summaries_and_series_give_the_same_label_sets() {
     let sets = |selector: &str, names: &[&str]| {
         let label_names = names.iter().map(|name| (*name).to_owned()).collect();
-        strings(ask(&fleet(), &PartialQuery::Series { selection: untyped(selector, 0, 1000), label_names }))
+        strings(ask(&fleet(), &Query::new(untyped(selector, 0, 1000), kind::LabelSets { names: label_names })))
     };
     for names in [vec!["service_name", "__profile_type__"], vec!["__name__"], vec!["service_name"]] {
         // The second selector matches the same series, but forces them to be read.
@@ -250,7 +248,7 @@ fn summaries_and_series_give_the_same_label_sets() {
 
 #[test]
 fn metadata_outside_the_range_does_not_count() {
-    let values = PartialQuery::LabelValues { selection: untyped("{}", 0, 150), name: "service_name".to_owned() };
+    let values = Query::new(untyped("{}", 0, 150), kind::LabelValues { name: "service_name".to_owned() });
     assert_eq!(strings(ask(&fleet(), &values)), ["a"]);
 }
 
@@ -258,14 +256,16 @@ fn series_query(start: i64, end: i64, step_ms: i64, group_by: &[&str]) -> TimeSe
     TimeSeriesQuery {
         selection: selection("{}", start, end),
         filter: SampleFilter::default(),
-        group_by: group_by.iter().map(|name| (*name).to_owned()).collect(),
-        step_ms,
-        exemplars: ExemplarKind::Individual,
+        kind: kind::TimeSeries {
+            group_by: group_by.iter().map(|name| (*name).to_owned()).collect(),
+            step_ms,
+            exemplars: ExemplarKind::Individual,
+        },
     }
 }
 
 fn series(profiles: &[TestProfile], query: TimeSeriesQuery) -> Vec<PartialTimeSeries> {
-    match ask(profiles, &PartialQuery::TimeSeries(query)).result {
+    match ask(profiles, &Query::from(query)).result {
         PartialResult::TimeSeries(series) => series,
         other => panic!("unexpected result, expected series: {other:?}"),
     }
@@ -353,13 +353,13 @@ fn the_sampling_rule_is_returned_as_an_annotation_and_not_as_a_label() {
     assert_eq!(noted(0), [""; 0]);
     assert_eq!(noted(1), ["pyroscope.ingest.sampled=half", "pyroscope.ingest.sampled=tenth"]);
     assert_eq!(series[0].points[1].best_exemplar().unwrap().labels, labels("a", CPU, &[]));
-    let names = PartialQuery::LabelNames(untyped("{}", 0, 1000));
+    let names = Query::new(untyped("{}", 0, 1000), kind::LabelNames);
     assert_eq!(strings(ask(&fleet, &names)), ["__name__", "__profile_type__", "pod", "service_name"]);
     let name = label_name::SAMPLING_RULE_LABEL.to_owned();
-    let values = PartialQuery::LabelValues { selection: untyped("{}", 0, 1000), name: name.clone() };
+    let values = Query::new(untyped("{}", 0, 1000), kind::LabelValues { name: name.clone() });
     assert_eq!(strings(ask(&fleet, &values)), [""; 0]);
     for label_names in [vec![], vec!["service_name".to_owned(), "pod".to_owned(), name]] {
-        let sets = strings(ask(&fleet, &PartialQuery::Series { selection: untyped("{}", 0, 1000), label_names }));
+        let sets = strings(ask(&fleet, &Query::new(untyped("{}", 0, 1000), kind::LabelSets { names: label_names })));
         assert_eq!(sets.len(), 1, "{sets:?}");
     }
 }
@@ -374,12 +374,15 @@ fn of_equal_exemplars_the_smallest_id_wins() {
 }
 
 fn dots(profiles: &[TestProfile], kind: HeatmapDotKind, group_by: &[&str]) -> Vec<String> {
-    let query = PartialQuery::Heatmap(HeatmapQuery {
+    let query = Query::from(HeatmapQuery {
         selection: selection("{}", 100, 200),
-        group_by: group_by.iter().map(|name| (*name).to_owned()).collect(),
-        step_ms: 50,
-        kind,
-        labels: true,
+        filter: SampleFilter::default(),
+        kind: kind::Heatmap {
+            group_by: group_by.iter().map(|name| (*name).to_owned()).collect(),
+            step_ms: 50,
+            dots: kind,
+            labels: true,
+        },
     });
     let PartialResult::Heatmap(groups) = ask(profiles, &query).result else {
         panic!("unexpected result, expected heatmap")
@@ -422,13 +425,15 @@ fn heatmaps_of_spans_sum_the_samples_of_a_span() {
 
 #[test]
 fn time_spans_are_those_of_partitions() {
-    let span =
-        |profiles: &[TestProfile], start, end| match ask(profiles, &PartialQuery::TimeSpan(untyped("{}", start, end)))
-            .result
-        {
-            PartialResult::TimeSpan(span) => span.map(|span| (span.min.to_ms().0, span.max.to_ms().0)),
-            other => panic!("unexpected result, expected time span: {other:?}"),
-        };
+    let span = |profiles: &[TestProfile], start, end| match ask(
+        profiles,
+        &Query::new(untyped("{}", start, end), kind::TimeSpan),
+    )
+    .result
+    {
+        PartialResult::TimeSpan(span) => span.map(|span| (span.min.to_ms().0, span.max.to_ms().0)),
+        other => panic!("unexpected result, expected time span: {other:?}"),
+    };
     assert_eq!(span(&[], 1, 1_000), None);
     let fleet = [100, 300].map(|at| profile(1, at, labels("a", CPU, &[]), &[("main", 1)]));
     assert_eq!(span(&fleet, 1, 1_000), Some((100, 300)));
@@ -484,7 +489,7 @@ fn any_filter() -> impl Strategy<Value = SampleFilter> {
     })
 }
 
-fn any_query() -> impl Strategy<Value = PartialQuery> {
+fn any_query() -> impl Strategy<Value = Query> {
     let selector = prop_oneof![
         Just("{}"),
         Just("{service_name=\"s1\"}"),
@@ -499,61 +504,64 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
             // the whole time range to avoid that.
             let all = untyped(selector, 0, 10_000);
             match kind {
-                0 => PartialQuery::LabelNames(all),
-                1 => PartialQuery::LabelValues {
-                    selection: all,
-                    name: if flag { "pod" } else { "service_name" }.to_owned(),
-                },
-                2 => PartialQuery::Series {
-                    selection: all,
-                    label_names: if flag { Vec::new() } else { vec!["service_name".to_owned(), "pod".to_owned()] },
-                },
-                3 => PartialQuery::Tree { selection: typed, filter },
-                4 => PartialQuery::Pprof { selection: typed, filter, go_pgo: None, shown: None },
+                0 => Query::new(all, kind::LabelNames),
+                1 => Query::new(all, kind::LabelValues { name: if flag { "pod" } else { "service_name" }.to_owned() }),
+                2 => Query::new(
+                    all,
+                    kind::LabelSets {
+                        names: if flag { Vec::new() } else { vec!["service_name".to_owned(), "pod".to_owned()] },
+                    },
+                ),
+                3 => Query::new(typed, kind::CallTree::default()).with_filter(filter),
+                4 => Query::new(typed, kind::Pprof::default()).with_filter(filter),
                 5 => {
                     let go_pgo = Some(GoPgoOptions { keep_locations: 2, aggregate_callees: flag });
-                    PartialQuery::Pprof { selection: typed, filter, go_pgo, shown: None }
+                    Query::new(typed, kind::Pprof { go_pgo, shown: None }).with_filter(filter)
                 }
-                6 => PartialQuery::TimeSpan(all),
-                7 | 8 => PartialQuery::Heatmap(HeatmapQuery {
+                6 => Query::new(all, kind::TimeSpan),
+                7 | 8 => Query::from(HeatmapQuery {
                     selection: typed,
-                    group_by: vec!["pod".to_owned()],
-                    step_ms,
-                    kind: if kind == 7 { HeatmapDotKind::Profile } else { HeatmapDotKind::Span },
-                    labels: flag,
+                    filter: SampleFilter::default(),
+                    kind: kind::Heatmap {
+                        group_by: vec!["pod".to_owned()],
+                        step_ms,
+                        dots: if kind == 7 { HeatmapDotKind::Profile } else { HeatmapDotKind::Span },
+                        labels: flag,
+                    },
                 }),
-                9 | 10 => PartialQuery::FunctionSeries(FunctionSeriesQuery {
+                9 | 10 => Query::from(FunctionSeriesQuery {
                     selection: typed,
                     filter,
-                    functions,
-                    group_by: if flag { vec!["pod".to_owned()] } else { Vec::new() },
-                    step_ms,
+                    kind: kind::FunctionSeries {
+                        functions,
+                        group_by: if flag { vec!["pod".to_owned()] } else { Vec::new() },
+                        step_ms,
+                    },
                 }),
                 // Functions are found per partition. With a selector on other labels, the result could depend on how rows are spread over
                 // sources, so select only by service.
-                11 => PartialQuery::Functions(FunctionSearchQuery {
+                11 => Query::from(Query {
                     selection: untyped("{service_name=~\"s[01]\"}", 0, 10_000),
-                    functions: FunctionRegex::containing(if flag { "" } else { "B" }).unwrap(),
-                    limit: step_ms as usize % 4 + 1,
+                    filter: SampleFilter::default(),
+                    kind: kind::FunctionSearch {
+                        functions: FunctionRegex::containing(if flag { "" } else { "B" }).unwrap(),
+                        limit: step_ms as usize % 4 + 1,
+                    },
                 }),
                 12 | 13 => {
                     let mut sample_labels = flamelake_model::process::SampleLabelNamesByService::default();
                     (0..if kind == 12 { 3 } else { 1 }).for_each(|at| sample_labels.insert(&format!("s{at}"), "core"));
-                    PartialQuery::Coverage(flamelake_model::coverage::ProfilingActivityQuery {
-                        may_pool: true,
-                        selection: typed,
-                        profile_ids: Vec::new(),
-                        group_by: vec![if flag { "pod" } else { "core" }.to_owned()],
-                        cell_ms: step_ms,
-                        sample_labels,
-                    })
+                    let group_by = vec![if flag { "pod" } else { "core" }.to_owned()];
+                    Query::new(typed, kind::Coverage { may_pool: true, group_by, cell_ms: step_ms, sample_labels })
                 }
-                _ => PartialQuery::TimeSeries(TimeSeriesQuery {
+                _ => Query::from(TimeSeriesQuery {
                     selection: typed,
                     filter: SampleFilter { call_site: filter.call_site, ..SampleFilter::default() },
-                    group_by: vec!["pod".to_owned()],
-                    step_ms,
-                    exemplars: if flag { ExemplarKind::Individual } else { ExemplarKind::None },
+                    kind: kind::TimeSeries {
+                        group_by: vec!["pod".to_owned()],
+                        step_ms,
+                        exemplars: if flag { ExemplarKind::Individual } else { ExemplarKind::None },
+                    },
                 }),
             }
         },
@@ -563,7 +571,7 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
 /// Renders an answer as canonical text, for comparisons.
 fn meaning(answer: &PartialResultWithStats) -> String {
     match &answer.result {
-        PartialResult::Tree(_) => folded(answer).join("\n"),
+        PartialResult::Sums(_) => folded(answer).join("\n"),
         PartialResult::Pprof(bytes) => pprof_meaning(bytes).join("\n"),
         // Leave out types and times, which depend on the partitions that contain a function.
         PartialResult::Functions(index) => {

@@ -8,7 +8,7 @@ mod points;
 use std::collections::{HashMap, HashSet};
 
 use flamelake_model::query::{
-    ExemplarKind, PartialQuery, PartialTimeSeries, QueryStats, SampleFilter, TimeSeriesQuery,
+    ExemplarKind, PartialTimeSeries, ProfileSelectionCriteria, Query, QueryStats, SampleFilter, kind,
 };
 use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
 use flamelake_model::{Label, ProfileId, hourly, is_gauge_profile_type, is_gauge_series};
@@ -23,23 +23,23 @@ use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::stack_filter::function_tree;
 use crate::stack_sums::unknown_stack_error;
-use crate::{ProfileSource, ProfileSourceError, QueryCacheHandle};
+use crate::{ProfileSource, ProfileSourceError, QueryContext};
 use flamelake_runtime::yield_to_other_tasks;
 
 /// Returns one time series for each combination of `group_by` label values, sorted by those values.
 pub(crate) async fn query_time_series(
     source: &dyn ProfileSource,
-    query: &PartialQuery,
-    series_query: &TimeSeriesQuery,
-    cache: &QueryCacheHandle,
+    query: &Query,
+    kind: &kind::TimeSeries,
+    context: &QueryContext,
     stats: &mut QueryStats,
 ) -> Result<Vec<PartialTimeSeries>, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
-    let mut buckets = Buckets::new(series_query);
+    let mut buckets = Buckets::new(&query.selection, kind);
     for partition in select_series(source, &filter).await? {
         buckets.start_partition(&partition);
-        if series_query.filter.may_drop_stacks() {
-            sum_samples(source, &partition, &filter, &series_query.filter, cache, &mut buckets, stats).await?;
+        if query.filter.may_drop_stacks() {
+            sum_samples(source, &partition, &filter, &query.filter, context, &mut buckets, stats).await?;
         } else {
             sum_profiles(source, &partition, &filter, &mut buckets, stats).await?;
         }
@@ -74,11 +74,11 @@ async fn sum_samples(
     partition: &SelectedPartition,
     filter: &SeriesFilter<'_>,
     sample_filter: &SampleFilter,
-    cache: &QueryCacheHandle,
+    context: &QueryContext,
     buckets: &mut Buckets<'_>,
     stats: &mut QueryStats,
 ) -> Result<(), ProfileSourceError> {
-    let symbols = function_tree(source, partition, sample_filter, false, cache).await?;
+    let symbols = function_tree(source, partition, sample_filter, false, context).await?;
     let site = CallSite::resolve(&*symbols, &sample_filter.call_site);
     if site.rejects_all() {
         return Ok(());
@@ -114,7 +114,7 @@ async fn sum_samples(
 /// Collects the points of a time series query for each combination of `group_by` label values (a group). It also holds the lookup tables
 /// for the series of the current partition.
 struct Buckets<'a> {
-    query: &'a TimeSeriesQuery,
+    query: &'a kind::TimeSeries,
     grid: TimeGrid,
     groups: HashMap<Vec<Option<String>>, usize>,
     points: Vec<GroupPoints>,
@@ -145,20 +145,16 @@ struct Buckets<'a> {
 }
 
 impl<'a> Buckets<'a> {
-    fn new(query: &'a TimeSeriesQuery) -> Self {
+    fn new(selection: &ProfileSelectionCriteria, query: &'a kind::TimeSeries) -> Self {
         Self {
             query,
-            grid: TimeGrid::new(query.selection.range, query.step_ms),
+            grid: TimeGrid::new(selection.range, query.step_ms),
             groups: HashMap::new(),
             points: Vec::new(),
             entries: std::sync::Arc::new([]),
             group_of: HashMap::default(),
             annotation_of: HashMap::new(),
-            all_states: query
-                .selection
-                .profile_type
-                .as_ref()
-                .is_some_and(|kind| is_gauge_profile_type(&kind.to_string())),
+            all_states: selection.profile_type.as_ref().is_some_and(|kind| is_gauge_profile_type(&kind.to_string())),
             states: HashSet::default(),
             counted: HashMap::default(),
             is_hourly: false,

@@ -7,11 +7,9 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, BlockWriter, block_folder};
-use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::query::{
-    FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, PartialQuery, PartialResult, ProfileSelectionCriteria,
-    SampleFilter,
+    FunctionSelector, FunctionSeriesResult, PartialResult, ProfileSelectionCriteria, Query, SampleFilter, kind,
 };
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
@@ -91,21 +89,19 @@ async fn reader(rows: InMemoryPartition, with_rollups: bool) -> BlockReader {
     BlockReader::open(bucket, &tenant, ulid).await.unwrap()
 }
 
-fn question(start_ms: i64, minutes: i64, step_ms: i64, filter: SampleFilter) -> PartialQuery {
-    PartialQuery::FunctionSeries(FunctionSeriesQuery {
-        selection: ProfileSelectionCriteria {
+fn question(start_ms: i64, minutes: i64, step_ms: i64, filter: SampleFilter) -> Query {
+    Query::new(
+        ProfileSelectionCriteria {
             profile_type: Some(ProfileType::parse(CPU).unwrap()),
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(start_ms), TimestampMs(start_ms + minutes * MINUTE_MS)).unwrap(),
         },
-        filter,
-        functions: FunctionSelector::All,
-        group_by: vec!["pod".to_owned()],
-        step_ms,
-    })
+        kind::FunctionSeries { functions: FunctionSelector::All, group_by: vec!["pod".to_owned()], step_ms },
+    )
+    .with_filter(filter)
 }
 
-async fn ask(reader: &BlockReader, query: &PartialQuery) -> (FunctionSeriesResult, u64) {
+async fn ask(reader: &BlockReader, query: &Query) -> (FunctionSeriesResult, u64) {
     let answer = execute_query(reader, query).await.unwrap();
     let PartialResult::FunctionSeries(series) = answer.result else { panic!("functions") };
     (series, answer.stats.samples)
@@ -114,15 +110,14 @@ async fn ask(reader: &BlockReader, query: &PartialQuery) -> (FunctionSeriesResul
 #[tokio::test]
 async fn a_block_lists_its_functions_without_reading_samples() {
     let reader = reader(partition(&mut seeded_rng("a_block_lists_its_functions")), false).await;
-    let query = PartialQuery::Functions(FunctionSearchQuery {
-        selection: ProfileSelectionCriteria {
+    let query = Query::new(
+        ProfileSelectionCriteria {
             profile_type: None,
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + MINUTE_MS)).unwrap(),
         },
-        functions: FunctionRegex::containing("F").unwrap(),
-        limit: 4,
-    });
+        kind::FunctionSearch { functions: FunctionRegex::containing("F").unwrap(), limit: 4 },
+    );
     let answer = execute_query(&reader, &query).await.unwrap();
     let PartialResult::Functions(index) = answer.result else { panic!("functions") };
     assert_eq!(index.occurrences_by_function().keys().collect::<Vec<_>>(), ["f0", "f1", "f2", "f3"]);

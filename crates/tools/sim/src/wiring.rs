@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::IngesterApi;
+use flamelake_api::roles::{Budget, IngesterApi};
 use flamelake_catalog::{CATALOG_FORMAT_MAX, CatalogConfig, CatalogStore};
 use flamelake_cluster::{Cluster, ClusterConfig, ClusterDeps, ProcessLifecycle};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps};
@@ -170,6 +170,7 @@ impl ProcessContext {
             registrar: cluster.ring_registrar(),
             clock: Arc::clone(&self.clock),
             registry,
+            budget: Budget::without_memory_limit(),
         };
         let ingester = Ingester::start(&self.name, config, journal, deps).await;
         let ingester = Arc::new(ingester.map_err(|error| format_error_chain(&error))?);
@@ -197,6 +198,7 @@ impl ProcessContext {
             bucket,
             clock: Arc::clone(&self.clock),
             registry: registry.clone(),
+            budget: Budget::without_memory_limit(),
         };
         let gateway = StoreGateway::new(StoreGatewayConfig::default(), deps);
         let deps = QuerierDeps {
@@ -211,9 +213,11 @@ impl ProcessContext {
         let api = QueryApi::new(QueryApiDeps {
             limits: Arc::clone(&deps.limits),
             promql_samples_max: config.promql_samples_max,
+            kept_paths_bytes_max: 0,
             executor: Arc::new(Querier::new(config, deps)),
             clock: Arc::clone(&self.clock),
             registry,
+            budget: Budget::without_memory_limit(),
         });
         let read = api.http_routes(TenancyMode::Multi);
         self.serve(&cluster, None);

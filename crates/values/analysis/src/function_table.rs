@@ -6,9 +6,8 @@ mod services;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
-use flamelake_model::function_sum_set::{FunctionNumbering, FunctionSumSet};
-use flamelake_model::function_sums::{self, PackedFunctionSums, SelfAndTotalPair};
 use flamelake_model::package::package_of;
+use flamelake_model::table::{FunctionNumbering, FunctionTable, SelfAndTotalPair};
 use foldhash::HashSet;
 
 pub use self::services::add_service_counts_to_rows;
@@ -26,11 +25,8 @@ const RANKED_AT_ONCE: usize = 4096;
 #[derive(Debug, Default)]
 pub struct FunctionCostTable {
     functions: FunctionNumbering,
-    /// The costs of each function in the weight groups that have ended, by its number.
+    /// The costs of each function, by its number.
     costs: Vec<SelfAndTotalCost>,
-    /// The plain sums of each function in the current weight group. They are weighted only at its end, so that rounding does not depend on
-    /// how the profiles are stored.
-    group_sums: Vec<SelfAndTotalPair>,
     own: RawAndWeightedCost,
 }
 
@@ -44,34 +40,18 @@ pub struct TopRows<T> {
 }
 
 impl FunctionCostTable {
-    /// Adds the self and total cost of each function in `sums_by_function` to the table. `profile_weight` is the factor that converts
-    /// these sums of stored values to a rate or an average, such as cores.
-    pub fn add_function_costs(&mut self, sums_by_function: PackedFunctionSums, profile_weight: f64) {
-        self.add_to_group(sums_by_function.into());
-        self.end_group(profile_weight);
-    }
-
-    /// Adds a part of the sums of the current weight group.
-    pub fn add_to_group(&mut self, sums: FunctionSumSet) {
-        let Self { functions, group_sums, .. } = self;
-        let mut add = |function: usize, sums| match group_sums.get_mut(function) {
-            Some(known) => *known = function_sums::add(*known, sums),
-            None => group_sums.push(sums),
-        };
-        functions.add_table(&sums.table, &mut add);
-        sums.deferred.into_iter().for_each(|deferred| functions.add_tree(deferred.tree, &mut add));
-    }
-
-    /// Multiplies the sums of the current weight group by its weight, and adds them to the costs.
-    pub fn end_group(&mut self, profile_weight: f64) {
+    /// Adds the table of one weight group. `profile_weight` converts its values to a rate or an average, such as cores. The table must be
+    /// that of the whole group, or else rounding would depend on how the profiles are stored.
+    pub fn add_function_costs(&mut self, table: &FunctionTable, profile_weight: f64) {
+        let Self { functions, costs, .. } = self;
         let weigh = |sum| RawAndWeightedCost::from_sample_sum_and_multiplier(sum, profile_weight);
         let mut own_sum = 0_i64;
-        self.costs.resize(self.group_sums.len(), SelfAndTotalCost::default());
-        for (sums, costs) in self.group_sums.iter_mut().zip(&mut self.costs).filter(|(sums, _)| **sums != [0; 2]) {
-            let [own, total] = std::mem::take(sums);
+        let mut add = |function: usize, [own, total]: SelfAndTotalPair| {
+            costs.resize(costs.len().max(function + 1), SelfAndTotalCost::default());
+            costs[function] += SelfAndTotalCost { own: weigh(own), total: weigh(total) };
             own_sum = own_sum.wrapping_add(own);
-            *costs += SelfAndTotalCost { own: weigh(own), total: weigh(total) };
-        }
+        };
+        table.rows().for_each(|(_, rows)| functions.add_table(rows, &mut add));
         self.own += weigh(own_sum);
     }
 
@@ -101,8 +81,8 @@ impl FunctionCostTable {
     /// Estimates the memory that the table and its rankings use.
     pub fn memory_bytes(&self) -> usize {
         const RANKED_BYTES: usize = 32;
-        let row_bytes = size_of::<SelfAndTotalCost>() + size_of::<SelfAndTotalPair>() + RANKED_BYTES;
-        self.functions.memory_bytes() + self.group_sums.len() * row_bytes
+        let row_bytes = size_of::<SelfAndTotalCost>() + RANKED_BYTES;
+        self.functions.memory_bytes() + self.costs.len() * row_bytes
     }
 
     /// Ranks the matching functions by the cost that `rank_by` selects. Ties are broken by the other cost, then by name. The
@@ -217,8 +197,6 @@ fn find_binary(frame: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::function_sum_set::TreeOfService;
-    use flamelake_model::function_sums::FunctionSumsBuilder;
     use flamelake_model::top_k::DataSourceCallTree;
     use flamelake_model::tree::Tree;
     use rand::rngs::StdRng;
@@ -228,16 +206,13 @@ mod tests {
     use crate::report::tests::cores;
 
     /// Builds a table from entries of service, function, own sum and total.
-    fn sums(rows: &[(&str, &str, i64, i64)], is_by_service: bool) -> PackedFunctionSums {
-        let mut table = FunctionSumsBuilder::default();
-        for &(service, function, own, total) in rows {
-            if is_by_service {
-                table.start_service(service);
-            }
-            table.start_run();
-            table.add(function, [own, total]);
+    fn sums(rows: &[(&str, &str, i64, i64)], is_by_service: bool) -> FunctionTable {
+        let mut table = FunctionTable::default();
+        for same in rows.chunk_by(|row, next| row.0 == next.0) {
+            let rows = same.iter().map(|&(_, function, own, total)| (function, [own, total]));
+            table.add_rows(is_by_service.then(|| same[0].0.into()), rows.collect());
         }
-        table.finish()
+        table
     }
 
     #[test]
@@ -246,17 +221,12 @@ mod tests {
         let bank = [("bank", "json.Encode", 0, 2), ("bank", "main.run", 8, 10), ("bank", "memcpy", 2, 2)];
         let mut table = FunctionCostTable::default();
         let total = cores(2.0);
-        table.add_function_costs(sums(&shop, false), 1.0 / 30.0);
-        table.add_function_costs(sums(&bank, false), 0.1);
+        table.add_function_costs(&sums(&shop, false), 1.0 / 30.0);
+        table.add_function_costs(&sums(&bank, false), 0.1);
         let mut functions = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 3, &total);
         let mut packages = table.rank_packages_by_self_cost(9, &total);
         for service in [shop, bank] {
-            add_service_counts_to_rows(
-                &sums(&service, true).into(),
-                &FunctionSelector::All,
-                &mut functions.rows,
-                &mut packages.rows,
-            );
+            add_service_counts_to_rows(&sums(&service, true), &mut functions.rows, &mut packages.rows);
         }
         let line = |row: &FunctionRow| format!("{} {} {} {}", row.function, row.own.sum, row.own.text, row.services);
         let lines: Vec<String> = functions.rows.iter().map(line).collect();
@@ -276,53 +246,51 @@ mod tests {
 
     const NAMES: [&str; 6] = ["json.Decode", "json.Encode", "main.run", "main.stop", "memcpy", "shop!0x1f"];
 
-    fn draw_tree(random: &mut StdRng) -> TreeOfService {
+    fn draw_tree(random: &mut StdRng) -> (String, DataSourceCallTree) {
         let mut tree = Tree::new();
         for _ in 0..random.random_range(1..4) {
             let stack =
                 Vec::from_iter((0..random.random_range(1..4)).map(|_| NAMES[random.random_range(0..NAMES.len())]));
             tree.add(stack, random.random_range(1..4));
         }
-        TreeOfService {
-            service: format!("s{}", random.random_range(0..3)).into(),
-            tree: DataSourceCallTree::from(&tree),
-        }
+        (format!("s{}", random.random_range(0..3)), DataSourceCallTree::from(&tree))
     }
 
-    /// Defers the first `deferred` trees, and joins the others.
-    fn join(trees: &[TreeOfService], deferred: usize, is_by_service: bool) -> FunctionSumSet {
-        let mut table = FunctionSumsBuilder::default();
-        for TreeOfService { service, tree } in &trees[deferred..] {
-            if is_by_service {
-                table.start_service(service);
+    /// Makes one table of each `part_size` trees, and merges those.
+    fn join(trees: &[(String, DataSourceCallTree)], part_size: usize, is_by_service: bool) -> FunctionTable {
+        let mut table = FunctionTable::default();
+        for trees in trees.chunks(part_size) {
+            let mut part = FunctionTable::default();
+            for (service, tree) in trees {
+                part.add_rows(
+                    is_by_service.then(|| service.as_str().into()),
+                    (&tree.function_sums(&FunctionSelector::All)).into(),
+                );
             }
-            table.start_run();
-            tree.visit_function_sums(&FunctionSelector::All, |name, sums| table.add(name, sums));
+            table.merge(part);
         }
-        FunctionSumSet { table: table.finish(), deferred: trees[..deferred].to_vec() }
+        table
     }
 
     #[test]
-    fn deferred_trees_give_the_same_rows_as_joined_ones() {
+    fn the_rows_do_not_depend_on_how_a_table_was_divided() {
         let total = cores(2.0);
-        let counted = FunctionSelector::Names(NAMES.map(str::to_owned).into());
         for seed in 0..50 {
             let mut random = StdRng::seed_from_u64(seed);
             let groups = [0.1, 0.7].map(|weight| (Vec::from_iter((0..4).map(|_| draw_tree(&mut random))), weight));
-            let describe = |deferred: usize| {
+            let describe = |part_size: usize| {
                 let mut table = FunctionCostTable::default();
                 for (trees, weight) in &groups {
-                    table.add_to_group(join(trees, deferred, false));
-                    table.end_group(*weight);
+                    table.add_function_costs(&join(trees, part_size, false), *weight);
                 }
                 let mut functions = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 4, &total);
                 let mut packages = table.rank_packages_by_self_cost(seed as usize % 4, &total);
-                let sums = join(&groups[0].0, deferred, true);
-                add_service_counts_to_rows(&sums, &counted, &mut functions.rows, &mut packages.rows);
+                let sums = join(&groups[0].0, part_size, true);
+                add_service_counts_to_rows(&sums, &mut functions.rows, &mut packages.rows);
                 let binaries = table.rank_binaries_without_symbols(&total);
                 format!("{functions:?} {packages:?} {binaries:?} {:?}", table.sum_self_costs())
             };
-            (1..=4).for_each(|deferred| assert_eq!(describe(deferred), describe(0), "seed {seed}"));
+            (1..4).for_each(|part_size| assert_eq!(describe(part_size), describe(4), "seed {seed}"));
         }
     }
 
@@ -332,7 +300,7 @@ mod tests {
         let names = Vec::from_iter((0..count).map(|at| format!("f{at:05}")));
         let rows = Vec::from_iter((0..).zip(&names).map(|(at, name)| ("", name.as_str(), 1 + at * 7 % count, count)));
         let mut table = FunctionCostTable::default();
-        table.add_function_costs(sums(&rows, false), 1.0);
+        table.add_function_costs(&sums(&rows, false), 1.0);
         let ranked = table.rank_functions(&FunctionSelector::All, SelfOrTotal::Own, 3, &cores(2.0));
         assert_eq!(Vec::from_iter(ranked.rows.iter().map(|row| row.own.sum)), [count, count - 1, count - 2]);
         assert_eq!(ranked.found, names.len());

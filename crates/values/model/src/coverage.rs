@@ -6,10 +6,9 @@
 //! if they are in the same cell and no gap of more than [`CONTINUOUS_PROFILING_GAP_MAX_MS`] separates them. The summaries therefore depend
 //! only on the pushes, not on where they are stored.
 
+use crate::Labels;
 use crate::process::SampleLabelNamesByService;
-use crate::selection::ProfileSelectionCriteria;
 use crate::sorted::merge_sorted;
-use crate::{Labels, ProfileId};
 
 /// A gap of up to this length between two profiles of a process still counts as continuous profiling. Only a longer gap can count as a
 /// pause.
@@ -26,27 +25,6 @@ pub const POOL_WEIGHT_LABEL_MULTIPLIER: f64 = 1e6;
 
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
 pub type GroupByValues = Vec<Option<String>>;
-
-/// A validated query that reports when each process pushed profiles, how long they lasted, and the sums of their values.
-#[derive(Clone, Debug)]
-pub struct ProfilingActivityQuery {
-    /// The profiles to sum. A matcher on a label of individual samples, such as a thread name, restricts which samples are summed, but not
-    /// which pushes are reported. A push without matching samples is reported with a sum of 0.
-    pub selection: ProfileSelectionCriteria,
-    /// The ids of the profiles to read. If the list is empty, all profiles are read.
-    pub profile_ids: Vec<ProfileId>,
-    /// Label names to group the sums by.
-    pub group_by: Vec<String>,
-    /// The width of the time buckets ("cells") by which pushes are summarised, in milliseconds, at least 1. Buckets start at multiples of
-    /// this width. With 60,000, a summary never includes pushes from two different minutes.
-    pub cell_ms: i64,
-    /// The labels that are already known to describe individual samples, such as a thread name. They are ignored when the process of a
-    /// series is identified.
-    pub sample_labels: SampleLabelNamesByService,
-    /// If true, the continuously profiled processes of a service may be reported as a single process, called a [pool](POOLED_PROCESSES_WEIGHT_LABEL).
-    /// This applies only if the query selects and groups by no label other than the service name.
-    pub may_pool: bool,
-}
 
 /// A summary of consecutive pushes of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -195,7 +173,7 @@ impl ProcessProfilingActivity {
     }
 }
 
-/// The result of a [`ProfilingActivityQuery`] for some or all of the stored profiles: when each process pushed, and the sums of its values.
+/// The coverage of some or all of the stored profiles: when each process pushed, and the sums of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProfilingActivity {
     /// The width in milliseconds of the time buckets ("cells") by which pushes were summarised. It is copied from the query.

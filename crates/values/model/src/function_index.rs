@@ -7,24 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::TimestampNs;
-use crate::function_series::FunctionRegex;
-use crate::selection::ProfileSelectionCriteria;
 
 /// Maximum number of (function, service) pairs in one result.
 pub const FUNCTION_SEARCH_MATCHES_MAX: usize = 100_000;
 /// Maximum number of source files reported for one function in one service.
 const FILES_MAX: usize = 8;
-
-/// A validated search for functions by name.
-#[derive(Clone, Debug)]
-pub struct FunctionSearchQuery {
-    /// The series and time range to search.
-    pub selection: ProfileSelectionCriteria,
-    /// The pattern that function names must match.
-    pub functions: FunctionRegex,
-    /// Maximum number of functions to return. The first ones by name are kept.
-    pub limit: usize,
-}
 
 /// When, and in which profile types and source files, a function was seen in one service.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,7 +4,7 @@ use crate::StatusError;
 use crate::selector::{MatchOp, Matcher};
 
 /// A regular expression that must match a whole function name. It uses RE2 syntax, like label matchers.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct FunctionRegex(Matcher);
 
 impl FunctionRegex {

@@ -1,4 +1,4 @@
-//! The values of functions over time: the query, its partial results, and how they are merged.
+//! The values of functions over time: the partial results, and how they are merged.
 //!
 //! For each group of series, function and time bucket, a result holds the function's self value and its total. Only positive sample values
 //! count, and sums wrap on overflow. If both sums are 0, the entry is omitted from partial and final results alike. The final result
@@ -10,17 +10,16 @@ use std::collections::BTreeSet;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::TimestampMs;
 pub use crate::function_regex::FunctionRegex;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter, last_point};
 use crate::sorted::merge_sorted;
-use crate::{TimeRange, TimestampMs};
 
 /// Maximum number of points in the result of a query for function values over time. The points of individual functions count, and so do the
 /// points of the totals over all functions.
 pub const FUNCTION_SERIES_POINTS_MAX: usize = 2_000_000;
 
 /// The functions that a query selects.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum FunctionSelector {
     /// Every function.
     All,
@@ -44,99 +43,6 @@ impl FunctionSelector {
             Self::Names(names) => names.contains(name),
             Self::Regex(regex) => regex.is_match(name),
         }
-    }
-}
-
-/// A validated query for the values of functions over time.
-#[derive(Clone, Debug)]
-pub struct FunctionSeriesQuery {
-    /// The profiles to read. `selection.range` is the requested time range. The first time bucket ends at the start of that range, so the
-    /// query also reads the `step_ms` milliseconds before the range.
-    pub selection: ProfileSelectionCriteria,
-    /// The samples to count.
-    pub filter: SampleFilter,
-    /// The functions for which the result has a time series. The result also has a sum over all functions, which this selector does not
-    /// restrict.
-    pub functions: FunctionSelector,
-    /// Label names to group by, in request order, unique.
-    pub group_by: Vec<String>,
-    /// The width of a time bucket in milliseconds, at least 1. The buckets have the same boundaries as in a
-    /// [`TimeSeriesQuery`](crate::query::TimeSeriesQuery).
-    pub step_ms: i64,
-}
-
-impl FunctionSeriesQuery {
-    /// Returns the timestamp of the last point. Points are `step_ms` apart, from the start of the time range to at most its end.
-    pub fn last_point_time(&self) -> TimestampMs {
-        last_point(self.selection.range, self.step_ms)
-    }
-
-    /// Returns a copy of this query with one time bucket that spans all the original buckets. For example, a query from 100 to 130 with a
-    /// step of 10 gets one bucket from 90 to 130. It starts at 90 because the first original bucket ends at 100.
-    #[must_use]
-    pub fn with_steps_merged_into_one(&self) -> Self {
-        let last = self.last_point_time();
-        let length = last.0.saturating_sub(self.selection.range.start().0);
-        self.over(last, last, length.saturating_add(self.step_ms))
-    }
-
-    /// Returns a query whose time buckets are `step_ms` long and entirely inside the time range. If the range is shorter than `step_ms`, it
-    /// becomes one bucket.
-    ///
-    /// Buckets are aligned to the end of the range, so the newest profiles always count. A remainder of less than one bucket at the start
-    /// is left out.
-    #[must_use]
-    pub fn with_time_steps_inside_range(&self, step_ms: i64) -> Self {
-        let start = self.selection.range.start();
-        let end = self.selection.range.end();
-        let length = end.0.saturating_sub(start.0).max(1);
-        let step_ms = step_ms.clamp(1, length);
-        let first = end.0.saturating_sub((length / step_ms - 1) * step_ms);
-        self.over(TimestampMs(first), end, step_ms)
-    }
-
-    /// Returns a query that sums exactly the profiles of this query's time range into a single time bucket.
-    #[must_use]
-    pub fn with_one_step_covering_range(&self) -> Self {
-        let start = self.selection.range.start();
-        let end = self.selection.range.end();
-        self.clipped(end, end.0.saturating_sub(start.0).max(1))
-    }
-
-    /// Returns a query that reads exactly the profiles of this query's time range. Its time buckets start at multiples of `step_ms`. The
-    /// timestamp of a point is the last millisecond of its bucket.
-    #[must_use]
-    pub fn with_aligned_buckets(&self, step_ms: i64) -> Self {
-        let start = self.selection.range.start().0;
-        let step_ms = step_ms.max(1);
-        self.clipped(TimestampMs(start.saturating_add(step_ms - 1 - start.rem_euclid(step_ms))), step_ms)
-    }
-
-    /// Returns a copy of this query that reads exactly the profiles in the requested time range, with the same bucket boundaries. For
-    /// example, a query from 100 to 135 with a step of 10 no longer reads profiles before 100. It also gains a point at 140, for the
-    /// profiles between 130 and 135.
-    ///
-    /// A query whose start equals its end is returned unchanged, because it can only mean the one bucket that ends at that time.
-    #[must_use]
-    pub fn clipped_to_time_range(&self) -> Self {
-        let range = self.selection.range;
-        if range.start() == range.end() { self.clone() } else { self.clipped(range.start(), self.step_ms) }
-    }
-
-    /// Returns a query that reads only the profiles of this query's time range. Its time buckets end at `first`, `first + step_ms` and so
-    /// on.
-    fn clipped(&self, first: TimestampMs, step_ms: i64) -> Self {
-        let rest = u64::try_from(self.selection.range.end().0.saturating_sub(first.0)).unwrap_or(0);
-        let step = step_ms.max(1).unsigned_abs();
-        let last = first.0.saturating_add_unsigned(rest.div_ceil(step) * step);
-        let mut query = self.over(first, TimestampMs(last), step_ms);
-        query.filter.within = Some(self.selection.range);
-        query
-    }
-
-    fn over(&self, start: TimestampMs, end: TimestampMs, step_ms: i64) -> Self {
-        let range = TimeRange::new(start, end).unwrap_or(self.selection.range);
-        Self { selection: ProfileSelectionCriteria { range, ..self.selection.clone() }, step_ms, ..self.clone() }
     }
 }
 
@@ -213,7 +119,7 @@ pub struct AllFunctionsTotalSeries {
     pub points: Vec<TotalOfAllFunctionsAtTime>,
 }
 
-/// The result of a [`FunctionSeriesQuery`] for some or all of the stored profiles. Nothing in it is rounded or truncated.
+/// The result of a query for some or all of the stored profiles. Nothing in it is rounded or truncated.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FunctionSeriesResult {
     /// One time series for each function and combination of group-by label values. Sorted by those label values, and then by function name.
@@ -277,8 +183,6 @@ fn by_time<T: Timestamped>(left: &T, right: &T) -> Ordering {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::query::PartialQuery;
-    use crate::selector::Selector;
 
     fn name(group: &[Option<String>]) -> String {
         group.iter().map(|value| value.as_deref().unwrap_or("-")).collect()
@@ -353,39 +257,6 @@ mod tests {
         let nested = merged([merged([third, first]), merged([fourth, second])]);
         assert_eq!(text(&nested), expected, "what sums to 0 is not there");
         assert_eq!(nested.count_points(), 9);
-    }
-
-    #[test]
-    fn grids_of_the_same_question() {
-        let range = |start, end| TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
-        let query = |start, end, step_ms| FunctionSeriesQuery {
-            selection: ProfileSelectionCriteria {
-                profile_type: None,
-                selector: Selector::all(),
-                range: range(start, end),
-            },
-            filter: SampleFilter::default(),
-            functions: FunctionSelector::All,
-            group_by: Vec::new(),
-            step_ms,
-        };
-        let text = |query: FunctionSeriesQuery| {
-            let (from, to) = PartialQuery::FunctionSeries(query.clone()).scan_time_range();
-            format!("{}..{} by {}", from.to_ms(), to.to_ms(), query.step_ms)
-        };
-        assert_eq!(text(query(100, 135, 10)), "90..130 by 10");
-        assert_eq!(text(query(100, 135, 10).with_steps_merged_into_one()), "90..130 by 40");
-        assert_eq!(query(100, 135, 10).with_steps_merged_into_one().last_point_time(), TimestampMs(130));
-        assert_eq!(text(query(100, 135, 7).with_time_steps_inside_range(10)), "105..135 by 10");
-        assert_eq!(text(query(100, 135, 7).with_time_steps_inside_range(i64::MAX)), "100..135 by 35");
-        assert_eq!(text(query(100, 100, 7).with_time_steps_inside_range(5)), "99..100 by 1");
-        let points =
-            |query: FunctionSeriesQuery| (query.selection.range.start().0, query.last_point_time().0, text(query));
-        assert_eq!(points(query(100, 135, 10).clipped_to_time_range()), (100, 140, "100..135 by 10".to_owned()));
-        assert_eq!(points(query(100, 130, 10).clipped_to_time_range()), (100, 130, "100..130 by 10".to_owned()));
-        assert_eq!(points(query(100, 100, 10).clipped_to_time_range()), (100, 100, "90..100 by 10".to_owned()));
-        assert_eq!(points(query(103, 130, 7).with_aligned_buckets(10)), (109, 139, "103..130 by 10".to_owned()));
-        assert_eq!(points(query(103, 103, 7).with_one_step_covering_range()), (103, 103, "103..103 by 1".to_owned()));
     }
 
     #[test]

@@ -6,37 +6,18 @@
 
 use std::collections::BTreeMap;
 
-use crate::selection::ProfileSelectionCriteria;
 use crate::{Labels, ProfileId, TimestampNs};
 
 /// Maximum number of dots (individual profiles or spans) in one heatmap result.
 pub const HEATMAP_DOTS_MAX: usize = 1_000_000;
 
 /// Whether each dot of a heatmap represents a profile or a span.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum HeatmapDotKind {
     /// Each dot of the heatmap shows the total of one profile.
     Profile,
     /// A dot is the sum of one span's samples within one profile. It is placed at the time of that profile.
     Span,
-}
-
-/// A validated heatmap query.
-#[derive(Clone, Debug)]
-pub struct HeatmapQuery {
-    /// The profiles to read. `selection.range` is the requested time range. The first column of the heatmap ends at the start of that
-    /// range, so the query also reads the `step_ms` milliseconds before the range.
-    pub selection: ProfileSelectionCriteria,
-    /// Label names to group by, in request order, unique.
-    pub group_by: Vec<String>,
-    /// The width of one column of the heatmap in milliseconds, at least 1. The first column ends at the start of the time range. A column
-    /// includes its end time, but not its start time.
-    pub step_ms: i64,
-    /// Whether dots are profiles or spans.
-    pub kind: HeatmapDotKind,
-    /// If true, each profile or span in the heatmap carries the labels of its series. They are shown if the profile or span is returned as
-    /// an exemplar.
-    pub labels: bool,
 }
 
 /// Identifies one profile or span in a heatmap, among those with the same group-by label values. When partial results are merged, the

@@ -5,18 +5,11 @@
 //! final result.
 //!
 //! Merging only adds items. A partial result that exceeds a limit is therefore rejected at once, with the error that the final result would
-//! get. The exception is [`FunctionSearchResult`], which can shrink, so [`ResultSizeLimits::check_final_result_size`] checks it at the end.
+//! get. The exception is the search for functions, whose result can shrink. It is checked at the end.
 
-mod bounds;
-
-use std::collections::BTreeSet;
-
-pub use self::bounds::ResultSizeLimits;
 use crate::StatusError;
-use crate::function_index::FunctionSearchResult;
-use crate::heatmap::merge_heatmaps;
-use crate::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats, TimeSpan};
-use crate::time_series::add_time_series;
+use crate::query::{Merging, PartialResult, PartialResultWithStats, Query, QueryStats};
+pub use crate::result_limits::{ResultSizeLimits, estimate_pprof_merge_bytes};
 use crate::top_k::CallTreeSet;
 
 /// Sums encoded profiles. This crate cannot parse pprof, so the caller supplies the implementation.
@@ -27,15 +20,6 @@ pub trait PprofAccumulator: Default {
     fn encode(&self) -> Vec<u8>;
     /// Memory that the sum uses.
     fn memory_bytes(&self) -> usize;
-}
-
-/// Adding an encoded pprof profile to a sum needs this many times its encoded size in memory. That covers the parsed message and the growth
-/// of the sum.
-const PPROF_MERGE_MEMORY_PER_ENCODED_BYTE: usize = 6;
-
-/// Estimates the bytes of memory that are needed to add an encoded pprof profile to a sum.
-pub fn estimate_pprof_merge_bytes(encoded_profile_bytes: usize) -> usize {
-    encoded_profile_bytes * PPROF_MERGE_MEMORY_PER_ENCODED_BYTE
 }
 
 /// Merges the partial results of one query, in any order. Merging trees and profiles is CPU-heavy, so keep it off the I/O threads.
@@ -51,19 +35,13 @@ pub struct QueryResultMerger<P> {
 
 impl<P: PprofAccumulator> QueryResultMerger<P> {
     /// Creates a merger with an empty result. The size limits of the result are derived from `memory_limit`, in bytes.
-    pub fn new(query: &PartialQuery, memory_limit: u64) -> Self {
+    pub fn new(query: &Query, memory_limit: u64) -> Self {
         Self::with_size_limits(query, ResultSizeLimits::for_memory_limit(memory_limit))
     }
 
     /// Like [`new`](Self::new), but the caller sets the size limits of the result.
-    pub(crate) fn with_size_limits(query: &PartialQuery, size_limits: ResultSizeLimits) -> Self {
-        let result = match query {
-            PartialQuery::Functions(query) => PartialResult::Functions(FunctionSearchResult::with_occurrence_limit(
-                query.limit,
-                size_limits.function_occurrences,
-            )),
-            other => PartialResult::empty(other),
-        };
+    pub(crate) fn with_size_limits(query: &Query, size_limits: ResultSizeLimits) -> Self {
+        let result = query.kind.empty_result(&size_limits);
         Self { result, profiles: None, stats: QueryStats::default(), bounds: size_limits }
     }
 
@@ -71,36 +49,13 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     /// exceeds a size limit.
     pub fn add(&mut self, answer: PartialResultWithStats) -> Result<(), StatusError> {
         self.stats.merge(answer.stats);
-        match (&mut self.result, answer.result) {
-            (PartialResult::Strings(all), PartialResult::Strings(part)) => unite(all, part),
-            (PartialResult::LabelSets(all), PartialResult::LabelSets(part)) => unite(all, part),
-            (PartialResult::Tree(all), PartialResult::Tree(mut part)) => {
-                // Merge the smaller tree into the larger, so that the larger is never in memory twice.
-                if all.len() < part.len() {
-                    std::mem::swap(all, &mut part);
-                }
-                all.merge(&part);
-            }
-            (PartialResult::Pprof(first), PartialResult::Pprof(part)) => {
-                add_profile(first, &mut self.profiles, part).map_err(|why| {
-                    StatusError::internal(format!("internal error: the query failed because one part of its result could not be merged as a pprof profile; please report this. Cause: {why}"))
-                })?;
-            }
-            (PartialResult::TimeSeries(all), PartialResult::TimeSeries(part)) => add_time_series(all, part),
-            (PartialResult::FunctionSeries(all), PartialResult::FunctionSeries(part)) => all.merge(part),
-            (PartialResult::Coverage(all), PartialResult::Coverage(part)) => all.merge(part),
-            (PartialResult::Functions(all), PartialResult::Functions(part)) => all.merge(part),
-            (PartialResult::Heatmap(all), PartialResult::Heatmap(part)) => {
-                *all = merge_heatmaps([std::mem::take(all), part]);
-            }
-            (PartialResult::TimeSpan(all), PartialResult::TimeSpan(part)) => *all = TimeSpan::covering_both(*all, part),
-            (PartialResult::TreeSet(all), part) => {
-                all.append(part.into_tree_set().ok_or_else(mismatch)?, self.bounds.tree_bytes)
-            }
-            (PartialResult::FunctionSums(all), part) => all.merge(part.into_function_sum_set().ok_or_else(mismatch)?),
-            _ => return Err(mismatch()),
-        }
-        self.bounds.check_partial_result_size(&self.result)
+        let mut add_profile = |first: &mut Vec<u8>, part| {
+            add_profile(first, &mut self.profiles, part).map_err(|why| {
+                StatusError::internal(format!("internal error: the query failed because one part of its result could not be merged as a pprof profile; please report this. Cause: {why}"))
+            })
+        };
+        self.result.merge(answer.result, &mut Merging { limits: &self.bounds, add_profile: &mut add_profile })?;
+        self.result.check_size(&self.bounds, false)
     }
 
     /// Memory that the merged result uses.
@@ -114,12 +69,10 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
         let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
         let sum = sizes().sum::<usize>();
         let largest = sizes().max().unwrap_or(0);
-        match self.result {
-            PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => estimate_pprof_merge_bytes(sum),
-            PartialResult::FunctionSums(_) => sum,
-            // Estimate the extra memory as half the size of all partial results except the largest. The largest becomes the merged result,
-            // so it needs none. The others mostly repeat its entries, and each is freed once it is merged.
-            _ => (sum - largest) / 2,
+        if self.profiles.is_some() {
+            estimate_pprof_merge_bytes(sum)
+        } else {
+            self.result.estimate_merge_bytes(sum, largest)
         }
     }
 
@@ -129,7 +82,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     pub fn is_quick_to_merge(&self, parts: &[PartialResultWithStats]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
-        if let Some(tree_sets) = results().map(PartialResult::as_tree_set).collect::<Option<Vec<_>>>() {
+        if let Some(tree_sets) = results().map(as_sums).collect::<Option<Vec<_>>>() {
             return CallTreeSet::is_append_cheap(&tree_sets, self.bounds.tree_bytes);
         }
         parts.len() <= PARTS_MAX && results().all(PartialResult::is_cheap_to_merge)
@@ -150,16 +103,8 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     }
 }
 
-fn mismatch() -> StatusError {
-    StatusError::internal("internal error: a partial result does not match the query; please report this")
-}
-
-/// Computes the union by moving the smaller set into the larger.
-fn unite<T: Ord>(all: &mut BTreeSet<T>, mut part: BTreeSet<T>) {
-    if all.len() < part.len() {
-        std::mem::swap(all, &mut part);
-    }
-    all.extend(part);
+fn as_sums(result: &PartialResult) -> Option<&CallTreeSet> {
+    if let PartialResult::Sums(sums) = result { Some(sums) } else { None }
 }
 
 /// Adds an encoded profile. A lone profile stays encoded in `first`. When a second one arrives, both are decoded into `sum`.

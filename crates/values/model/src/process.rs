@@ -12,7 +12,7 @@ use crate::{Labels, label_name};
 
 /// For each service, the names of its *sample labels*: labels that can differ between the samples of one push, such as a thread name. They
 /// do not identify a process.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SampleLabelNamesByService(BTreeMap<String, BTreeSet<String>>);
 
 /// The names of the sample labels of one service.
@@ -76,7 +76,7 @@ pub type InclusiveRangeMs = (i64, i64);
 pub type PushTimeRangesMs = Vec<InclusiveRangeMs>;
 
 /// Restricts a query to certain processes, and for each of them to the profiles that it pushed within certain time ranges.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ProcessFilter {
     /// The labels that are known to describe individual samples. They are removed from the labels of a series to identify its process.
     pub sample_labels: SampleLabelNamesByService,

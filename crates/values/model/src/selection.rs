@@ -6,10 +6,10 @@ use crate::function_regex::FunctionRegex;
 use crate::process::ProcessFilter;
 use crate::selector::Selector;
 use crate::stack_filter::StackFilter;
-use crate::{ProfileId, ProfileType, TimeRange, TimestampMs};
+use crate::{ProfileId, ProfileType, TimeRange, TimestampMs, TimestampNs};
 
 /// Selects profiles by type, labels and time.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Hash)]
 pub struct ProfileSelectionCriteria {
     /// If set, selects only the series of this profile type. Queries that need no profile type, such as label queries, may leave it `None`.
     pub profile_type: Option<ProfileType>,
@@ -19,9 +19,25 @@ pub struct ProfileSelectionCriteria {
     pub range: TimeRange,
 }
 
+impl ProfileSelectionCriteria {
+    /// Returns when the first time bucket begins. It ends at the start of the range.
+    pub(crate) fn first_bucket_start(&self, step_ms: i64) -> TimestampNs {
+        TimestampMs(self.range.start().0.saturating_sub(step_ms)).to_ns()
+    }
+
+    /// Returns the time of the last point of a series. Points are `step_ms` apart, from the start of the range to at most its end.
+    pub fn last_point_time(&self, step_ms: i64) -> TimestampMs {
+        let start = self.range.start().0;
+        let end = self.range.end().0;
+        let step = i128::from(step_ms.max(1));
+        let last = i128::from(start) + (i128::from(end) - i128::from(start)) / step * step;
+        TimestampMs(i64::try_from(last).unwrap_or(end))
+    }
+}
+
 /// Restricts which samples a query counts. An empty list does not restrict anything. A sample passes a list of ids if it matches any one of
 /// them.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct SampleFilter {
     /// Keeps only the profiles with these ids.
     pub profile_ids: Vec<ProfileId>,
@@ -33,9 +49,6 @@ pub struct SampleFilter {
     /// Keeps only the stacks whose function names, root first, start with exactly this list. Inlined frames count as frames.
     pub call_site: Vec<String>,
     /// Keeps only the profiles that certain processes pushed at certain times.
-    ///
-    /// Older releases silently ignore this filter, so set it only if all servers support it. Any server that can answer a
-    /// `ProfilingActivityQuery` supports it.
     pub processes: Option<Arc<ProcessFilter>>,
     /// Keeps only the profiles in this time range. Only queries for function values over time use this field. They need it because their
     /// first and last time bucket can extend beyond the requested range.
@@ -44,8 +57,8 @@ pub struct SampleFilter {
     /// least one frame is applied. If every pattern would remove all frames, the stack is not changed. Only queries for call trees and for
     /// function values over time use this field.
     pub leaf_skips: Vec<FunctionRegex>,
-    /// If set, the caller of a call tree query needs only the stacks that contain this function. This is only a hint: older releases ignore
-    /// it and send all stacks.
+    /// If set, the caller of a call tree query needs only the stacks that contain this function. The result may have
+    /// others too.
     pub through: Option<String>,
     /// The stack filter, which drops stacks and rewrites their frames. `call_site` and `leaf_skips` are applied afterwards, to the
     /// rewritten stacks.
@@ -62,13 +75,4 @@ impl SampleFilter {
     pub fn is_empty(&self) -> bool {
         self == &Self::default()
     }
-}
-
-/// Returns the timestamp of the last point of a time series. Points are `step_ms` apart, from the start of `range` to at most its end.
-pub(crate) fn last_point(range: TimeRange, step_ms: i64) -> TimestampMs {
-    let start = range.start().0;
-    let end = range.end().0;
-    let step = i128::from(step_ms.max(1));
-    let last = i128::from(start) + (i128::from(end) - i128::from(start)) / step * step;
-    TimestampMs(i64::try_from(last).unwrap_or(end))
 }

@@ -4,6 +4,7 @@ mod parse;
 mod regex;
 
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use self::regex::Pattern;
@@ -60,6 +61,12 @@ impl PartialEq for Matcher {
 }
 
 impl Eq for Matcher {}
+
+impl Hash for Matcher {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.name, self.op, &self.value).hash(state);
+    }
+}
 
 impl Matcher {
     /// Builds a matcher. Fails with `invalid_argument` if the value is too long, or is an invalid regular expression for `=~` or `!~`.
@@ -120,7 +127,7 @@ fn compile(pattern: &str) -> Result<Pattern, StatusError> {
 }
 
 /// A conjunction of label matchers. The default one matches everything. Cheap to clone.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Selector {
     matchers: Arc<[Matcher]>,
 }

@@ -1,7 +1,7 @@
 //! Label queries that list only services and profile types. They can be answered without reading any series, because the metadata of a
 //! block lists its services and their profile types.
 
-use crate::query::PartialQuery;
+use crate::query::{Query, Reads};
 use crate::{Labels, ProfileType, label_name};
 
 /// Checks whether a label query can be answered from the list of services and their profile types, without reading any series. If so,
@@ -9,13 +9,10 @@ use crate::{Labels, ProfileType, label_name};
 ///
 /// The query must have no matchers and no profile type. It must request only labels that follow from a service name or a profile type id,
 /// such as `service_name` or `__unit__`.
-pub fn labels_if_query_lists_services(query: &PartialQuery) -> Option<&[String]> {
+pub fn labels_if_query_lists_services(query: &Query) -> Option<&[String]> {
     use label_name::{NAME, PROFILE_TYPE, SAMPLE_TYPE, SAMPLE_UNIT, SERVICE_NAME, SERVICE_NAME_COPY_LABEL};
-    let (selection, names) = match query {
-        PartialQuery::LabelValues { selection, name } => (selection, std::slice::from_ref(name)),
-        PartialQuery::Series { selection, label_names } => (selection, label_names.as_slice()),
-        _ => return None,
-    };
+    let Reads::Labels { names } = query.reads() else { return None };
+    let selection = &query.selection;
     let is_known = |name: &String| {
         [NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_COPY_LABEL, SAMPLE_TYPE, SAMPLE_UNIT].contains(&name.as_str())
     };

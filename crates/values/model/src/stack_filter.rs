@@ -23,7 +23,7 @@ pub const FOCUS_RULES_MAX: usize = 24;
 pub const OWN_CODE_SETTING_PREFIX: &str = "own-code/";
 
 /// What a rule does with the frames that it matches.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum StackRuleAction {
     /// Keeps only the stacks that contain a matching frame.
     Focus,
@@ -44,7 +44,7 @@ pub enum StackRuleAction {
 }
 
 /// Whether one frame of a result represents a function, a package, a file or a source line.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum FrameGranularity {
     /// One frame per function.
     #[default]
@@ -61,7 +61,7 @@ pub enum FrameGranularity {
 }
 
 /// A filter that selects stacks and rewrites their frames. The default filter changes nothing.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct StackFilter {
     /// The rules, each with the frames that it applies to. A stack must match every `focus` rule. For each other action, one matching rule
     /// is enough.

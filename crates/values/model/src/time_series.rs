@@ -3,43 +3,17 @@
 
 use std::cmp::Ordering;
 
-use crate::selection::{ProfileSelectionCriteria, SampleFilter, last_point};
 use crate::sorted::merge_sorted;
 use crate::{Label, Labels, ProfileId, TimestampMs};
 
 /// Which exemplars a time series carries.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub enum ExemplarKind {
     /// No exemplars.
     #[default]
     None,
     /// Each point has one exemplar: the profile with the highest value in the point's time bucket.
     Individual,
-}
-
-/// A validated time series query.
-#[derive(Clone, Debug)]
-pub struct TimeSeriesQuery {
-    /// The profiles to read. `selection.range` is the requested time range. The first time bucket ends at the start of that range, so the
-    /// query also reads the `step_ms` milliseconds before the range.
-    pub selection: ProfileSelectionCriteria,
-    /// The samples to count. Time series use only the filter's fields `call_site` and `stacks`, and ignore the others.
-    pub filter: SampleFilter,
-    /// Label names to group by, in request order, unique.
-    pub group_by: Vec<String>,
-    /// The width of a time bucket in milliseconds, at least 1. The first bucket ends at the start of the time range, and no bucket ends
-    /// after the range. A bucket includes its end time. Only the first bucket also includes its start time.
-    pub step_ms: i64,
-    /// The exemplars to return.
-    pub exemplars: ExemplarKind,
-}
-
-impl TimeSeriesQuery {
-    /// Returns the timestamp of the last point. Points are `step_ms` apart, from the start of the time range to at most its end. Profiles
-    /// after the last point are not counted.
-    pub fn last_point_time(&self) -> TimestampMs {
-        last_point(self.selection.range, self.step_ms)
-    }
 }
 
 /// A profile that may become the exemplar of a point in a time series. The profile with the highest value is chosen. When partial results

@@ -31,7 +31,6 @@ mod queue;
 mod lazy_merge;
 mod local;
 mod shown_nodes;
-mod single_tree;
 mod global;
 
 use std::any::Any;

@@ -8,7 +8,7 @@
 //! If two runs loaded a binary at different addresses, the addresses are rebased with their mapping. Apart from the order of samples, the
 //! result does not depend on how the input was divided into parts.
 
-use flamelake_model::query::GoPgoOptions;
+use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, TimestampMs};
 use hashbrown::{HashMap, HashTable};

@@ -13,16 +13,24 @@ fn budget(pressure: MemoryPressure) -> Arc<QueryMemoryBudget> {
 
 /// Returns whether the attempt that succeeded was a frugal one.
 async fn grow(budget: &Arc<QueryMemoryBudget>, mebibytes: usize) -> Result<bool, QueryTooLarge> {
-    let query = || async {
-        let mut charge = MemoryReservation::empty();
+    grow_within(&QueryMemoryAccount::default(), budget, mebibytes).await
+}
+
+async fn grow_within(
+    outer: &QueryMemoryAccount,
+    budget: &Arc<QueryMemoryBudget>,
+    mebibytes: usize,
+) -> Result<bool, QueryTooLarge> {
+    let query = |memory: QueryMemoryAccount| async move {
+        let mut charge = memory.reserve_nothing();
         for size in 1..=mebibytes {
             charge.resize_to_bytes(size * MIB).await;
             assert!(budget.reserved_bytes() <= 132 << 20, "only small queries may exceed the budget");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        QueryMemoryAccount::current().should_minimise_memory_use()
+        memory.should_minimise_memory_use()
     };
-    budget.run_query_with_restarts(query).await
+    budget.run_query_with_restarts(outer, query).await
 }
 
 #[tokio::test(start_paused = true)]
@@ -74,13 +82,14 @@ async fn only_small_queries_run_in_a_process_that_is_full() {
 #[tokio::test(start_paused = true)]
 async fn a_thread_that_cannot_wait_gets_memory_only_if_it_fits() {
     let budget = budget(MemoryPressure::with_limit_and_usage_probe(10 << 20, || Some(0)));
-    let query = || async {
-        let mut charge = MemoryReservation::empty();
+    let budget = &budget;
+    let query = |memory: QueryMemoryAccount| async move {
+        let mut charge = memory.reserve_nothing();
         let granted = [10, 11].map(|mebibytes| charge.try_reserve_more_bytes(mebibytes * MIB));
         (granted, budget.reserved_bytes())
     };
     assert_eq!(
-        (budget.run_query_with_restarts(query).await, budget.reserved_bytes()),
+        (budget.run_query_with_restarts(&QueryMemoryAccount::default(), query).await, budget.reserved_bytes()),
         (Ok(([true, false], 10 << 20)), 0)
     );
 }
@@ -94,9 +103,10 @@ async fn small_queries_do_not_measure_the_process() {
 #[tokio::test(start_paused = true)]
 async fn a_query_within_a_query_is_a_part_of_it() {
     let budget = budget(MemoryPressure::disabled());
-    let outer = || async {
-        let _held = MemoryReservation::reserve(100 * MIB).await;
-        grow(&budget, 30).await
+    let budget = &budget;
+    let outer = |memory: QueryMemoryAccount| async move {
+        let _held = memory.reserve(100 * MIB).await;
+        grow_within(&memory, budget, 30).await
     };
-    assert!(budget.run_query_with_restarts(outer).await.is_err());
+    assert!(budget.run_query_with_restarts(&QueryMemoryAccount::default(), outer).await.is_err());
 }

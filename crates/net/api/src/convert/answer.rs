@@ -1,20 +1,21 @@
 //! Converts the query result of one ingester or store-gateway to and from the protobuf messages of `flamelake.query.v1`. Such a result is
 //! called a partial answer. This module also splits it into chunks for streaming between processes.
 
+#![deny(clippy::wildcard_enum_match_arm)]
+
 use bytes::{Buf as _, Bytes};
-use flamelake_model::function_sums::{PackedFunctionSums, SelfAndTotalByFunction};
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{
-    ExemplarCandidate, PartialQuery, PartialResult, PartialResultWithStats, PartialTimeSeries, PartialTimeSeriesPoint,
+    ExemplarCandidate, Kind, PartialResult, PartialResultWithStats, PartialTimeSeries, PartialTimeSeriesPoint, Query,
     QueryStats, TimeSpan,
 };
-use flamelake_model::top_k::{CallTreeResponse, HeaviestNodesRequest};
+use flamelake_model::top_k::{CallTreeResponse, CallTreeSet, HeaviestNodesRequest, PrunedCallTree};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
 use prost::Message as _;
 
 use super::bytes16;
-use super::function_sums::FunctionSumsEncoding;
+use super::table_of_0_5::{self, TableEncoding};
 use super::whole_trees::{decode_trees, encode_trees};
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_result as kind;
@@ -26,9 +27,9 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// and the query's statistics.
 pub fn encode_answer_as_chunks(
     answer: PartialResultWithStats,
-    sums_encoding: FunctionSumsEncoding,
+    table_encoding: TableEncoding,
 ) -> impl Iterator<Item = v1::AnswerChunk> {
-    let mut rest = Bytes::from(encode_result(answer.result, sums_encoding).encode_to_vec());
+    let mut rest = Bytes::from(encode_result(answer.result, table_encoding).encode_to_vec());
     let end = v1::AnswerEnd { bytes: rest.len() as u64, stats: Some(answer.stats.into()) };
     let mut end = Some(end);
     std::iter::from_fn(move || {
@@ -46,20 +47,14 @@ pub struct QueryAnswerChunkAssembler {
     data: Vec<u8>,
     bytes_max: usize,
     end: Option<v1::AnswerEnd>,
-    /// Which call tree nodes the query asked for. Decoding needs this, because it also holds the tree structures (call paths without costs)
-    /// that the querier has cached. The result may refer to such a structure by ID instead of containing it.
-    demand: HeaviestNodesRequest,
+    /// What the query asked for. Sums may refer to the tries that it lists, instead of containing them.
+    asked: Kind,
 }
 
 impl QueryAnswerChunkAssembler {
     /// Creates an assembler for the result of `query`. The encoded result may have at most `bytes_max` bytes.
-    pub fn new(query: &PartialQuery, bytes_max: usize) -> Self {
-        let demand = if let PartialQuery::TreeSet { demand, .. } = query {
-            demand.clone()
-        } else {
-            HeaviestNodesRequest::default()
-        };
-        Self { data: Vec::new(), bytes_max, end: None, demand }
+    pub fn new(query: &Query, bytes_max: usize) -> Self {
+        Self { data: Vec::new(), bytes_max, end: None, asked: query.kind.clone() }
     }
 
     /// Appends the next chunk. Fails with `resource_exhausted` if the answer exceeds the size limit.
@@ -83,7 +78,8 @@ impl QueryAnswerChunkAssembler {
     ///
     /// If the query accepts complete call trees, the estimate is three times the size, because that encoding grows less when decoded.
     pub fn estimate_memory_to_decode(&self) -> usize {
-        self.data.len() * if self.demand.whole.is_some() { 3 } else { 6 }
+        let accepts_whole_sums = matches!(&self.asked, Kind::CallTree(tree) if tree.demand.whole.is_some());
+        self.data.len() * if accepts_whole_sums { 3 } else { 6 }
     }
 
     /// Decodes the answer. Fails with `unavailable` if it is incomplete.
@@ -96,7 +92,7 @@ impl QueryAnswerChunkAssembler {
             StatusError::internal(format!("cannot decode the partial query result from another process: {error}"))
         })?;
         Ok(PartialResultWithStats {
-            result: decode_result(result, self.demand)?,
+            result: decode_result(result, self.asked)?,
             stats: end.stats.unwrap_or_default().into(),
         })
     }
@@ -106,7 +102,7 @@ fn incomplete_answer(what: &str) -> StatusError {
     StatusError::new(ErrorCode::Unavailable, format!("a partial answer was cut off: {what}"))
 }
 
-fn encode_result(result: PartialResult, sums_encoding: FunctionSumsEncoding) -> v1::PartialResult {
+fn encode_result(result: PartialResult, table_encoding: TableEncoding) -> v1::PartialResult {
     let result = match result {
         PartialResult::Strings(strings) => {
             kind::Result::Strings(kind::Strings { strings: strings.into_iter().collect() })
@@ -114,14 +110,15 @@ fn encode_result(result: PartialResult, sums_encoding: FunctionSumsEncoding) -> 
         PartialResult::LabelSets(sets) => {
             kind::Result::LabelSets(kind::LabelSets { sets: sets.iter().map(v1::LabelSet::from).collect() })
         }
-        PartialResult::Tree(tree) => kind::Result::Tree(tree.encode().into()),
-        PartialResult::TreeSet(tree_set) => match tree_set.into_response() {
+        PartialResult::Sums(tree_set) => match tree_set.into_response() {
             CallTreeResponse::Top(top) => kind::Result::Treetop((&top).into()),
             CallTreeResponse::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
             CallTreeResponse::Whole(tree) => kind::Result::Tree(tree.encode().into()),
         },
-        PartialResult::LocalTopK(top) => kind::Result::Treetop((&top).into()),
-        PartialResult::FunctionSums(sums) => sums_encoding.encode(sums.table),
+        PartialResult::Table(table) => match table_encoding {
+            TableEncoding::ByService => kind::Result::Table(table.into()),
+            TableEncoding::OneColumn => kind::Result::PackedFunctionSums(table_of_0_5::encode_table(table).into()),
+        },
         PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.into()),
         PartialResult::TimeSeries(series) => kind::Result::TimeSeries(kind::TimeSeriesList {
             series: series.into_iter().map(v1::TimeSeries::from).collect(),
@@ -140,7 +137,7 @@ fn encode_result(result: PartialResult, sums_encoding: FunctionSumsEncoding) -> 
     v1::PartialResult { result: Some(result) }
 }
 
-fn decode_result(result: v1::PartialResult, demand: HeaviestNodesRequest) -> Result<PartialResult, StatusError> {
+fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult, StatusError> {
     let Some(result) = result.result else {
         return Err(StatusError::internal(
             "the query failed, because another Flamelake process sent a kind of result that this release does not support: upgrade all processes of the cluster to the same release",
@@ -150,16 +147,22 @@ fn decode_result(result: v1::PartialResult, demand: HeaviestNodesRequest) -> Res
         kind::Result::Strings(strings) => PartialResult::Strings(strings.strings.into_iter().collect()),
         kind::Result::LabelSets(sets) => PartialResult::LabelSets(sets.sets.iter().map(Labels::from).collect()),
         kind::Result::Tree(bytes) => {
-            PartialResult::Tree(Tree::decode(&bytes).map_err(|error| StatusError::internal(error.to_string()))?)
+            let tree = Tree::decode(&bytes).map_err(|error| StatusError::internal(error.to_string()))?;
+            PartialResult::Sums(Box::new(tree.into()))
         }
-        kind::Result::Treetop(top) => PartialResult::LocalTopK(top.try_into()?),
-        kind::Result::Trees(trees) => PartialResult::TreeSet(Box::new(decode_trees(trees, demand)?)),
-        kind::Result::FunctionSums(sums) => {
-            let table = SelfAndTotalByFunction::try_from(sums)?;
-            PartialResult::FunctionSums(PackedFunctionSums::from(&table).into())
+        kind::Result::Treetop(top) => {
+            let mut sums = CallTreeSet::default();
+            sums.add((&PrunedCallTree::try_from(top)?).into());
+            PartialResult::Sums(Box::new(sums))
         }
+        kind::Result::Trees(trees) => {
+            let demand = if let Kind::CallTree(tree) = asked { tree.demand } else { HeaviestNodesRequest::default() };
+            PartialResult::Sums(Box::new(decode_trees(trees, demand)?))
+        }
+        kind::Result::Table(table) => PartialResult::Table(table.try_into()?),
         kind::Result::PackedFunctionSums(bytes) => {
-            PartialResult::FunctionSums(PackedFunctionSums::try_from_bytes(bytes.into())?.into())
+            let is_by_service = matches!(asked, Kind::Table(table) if table.is_by_service);
+            PartialResult::Table(table_of_0_5::decode_table(bytes.into(), is_by_service)?)
         }
         kind::Result::Pprof(bytes) => PartialResult::Pprof(bytes.into()),
         kind::Result::TimeSeries(list) => PartialResult::TimeSeries(

@@ -1,13 +1,14 @@
 //! Converts function searches and their results to and from `flamelake.query.v1`.
 
 use flamelake_model::TimestampNs;
-use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
+use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
+use flamelake_model::query::kind;
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::{partial_query, partial_result};
 
-impl From<&FunctionSearchQuery> for partial_query::Functions {
-    fn from(query: &FunctionSearchQuery) -> Self {
+impl From<&kind::FunctionSearch> for partial_query::Functions {
+    fn from(query: &kind::FunctionSearch) -> Self {
         let limit = u32::try_from(query.limit).unwrap_or(u32::MAX);
         Self { regex: query.functions.as_str().to_owned(), limit }
     }

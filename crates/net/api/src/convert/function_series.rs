@@ -3,9 +3,10 @@
 //! There can be millions of points, so they are sent in columns, with delta-encoded timestamps.
 
 use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery,
-    FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+    AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
+    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
+use flamelake_model::query::kind;
 use flamelake_model::{StatusError, TimestampMs};
 
 use crate::flamelake::query::v1;
@@ -14,8 +15,8 @@ use crate::flamelake::query::v1::partial_query::{self};
 use crate::flamelake::query::v1::partial_result;
 use crate::flamelake::query::v1::time_series::Value;
 
-impl From<&FunctionSeriesQuery> for partial_query::FunctionSeries {
-    fn from(query: &FunctionSeriesQuery) -> Self {
+impl From<&kind::FunctionSeries> for partial_query::FunctionSeries {
+    fn from(query: &kind::FunctionSeries) -> Self {
         let functions = match &query.functions {
             FunctionSelector::All => None,
             FunctionSelector::Names(names) => Some(Functions::Names(Names { names: names.iter().cloned().collect() })),

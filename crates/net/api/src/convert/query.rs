@@ -2,110 +2,24 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::ProfilingActivityQuery;
-use flamelake_model::function_index::FunctionSearchQuery;
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
-use flamelake_model::query::{
-    ExemplarKind, FunctionSeriesQuery, GoPgoOptions, PartialQuery, ProfileSelectionCriteria, SampleFilter,
-    TimeSeriesQuery,
-};
+use flamelake_model::query::{self, ProfileSelectionCriteria, Query, SampleFilter};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
-use flamelake_model::top_k::HeaviestNodesRequest;
 use flamelake_model::{ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 
-use super::bytes16;
-use super::coverage::{decode_sample_labels, encode_sample_labels};
-use super::function_series::function_match;
+use super::kind::{decode_kind, encode_with_kind};
+use super::{bytes16, table_of_0_5};
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 use crate::flamelake::query::v1::partial_query::Kind;
 use crate::flamelake::{ingester, storegateway};
 use crate::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 
-impl From<&PartialQuery> for v1::PartialQuery {
-    fn from(query: &PartialQuery) -> Self {
-        let (by_id, in_one_bucket);
-        let mut sent_selection = query.selection();
-        let (filter, kind) = match query {
-            PartialQuery::LabelNames(_) => (None, Kind::LabelNames(kind::LabelNames {})),
-            PartialQuery::LabelValues { name, .. } => {
-                (None, Kind::LabelValues(kind::LabelValues { name: name.clone() }))
-            }
-            PartialQuery::Series { label_names, .. } => {
-                (None, Kind::Series(kind::Series { label_names: label_names.clone() }))
-            }
-            PartialQuery::Tree { filter, .. } => (Some(filter), Kind::Tree(kind::Tree::default())),
-            PartialQuery::TreeSet { filter, demand, .. } => {
-                // `demand` says which call tree nodes the querier wants. If the querier wants all nodes, leave `demand` out of the message,
-                // because older releases answer faster without it.
-                let is_all = demand.heaviest == usize::MAX && demand.whole.is_some();
-                let whole = demand.whole.as_ref().map(Into::into);
-                (Some(filter), Kind::Tree(kind::Tree { demand: (!is_all).then(|| demand.into()), whole }))
-            }
-            PartialQuery::FunctionSums { selection, filter, functions, is_by_service, may_defer: _ } => {
-                let selection = selection.clone();
-                let filter = filter.clone();
-                let functions = functions.clone();
-                let group_by =
-                    Vec::from_iter(is_by_service.then(|| flamelake_model::label_name::SERVICE_NAME.to_owned()));
-                let series = FunctionSeriesQuery { selection, filter, functions, group_by, step_ms: 1 };
-                in_one_bucket = series.with_one_step_covering_range();
-                sent_selection = &in_one_bucket.selection;
-                let details = kind::FunctionSeries {
-                    as_sums: !is_by_service,
-                    as_sums_by_service: *is_by_service,
-                    packs_sums: true,
-                    ..(&in_one_bucket).into()
-                };
-                (Some(&in_one_bucket.filter), Kind::FunctionSeries(details))
-            }
-            PartialQuery::Pprof { filter, go_pgo, shown, .. } => {
-                let go_pgo = go_pgo.map(|pgo| kind::GoPgo {
-                    keep_locations: pgo.keep_locations,
-                    aggregate_callees: pgo.aggregate_callees,
-                });
-                (Some(filter), Kind::Pprof(kind::Pprof { go_pgo, shown: shown.as_deref().map(Into::into) }))
-            }
-            PartialQuery::TimeSeries(query) => {
-                let details = kind::TimeSeries {
-                    group_by: query.group_by.clone(),
-                    step_ms: query.step_ms,
-                    individual_exemplars: query.exemplars == ExemplarKind::Individual,
-                };
-                (Some(&query.filter), Kind::TimeSeries(details))
-            }
-            PartialQuery::FunctionSeries(query) => {
-                (Some(&query.filter), Kind::FunctionSeries(kind::FunctionSeries::from(query)))
-            }
-            PartialQuery::Functions(query) => (None, Kind::Functions(kind::Functions::from(query))),
-            PartialQuery::Heatmap(query) => {
-                let details = kind::Heatmap {
-                    group_by: query.group_by.clone(),
-                    step_ms: query.step_ms,
-                    spans: query.kind == HeatmapDotKind::Span,
-                    labels: query.labels,
-                };
-                (None, Kind::Heatmap(details))
-            }
-            PartialQuery::Coverage(query) => {
-                by_id = SampleFilter { profile_ids: query.profile_ids.clone(), ..SampleFilter::default() };
-                let details = kind::Coverage {
-                    group_by: query.group_by.clone(),
-                    cell_ms: query.cell_ms,
-                    may_pool: query.may_pool,
-                    sample_labels: encode_sample_labels(&query.sample_labels),
-                };
-                (Some(&by_id), Kind::Coverage(details))
-            }
-            PartialQuery::TimeSpan(_) => (None, Kind::TimeSpan(kind::TimeSpan {})),
-        };
-        let plain = Self {
-            selection: Some(sent_selection.into()),
-            filter: filter.map(v1::SampleFilter::from),
-            kind: Some(kind),
-        };
+impl From<&Query> for v1::PartialQuery {
+    fn from(query: &Query) -> Self {
+        let plain = encode_with_kind(query);
         match query.stack_filter() {
             Some(stacks) => encode_filtered(plain, stacks),
             None => plain,
@@ -124,10 +38,10 @@ fn encode_filtered(query: v1::PartialQuery, stacks: &StackFilter) -> v1::Partial
         corrections: stacks.corrections.iter().map(correction).collect(),
         labels: stacks.labels.clone(),
     };
-    v1::PartialQuery { selection, filter: None, kind: Some(Kind::Filtered(Box::new(filtered))) }
+    v1::PartialQuery { selection, filter: None, kind: Some(Kind::Filtered(Box::new(filtered))), table: None }
 }
 
-fn decode_filtered(filtered: kind::Filtered) -> Result<PartialQuery, StatusError> {
+fn decode_filtered(filtered: kind::Filtered) -> Result<Query, StatusError> {
     let mut stacks = StackFilter { labels: filtered.labels, ..StackFilter::parse(&filtered.stacks)? };
     if filtered.positions {
         stacks.granularity = FrameGranularity::Position;
@@ -135,97 +49,32 @@ fn decode_filtered(filtered: kind::Filtered) -> Result<PartialQuery, StatusError
     for v1::Label { name, value } in filtered.corrections {
         stacks.corrections.insert(name, StackFilter::parse_own_code_setting(&value)?);
     }
-    let mut query = PartialQuery::try_from(*filtered.query.ok_or_else(|| missing("query"))?)?;
-    query.sample_filter_mut().ok_or_else(|| missing("stacks to filter"))?.stacks = Some(Arc::new(stacks));
+    let mut query = Query::try_from(*filtered.query.ok_or_else(|| missing("query"))?)?;
+    if !query.reads().has_values() {
+        return Err(missing("stacks to filter"));
+    }
+    query.filter.stacks = Some(Arc::new(stacks));
     Ok(query)
 }
 
-impl TryFrom<v1::PartialQuery> for PartialQuery {
+impl TryFrom<v1::PartialQuery> for Query {
     type Error = StatusError;
 
     fn try_from(query: v1::PartialQuery) -> Result<Self, StatusError> {
-        let selection = ProfileSelectionCriteria::try_from(query.selection.ok_or_else(|| missing("selection"))?)?;
-        let filter = SampleFilter::try_from(query.filter.unwrap_or_default())?;
-        Ok(match query.kind.ok_or_else(|| missing("kind"))? {
-            Kind::LabelNames(_) => Self::LabelNames(selection),
-            Kind::LabelValues(kind::LabelValues { name }) => Self::LabelValues { selection, name },
-            Kind::Series(kind::Series { label_names }) => Self::Series { selection, label_names },
-            Kind::Tree(kind::Tree { demand: None, whole: None }) => Self::Tree { selection, filter },
-            Kind::Tree(kind::Tree { demand, whole }) => {
-                let demand = demand.map(HeaviestNodesRequest::try_from).transpose()?.unwrap_or_default();
-                Self::TreeSet {
-                    selection,
-                    filter,
-                    demand: HeaviestNodesRequest { whole: whole.map(Into::into), ..demand },
-                }
-            }
-            Kind::Pprof(kind::Pprof { go_pgo, shown }) => {
-                let go_pgo = go_pgo.map(|pgo| GoPgoOptions {
-                    keep_locations: pgo.keep_locations,
-                    aggregate_callees: pgo.aggregate_callees,
-                });
-                let shown = shown.map(flamelake_model::top_k::PrunedCallTree::try_from).transpose()?.map(Into::into);
-                Self::Pprof { selection, filter, go_pgo, shown }
-            }
-            Kind::TimeSeries(series) => {
-                check_step(series.step_ms)?;
-                let exemplars = if series.individual_exemplars { ExemplarKind::Individual } else { ExemplarKind::None };
-                let group_by = series.group_by;
-                let step_ms = series.step_ms;
-                Self::TimeSeries(TimeSeriesQuery { selection, filter, group_by, step_ms, exemplars })
-            }
-            Kind::FunctionSeries(kind::FunctionSeries { functions, as_sums, as_sums_by_service, .. })
-                if as_sums || as_sums_by_service =>
-            {
-                Self::FunctionSums {
-                    selection: ProfileSelectionCriteria {
-                        range: filter.within.ok_or_else(|| missing("range"))?,
-                        ..selection
-                    },
-                    filter: SampleFilter { within: None, ..filter },
-                    functions: function_match(functions)?,
-                    is_by_service: as_sums_by_service,
-                    may_defer: false,
-                }
-            }
-            Kind::FunctionSeries(kind::FunctionSeries { group_by, step_ms, functions, .. }) => {
-                check_step(step_ms)?;
-                let functions = function_match(functions)?;
-                Self::FunctionSeries(FunctionSeriesQuery { selection, filter, functions, group_by, step_ms })
-            }
-            Kind::Functions(kind::Functions { regex, limit }) => {
-                let functions = FunctionRegex::new(&regex)?;
-                Self::Functions(FunctionSearchQuery { selection, functions, limit: limit as usize })
-            }
-            Kind::Heatmap(kind::Heatmap { group_by, step_ms, spans, labels }) => {
-                check_step(step_ms)?;
-                let kind = if spans { HeatmapDotKind::Span } else { HeatmapDotKind::Profile };
-                Self::Heatmap(HeatmapQuery { selection, group_by, step_ms, kind, labels })
-            }
-            Kind::Coverage(kind::Coverage { group_by, cell_ms, sample_labels, may_pool }) => {
-                check_step(cell_ms)?;
-                let profile_ids = filter.profile_ids;
-                let sample_labels = decode_sample_labels(&sample_labels);
-                Self::Coverage(ProfilingActivityQuery {
-                    selection,
-                    profile_ids,
-                    group_by,
-                    cell_ms,
-                    sample_labels,
-                    may_pool,
-                })
-            }
-            Kind::TimeSpan(_) => Self::TimeSpan(selection),
-            Kind::Filtered(filtered) => decode_filtered(*filtered)?,
-        })
-    }
-}
-
-fn check_step(step_ms: i64) -> Result<(), StatusError> {
-    if step_ms < 1 {
-        Err(StatusError::invalid_argument("the query from another process is invalid: step_ms must be at least 1"))
-    } else {
-        Ok(())
+        if let Some(Kind::Filtered(filtered)) = query.kind {
+            return decode_filtered(*filtered);
+        }
+        let selection = query.selection.ok_or_else(|| missing("selection"))?.try_into()?;
+        let filter = query.filter.unwrap_or_default().try_into()?;
+        let kind = match query.table {
+            Some(table) => query::kind::Table::try_from(table)?.into(),
+            None => decode_kind(query.kind.ok_or_else(|| missing("kind"))?)?,
+        };
+        let mut query = Self { selection, filter, kind };
+        if matches!(query.kind, query::Kind::Table(_)) {
+            table_of_0_5::restore_range(&mut query);
+        }
+        Ok(query)
     }
 }
 
@@ -342,6 +191,7 @@ impl TryFrom<ingester::v1::QueryRequest> for IngesterQuery {
             catalog_version: request.catalog_version,
             watermarks: request.watermarks.into_iter().map(mark).collect(),
             query: request.query.ok_or_else(|| missing("query"))?.try_into()?,
+            memory: QueryMemoryAccount::default(),
         })
     }
 }
@@ -365,6 +215,7 @@ impl TryFrom<storegateway::v1::QueryRequest> for StoreGatewayQuery {
             tenant: parse_tenant_id(&request.tenant)?,
             blocks: request.blocks,
             query: request.query.ok_or_else(|| missing("query"))?.try_into()?,
+            memory: QueryMemoryAccount::default(),
             exclude_missing: request.exclude_missing,
         })
     }

@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_model::query::{PartialQuery, PartialResultWithStats};
+use flamelake_model::query::{PartialResultWithStats, Query};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use super::member::ClusterMemberClient;
 
@@ -70,7 +71,10 @@ pub struct IngesterQuery {
     /// The list covers at least the logs that the query reads. A log without an entry has no rows in blocks.
     pub watermarks: Vec<WalFlushWatermark>,
     /// What to compute from the rows.
-    pub query: PartialQuery,
+    pub query: Query,
+    /// The memory of the attempt that this query is a part of. It stays within the process: for a query from another one, the role that
+    /// answers starts an attempt of its own.
+    pub memory: QueryMemoryAccount,
 }
 
 /// The write path of an ingester.

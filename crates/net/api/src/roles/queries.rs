@@ -6,7 +6,7 @@
 use async_trait::async_trait;
 use flamelake_model::coverage::ProfilingActivity;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query};
 use flamelake_model::recording_rule::RecordingRuleAggregation;
 use flamelake_model::selector::Selector;
 use flamelake_model::{PossiblyIncompleteAnswer, ProfileType, StatusError, TenantId};
@@ -98,12 +98,8 @@ pub enum QueryPriority {
 #[async_trait]
 pub trait ProfileQueryRunner: ProfileTotalsReader {
     /// Returns the merged result of a query. It fails if any data could not be read.
-    async fn read(
-        &self,
-        tenant: &TenantId,
-        query: PartialQuery,
-        urgency: QueryPriority,
-    ) -> Result<PartialResult, StatusError>;
+    async fn read(&self, tenant: &TenantId, query: Query, urgency: QueryPriority)
+    -> Result<PartialResult, StatusError>;
 
     /// Returns when each profiled process pushed profiles, in time buckets of `cell_ms` milliseconds. Also returns the names of the labels
     /// that are set on single samples. Such labels vary within one push, so they do not identify a process.

@@ -1,8 +1,9 @@
 //! The API of a store-gateway, and the trait through which the querier finds store-gateways.
 
 use async_trait::async_trait;
-use flamelake_model::query::{PartialQuery, PartialResultWithStats};
+use flamelake_model::query::{PartialResultWithStats, Query};
 use flamelake_model::{StatusError, TenantId};
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use super::member::ClusterMemberClient;
 
@@ -18,7 +19,10 @@ pub struct StoreGatewayQuery {
     /// because the block may have been merged into another one.
     pub exclude_missing: bool,
     /// What to compute from the rows.
-    pub query: PartialQuery,
+    pub query: Query,
+    /// The memory of the attempt that this query is a part of. It stays within the process: for a query from another one, the role that
+    /// answers starts an attempt of its own.
+    pub memory: QueryMemoryAccount,
 }
 
 /// Reads the rows of committed blocks.

@@ -4,32 +4,32 @@ use std::collections::BTreeSet;
 
 use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, WalFlushWatermark};
-use flamelake_api::{FunctionSumsEncoding, QueryAnswerChunkAssembler, encode_answer_as_chunks};
+use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
 use flamelake_model::coverage::{
-    ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, ProfilingActivityQuery,
-    SampleSumsOfLabelGroup,
+    ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup,
 };
-use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
+use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery,
-    FunctionSeriesResult, FunctionTimeSeries, TotalOfAllFunctionsAtTime,
+    AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
+    FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
-use flamelake_model::function_sums::{PackedFunctionSums, SelfAndTotalByFunction};
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
+use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::query::{
-    ExemplarCandidate, ExemplarKind, GoPgoOptions, PartialQuery, PartialResult, PartialResultWithStats,
-    PartialTimeSeries, PartialTimeSeriesPoint, ProfileSelectionCriteria, QueryStats, SampleFilter, TimeSeriesQuery,
-    TimeSpan,
+    ExemplarCandidate, ExemplarKind, Kind, PartialResult, PartialResultWithStats, PartialTimeSeries,
+    PartialTimeSeriesPoint, ProfileSelectionCriteria, Query, QueryStats, SampleFilter, TimeSpan, kind,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
+use flamelake_model::table::{FunctionTable, PackedFunctionSums};
 use flamelake_model::top_k::{
     CallTreeSet, CallTrieHash, CallTriesKnownToQuerier, DataSourceCallTree, HeaviestNodesRequest, PrunedCallTree,
     PrunedCallTreeNode, UnprunedResponseOptions,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use prost::Message as _;
 
 fn selection() -> ProfileSelectionCriteria {
@@ -76,14 +76,9 @@ fn coverage() -> ProfilingActivity {
     ProfilingActivity { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
 
-fn functions(functions: FunctionSelector) -> PartialQuery {
-    PartialQuery::FunctionSeries(FunctionSeriesQuery {
-        selection: selection(),
-        filter: filter(),
-        functions,
-        group_by: vec!["pod".to_owned()],
-        step_ms: 15_000,
-    })
+fn functions(functions: FunctionSelector) -> Query {
+    Query::new(selection(), kind::FunctionSeries { functions, group_by: vec!["pod".to_owned()], step_ms: 15_000 })
+        .with_filter(filter())
 }
 
 fn local_top_k() -> PrunedCallTree {
@@ -99,79 +94,82 @@ fn whole_trees() -> UnprunedResponseOptions {
     }
 }
 
-fn function_sums(is_by_service: bool) -> PartialQuery {
+fn function_sums(is_by_service: bool) -> Query {
     let filter = SampleFilter { within: None, ..filter() };
     let functions = FunctionSelector::Names(["a".to_owned()].into());
-    PartialQuery::FunctionSums { selection: selection(), filter, functions, is_by_service, may_defer: false }
+    Query::new(selection(), kind::Table { functions, is_by_service }).with_filter(filter)
 }
 
-fn queries() -> Vec<PartialQuery> {
+fn queries() -> Vec<Query> {
     vec![
-        PartialQuery::LabelNames(ProfileSelectionCriteria { profile_type: None, ..selection() }),
-        PartialQuery::LabelValues { selection: selection(), name: "pod".to_owned() },
-        PartialQuery::Series { selection: selection(), label_names: vec!["a".to_owned()] },
-        PartialQuery::Tree { selection: selection(), filter: filter() },
-        PartialQuery::TreeSet {
-            selection: selection(),
-            filter: filter(),
-            demand: HeaviestNodesRequest::for_first_round(5),
-        },
-        PartialQuery::TreeSet {
-            selection: selection(),
-            filter: filter(),
-            demand: HeaviestNodesRequest {
-                heaviest: 3,
-                floor: 9,
-                listed: Some(local_top_k().into()),
-                whole: Some(whole_trees()),
+        Query::new(ProfileSelectionCriteria { profile_type: None, ..selection() }, kind::LabelNames),
+        Query::new(selection(), kind::LabelValues { name: "pod".to_owned() }),
+        Query::new(selection(), kind::LabelSets { names: vec!["a".to_owned()] }),
+        Query::new(selection(), kind::CallTree::default()).with_filter(filter()),
+        Query::new(selection(), kind::CallTree { demand: HeaviestNodesRequest::for_first_round(5) })
+            .with_filter(filter()),
+        Query::new(
+            selection(),
+            kind::CallTree {
+                demand: HeaviestNodesRequest {
+                    heaviest: 3,
+                    floor: 9,
+                    listed: Some(local_top_k().into()),
+                    whole: Some(whole_trees()),
+                },
             },
-        },
-        PartialQuery::TreeSet {
-            selection: selection(),
-            filter: filter(),
-            demand: HeaviestNodesRequest { whole: Some(whole_trees()), ..HeaviestNodesRequest::default() },
-        },
+        )
+        .with_filter(filter()),
+        Query::new(
+            selection(),
+            kind::CallTree {
+                demand: HeaviestNodesRequest { whole: Some(whole_trees()), ..HeaviestNodesRequest::default() },
+            },
+        )
+        .with_filter(filter()),
         function_sums(false),
         function_sums(true),
-        PartialQuery::Pprof {
-            selection: selection(),
-            filter: SampleFilter::default(),
-            go_pgo: Some(GoPgoOptions { keep_locations: 5, aggregate_callees: true }),
-            shown: Some(local_top_k().into()),
-        },
-        PartialQuery::Pprof { selection: selection(), filter: filter(), go_pgo: None, shown: None },
-        PartialQuery::TimeSeries(TimeSeriesQuery {
-            selection: selection(),
-            filter: filter(),
-            group_by: vec!["pod".to_owned()],
-            step_ms: 15_000,
-            exemplars: ExemplarKind::Individual,
-        }),
+        Query::new(
+            selection(),
+            kind::Pprof {
+                go_pgo: Some(GoPgoOptions { keep_locations: 5, aggregate_callees: true }),
+                shown: Some(local_top_k().into()),
+            },
+        ),
+        Query::new(selection(), kind::Pprof::default()).with_filter(filter()),
+        Query::new(
+            selection(),
+            kind::TimeSeries { group_by: vec!["pod".to_owned()], step_ms: 15_000, exemplars: ExemplarKind::Individual },
+        )
+        .with_filter(filter()),
         functions(FunctionSelector::All),
         functions(FunctionSelector::Names(BTreeSet::new())),
         functions(FunctionSelector::Names(BTreeSet::from(["a.b".to_owned(), "main".to_owned()]))),
         functions(FunctionSelector::Regex(FunctionRegex::new("a|b.*").unwrap())),
-        PartialQuery::Functions(FunctionSearchQuery {
-            selection: ProfileSelectionCriteria { profile_type: None, ..selection() },
-            functions: FunctionRegex::containing("a.b").unwrap(),
-            limit: 7,
-        }),
-        PartialQuery::Heatmap(HeatmapQuery {
-            selection: selection(),
-            group_by: vec!["pod".to_owned()],
-            step_ms: 15_000,
-            kind: HeatmapDotKind::Span,
-            labels: true,
-        }),
-        PartialQuery::Coverage(ProfilingActivityQuery {
-            may_pool: true,
-            selection: selection(),
-            profile_ids: vec![ProfileId([7; 16])],
-            group_by: vec!["pod".to_owned()],
-            cell_ms: 15_000,
-            sample_labels: sample_labels(),
-        }),
-        PartialQuery::TimeSpan(ProfileSelectionCriteria { profile_type: None, ..selection() }),
+        Query::new(
+            ProfileSelectionCriteria { profile_type: None, ..selection() },
+            kind::FunctionSearch { functions: FunctionRegex::containing("a.b").unwrap(), limit: 7 },
+        ),
+        Query::new(
+            selection(),
+            kind::Heatmap {
+                group_by: vec!["pod".to_owned()],
+                step_ms: 15_000,
+                dots: HeatmapDotKind::Span,
+                labels: true,
+            },
+        ),
+        Query::new(
+            selection(),
+            kind::Coverage {
+                may_pool: true,
+                group_by: vec!["pod".to_owned()],
+                cell_ms: 15_000,
+                sample_labels: sample_labels(),
+            },
+        )
+        .with_filter(SampleFilter { profile_ids: vec![ProfileId([7; 16])], ..SampleFilter::default() }),
+        Query::new(ProfileSelectionCriteria { profile_type: None, ..selection() }, kind::TimeSpan),
     ]
 }
 
@@ -183,6 +181,7 @@ fn queries_survive() {
             catalog_version: 12,
             watermarks: vec![WalFlushWatermark { log: "one/X".to_owned(), through: 3 }],
             query,
+            memory: QueryMemoryAccount::default(),
         };
         let bytes = ingester::v1::QueryRequest::from(&request).encode_to_vec();
         let read: IngesterQuery = ingester::v1::QueryRequest::decode(&bytes[..]).unwrap().try_into().unwrap();
@@ -211,10 +210,9 @@ fn results() -> Vec<PartialResult> {
     vec![
         PartialResult::Strings(BTreeSet::from(["a".to_owned(), "b".to_owned()])),
         PartialResult::LabelSets(BTreeSet::from([labels])),
-        PartialResult::Tree(tree),
+        PartialResult::from(tree),
         PartialResult::Pprof((0..3_000_000u32).map(|at| at as u8).collect()),
         PartialResult::Pprof(Vec::new()),
-        PartialResult::LocalTopK(local_top_k()),
         PartialResult::TimeSeries(vec![series]),
         PartialResult::FunctionSeries(function_series()),
         function_table(),
@@ -227,9 +225,12 @@ fn results() -> Vec<PartialResult> {
 }
 
 fn function_table() -> PartialResult {
-    let rows = [("", [1, 1]), ("größe", [0, -7]), ("grün", [2, 3])];
-    let table = SelfAndTotalByFunction::try_from_sorted(rows.into_iter()).unwrap();
-    PartialResult::FunctionSums(PackedFunctionSums::from(&table).into())
+    let rows = PackedFunctionSums::from_iter([("", [1, 1]), ("größe", [0, -7]), ("grün", [2, 3])]);
+    let mut table = FunctionTable::default();
+    for service in ["", "1:ä", "shop"] {
+        table.add_rows(Some(service.into()), rows.clone());
+    }
+    table.into()
 }
 
 fn function_index() -> FunctionSearchResult {
@@ -324,7 +325,9 @@ fn answer(result: PartialResult) -> PartialResultWithStats {
 /// Formats an answer for comparison. Trees are compared by their encoded nodes.
 fn text(answer: &PartialResultWithStats) -> String {
     match &answer.result {
-        PartialResult::Tree(tree) => format!("{:?} {:?}", tree.encode(), answer.stats),
+        PartialResult::Sums(sums) => {
+            format!("{:?} {:?}", sums.clone().into_merged_tree().folded_stacks(), answer.stats)
+        }
         _ => format!("{answer:?}"),
     }
 }
@@ -334,7 +337,7 @@ fn answers_survive_in_pieces() {
     for result in results() {
         let sent = answer(result);
         let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 16 << 20);
-        for chunk in encode_answer_as_chunks(sent.clone(), FunctionSumsEncoding::Packed) {
+        for chunk in encode_answer_as_chunks(sent.clone(), TableEncoding::ByService) {
             assert!(chunk.encoded_len() < 2 << 20);
             assembler.add_chunk(chunk).unwrap();
         }
@@ -343,25 +346,37 @@ fn answers_survive_in_pieces() {
 }
 
 #[test]
-fn a_table_is_packed_only_for_a_querier_that_asks_for_it() {
+fn a_treetop_survives() {
+    let sent = query::v1::Treetop::from(&local_top_k());
+    assert_eq!(PrunedCallTree::try_from(sent).unwrap(), local_top_k());
+}
+
+/// Encodes a query without a stack filter, and drops the field that release 0.5.0 neither sends nor reads.
+fn as_in_0_5(mut asked: Query) -> query::v1::PartialQuery {
+    asked.filter.stacks = None;
+    query::v1::PartialQuery { table: None, ..(&asked).into() }
+}
+
+#[test]
+fn a_table_is_sent_in_the_form_that_its_querier_reads() {
     use query::v1::partial_result::Result as Sent;
-    let send = |asked: &query::v1::PartialQuery| {
-        let encoding = FunctionSumsEncoding::accepted_by(Some(asked));
-        let chunk = encode_answer_as_chunks(answer(function_table()), encoding).next().unwrap();
-        let sent = query::v1::PartialResult::decode(chunk.data.clone()).unwrap();
-        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 1 << 20);
-        assembler.add_chunk(chunk).unwrap();
-        assert_eq!(text(&assembler.finish().unwrap()), text(&answer(function_table())));
-        sent.result.unwrap()
-    };
-    let asked = query::v1::PartialQuery::from(&function_sums(false));
-    assert!(matches!(send(&asked), Sent::PackedFunctionSums(_)));
-    let Some(query::v1::partial_query::Kind::Filtered(filtered)) = asked.kind else { panic!("{asked:?}") };
-    let mut asked = *filtered.query.unwrap();
-    assert!(matches!(send(&asked), Sent::PackedFunctionSums(_)));
-    let Some(query::v1::partial_query::Kind::FunctionSeries(series)) = &mut asked.kind else { panic!("{asked:?}") };
-    series.packs_sums = false;
-    assert!(matches!(send(&asked), Sent::FunctionSums(_)));
+    let of_all_services = PartialResult::Table(PackedFunctionSums::from_iter([("1:ab", [1, 2])]).into());
+    for (is_by_service, table) in [(true, function_table()), (false, of_all_services)] {
+        let query = function_sums(is_by_service);
+        let send = |asked: &query::v1::PartialQuery| {
+            let encoding = TableEncoding::accepted_by(Some(asked));
+            let chunk = encode_answer_as_chunks(answer(table.clone()), encoding).next().unwrap();
+            let sent = query::v1::PartialResult::decode(chunk.data.clone()).unwrap();
+            let mut assembler = QueryAnswerChunkAssembler::new(&query, 1 << 20);
+            assembler.add_chunk(chunk).unwrap();
+            assert_eq!(text(&assembler.finish().unwrap()), text(&answer(table.clone())));
+            sent.result.unwrap()
+        };
+        assert!(matches!(send(&(&query).into()), Sent::Table(_)));
+        let Sent::PackedFunctionSums(bytes) = send(&as_in_0_5(query.clone())) else { panic!("not the old form") };
+        let rows = PackedFunctionSums::try_from_bytes(bytes.into()).unwrap().unpack();
+        assert_eq!(rows.row(rows.len() - 1).0, if is_by_service { "4:shopgrün" } else { "1:ab" });
+    }
 }
 
 #[test]
@@ -374,21 +389,20 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
             whole: Some(UnprunedResponseOptions { known: known.into(), ..whole_trees() }),
             ..HeaviestNodesRequest::for_first_round(50)
         };
-        PartialQuery::TreeSet { selection: selection(), filter: filter(), demand }
+        Query::new(selection(), kind::CallTree { demand }).with_filter(filter())
     };
-    let send = |asked: &PartialQuery, assembled_for: &PartialQuery| {
-        let received = PartialQuery::try_from(query::v1::PartialQuery::from(asked)).unwrap();
-        let PartialQuery::TreeSet { demand, .. } = received else { panic!("{received:?}") };
+    let send = |asked: &Query, assembled_for: &Query| {
+        let received = Query::try_from(query::v1::PartialQuery::from(asked)).unwrap();
+        let Kind::CallTree(kind::CallTree { demand }) = received.kind else { panic!("{received:?}") };
         let mut trees = CallTreeSet::new(demand);
         let mut assembler = QueryAnswerChunkAssembler::new(assembled_for, 1 << 20);
         trees.add(source.clone());
-        let chunk =
-            encode_answer_as_chunks(answer(PartialResult::TreeSet(Box::new(trees))), FunctionSumsEncoding::Packed)
-                .next()
-                .unwrap();
+        let chunk = encode_answer_as_chunks(answer(PartialResult::Sums(Box::new(trees))), TableEncoding::ByService)
+            .next()
+            .unwrap();
         let bytes = chunk.data.len();
         assembler.add_chunk(chunk).unwrap();
-        (bytes, assembler.finish().map(|answer| answer.result.into_tree_set().unwrap()))
+        (bytes, assembler.finish().map(|answer| *Box::<CallTreeSet>::try_from(answer.result).unwrap()))
     };
     let first = asking(CallTriesKnownToQuerier::default());
     let (whole_bytes, trees) = send(&first, &first);
@@ -399,39 +413,36 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     assert_eq!(send(&second, &first).1.unwrap_err().code, ErrorCode::Internal);
 }
 
-/// An older release skips unknown protobuf fields, so a new query must select the same rows without them.
 #[test]
-fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
-    let as_before = |mut asked: PartialQuery| {
-        asked.sample_filter_mut().unwrap().stacks = None;
-        let mut sent = query::v1::PartialQuery::from(&asked);
-        match sent.kind.as_mut().unwrap() {
-            query::v1::partial_query::Kind::Tree(tree) => tree.whole = None,
-            query::v1::partial_query::Kind::FunctionSeries(series) => {
-                series.as_sums = false;
-                series.as_sums_by_service = false;
-            }
-            other => panic!("{other:?}"),
-        }
-        let read = PartialQuery::try_from(sent).unwrap();
-        assert_eq!(read.scan_time_range(), asked.scan_time_range());
-        read
-    };
-    for (is_by_service, group_by) in [(false, &[][..]), (true, &["service_name"])] {
-        let PartialQuery::FunctionSeries(series) = as_before(function_sums(is_by_service)) else {
-            panic!("not function series")
-        };
-        assert_eq!(series.last_point_time(), series.selection.range.start(), "there is one bucket");
-        assert_eq!(series.group_by, group_by);
+fn release_0_5_reads_a_query_for_a_table_as_the_same_query() {
+    for is_by_service in [false, true] {
+        let mut asked = function_sums(is_by_service);
+        let mut sent = as_in_0_5(asked.clone());
+        asked.filter.stacks = None;
+        // That release sends a range of its own making, and means the one in the filter.
+        sent.selection.as_mut().unwrap().start_ms = 7;
+        assert_eq!(format!("{:?}", Query::try_from(sent.clone()).unwrap()), format!("{asked:?}"));
+
+        let Some(query::v1::partial_query::Kind::FunctionSeries(series)) = &mut sent.kind else { panic!("{sent:?}") };
+        series.packs_sums = false;
+        assert!(Query::try_from(sent).unwrap_err().message.contains("upgrade one minor release at a time"));
     }
-    let demand = HeaviestNodesRequest { whole: Some(whole_trees()), ..HeaviestNodesRequest::default() };
-    let all = as_before(PartialQuery::TreeSet { selection: selection(), filter: filter(), demand });
-    assert!(matches!(all, PartialQuery::Tree { .. }), "{all:?}");
+}
+
+#[test]
+fn a_querier_that_wants_all_nodes_and_no_sums_gets_a_plain_tree() {
+    let mut tree = Tree::default();
+    tree.add(["main", "work"], 3);
+    let mut sums = CallTreeSet::new(HeaviestNodesRequest::default());
+    sums.add((&tree).into());
+    let chunk = encode_answer_as_chunks(answer(Box::new(sums).into()), TableEncoding::ByService).next().unwrap();
+    let sent = query::v1::PartialResult::decode(chunk.data).unwrap().result;
+    assert!(matches!(sent, Some(query::v1::partial_result::Result::Tree(_))), "{sent:?}");
 }
 
 #[test]
 fn an_answer_counts_only_whole() {
-    let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3)), FunctionSumsEncoding::Packed).collect();
+    let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3)), TableEncoding::ByService).collect();
     assert_eq!(chunks.len(), 3);
     for missing in 0..3 {
         let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 16 << 20);
@@ -448,11 +459,11 @@ fn an_answer_counts_only_whole() {
 #[test]
 fn malformed_queries_are_refused() {
     let filter = SampleFilter { stacks: None, ..filter() };
-    let good = query::v1::PartialQuery::from(&PartialQuery::Tree { selection: selection(), filter });
+    let good = query::v1::PartialQuery::from(&Query::new(selection(), kind::CallTree::default()).with_filter(filter));
     let refused = |change: fn(&mut query::v1::PartialQuery)| {
         let mut bad = good.clone();
         change(&mut bad);
-        PartialQuery::try_from(bad).unwrap_err().code
+        Query::try_from(bad).unwrap_err().code
     };
     let codes = [
         refused(|bad| bad.selection = None),

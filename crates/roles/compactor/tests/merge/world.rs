@@ -16,9 +16,9 @@ use flamelake_compactor::{
     Compactor, CompactorConfig, CompactorDeps, MergeInputs, MergeOutcome, SingleCompactorOwnership, TenantOwnership,
 };
 use flamelake_config::{ByteSize, Limits, LimitsSource};
+use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, FunctionSeriesQuery, GoPgoOptions, PartialQuery, PartialResult,
-    ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
+    ExemplarKind, FunctionSelector, PartialResult, ProfileSelectionCriteria, Query, SampleFilter, kind,
 };
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
@@ -350,7 +350,7 @@ impl World {
         self.answers_to(queries().into_iter().take(7).chain(queries().into_iter().skip(56).take(4)).collect()).await
     }
 
-    async fn answers_to(&self, queries: Vec<PartialQuery>) -> Vec<String> {
+    async fn answers_to(&self, queries: Vec<Query>) -> Vec<String> {
         let state = self.state().await;
         let mut readers = Vec::new();
         for block in state.blocks.keys() {
@@ -453,7 +453,7 @@ fn partition(rows: &Rows) -> InMemoryPartition {
     }
 }
 
-fn queries() -> Vec<PartialQuery> {
+fn queries() -> Vec<Query> {
     // Label queries use the whole time range. They select a series by the times of its first and last profile, so in a narrower range a
     // merge could change their answer.
     let everything = || ProfileSelectionCriteria {
@@ -467,9 +467,9 @@ fn queries() -> Vec<PartialQuery> {
         range: TimeRange::new(TimestampMs(START_MS + 5_000), TimestampMs(START_MS + 55_000)).unwrap(),
     };
     let mut all = vec![
-        PartialQuery::LabelNames(everything()),
-        PartialQuery::LabelValues { selection: everything(), name: "pod".to_owned() },
-        PartialQuery::Series { selection: everything(), label_names: Vec::new() },
+        Query::new(everything(), kind::LabelNames),
+        Query::new(everything(), kind::LabelValues { name: "pod".to_owned() }),
+        Query::new(everything(), kind::LabelSets { names: Vec::new() }),
     ];
     let filters = [
         SampleFilter::default(),
@@ -480,40 +480,40 @@ fn queries() -> Vec<PartialQuery> {
     for (kind, selector) in TYPES.into_iter().flat_map(|kind| [(kind, "{}"), (kind, r#"{pod="p1"}"#)]) {
         let selection = || selection(Some(kind), selector);
         for filter in &filters {
-            all.push(PartialQuery::Tree { selection: selection(), filter: filter.clone() });
-            all.push(PartialQuery::TreeSet {
-                selection: selection(),
-                filter: filter.clone(),
-                demand: HeaviestNodesRequest::default(),
-            });
-            all.push(PartialQuery::FunctionSums {
-                is_by_service: false,
-                may_defer: false,
-                selection: selection(),
-                filter: filter.clone(),
-                functions: FunctionSelector::All,
-            });
-            all.push(PartialQuery::Pprof { selection: selection(), filter: filter.clone(), go_pgo: None, shown: None });
-            all.push(PartialQuery::TimeSeries(TimeSeriesQuery {
-                selection: selection(),
-                filter: filter.clone(),
-                group_by: vec!["pod".to_owned()],
-                step_ms: 10_000,
-                exemplars: ExemplarKind::Individual,
-            }));
+            all.push(Query::new(selection(), kind::CallTree::default()).with_filter(filter.clone()));
+            all.push(
+                Query::new(selection(), kind::CallTree { demand: HeaviestNodesRequest::default() })
+                    .with_filter(filter.clone()),
+            );
+            all.push(
+                Query::new(selection(), kind::Table { is_by_service: false, functions: FunctionSelector::All })
+                    .with_filter(filter.clone()),
+            );
+            all.push(Query::new(selection(), kind::Pprof::default()).with_filter(filter.clone()));
+            all.push(
+                Query::new(
+                    selection(),
+                    kind::TimeSeries {
+                        group_by: vec!["pod".to_owned()],
+                        step_ms: 10_000,
+                        exemplars: ExemplarKind::Individual,
+                    },
+                )
+                .with_filter(filter.clone()),
+            );
             // The long step gives so few buckets that rollups may be used.
             for (step_ms, functions) in [(10_000, FunctionSelector::All), (600_000, named(&["f1", "f2"]))] {
-                all.push(PartialQuery::FunctionSeries(FunctionSeriesQuery {
-                    selection: selection(),
-                    filter: filter.clone(),
-                    functions,
-                    group_by: vec!["pod".to_owned()],
-                    step_ms,
-                }));
+                all.push(
+                    Query::new(
+                        selection(),
+                        kind::FunctionSeries { functions, group_by: vec!["pod".to_owned()], step_ms },
+                    )
+                    .with_filter(filter.clone()),
+                );
             }
         }
         let go_pgo = Some(GoPgoOptions { keep_locations: 2, aggregate_callees: true });
-        all.push(PartialQuery::Pprof { selection: selection(), filter: SampleFilter::default(), go_pgo, shown: None });
+        all.push(Query::new(selection(), kind::Pprof { go_pgo, shown: None }));
     }
     all
 }
@@ -524,22 +524,22 @@ fn named(names: &[&str]) -> FunctionSelector {
 
 fn text(result: PartialResult) -> Vec<String> {
     match result {
-        PartialResult::Tree(tree) => tree.folded_stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
-        result @ (PartialResult::TreeSet(_) | PartialResult::LocalTopK(_)) => {
-            let verdict = HeaviestCallTreeNodes::search_server_results(
-                [result.into_tree_set().unwrap()],
-                3,
-                &HeaviestNodesRequest::default(),
-            );
+        PartialResult::Sums(sums) => {
+            let stacks = sums.clone().into_merged_tree().folded_stacks();
+            let verdict = HeaviestCallTreeNodes::search_server_results([*sums], 3, &HeaviestNodesRequest::default());
             let TopKSearchOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
-            vec![format!("{:?}", top_k.view().nodes())]
+            stacks
+                .into_iter()
+                .map(|stack| format!("{stack:?}"))
+                .chain([format!("{:?}", top_k.view().nodes())])
+                .collect()
         }
         PartialResult::Pprof(bytes) => pprof_text(&bytes),
         PartialResult::Strings(all) => all.into_iter().collect(),
         PartialResult::LabelSets(all) => all.into_iter().map(|labels| format!("{labels:?}")).collect(),
         PartialResult::TimeSeries(all) => all.into_iter().map(|series| format!("{series:?}")).collect(),
         PartialResult::FunctionSeries(all) => vec![format!("{all:?}")],
-        PartialResult::FunctionSums(all) => vec![format!("{all:?}")],
+        PartialResult::Table(all) => vec![format!("{all:?}")],
         PartialResult::Functions(index) => vec![format!("{:?}", index.occurrences_by_function())],
         PartialResult::Heatmap(all) => all.into_iter().map(|dots| format!("{dots:?}")).collect(),
         PartialResult::Coverage(all) => vec![format!("{all:?}")],

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::push::v1::PushRequest;
-use flamelake_api::roles::{AppendRequest, IngesterAppendApi, ProfileToAppend};
+use flamelake_api::roles::{AppendRequest, Budget, IngesterAppendApi, ProfileToAppend};
 use flamelake_config::{ConfigValueType, Limits};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
@@ -90,6 +90,7 @@ impl Harness {
             ingester: Arc::clone(&ingester) as Arc<dyn IngesterAppendApi>,
             distributors: DistributorCountFn::single(),
             registry: registry.clone(),
+            budget: Budget::without_memory_limit(),
         };
         let distributor = Distributor::new(config, deps);
         Self { distributor, ingester, clock, registry }

@@ -1,6 +1,6 @@
 //! Tests which tenants a round flushes. No background task runs, so each test starts the rounds itself.
 
-use flamelake_api::roles::AppendRequest;
+use flamelake_api::roles::{AppendRequest, Budget};
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::ByteSize;
 use flamelake_journal::{JournalConfig, open_log_store};
@@ -46,6 +46,7 @@ impl World {
             symboliser: None,
             clock: clock.to_shared_clock(),
             registry,
+            budget: Budget::without_memory_limit(),
         };
         let shared =
             Arc::new(IngesterState::new(IngesterConfig::default(), head_bytes_max, log_bytes_max, &deps, metrics));

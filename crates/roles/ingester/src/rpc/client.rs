@@ -11,7 +11,6 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::code::error_code_from_grpc_number;
 use flamelake_rpc::large_answers;
 use flamelake_rpc::peer::{self, PeerChannels};
-use flamelake_runtime::query_memory::MemoryReservation;
 use tonic::transport::Channel;
 
 /// An ingester in another process.
@@ -37,7 +36,7 @@ impl RemoteIngester {
 
     /// Limits the size of the complete call trees that the query may return, so that the answer fits into the maximum gRPC message size.
     fn limit(&self, mut request: IngesterQuery) -> IngesterQuery {
-        request.query.cap_tree_size_limit(self.peers.config().message_bytes_max.as_usize() / 8 * 7);
+        request.query.limit_whole_sums(|bytes| bytes.min(self.peers.config().message_bytes_max.as_usize() / 8 * 7));
         request
     }
 
@@ -45,7 +44,7 @@ impl RemoteIngester {
         let mut pieces = answer.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler =
             QueryAnswerChunkAssembler::new(&request.query, self.peers.config().message_bytes_max.as_usize());
-        let mut charge = MemoryReservation::empty();
+        let mut charge = request.memory.reserve_nothing();
         while let Some(piece) = pieces.message().await.map_err(|status| self.error(&status))? {
             assembler.add_chunk(piece)?;
             charge.resize_to_bytes(assembler.estimate_memory_to_decode()).await;

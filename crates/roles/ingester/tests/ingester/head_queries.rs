@@ -2,9 +2,10 @@
 
 use flamelake_api::roles::{AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _};
 use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::query::{PartialQuery, SampleFilter};
+use flamelake_model::query::{Query, SampleFilter, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
+use flamelake_model::table::FunctionTable;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::Bucket;
 use flamelake_testkit::ProfileFrameBuilder;
@@ -28,15 +29,13 @@ async fn push_stack(process: &Process, id: u128, stack: &str, has_one_name: bool
 
 async fn read_table(process: &Process, stacks: &str) -> String {
     let request = process.plan().await;
-    let query = PartialQuery::FunctionSums {
-        selection: request.query.selection().clone(),
-        filter: SampleFilter { stacks: Some(StackFilter::parse(stacks).unwrap().into()), ..SampleFilter::default() },
-        functions: FunctionSelector::All,
-        is_by_service: false,
-        may_defer: false,
-    };
+    let query = Query::new(
+        request.query.selection.clone(),
+        kind::Table { functions: FunctionSelector::All, is_by_service: false },
+    )
+    .with_filter(SampleFilter { stacks: Some(StackFilter::parse(stacks).unwrap().into()), ..SampleFilter::default() });
     let answer = process.ingester.query(IngesterQuery { query, ..request }).await.unwrap();
-    let table = answer.result.into_function_sums().unwrap().unpack();
+    let table = FunctionTable::try_from(answer.result).unwrap().rows().next().unwrap().1.unpack();
     Vec::from_iter(table.iter().map(|(name, [own, total])| format!("{name} {own}/{total}"))).join(", ")
 }
 
@@ -60,8 +59,8 @@ async fn an_answer_says_when_the_selected_services_start_even_after_its_range() 
     process.push("shop").await;
     for (selector, start) in [(r#"{service_name="shop"}"#, 500_000_000), (r#"{service_name="bank"}"#, i64::MAX)] {
         let mut request = process.plan().await;
-        request.query.selection_mut().selector = Selector::parse(selector).unwrap();
-        request.query.selection_mut().range = TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap();
+        request.query.selection.selector = Selector::parse(selector).unwrap();
+        request.query.selection.range = TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap();
         let answer = process.ingester.query(request).await.unwrap();
         assert_eq!(answer.stats.head_start, Some(TimestampNs(start)));
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_api::roles::{
-    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
+    AppendRequest, Budget, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
     WalFlushWatermark,
 };
 use flamelake_block::reader::BlockReader;
@@ -16,8 +16,8 @@ use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, JournalError, LogStore, open_log_store};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult, PartialQuery,
-    PartialResult, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
+    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, PartialResult, ProfileSelectionCriteria,
+    Query, kind,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
@@ -26,6 +26,7 @@ use flamelake_object_storage::Bucket;
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::execute_query;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder, seeded_rng};
 use prometheus::Registry;
 use rand::Rng;
@@ -70,6 +71,7 @@ impl World {
             registrar: Arc::new(NoopRingRegistrar),
             clock: Arc::clone(&self.clock),
             registry: Registry::new(),
+            budget: Budget::without_memory_limit(),
         };
         let ingester = Ingester::start("one", self.config.clone(), journal, deps).await.unwrap();
         self.ingester = Some(ingester);
@@ -103,15 +105,20 @@ impl World {
     }
 
     /// Queries the head and all blocks, as a querier would.
-    async fn query_all(&self, query: &PartialQuery) -> Vec<PartialResult> {
+    async fn query_all(&self, query: &Query) -> Vec<PartialResult> {
         let state = self.catalog.load(&tenant()).await.unwrap();
         let watermarks = state
             .covered
             .iter()
             .map(|(log, through)| WalFlushWatermark { log: log.clone(), through: *through })
             .collect();
-        let request =
-            IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };
+        let request = IngesterQuery {
+            tenant: tenant(),
+            catalog_version: state.version,
+            watermarks,
+            query: query.clone(),
+            memory: QueryMemoryAccount::default(),
+        };
         let mut parts = vec![self.ingester().query(request).await.unwrap().result];
         for ulid in state.blocks.keys() {
             let reader = BlockReader::open(self.bucket.clone(), &tenant(), *ulid).await.unwrap();
@@ -180,8 +187,8 @@ fn selection() -> ProfileSelectionCriteria {
 
 async fn check(world: &World, pushed: &[ProfileFrame]) {
     let mut tree = Tree::default();
-    for part in world.query_all(&PartialQuery::Tree { selection: selection(), filter: SampleFilter::default() }).await {
-        let PartialResult::Tree(part) = part else { panic!("expected a tree") };
+    for part in world.query_all(&Query::new(selection(), kind::CallTree::default())).await {
+        let part = Tree::try_from(part).unwrap();
         tree.merge(&part);
     }
     let mut want = Tree::default();
@@ -192,13 +199,10 @@ async fn check(world: &World, pushed: &[ProfileFrame]) {
         flamelake_model::flamegraph::FlameGraph::new(&tree.truncated_view(None)),
         flamelake_model::flamegraph::FlameGraph::new(&want.truncated_view(None))
     );
-    let query = PartialQuery::TimeSeries(TimeSeriesQuery {
-        selection: selection(),
-        filter: SampleFilter::default(),
-        group_by: Vec::new(),
-        step_ms: 60_000,
-        exemplars: ExemplarKind::None,
-    });
+    let query = Query::new(
+        selection(),
+        kind::TimeSeries { group_by: Vec::new(), step_ms: 60_000, exemplars: ExemplarKind::None },
+    );
     let mut sum = 0;
     for part in world.query_all(&query).await {
         let PartialResult::TimeSeries(series) = part else { panic!("expected a time series") };
@@ -210,13 +214,10 @@ async fn check(world: &World, pushed: &[ProfileFrame]) {
 
 /// Checks that the function totals, merged over all partial results, match those of the tree.
 async fn check_functions(world: &World, want: &Tree) {
-    let query = PartialQuery::FunctionSeries(FunctionSeriesQuery {
-        selection: selection(),
-        filter: SampleFilter::default(),
-        functions: FunctionSelector::All,
-        group_by: Vec::new(),
-        step_ms: 60_000,
-    });
+    let query = Query::new(
+        selection(),
+        kind::FunctionSeries { functions: FunctionSelector::All, group_by: Vec::new(), step_ms: 60_000 },
+    );
     let mut all = FunctionSeriesResult::default();
     for part in world.query_all(&query).await {
         let PartialResult::FunctionSeries(part) = part else { panic!("expected function series") };

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _};
+use flamelake_api::roles::{AppendRequest, Budget, IngesterAdminApi as _, IngesterAppendApi as _};
 use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore};
 use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, RingRegistrar};
@@ -76,6 +76,7 @@ impl Cluster {
             registrar: Arc::new(Ring { needs_marks }),
             clock: self.clock.to_shared_clock(),
             registry,
+            budget: Budget::without_memory_limit(),
         };
         let config = IngesterConfig { head_bytes_max: ByteSize(64 << 20), ..IngesterConfig::default() };
         Ingester::start(name, config, journal, deps).await.unwrap()

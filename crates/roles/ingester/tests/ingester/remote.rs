@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{
-    AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
+    AppendRequest, Budget, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::ByteSize;
@@ -15,15 +15,14 @@ use flamelake_ingester::{
     Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar, RemoteIngester, ingester_grpc_service,
 };
 use flamelake_journal::{JournalConfig, open_log_store};
-use flamelake_model::query::{
-    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
-};
+use flamelake_model::query::{PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::peer::{PeerChannels, PeerConfig};
 use flamelake_rpc::{RouterBuilder, Server, ServerConfig, ServerMetrics, TenancyMode};
 use flamelake_runtime::clock::SystemClock;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::{ProfileFrameBuilder, free_port};
 use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
@@ -41,6 +40,7 @@ async fn ingester(folder: &tempfile::TempDir) -> Arc<Ingester> {
         registrar: Arc::new(NoopRingRegistrar),
         clock,
         registry,
+        budget: Budget::without_memory_limit(),
     };
     Arc::new(Ingester::start("one", IngesterConfig::default(), journal, deps).await.unwrap())
 }
@@ -72,13 +72,19 @@ fn query_request() -> IngesterQuery {
         selector: Selector::all(),
         range: TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap(),
     };
-    let query = PartialQuery::Tree { selection, filter: SampleFilter::default() };
-    IngesterQuery { tenant: tenant(), catalog_version: 0, watermarks: Vec::new(), query }
+    let query = Query::new(selection, kind::CallTree::default());
+    IngesterQuery {
+        tenant: tenant(),
+        catalog_version: 0,
+        watermarks: Vec::new(),
+        query,
+        memory: QueryMemoryAccount::default(),
+    }
 }
 
 fn tree(answer: &PartialResultWithStats) -> Vec<u8> {
     match &answer.result {
-        PartialResult::Tree(tree) => tree.encode(),
+        PartialResult::Sums(sums) => sums.clone().into_merged_tree().encode(),
         other => panic!("{other:?}"),
     }
 }

@@ -5,19 +5,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{
-    AppendRequest, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
+    AppendRequest, Budget, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
     WalFlushWatermark,
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_runtime::clock::SystemClock;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::ProfileFrameBuilder;
 use object_store::memory::InMemory;
 use prometheus::Registry;
@@ -48,6 +49,7 @@ impl Process {
             registrar: Arc::new(NoopRingRegistrar),
             clock,
             registry: registry.clone(),
+            budget: Budget::without_memory_limit(),
         };
         let config = IngesterConfig { head_bytes_max: ByteSize(head_bytes_max), ..IngesterConfig::default() };
         let ingester = Arc::new(Ingester::start(name, config, journal, deps).await.unwrap());
@@ -75,11 +77,17 @@ impl Process {
     pub(crate) async fn plan(&self) -> IngesterQuery {
         let range = TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap();
         let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range };
-        let query = PartialQuery::LabelValues { selection, name: "service_name".to_owned() };
+        let query = Query::new(selection, kind::LabelValues { name: "service_name".to_owned() });
         let state = self.catalog.load(&tenant()).await.unwrap();
         let mark = |(log, through): (&String, &u64)| WalFlushWatermark { log: log.clone(), through: *through };
         let watermarks = state.covered.iter().map(mark).collect();
-        IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query }
+        IngesterQuery {
+            tenant: tenant(),
+            catalog_version: state.version,
+            watermarks,
+            query,
+            memory: QueryMemoryAccount::default(),
+        }
     }
 
     async fn query_for_peer(&self, missing: &str, request: IngesterQuery) -> Result<String, StatusError> {

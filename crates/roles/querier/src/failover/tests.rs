@@ -6,10 +6,11 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     ClusterMemberClient, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, QueryIngesterLocator,
 };
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query, QueryStats, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
 use flamelake_runtime::clock::Clock;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use parking_lot::Mutex;
 
 use super::*;
@@ -131,9 +132,15 @@ async fn ask(own: Behaviour, is_there: bool, stand_ins: &[Behaviour]) -> (String
         FailoverDeadline { ring, epoch: 1, clock: Arc::clone(&clock), until: begun + Duration::from_secs(60) };
     let range = TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap();
     let query =
-        PartialQuery::LabelNames(ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range });
+        Query::new(ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range }, kind::LabelNames);
     let tenant = TenantId::parse("t").unwrap();
-    let request = IngesterQuery { tenant, catalog_version: 1, watermarks: Vec::new(), query };
+    let request = IngesterQuery {
+        tenant,
+        catalog_version: 1,
+        watermarks: Vec::new(),
+        query,
+        memory: QueryMemoryAccount::default(),
+    };
     let answer = match failover.query(&member, &request).await {
         Ok(PartialResultWithStats { result: PartialResult::Strings(found), .. }) => found.into_iter().collect(),
         Ok(other) => panic!("{other:?}"),

@@ -9,11 +9,9 @@ use flamelake_api::roles::{
     StandaloneIngester, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, Ulid};
-use flamelake_model::function_index::{
-    FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult,
-};
+use flamelake_model::function_index::{FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, QueryStats, TimeSpan};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, QueryStats, TimeSpan, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 use flamelake_runtime::clock::SystemClock;
@@ -130,15 +128,18 @@ impl StoreGatewayApi for FakeSource {
     }
 }
 
-fn query(selector: &str, start: i64, end: i64) -> PartialQuery {
-    PartialQuery::LabelNames(ProfileSelectionCriteria {
-        profile_type: None,
-        selector: Selector::parse(selector).unwrap(),
-        range: TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap(),
-    })
+fn query(selector: &str, start: i64, end: i64) -> Query {
+    Query::new(
+        ProfileSelectionCriteria {
+            profile_type: None,
+            selector: Selector::parse(selector).unwrap(),
+            range: TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap(),
+        },
+        kind::LabelNames,
+    )
 }
 
-fn everything() -> PartialQuery {
+fn everything() -> Query {
     query("{}", 1, 1000)
 }
 
@@ -146,7 +147,7 @@ async fn ask(
     tenants: &str,
     ingesters: &Arc<FakeSource>,
     gateways: &Arc<FakeSource>,
-    query: &PartialQuery,
+    query: &Query,
 ) -> Result<Vec<String>, StatusError> {
     ask_on(AdvancingCatalog { given: AtomicUsize::new(0), last: u64::MAX }, tenants, ingesters, gateways, query).await
 }
@@ -156,7 +157,7 @@ async fn ask_on(
     tenants: &str,
     ingesters: &Arc<FakeSource>,
     gateways: &Arc<FakeSource>,
-    query: &PartialQuery,
+    query: &Query,
 ) -> Result<Vec<String>, StatusError> {
     let fan_out = FanOut {
         catalog: Arc::new(catalog),
@@ -170,7 +171,14 @@ async fn ask_on(
         failover_timeout: Duration::from_secs(60),
         metrics: Metrics::register(&Registry::new()),
     };
-    let answer = fan_out.query(&TenantId::parse_list(tenants).unwrap(), query, &CorrectionsByTenant::new(), 0).await?;
+    let answer = fan_out
+        .query(
+            &RequestState { tenants: TenantId::parse_list(tenants).unwrap(), ..RequestState::default() },
+            query,
+            &CorrectionsByTenant::new(),
+            &Allowance::default(),
+        )
+        .await?;
     match answer.result {
         PartialResult::Strings(found) => Ok(found.into_iter().collect()),
         other => panic!("unexpected {other:?}"),
@@ -212,19 +220,16 @@ async fn an_older_state_answers_nothing() {
 
 #[tokio::test]
 async fn the_queries_of_a_request_share_a_catalog_until_data_moves() {
-    use crate::request_view::{forget, load, share_view};
     let catalog = AdvancingCatalog { given: AtomicUsize::new(0), last: u64::MAX };
     let tenant = TenantId::anonymous();
-    let version = async |ring_epoch| load(&catalog, &tenant, ring_epoch).await.unwrap().version;
-    share_view(async {
-        assert_eq!(futures::join!(version(1), version(1)), (1, 1));
-        assert_eq!(version(2).await, 2, "an ingester may have left");
-        forget(&tenant);
-        assert_eq!([version(2).await, version(2).await], [3, 3]);
-    })
-    .await;
-    assert_eq!(share_view(version(2)).await, 4, "the next request must see what was committed before it");
-    assert_eq!([version(2).await, version(2).await], [5, 6]);
+    let view = RequestView::default();
+    let version =
+        async |view: &RequestView, ring_epoch| view.load(&catalog, &tenant, ring_epoch).await.unwrap().version;
+    assert_eq!(futures::join!(version(&view, 1), version(&view, 1)), (1, 1));
+    assert_eq!(version(&view, 2).await, 2, "an ingester may have left");
+    view.forget(&tenant);
+    assert_eq!([version(&view, 2).await, version(&view, 2).await], [3, 3]);
+    assert_eq!(version(&RequestView::default(), 2).await, 4, "the next request must see what was committed before it");
 }
 
 #[tokio::test]
@@ -352,7 +357,14 @@ async fn ask_ring(known: u64, noted: u64, side: &Arc<FakeSource>) -> Result<usiz
         failover_timeout: Duration::from_secs(60),
         metrics: Metrics::register(&Registry::new()),
     };
-    fan_out.query(&TenantId::parse_list("t").unwrap(), &everything(), &CorrectionsByTenant::new(), 0).await?;
+    fan_out
+        .query(
+            &RequestState { tenants: TenantId::parse_list("t").unwrap(), ..RequestState::default() },
+            &everything(),
+            &CorrectionsByTenant::new(),
+            &Allowance::default(),
+        )
+        .await?;
     Ok(side.asked().len())
 }
 
@@ -400,10 +412,10 @@ async fn the_catalog_knows_how_old_blocks_are() {
         let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
         let answer = fan_out
             .query(
-                &TenantId::parse_list("t").unwrap(),
-                &PartialQuery::TimeSpan(selection),
+                &RequestState { tenants: TenantId::parse_list("t").unwrap(), ..RequestState::default() },
+                &Query::new(selection, kind::TimeSpan),
                 &CorrectionsByTenant::new(),
-                0,
+                &Allowance::default(),
             )
             .await
             .unwrap();
@@ -450,9 +462,9 @@ impl StoreGatewayApi for Services {
 /// The limit applies to the merged answer, whether the rows are all recent, all committed, or half of each.
 #[tokio::test]
 async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
-    let PartialQuery::LabelNames(selection) = everything() else { unreachable!("as written above") };
+    let selection = everything().selection;
     let functions = FunctionRegex::containing("").unwrap();
-    let query = PartialQuery::Functions(FunctionSearchQuery { selection, functions, limit: 10 });
+    let query = Query::new(selection, kind::FunctionSearch { functions, limit: 10 });
     let ask = async |recent: std::ops::Range<usize>, committed| {
         let ingester: Arc<dyn IngesterQueryApi> = Arc::new(Services(recent));
         let fan_out = FanOut {
@@ -464,7 +476,14 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
             failover_timeout: Duration::from_secs(60),
             metrics: Metrics::register(&Registry::new()),
         };
-        fan_out.query(&TenantId::parse_list("t").unwrap(), &query, &CorrectionsByTenant::new(), 0).await
+        fan_out
+            .query(
+                &RequestState { tenants: TenantId::parse_list("t").unwrap(), ..RequestState::default() },
+                &query,
+                &CorrectionsByTenant::new(),
+                &Allowance::default(),
+            )
+            .await
     };
     for (services, fits) in [(FUNCTION_SEARCH_MATCHES_MAX, true), (FUNCTION_SEARCH_MATCHES_MAX + 1, false)] {
         for recent in [0, services / 2, services] {

@@ -2,9 +2,10 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, QueryStats};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, QueryStats, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs};
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::TokioClock;
 use futures::future::join_all;
 
@@ -87,12 +88,12 @@ impl World {
         let request = StoreGatewayQuery {
             tenant: TenantId::parse("t").unwrap(),
             blocks: blocks.iter().map(u32::to_string).collect(),
-            query: PartialQuery::LabelNames(ProfileSelectionCriteria {
-                profile_type: None,
-                selector: Selector::all(),
-                range,
-            }),
+            query: Query::new(
+                ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range },
+                kind::LabelNames,
+            ),
             exclude_missing: false,
+            memory: QueryMemoryAccount::default(),
         };
         let started = self.gateways.clock.monotonic();
         let outcome = match self.gateways.query(request).await {

@@ -7,10 +7,11 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     ClusterMemberClient, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery,
 };
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, QueryStats};
+use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query, QueryStats, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
 use flamelake_runtime::clock::SystemClock;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use parking_lot::Mutex;
 
 use super::*;
@@ -91,12 +92,15 @@ fn members<const N: usize>(members: [(&'static str, &[ErrorCode]); N]) -> Arc<Me
     Arc::new(Members(members.into_iter().map(fake).collect()))
 }
 
-fn query() -> PartialQuery {
-    PartialQuery::LabelNames(ProfileSelectionCriteria {
-        profile_type: None,
-        selector: Selector::all(),
-        range: TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap(),
-    })
+fn query() -> Query {
+    Query::new(
+        ProfileSelectionCriteria {
+            profile_type: None,
+            selector: Selector::all(),
+            range: TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap(),
+        },
+        kind::LabelNames,
+    )
 }
 
 fn found(answer: PartialResultWithStats) -> (String, u64) {
@@ -106,17 +110,28 @@ fn found(answer: PartialResultWithStats) -> (String, u64) {
 
 async fn ask_ingesters(members: Arc<Members>) -> Result<(String, u64), StatusError> {
     let tenant = TenantId::parse("t").unwrap();
-    let request = IngesterQuery { tenant, catalog_version: 1, watermarks: Vec::new(), query: query() };
+    let request = IngesterQuery {
+        tenant,
+        catalog_version: 1,
+        watermarks: Vec::new(),
+        query: query(),
+        memory: QueryMemoryAccount::default(),
+    };
     AllIngesters { members: members.ingesters(), marking: BTreeSet::new(), partial: false, failover: None }
-        .query(&request, &MarkedIngesters::Unknown)
+        .query(&request, &MarkedIngesters::Unknown, &RequestView::default())
         .await
         .map(found)
 }
 
 async fn ask_gateways(members: Arc<dyn StoreGatewayLocator>, blocks: &[&str]) -> Result<(String, u64), StatusError> {
     let blocks = blocks.iter().map(|block| (*block).to_owned()).collect();
-    let request =
-        StoreGatewayQuery { tenant: TenantId::parse("t").unwrap(), blocks, query: query(), exclude_missing: false };
+    let request = StoreGatewayQuery {
+        tenant: TenantId::parse("t").unwrap(),
+        blocks,
+        query: query(),
+        exclude_missing: false,
+        memory: QueryMemoryAccount::default(),
+    };
     ShardedStoreGatewayClient::new(members, false, SystemClock::shared()).query(request).await.map(found)
 }
 
@@ -154,10 +169,11 @@ async fn partial_results_name_who_was_not_reached() {
         catalog_version: 1,
         watermarks: Vec::new(),
         query: query(),
+        memory: QueryMemoryAccount::default(),
     };
     let reached = members([("a", &[]), ("b", &[DOWN, DOWN])]);
     let asked = AllIngesters { members: reached.ingesters(), marking: BTreeSet::new(), partial: true, failover: None }
-        .query(&request, &MarkedIngesters::Unknown)
+        .query(&request, &MarkedIngesters::Unknown, &RequestView::default())
         .await
         .unwrap();
     assert_eq!(asked.stats.excluded, ["ingester b: down"]);
@@ -165,7 +181,7 @@ async fn partial_results_name_who_was_not_reached() {
     // Partial results tolerate only unreachable members. Other errors still fail the query.
     let damaged = members([("a", &[ErrorCode::Internal])]);
     let asked = AllIngesters { members: damaged.ingesters(), marking: BTreeSet::new(), partial: true, failover: None }
-        .query(&request, &MarkedIngesters::Unknown)
+        .query(&request, &MarkedIngesters::Unknown, &RequestView::default())
         .await;
     assert_eq!(asked.unwrap_err().code, ErrorCode::Internal);
 
@@ -174,6 +190,7 @@ async fn partial_results_name_who_was_not_reached() {
         blocks: vec!["0".to_owned(), "1".to_owned()],
         query: query(),
         exclude_missing: false,
+        memory: QueryMemoryAccount::default(),
     };
     let gateways = ShardedStoreGatewayClient::new(members([("a", &[DOWN; 3])]), true, SystemClock::shared());
     let asked = gateways.query(request).await.unwrap();
@@ -202,11 +219,22 @@ async fn a_query_waits_for_the_first_gateway() {
 
 /// Queries three ingesters: `a` and `b`, which record marks in the catalog, and `old`, which does not.
 async fn ask_marked(marked: MarkedIngesters) -> String {
-    let request =
-        IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks: Vec::new(), query: query() };
+    let request = IngesterQuery {
+        tenant: TenantId::anonymous(),
+        catalog_version: 1,
+        watermarks: Vec::new(),
+        query: query(),
+        memory: QueryMemoryAccount::default(),
+    };
     let members = members([("a", &[]), ("b", &[]), ("old", &[])]).ingesters();
     let marking = ["a".to_owned(), "b".to_owned()].into();
-    found(AllIngesters { members, marking, partial: false, failover: None }.query(&request, &marked).await.unwrap()).0
+    found(
+        AllIngesters { members, marking, partial: false, failover: None }
+            .query(&request, &marked, &RequestView::default())
+            .await
+            .unwrap(),
+    )
+    .0
 }
 
 #[tokio::test]
@@ -222,7 +250,13 @@ async fn only_marked_ingesters_and_those_without_marks_are_asked() {
 fn an_ingester_gets_only_its_own_watermarks() {
     let mark = |log: &str| flamelake_api::roles::WalFlushWatermark { log: log.to_owned(), through: 1 };
     let watermarks = vec![mark("i1/a"), mark("i1/b"), mark("i10/a"), mark("i2/a")];
-    let request = IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks, query: query() };
+    let request = IngesterQuery {
+        tenant: TenantId::anonymous(),
+        catalog_version: 1,
+        watermarks,
+        query: query(),
+        memory: QueryMemoryAccount::default(),
+    };
     assert_eq!(request_for_ingester("i1", &request).watermarks, [mark("i1/a"), mark("i1/b")]);
 }
 
@@ -231,23 +265,27 @@ async fn a_request_does_not_ask_an_ingester_twice_for_times_before_its_head() {
     let tenant = TenantId::parse("t").unwrap();
     let members = members([("a", &[])]).ingesters();
     let ingesters = AllIngesters { members, marking: BTreeSet::new(), partial: false, failover: None };
-    let is_asked = async |catalog_version, selector, end_ms| {
+    let is_asked = async |view: &RequestView, catalog_version, selector, end_ms| {
         let mut query = query();
-        query.selection_mut().selector = Selector::parse(selector).unwrap();
-        query.selection_mut().range = TimeRange::new(TimestampMs(0), TimestampMs(end_ms)).unwrap();
-        let request = IngesterQuery { tenant: tenant.clone(), catalog_version, watermarks: Vec::new(), query };
-        ingesters.query(&request, &MarkedIngesters::Unknown).await.unwrap().stats.profiles == 1
+        query.selection.selector = Selector::parse(selector).unwrap();
+        query.selection.range = TimeRange::new(TimestampMs(0), TimestampMs(end_ms)).unwrap();
+        let request = IngesterQuery {
+            tenant: tenant.clone(),
+            catalog_version,
+            watermarks: Vec::new(),
+            query,
+            memory: QueryMemoryAccount::default(),
+        };
+        ingesters.query(&request, &MarkedIngesters::Unknown, view).await.unwrap().stats.profiles == 1
     };
     for _request in 0..2 {
-        request_view::share_view(async {
-            assert!(is_asked(1, "{}", 1).await, "each request looks once");
-            assert!(!is_asked(1, "{}", HEAD_START_MS - 1).await);
-            assert!(is_asked(1, "{}", HEAD_START_MS).await);
-            assert!(is_asked(2, "{}", 1).await, "another catalog leaves other rows to the ingester");
-            assert!(is_asked(1, r#"{service_name="shop"}"#, 1).await);
-            request_view::forget(&tenant);
-            assert!(is_asked(1, "{}", 1).await);
-        })
-        .await;
+        let view = RequestView::default();
+        assert!(is_asked(&view, 1, "{}", 1).await, "each request looks once");
+        assert!(!is_asked(&view, 1, "{}", HEAD_START_MS - 1).await);
+        assert!(is_asked(&view, 1, "{}", HEAD_START_MS).await);
+        assert!(is_asked(&view, 2, "{}", 1).await, "another catalog leaves other rows to the ingester");
+        assert!(is_asked(&view, 1, r#"{service_name="shop"}"#, 1).await);
+        view.forget(&tenant);
+        assert!(is_asked(&view, 1, "{}", 1).await);
     }
 }

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flamelake_catalog::{ServiceWithProfileTypes, Ulid};
 use flamelake_model::merge::ResultSizeLimits;
-use flamelake_model::query::{PartialQuery, PartialResult, PartialResultWithStats, QueryStats};
+use flamelake_model::query::{Kind, PartialResult, PartialResultWithStats, Query, QueryStats};
 use flamelake_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 use flamelake_model::{Labels, StatusError};
 use futures::stream::{self, StreamExt as _};
@@ -37,7 +37,7 @@ impl Plan {
     /// Adds the blocks for which the catalog has only a summary to the estimate of matching rows. This requires reading their partition
     /// lists. It reads none if the query would stay within `samples_max` even with all rows of these blocks. It stops as soon as the limit
     /// is exceeded.
-    async fn count_rows(&mut self, catalog: &dyn Catalog, query: &PartialQuery, samples_max: u64) {
+    async fn count_rows(&mut self, catalog: &dyn Catalog, query: &Query, samples_max: u64) {
         let filter = BlockFilter::new(query);
         let tenant = &self.ingesters.tenant;
         let all = self.summarised.iter().map(|block| filter.work.rows(block.profile_count(), block.sample_count()));
@@ -65,7 +65,7 @@ impl Plan {
     async fn list_services(
         &mut self,
         catalog: &dyn Catalog,
-        query: &PartialQuery,
+        query: &Query,
         names: &[String],
     ) -> Result<(), StatusError> {
         let filter = BlockFilter::new(query);
@@ -91,7 +91,7 @@ impl Plan {
         }
         drop(partition_lists);
         let names = names.to_vec();
-        let wants_values = matches!(query, PartialQuery::LabelValues { .. });
+        let wants_values = matches!(query.kind, Kind::LabelValues(_));
         let result = run_blocking(move || list(&services, &names, wants_values)).await??;
         self.catalog_answer = Some(PartialResultWithStats { result, stats: QueryStats::default() });
         self.gateways.iter_mut().for_each(|gateways| gateways.blocks.retain(|block| !answered.contains(block)));

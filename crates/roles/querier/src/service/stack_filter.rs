@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_api::roles::OwnCodeRuleStore;
-use flamelake_model::query::PartialQuery;
+use flamelake_model::query::Query;
 use flamelake_model::{StatusError, TenantId, label_name};
 
 use super::Querier;
@@ -23,12 +23,12 @@ impl Querier {
     pub(super) async fn prepare_stack_filter(
         &self,
         tenants: &[TenantId],
-        query: &PartialQuery,
+        query: &Query,
     ) -> Result<CorrectionsByTenant, StatusError> {
         let needs_origins = query.stack_filter().is_some_and(|stacks| stacks.depends_on_code_origin());
         let mut corrections = CorrectionsByTenant::new();
         let Some(stored) = self.own_code.as_ref().filter(|_| needs_origins) else { return Ok(corrections) };
-        let selector = &query.selection().selector;
+        let selector = &query.selection.selector;
         for tenant in tenants {
             let mut own = BTreeMap::clone(&*stored.corrections(tenant).await?);
             own.retain(|service, _| selector.may_match_series_with_label(label_name::SERVICE_NAME, service));

@@ -43,7 +43,7 @@ impl Catalog for Returned {
 #[async_trait]
 impl IngesterQueryApi for Returned {
     async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
-        if request.query.selection().range.start().0 >= 30_000 {
+        if request.query.selection.range.start().0 >= 30_000 {
             return Err(StatusError::internal("broken"));
         }
         let at = flamelake_model::TimestampNs(20_000_000_000);

@@ -6,23 +6,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
+use flamelake_api::roles::{Budget, StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::writer::{BlockProvenance, FinishedBlock, block_folder, write_block};
 use flamelake_config::ByteSize;
-use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
+use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::query::{
-    PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
+    FunctionSeriesQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query, SampleFilter, kind,
 };
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
+use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::memory::MemoryPressure;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder};
@@ -53,6 +55,7 @@ impl World {
             bucket: bucket.clone(),
             clock,
             registry: registry.clone(),
+            budget: Budget::without_memory_limit(),
         };
         Self { bucket, faults, registry, gateway: StoreGateway::new(config, deps) }
     }
@@ -81,7 +84,7 @@ impl World {
     /// Queries tenant `a`'s blocks. Returns the folded stacks and the notes about excluded blocks.
     async fn folded(&self, blocks: &[u64]) -> (String, Vec<String>) {
         let answer = self.run_query("a", blocks).await.unwrap();
-        let PartialResult::Tree(tree) = answer.result else { panic!("not a tree") };
+        let tree = Tree::try_from(answer.result).unwrap();
         let lines: Vec<String> =
             tree.folded_stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect();
         (lines.join("\n"), answer.stats.excluded)
@@ -111,8 +114,14 @@ fn request(owner: &str, blocks: &[u64]) -> StoreGatewayQuery {
         range: TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap(),
     };
     let blocks = blocks.iter().map(|number| ulid(*number).to_string()).collect();
-    let query = PartialQuery::Tree { selection, filter: SampleFilter::default() };
-    StoreGatewayQuery { tenant: tenant(owner), blocks, query, exclude_missing: false }
+    let query = Query::new(selection, kind::CallTree::default());
+    StoreGatewayQuery {
+        tenant: tenant(owner),
+        blocks,
+        query,
+        exclude_missing: false,
+        memory: QueryMemoryAccount::default(),
+    }
 }
 
 fn block(owner: &TenantId, number: u64, folded: &str) -> FinishedBlock {
@@ -287,10 +296,10 @@ async fn tenants_have_their_own_blocks_even_under_one_name() {
     // A copy in the other tenant's folder is rejected, because the block's metadata names its owner.
     world.store(&tenant("b"), &of_a).await;
     let answer = world.run_query("b", &[1]).await.unwrap();
-    assert!(matches!(&answer.result, PartialResult::Tree(tree) if tree.is_empty()), "{:?}", answer.result);
+    assert!(Tree::try_from(answer.result.clone()).unwrap().is_empty(), "{:?}", answer.result);
     assert!(answer.stats.excluded[0].contains("the metadata belongs to block"), "{:?}", answer.stats);
     world.store(&tenant("b"), &block(&tenant("b"), 1, "main;own 2")).await;
-    let PartialResult::Tree(tree) = world.run_query("b", &[1]).await.unwrap().result else { panic!("not a tree") };
+    let tree = Tree::try_from(world.run_query("b", &[1]).await.unwrap().result).unwrap();
     assert_eq!(tree.total(), 2);
     assert_eq!(world.folded(&[1]).await.0, "main;secret 1");
 }
@@ -379,35 +388,36 @@ async fn store_daily_builds(world: &World, value: i64) -> Vec<FinishedBlock> {
 }
 
 /// Returns the queries for the service's flame graph, function table and total, each with the given stack filter.
-fn readings(stacks: &str) -> [PartialQuery; 3] {
+fn readings(stacks: &str) -> [Query; 3] {
     let selector = Selector::parse(r#"{service_name="shop"}"#).unwrap();
-    let selection = ProfileSelectionCriteria { selector, ..request("a", &[]).query.selection().clone() };
+    let selection = ProfileSelectionCriteria { selector, ..request("a", &[]).query.selection.clone() };
     let stacks = (!stacks.is_empty()).then(|| Arc::new(StackFilter::parse(stacks).unwrap()));
     let filter = SampleFilter { stacks, ..SampleFilter::default() };
     let functions = FunctionSelector::Names(Default::default());
     let group_by = Vec::new();
-    let total =
-        FunctionSeriesQuery { selection: selection.clone(), filter: filter.clone(), functions, group_by, step_ms: 1 };
+    let total = FunctionSeriesQuery {
+        selection: selection.clone(),
+        filter: filter.clone(),
+        kind: kind::FunctionSeries { functions, group_by, step_ms: 1 },
+    };
     [
-        PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() },
-        PartialQuery::FunctionSums {
-            selection,
-            filter,
-            functions: FunctionSelector::All,
-            is_by_service: false,
-            may_defer: false,
-        },
-        PartialQuery::FunctionSeries(total.with_one_step_covering_range()),
+        Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter.clone()),
+        Query::new(selection, kind::Table { functions: FunctionSelector::All, is_by_service: false })
+            .with_filter(filter),
+        Query::from(total.with_one_step_covering_range()),
     ]
 }
 
 /// Adds the numbers of an answer to `sums`, and returns its number of excluded blocks.
-async fn add_answer(world: &World, query: &PartialQuery, blocks: &[u64], sums: &mut BTreeMap<String, i64>) -> usize {
+async fn add_answer(world: &World, query: &Query, blocks: &[u64], sums: &mut BTreeMap<String, i64>) -> usize {
     let answer = world.gateway.query(StoreGatewayQuery { query: query.clone(), ..request("a", blocks) }).await.unwrap();
     let rows: Vec<(String, i64)> = match answer.result {
-        PartialResult::Tree(tree) => tree.folded_stacks().into_iter().collect(),
-        PartialResult::FunctionSums(sums) => sums
-            .table
+        PartialResult::Sums(sums) => sums.into_merged_tree().folded_stacks().into_iter().collect(),
+        PartialResult::Table(table) => table
+            .into_rows()
+            .next()
+            .map(|(_, rows)| rows)
+            .unwrap_or_default()
             .unpack()
             .iter()
             .flat_map(|(name, [own, total])| [(name.to_owned(), own), (format!("{name} total"), total)])
@@ -458,7 +468,7 @@ async fn a_sum_that_lacks_a_damaged_block_is_not_kept() {
     let blocks = store_daily_builds(&world, 5).await;
     let [tree, ..] = readings("granularity=line");
     // Run a label query first, which opens the blocks without reading samples.
-    let labels = PartialQuery::LabelNames(tree.selection().clone());
+    let labels = Query::new(tree.selection.clone(), kind::LabelNames);
     world.gateway.query(StoreGatewayQuery { query: labels, ..request("a", &days) }).await.unwrap();
     let (name, bytes) = blocks[4].files.iter().find(|(name, _)| name == "samples.parquet").unwrap();
     world.put(&tenant("a"), ulid(5), name, flipped(bytes)).await;

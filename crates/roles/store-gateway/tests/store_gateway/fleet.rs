@@ -4,28 +4,31 @@
 use std::sync::Arc;
 
 use flamelake_api::flamelake::query::v1;
-use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
-use flamelake_api::{FunctionSumsEncoding, QueryAnswerChunkAssembler, encode_answer_as_chunks};
+use flamelake_api::roles::{Budget, StoreGatewayApi as _, StoreGatewayQuery};
+use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
 use flamelake_config::ByteSize;
 use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery};
+use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::query::{FunctionSeriesQuery, PartialResult, ProfileSelectionCriteria, Query, SampleFilter, kind};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
+use flamelake_model::table::FunctionTable;
 use flamelake_model::top_k::{
-    CallTrie, CallTriesKnownToQuerier, HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch as _,
-    TopKSearchOutcome, UnprunedResponseOptions,
+    CallTreeSet, CallTrie, CallTriesKnownToQuerier, HeaviestCallTreeNodes, HeaviestNodesRequest,
+    HeaviestNodesSearch as _, TopKSearchOutcome, UnprunedResponseOptions,
 };
+use flamelake_model::tree::Tree;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{PartialAnswerMerger, execute_query};
 use flamelake_runtime::memory::MemoryPressure;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder, seeded_rng};
@@ -134,6 +137,7 @@ impl World {
             memory: MemoryPressure::disabled(),
             clock: FakeClock::default().to_shared_clock(),
             registry: registry.clone(),
+            budget: Budget::without_memory_limit(),
         };
         let cache_bytes_max = ByteSize(fleet.cache_bytes as u64);
         let config = StoreGatewayConfig { cache_bytes_max, blocks_concurrent_max: 1, ..StoreGatewayConfig::default() };
@@ -152,22 +156,23 @@ impl World {
     }
 
     /// Runs a query, encoding and decoding both the query and its answer as gRPC would.
-    async fn query(&mut self, query: &PartialQuery) -> PartialResult {
+    async fn query(&mut self, query: &Query) -> PartialResult {
         let request = StoreGatewayQuery {
             tenant: TenantId::anonymous(),
             blocks: self.blocks.iter().map(|block| block.meta().ulid.to_string()).collect(),
             query: v1::PartialQuery::from(query).try_into().unwrap(),
             exclude_missing: false,
+            memory: QueryMemoryAccount::default(),
         };
         let mut assembler = QueryAnswerChunkAssembler::new(query, usize::MAX);
-        for chunk in encode_answer_as_chunks(self.gateway.query(request).await.unwrap(), FunctionSumsEncoding::Packed) {
+        for chunk in encode_answer_as_chunks(self.gateway.query(request).await.unwrap(), TableEncoding::ByService) {
             self.bytes_sent += chunk.data.len();
             assembler.add_chunk(chunk).unwrap();
         }
         assembler.finish().unwrap().result
     }
 
-    async fn query_without_cache(&self, query: &PartialQuery) -> PartialResult {
+    async fn query_without_cache(&self, query: &Query) -> PartialResult {
         let mut merger = PartialAnswerMerger::new(query, u64::MAX);
         for block in &self.blocks {
             merger.add(execute_query(block, query).await.unwrap()).unwrap();
@@ -177,15 +182,15 @@ impl World {
 
     /// Queries the flame graph in rounds, as a querier does.
     async fn check_flame_graph(&mut self, selection: &ProfileSelectionCriteria, filter: &SampleFilter) {
-        let whole = PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() };
-        let PartialResult::Tree(expected) = self.query_without_cache(&whole).await else { panic!("not a tree") };
+        let whole = Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter.clone());
+        let expected = Tree::try_from(self.query_without_cache(&whole).await).unwrap();
         let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
         for _ in 0..3 {
             let known = Arc::new(CallTriesKnownToQuerier::from_tries(self.known_tries.clone()));
             demand.whole = Some(UnprunedResponseOptions { bytes_max: self.fleet.offer_bytes, known });
             let query =
-                PartialQuery::TreeSet { selection: selection.clone(), filter: filter.clone(), demand: demand.clone() };
-            let trees = self.query(&query).await.into_tree_set().unwrap();
+                Query::new(selection.clone(), kind::CallTree { demand: demand.clone() }).with_filter(filter.clone());
+            let trees = *Box::<CallTreeSet>::try_from(self.query(&query).await).unwrap();
             self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_received_from_peer()).cloned());
             match HeaviestCallTreeNodes::search_server_results([trees], MAX_NODES, &demand) {
                 TopKSearchOutcome::Exact(top_k) => {
@@ -224,7 +229,11 @@ fn by_service(
     filter: SampleFilter,
     functions: FunctionSelector,
 ) -> FunctionSeriesQuery {
-    FunctionSeriesQuery { selection, filter, functions, group_by: vec!["service_name".to_owned()], step_ms: 1 }
+    FunctionSeriesQuery {
+        selection,
+        filter,
+        kind: kind::FunctionSeries { functions, group_by: vec!["service_name".to_owned()], step_ms: 1 },
+    }
 }
 
 #[tokio::test]
@@ -237,14 +246,9 @@ async fn a_whole_block_is_summed_once_for_flame_graphs_tables_and_totals() {
     let selection = select("{}", 16, 999);
     let filter = SampleFilter::default();
     let totals = by_service(selection.clone(), filter.clone(), FunctionSelector::All).with_one_step_covering_range();
-    let table = PartialQuery::FunctionSums {
-        selection,
-        filter,
-        functions: FunctionSelector::All,
-        is_by_service: false,
-        may_defer: false,
-    };
-    for query in [table, PartialQuery::FunctionSeries(totals)] {
+    let table = Query::new(selection, kind::Table { functions: FunctionSelector::All, is_by_service: false })
+        .with_filter(filter);
+    for query in [table, Query::from(totals)] {
         world.query(&query).await;
         let reused = world.metric("partition_sums_reused_total");
         world.query(&query).await;
@@ -266,20 +270,15 @@ async fn a_moving_filter_of_processes_reuses_the_answer_of_the_blocks_that_it_do
         let process = fingerprint_process(&sample_labels.process_labels(&labels(1, 0)));
         let ranges = [(process, vec![(minute * MINUTE_MS, i64::MAX)])].into();
         let processes = Some(Arc::new(ProcessFilter { sample_labels, ranges }));
-        PartialQuery::FunctionSums {
-            selection: select("{}", 60, 999),
-            filter: SampleFilter { processes, ..SampleFilter::default() },
-            functions: FunctionSelector::All,
-            is_by_service: false,
-            may_defer: false,
-        }
+        Query::new(select("{}", 60, 999), kind::Table { functions: FunctionSelector::All, is_by_service: false })
+            .with_filter(SampleFilter { processes, ..SampleFilter::default() })
     };
     // The first block is outside the range, and is opened each time. The profiles of the second begin at minute 70.
     for (minute, expected_blocks) in [(61, 3), (62, 1), (80, 3), (100, 2)] {
         let query = table_since(minute);
         let blocks_read = world.metric("blocks_read_total");
-        let found = world.query(&query).await.into_function_sums();
-        assert_eq!(found, world.query_without_cache(&query).await.into_function_sums(), "{minute}");
+        let found = FunctionTable::try_from(world.query(&query).await).unwrap();
+        assert_eq!(found, world.query_without_cache(&query).await.try_into().unwrap(), "{minute}");
         assert_eq!(world.metric("blocks_read_total") - blocks_read, expected_blocks, "{minute}");
     }
 }
@@ -399,17 +398,13 @@ async fn no_query_gets_the_sums_of_another() {
             let filter = random_filter(&mut random);
             world.check_flame_graph(&selection, &filter).await;
             let filter = SampleFilter { through: None, ..filter };
-            let table = PartialQuery::FunctionSums {
-                is_by_service: false,
-                may_defer: false,
-                selection: selection.clone(),
-                filter: filter.clone(),
-                functions: FunctionSelector::All,
-            };
+            let table =
+                Query::new(selection.clone(), kind::Table { is_by_service: false, functions: FunctionSelector::All })
+                    .with_filter(filter.clone());
             let names =
                 Vec::from_iter(["lib.a", "s1.f1"].map(str::to_owned).into_iter().take(random.random_range(0..3)));
             let totals = by_service(selection, filter, FunctionSelector::Names(names.into_iter().collect()));
-            for query in [table, PartialQuery::FunctionSeries(totals.with_one_step_covering_range())] {
+            for query in [table, Query::from(totals.with_one_step_covering_range())] {
                 let expected = format!("{:?}", world.query_without_cache(&query).await);
                 assert_eq!(format!("{:?}", world.query(&query).await), expected, "{query:?}");
             }

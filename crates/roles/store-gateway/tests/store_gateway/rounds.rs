@@ -6,26 +6,28 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
+use flamelake_api::roles::{Budget, StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_block::writer::{BlockProvenance, BlockWriter, FinishedBlock, block_folder};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
+use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{
-    ExemplarKind, PartialQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, SampleFilter,
-    TimeSeriesQuery,
+    ExemplarKind, HeatmapQuery, Kind, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query,
+    SampleFilter, kind,
 };
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
+use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_query_engine::{BlockReadPlan, execute_query};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_runtime::memory::MemoryPressure;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::{ProfileFrameBuilder, seeded_rng};
@@ -147,12 +149,13 @@ impl World {
             memory,
             clock: SystemClock::shared(),
             registry: Registry::new(),
+            budget: Budget::without_memory_limit(),
         };
         StoreGateway::new(config, deps)
     }
 
     #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
-    async fn run_query(&self, gateway: &StoreGateway, query: &PartialQuery) -> (PartialResultWithStats, Cost) {
+    async fn run_query(&self, gateway: &StoreGateway, query: &Query) -> (PartialResultWithStats, Cost) {
         let before = self.gets();
         let started = tokio::time::Instant::now();
         let request = StoreGatewayQuery {
@@ -160,6 +163,7 @@ impl World {
             blocks: self.blocks.clone(),
             query: query.clone(),
             exclude_missing: false,
+            memory: QueryMemoryAccount::default(),
         };
         let answer = gateway.query(request).await.unwrap();
         assert!(answer.stats.excluded.is_empty(), "{:?}", answer.stats);
@@ -195,59 +199,48 @@ fn selection(selector: &str, minutes: (i64, i64)) -> ProfileSelectionCriteria {
 }
 
 /// The queries that Grafana's pages send.
-fn queries(minutes: (i64, i64)) -> Vec<(&'static str, PartialQuery)> {
+fn queries(minutes: (i64, i64)) -> Vec<(&'static str, Query)> {
     let one = || selection(r#"{service_name="service-007"}"#, minutes);
     let all = || selection("{}", minutes);
     let filter = SampleFilter::default;
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
     let series = |selection: ProfileSelectionCriteria, group_by: &[&str]| {
-        PartialQuery::TimeSeries(TimeSeriesQuery {
+        Query::new(
             selection,
-            filter: filter(),
-            group_by: names(group_by),
-            step_ms: 15_000,
-            exemplars: ExemplarKind::None,
-        })
+            kind::TimeSeries { group_by: names(group_by), step_ms: 15_000, exemplars: ExemplarKind::None },
+        )
+        .with_filter(filter())
     };
-    let spans = PartialQuery::Heatmap(HeatmapQuery {
-        selection: one(),
-        group_by: Vec::new(),
-        step_ms: 15_000,
-        kind: HeatmapDotKind::Span,
-        labels: false,
-    });
+    let spans = Query::new(
+        one(),
+        kind::Heatmap { group_by: Vec::new(), step_ms: 15_000, dots: HeatmapDotKind::Span, labels: false },
+    );
     let anything = ProfileSelectionCriteria { profile_type: None, ..all() };
     vec![
         (
             "services and types",
-            PartialQuery::Series {
-                selection: anything.clone(),
-                label_names: names(&["service_name", "__profile_type__"]),
-            },
+            Query::new(anything.clone(), kind::LabelSets { names: names(&["service_name", "__profile_type__"]) }),
         ),
-        ("all series", PartialQuery::Series { selection: anything.clone(), label_names: Vec::new() }),
-        ("label names", PartialQuery::LabelNames(anything)),
-        ("pods", PartialQuery::LabelValues { selection: one(), name: "pod".to_owned() }),
+        ("all series", Query::new(anything.clone(), kind::LabelSets { names: Vec::new() })),
+        ("label names", Query::new(anything, kind::LabelNames)),
+        ("pods", Query::new(one(), kind::LabelValues { name: "pod".to_owned() })),
         ("totals of a service", series(one(), &[])),
         ("totals of all services", series(all(), &["service_name"])),
-        ("flame graph of a service", PartialQuery::Tree { selection: one(), filter: filter() }),
+        ("flame graph of a service", Query::new(one(), kind::CallTree::default()).with_filter(filter())),
         (
             "flame graph of a pod",
-            PartialQuery::Tree { selection: selection(r#"{pod="pod-7"}"#, minutes), filter: filter() },
+            Query::new(selection(r#"{pod="pod-7"}"#, minutes), kind::CallTree::default()).with_filter(filter()),
         ),
-        ("flame graph of all services", PartialQuery::Tree { selection: all(), filter: filter() }),
-        ("pprof of a service", PartialQuery::Pprof { selection: one(), filter: filter(), go_pgo: None, shown: None }),
-        (
-            "pprof of all services",
-            PartialQuery::Pprof { selection: all(), filter: filter(), go_pgo: None, shown: None },
-        ),
+        ("flame graph of all services", Query::new(all(), kind::CallTree::default()).with_filter(filter())),
+        ("pprof of a service", Query::new(one(), kind::Pprof::default()).with_filter(filter())),
+        ("pprof of all services", Query::new(all(), kind::Pprof::default()).with_filter(filter())),
         ("spans of a service", spans),
     ]
 }
 
 /// The stacks of a flame graph answer; empty for other answers.
 fn stacks(answer: &PartialResultWithStats) -> std::collections::BTreeMap<String, i64> {
-    let PartialResult::Tree(tree) = &answer.result else { return Default::default() };
+    let Ok(tree) = Tree::try_from(answer.result.clone()) else { return Default::default() };
     tree.folded_stacks()
 }
 
@@ -267,7 +260,7 @@ async fn check_with(config: StoreGatewayConfig, blocks: &[FinishedBlock], minute
         let (warm, again) = world.run_query(&gateway, &query).await;
         assert_eq!((cold.stats.profiles, cold.stats.samples), (warm.stats.profiles, warm.stats.samples), "{name}");
         assert_eq!(stacks(&cold), stacks(&warm), "{name}");
-        let nothing = format!("{:?}", PartialResult::empty(&query));
+        let nothing = format!("{:?}", query.empty_result());
         assert_ne!(format!("{:?}", cold.result), nothing, "{name}: there is something to find");
         is_good &=
             cost.rounds <= ROUNDS_MAX && cost.gets <= GETS_MAX * blocks.len() as u64 && again.rounds <= again_max;
@@ -307,7 +300,7 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
         ProfileSelectionCriteria { range, ..selection("{}", (0, 1)) }
     };
     let run_query = async |first_ms: i64, last_ms: i64| {
-        let query = PartialQuery::Tree { selection: some(first_ms, last_ms), filter: SampleFilter::default() };
+        let query = Query::new(some(first_ms, last_ms), kind::CallTree::default());
         world.run_query(&gateway, &query).await
     };
     let (all, _) = run_query(0, HOURS * HOUR_MS).await;
@@ -321,7 +314,7 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
     // A pprof export also costs the same and gives the same result when its range ends after the last profile.
     let export = async |last_ms: i64| {
         let selection = some(0, last_ms);
-        let query = PartialQuery::Pprof { selection, filter: SampleFilter::default(), go_pgo: None, shown: None };
+        let query = Query::new(selection, kind::Pprof::default());
         let (answer, cost) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
         let PartialResult::Pprof(bytes) = answer.result else { panic!("{:?}", answer.result) };
         (bytes, cost)
@@ -332,8 +325,8 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
     assert!(cut == all, "nothing is cut");
 }
 
-fn flame_graph(minutes: (i64, i64)) -> PartialQuery {
-    PartialQuery::Tree { selection: selection("{}", minutes), filter: SampleFilter::default() }
+fn flame_graph(minutes: (i64, i64)) -> Query {
+    Query::new(selection("{}", minutes), kind::CallTree::default())
 }
 
 /// The sum of a flame graph of all services, calculated from the profiles that were written.
@@ -355,11 +348,14 @@ async fn queries_without_samples_are_divided_by_profiles_and_add_up() {
         let group_by = group_by.iter().map(|name| (*name).to_owned()).collect();
         let filter = SampleFilter::default();
         let exemplars = ExemplarKind::None;
-        PartialQuery::TimeSeries(TimeSeriesQuery { selection: all(), filter, group_by, step_ms, exemplars })
+        Query::new(all(), kind::TimeSeries { group_by, step_ms, exemplars }).with_filter(filter)
     };
-    let dots =
-        HeatmapQuery { selection: all(), group_by: Vec::new(), step_ms, kind: HeatmapDotKind::Profile, labels: false };
-    for query in [totals(&[]), totals(&["service_name"]), PartialQuery::Heatmap(dots)] {
+    let dots = HeatmapQuery {
+        selection: all(),
+        filter: SampleFilter::default(),
+        kind: kind::Heatmap { group_by: Vec::new(), step_ms, dots: HeatmapDotKind::Profile, labels: false },
+    };
+    for query in [totals(&[]), totals(&["service_name"]), Query::from(dots)] {
         let plan = BlockReadPlan::for_query(&reader, &reader, &query).await.unwrap().unwrap();
         assert!(plan.estimate_partition_cost(&reader, 0) > (LARGE.profiles * LARGE.samples) as u64, "{query:?}");
         let (divided, _) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
@@ -397,7 +393,7 @@ async fn a_full_cache_makes_room_for_the_latest_range() {
         queries += 1;
         let leaf_skips = vec![FunctionRegex::new(&format!("absent{queries}")).unwrap()];
         let filter = SampleFilter { leaf_skips, ..SampleFilter::default() };
-        PartialQuery::Tree { selection: selection("{}", minutes), filter }
+        Query::new(selection("{}", minutes), kind::CallTree::default()).with_filter(filter)
     };
     for minutes in [(10, 20), (20, 360), (80, 360), (140, 360), (200, 360), (20, 360)] {
         let (_, first) = world.run_query(&gateway, &new_query(minutes)).await;
@@ -450,11 +446,8 @@ async fn after_a_warm_up_series_and_totals_need_no_request() {
     assert_eq!(gateway.preload_block_indexes([vec![gone], names.clone()].concat()).await, 2);
     for (name, query) in queries((0, 360)) {
         let has_index = matches!(
-            query,
-            PartialQuery::Series { .. }
-                | PartialQuery::LabelNames(_)
-                | PartialQuery::LabelValues { .. }
-                | PartialQuery::TimeSeries(_)
+            query.kind,
+            Kind::LabelSets(_) | Kind::LabelNames(_) | Kind::LabelValues(_) | Kind::FunctionSearch(_)
         );
         if has_index {
             assert_eq!(world.run_query(&gateway, &query).await.1, Cost { gets: 0, rounds: 0 }, "{name}");
@@ -469,8 +462,7 @@ async fn after_a_warm_up_series_and_totals_need_no_request() {
 #[tokio::test(start_paused = true)]
 async fn with_little_memory_left_fewer_blocks_are_read_at_once() {
     let world = World::new(&[1, 2, 3, 4].map(|number| block(number, SMALL, true))).await;
-    let (_, query) =
-        queries((0, 360)).into_iter().find(|(_, query)| matches!(query, PartialQuery::Tree { .. })).unwrap();
+    let (_, query) = queries((0, 360)).into_iter().find(|(_, query)| matches!(query.kind, Kind::CallTree(_))).unwrap();
     let (whole, at_once) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
     for (used_mib, turns) in [(50, 1), (130, 2), (190, 4), (250, 4)] {
         let memory = MemoryPressure::with_limit_and_usage_probe(200 << 20, move || Some(used_mib << 20));

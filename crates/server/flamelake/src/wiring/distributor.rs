@@ -86,6 +86,7 @@ fn distributor(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Re
             distributors,
             registry: deps.registry.clone(),
             source_maps: store.symboliser.clone().map(|symboliser| Arc::new(symboliser) as _),
+            budget: deps.budget.clone(),
         },
     ))
 }

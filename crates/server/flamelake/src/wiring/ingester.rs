@@ -70,6 +70,7 @@ async fn start(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Ingester, Opti
         symboliser: store.symboliser.clone(),
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
+        budget: deps.budget.clone(),
     };
     let name = deps.cluster.local_member_id().as_str();
     let ingester = Ingester::start(name, settings.ingester.clone(), journal, ingester_deps).await?;

@@ -16,7 +16,7 @@ use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, 
 use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
 
 use super::store::Store;
-use super::{Deps, LocalRoles, removed_tenants};
+use super::{Deps, LocalRoles};
 use crate::adhoc_formats;
 use crate::contribution::Contribution;
 
@@ -30,8 +30,12 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &api)?;
     let watched = querier.clone();
-    let forgetting = removed_tenants::watch(deps, "call tries of removed tenants", move |tenant| {
+    let watched_api = api.clone();
+    let catalog = Arc::clone(&store.catalog);
+    let forgetting = Contribution::default().with_cache(move |tenant| {
         watched.evict_tenant_caches(&tenant);
+        watched_api.evict_tenant_caches(&tenant);
+        catalog.forget_partition_lists(&tenant);
         std::future::ready(())
     });
     Ok(Contribution::from_iter([
@@ -55,8 +59,16 @@ fn public(public: RouterBuilder) -> Contribution {
     Contribution { public, ..Contribution::default() }
 }
 
+/// Returns the part of `querier.cache-bytes-max` for the paths of comparisons. The rest is for the tries that other processes send, and a
+/// single server gets none of those.
+fn size_kept_paths(deps: &Deps<'_>) -> u64 {
+    let bytes = deps.settings.querier.cache_bytes_max.0;
+    if deps.cluster.is_single_server() { bytes } else { bytes / 4 }
+}
+
 fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
-    let config = deps.settings.querier.clone();
+    let mut config = deps.settings.querier.clone();
+    config.cache_bytes_max.0 -= size_kept_paths(deps);
     let gateways: Arc<dyn StoreGatewayApi> = match &local.gateway {
         Some(gateway) if deps.cluster.is_single_server() => Arc::clone(gateway),
         _ => Arc::new(ShardedStoreGatewayClient::new(
@@ -83,8 +95,10 @@ fn query_api(deps: &Deps<'_>, querier: &Querier) -> QueryApi {
         executor: Arc::new(querier.clone()),
         limits: Arc::clone(&deps.limits),
         promql_samples_max: deps.settings.querier.promql_samples_max,
+        kept_paths_bytes_max: size_kept_paths(deps) as usize,
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
+        budget: deps.budget.clone(),
     })
 }
 

@@ -4,19 +4,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_model::TenantId;
-
 use super::Deps;
-use crate::contribution::Contribution;
+use crate::contribution::{Contribution, ForgetTenant};
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
-/// Returns a task that calls `forget` for each tenant that is erased.
-pub(super) fn watch<F: Future<Output = ()> + Send + 'static>(
-    deps: &Deps<'_>,
-    name: &'static str,
-    forget: impl Fn(TenantId) -> F + Send + Sync + 'static,
-) -> Contribution {
+/// Returns the task that clears all `caches` of each tenant that is erased.
+pub(super) fn watch(deps: &Deps<'_>, caches: Vec<ForgetTenant>) -> Contribution {
     let lives = deps.limits.lives();
     let clock = Arc::clone(deps.clock);
     let watch = async move {
@@ -25,10 +19,10 @@ pub(super) fn watch<F: Future<Output = ()> + Send + 'static>(
             clock.sleep(CHECK_EVERY).await;
             for (tenant, endings) in lives.tenant_removal_counts_since_startup() {
                 if handled.insert(tenant.clone(), endings) != Some(endings) {
-                    forget(tenant).await;
+                    futures::future::join_all(Vec::from_iter(caches.iter().map(|forget| forget(tenant.clone())))).await;
                 }
             }
         }
     };
-    Contribution::default().with_finite_task(name, watch)
+    Contribution::default().with_finite_task("caches of removed tenants", watch)
 }

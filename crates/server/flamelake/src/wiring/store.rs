@@ -9,7 +9,7 @@ use flamelake_debuginfo::{Symboliser, SymboliserDeps};
 use flamelake_object_storage::Bucket;
 use flamelake_ring::ClusterRole;
 
-use super::{Deps, removed_tenants};
+use super::Deps;
 use crate::contribution::Contribution;
 use crate::upload_quota::StoredBytesQuota;
 use crate::{arbiter, retention_size};
@@ -71,7 +71,7 @@ pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow:
     let fetching =
         debuginfod.flatten().map(|debuginfod| Contribution::default().with_finite_task("debuginfod", debuginfod.run()));
     let forgetting = symboliser.clone().map(|symboliser| {
-        removed_tenants::watch(deps, "symbols of removed tenants", move |tenant| {
+        Contribution::default().with_cache(move |tenant| {
             let symboliser = symboliser.clone();
             async move { symboliser.evict_tenant(&tenant).await }
         })

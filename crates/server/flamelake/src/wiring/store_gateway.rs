@@ -9,8 +9,8 @@ use flamelake_ring::ClusterRole;
 use flamelake_rpc::RouterBuilder;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps, store_gateway_service};
 
+use super::Deps;
 use super::store::Store;
-use super::{Deps, removed_tenants};
 use crate::contribution::Contribution;
 use crate::warm_up::WarmUp;
 
@@ -32,6 +32,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
         memory: crate::memory::pressure(deps.settings),
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
+        budget: deps.budget.clone(),
     };
     let gateway = StoreGateway::new(deps.settings.store_gateway.clone(), gateway_deps);
     let warm_up = WarmUp {
@@ -41,7 +42,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
         own: deps.cluster.local_member_id().clone(),
     };
     let watched = gateway.clone();
-    let forgetting = removed_tenants::watch(deps, "blocks of removed tenants", move |tenant| {
+    let forgetting = Contribution::default().with_cache(move |tenant| {
         let gateway = watched.clone();
         async move { gateway.evict_tenant_caches(&tenant).await }
     });

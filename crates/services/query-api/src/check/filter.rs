@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use flamelake_model::query::{GoPgoOptions, PartialQuery, SampleFilter};
+use flamelake_model::query::kind::GoPgoOptions;
+use flamelake_model::query::{Query, SampleFilter};
 use flamelake_model::sample_ids::CorrelationIdLabel;
 use flamelake_model::selector::MatchOp;
 use flamelake_model::stack_filter::StackFilter;
@@ -64,12 +65,11 @@ impl SampleFilterInput {
 
 /// Fails if the selector compares `span_id` or `trace_id` with a malformed id. A series may also have an ordinary label of that name, for
 /// which any value is valid. So call this only after a query has found nothing.
-pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError> {
-    use PartialQuery::{Functions, LabelNames, LabelValues, Series, TimeSpan};
-    if matches!(query, LabelNames(_) | LabelValues { .. } | Series { .. } | Functions(_) | TimeSpan(_)) {
+pub(crate) fn check_selected_ids(query: &Query) -> Result<(), StatusError> {
+    if !query.reads().has_values() {
         return Ok(());
     }
-    for matcher in query.selection().selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
+    for matcher in query.selection.selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
         let name = matcher.name();
         let value = matcher.value();
         let (label, digits, field) = match CorrelationIdLabel::from_name(name.as_bytes()) {

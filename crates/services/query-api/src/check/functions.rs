@@ -1,9 +1,8 @@
 //! Validates queries about functions.
 
 use flamelake_model::StatusError;
-use flamelake_model::function_index::FunctionSearchQuery;
-use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery};
-use flamelake_model::query::ProfileSelectionCriteria;
+use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
+use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, Query, SampleFilter, kind};
 
 use super::{Checker, SampleFilterInput, parse_type, select, step_ms, unique};
 
@@ -51,7 +50,7 @@ impl Checker<'_> {
         let group_by = unique(&input.group_by)?;
         let filter = input.filter.check()?;
         let functions = input.functions.check()?;
-        Ok(Some(FunctionSeriesQuery { selection, filter, functions, group_by, step_ms }))
+        Ok(Some(FunctionSeriesQuery { selection, filter, kind: kind::FunctionSeries { functions, group_by, step_ms } }))
     }
 }
 
@@ -82,7 +81,7 @@ impl Checker<'_> {
     pub(crate) fn function_index(
         &self,
         input: &FunctionIndexInput,
-    ) -> Result<Option<FunctionSearchQuery>, StatusError> {
+    ) -> Result<Option<Query<kind::FunctionSearch>>, StatusError> {
         let matchers = std::slice::from_ref(&input.label_selector);
         let Some(selection) = self.labels(input.start, input.end, matchers, || Ok(()))? else { return Ok(None) };
         let profile_type = match input.profile_type.as_str() {
@@ -94,7 +93,11 @@ impl Checker<'_> {
             NameInput::Regex(text) => FunctionRegex::new(text)?,
         };
         let selection = ProfileSelectionCriteria { profile_type, ..selection };
-        Ok(Some(FunctionSearchQuery { selection, functions, limit: input.limit.max(1) }))
+        Ok(Some(Query {
+            selection,
+            filter: SampleFilter::default(),
+            kind: kind::FunctionSearch { functions, limit: input.limit.max(1) },
+        }))
     }
 }
 

@@ -1,7 +1,8 @@
 //! Validates heatmap requests, with the checks in the documented order (docs/compatibility/query.md#heatmaps).
 
 use flamelake_model::StatusError;
-use flamelake_model::heatmap::{HeatmapDotKind, HeatmapQuery};
+use flamelake_model::heatmap::HeatmapDotKind;
+use flamelake_model::query::{HeatmapQuery, SampleFilter, kind};
 
 use super::{Checker, parse_type, select, step_ms, unique};
 use crate::hourly_sums::HourlySums;
@@ -45,15 +46,18 @@ impl Checker<'_> {
         if input.start >= input.end {
             return Err(StatusError::invalid_argument("start must be before end in the time range of a heatmap"));
         }
-        let checker =
-            Checker { limits: &self.limits.for_single_profiles(), now: self.now, sums: &HourlySums::default() };
+        let checker = Checker { limits: &self.limits.for_single_profiles(), sums: &HourlySums::default(), ..*self };
         let Some(range) = checker.range(input.start, input.end)? else { return Ok(None) };
         let mut selection = select(parse_type(&input.profile_type)?, &input.label_selector, range)?;
         self.sums.exclude(&mut selection);
         let kind = dot_kind(input.query_type)?;
         let labels = wants_exemplars(input.exemplar_type, kind)?;
         let group_by = unique(&input.group_by)?;
-        let query = HeatmapQuery { selection, group_by, step_ms, kind, labels };
+        let query = HeatmapQuery {
+            selection,
+            filter: SampleFilter::default(),
+            kind: kind::Heatmap { group_by, step_ms, dots: kind, labels },
+        };
         Ok(Some(CheckedHeatmap { query, limit: usize::try_from(input.limit).ok().filter(|limit| *limit > 0) }))
     }
 }

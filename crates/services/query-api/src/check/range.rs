@@ -7,7 +7,6 @@ use flamelake_model::{StatusError, TimeRange, TimestampMs};
 
 use crate::hourly_sums::HourlySums;
 use crate::limits::QueryLimits;
-use crate::range_cut::RangeCut;
 
 /// The current time, read once for all checks of a request.
 #[derive(Clone, Copy, Debug)]
@@ -33,7 +32,7 @@ impl Now {
 /// Returns the time range to read. The start is moved forward to the look-back limit, which is the maximum age of readable data. Where old
 /// profiles are stored as one sum per hour, the range is widened to whole hours.
 ///
-/// If the range is shortened, a notice is recorded for the client. Returns `None` if the whole range is older than the look-back limit.
+/// Returns `None` if the whole range is older than the look-back limit.
 pub(crate) fn check(
     start: TimestampMs,
     end: TimestampMs,
@@ -47,7 +46,6 @@ pub(crate) fn check(
         ));
     }
     let asked = TimeRange::new(start, end).map_err(|error| StatusError::from_error_with_code(&error))?;
-    RangeCut::check(start.0, end.0, now.0, limits);
     let Some(range) = clamp(asked, now, limits.lookback) else { return Ok(None) };
     check_length(range, limits.length)?;
     let (start, end) = sums.widen(range.start().0, range.end().0);

@@ -24,7 +24,7 @@ fn limits() -> QueryLimits {
 }
 
 fn with_limits<T>(limits: &QueryLimits, call: impl FnOnce(Checker<'_>) -> T) -> T {
-    call(Checker { limits, now: Now(TimestampMs(NOW)), sums: &HourlySums::default() })
+    call(Checker { limits, now: Now(TimestampMs(NOW)), sums: &HourlySums::default(), notices: &Notices::default() })
 }
 
 fn check<T>(call: impl FnOnce(Checker<'_>) -> T) -> T {
@@ -260,7 +260,7 @@ fn steps_are_at_least_a_millisecond() {
         assert_eq!(invalid(check(|checker| checker.series(&input))), "step must be >= 1ms", "{bad}");
     }
     for (step, ms) in [(0.001, 1), (0.0015, 1), (15.0, 15_000), (1e9, 1_000_000_000_000), (f64::INFINITY, i64::MAX)] {
-        assert_eq!(check(|checker| checker.series(&series_input(step))).unwrap().unwrap().query.step_ms, ms);
+        assert_eq!(check(|checker| checker.series(&series_input(step))).unwrap().unwrap().query.kind.step_ms, ms);
     }
 }
 
@@ -268,7 +268,7 @@ fn steps_are_at_least_a_millisecond() {
 fn exemplar_types() {
     let kind = |number| {
         let input = SeriesInput { exemplar_type: number, ..series_input(1.0) };
-        check(|checker| checker.series(&input)).map(|checked| checked.unwrap().query.exemplars)
+        check(|checker| checker.series(&input)).map(|checked| checked.unwrap().query.kind.exemplars)
     };
     assert_eq!(kind(0), Ok(ExemplarKind::None));
     assert_eq!(kind(1), Ok(ExemplarKind::None));
@@ -282,7 +282,7 @@ fn groups_are_unique_and_limits_positive() {
     let group_by = ["b", "a", "b"].map(str::to_owned).to_vec();
     let input = SeriesInput { group_by, limit: -3, ..series_input(1.0) };
     let checked = check(|checker| checker.series(&input)).unwrap().unwrap();
-    assert_eq!(checked.query.group_by, ["b", "a"]);
+    assert_eq!(checked.query.kind.group_by, ["b", "a"]);
     assert_eq!(checked.limit, None);
     let input = SeriesInput { limit: 3, ..series_input(1.0) };
     assert_eq!(check(|checker| checker.series(&input)).unwrap().unwrap().limit, Some(3));
@@ -398,7 +398,10 @@ fn heatmaps_know_what_a_dot_is_and_what_it_carries() {
     ] {
         let input = HeatmapInput { query_type, exemplar_type, limit: 3, ..heatmap_input() };
         let checked = check(|checker| checker.heatmap(&input)).unwrap().unwrap();
-        assert_eq!((checked.query.kind, checked.query.labels, checked.query.step_ms), (kind, labels, 15_000));
+        assert_eq!(
+            (checked.query.kind.dots, checked.query.kind.labels, checked.query.kind.step_ms),
+            (kind, labels, 15_000)
+        );
         assert_eq!(checked.limit, Some(3));
     }
     let old = HeatmapInput { start: 1, end: 2, profile_type: "x".to_owned(), ..heatmap_input() };
@@ -415,8 +418,8 @@ fn functions_are_checked_as_series_are() {
     let good = functions(FunctionsInput::Names(vec!["f".to_owned(), "f".to_owned()]));
     let good = FunctionSeriesInput { group_by: vec!["pod".to_owned(); 2], ..good };
     let query = check(|checker| checker.function_series(&good)).unwrap().unwrap();
-    assert_eq!((query.step_ms, query.group_by.len()), (15_000, 1));
-    assert!(query.functions.matches("f") && !query.functions.matches("g"));
+    assert_eq!((query.kind.step_ms, query.kind.group_by.len()), (15_000, 1));
+    assert!(query.kind.functions.matches("f") && !query.kind.functions.matches("g"));
     let refused = |input: FunctionSeriesInput| invalid(check(|checker| checker.function_series(&input)));
     let of = |wanted| functions(wanted);
     assert_eq!(refused(FunctionSeriesInput { step: 0.0, ..of(FunctionsInput::All) }), "step must be >= 1ms");
@@ -439,7 +442,7 @@ fn functions_are_looked_for_like_labels() {
     };
     let containing = || NameInput::Containing("Cart".to_owned());
     let query = check(|checker| checker.function_index(&input("", "{}", containing()))).unwrap().unwrap();
-    assert!(query.selection.profile_type.is_none() && query.functions.is_match("shop.cart.add"));
+    assert!(query.selection.profile_type.is_none() && query.kind.functions.is_match("shop.cart.add"));
     let typed = check(|checker| checker.function_index(&input(CPU, "{a=\"b\"}", containing()))).unwrap().unwrap();
     assert_eq!(typed.selection.profile_type.unwrap().to_string(), CPU);
     let refused = |input: FunctionIndexInput| invalid(check(|checker| checker.function_index(&input)));

@@ -20,7 +20,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
 use flamelake_model::top_k::CallTreeSet;
 use flamelake_model::{DAY_MS, StatusError};
-use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
+use flamelake_runtime::query_memory::MemoryReservation;
 use futures::future::try_join_all;
 
 use super::slices::cut_slices;
@@ -91,7 +91,7 @@ impl<'a> SideReader<'a> {
             processes: BTreeMap::new(),
             process_times: BTreeMap::new(),
             spans: Vec::new(),
-            charge: MemoryReservation::empty(),
+            charge: caller.memory.reserve_nothing(),
         };
         let mut pieces = Vec::new();
         for range in ranges {
@@ -278,9 +278,7 @@ impl<'a> SideReader<'a> {
         rows: &[(ResolvedSelection<'_>, i64)],
     ) -> Result<ComparisonTable, StatusError> {
         self.charge.resize_to_bytes(0).await;
-        for some in
-            rows.chunks(if QueryMemoryAccount::current().should_minimise_memory_use() { 1 } else { ROWS_AT_ONCE })
-        {
+        for some in rows.chunks(if self.caller.memory.should_minimise_memory_use() { 1 } else { ROWS_AT_ONCE }) {
             let read = try_join_all(some.iter().map(|(selection, _)| selection.tree_sets())).await?;
             let times = Vec::from_iter(some.iter().map(|(_, process_ms)| *process_ms));
             table = run_blocking(move || {

@@ -1,6 +1,6 @@
 //! Evenly spaced timestamps, for responses that have a value at every step.
 
-use flamelake_model::function_series::FunctionSeriesQuery;
+use flamelake_model::query::FunctionSeriesQuery;
 use flamelake_model::{StatusError, TimestampMs};
 
 /// The maximum number of timestamps in one time series of a response.
@@ -21,7 +21,7 @@ impl Grid {
     /// Builds the grid of a query. Fails with `resource_exhausted` if it has too many points.
     pub(crate) fn for_query(query: &FunctionSeriesQuery) -> Result<Self, StatusError> {
         let start = query.selection.range.start().0;
-        let step_ms = query.step_ms.max(1);
+        let step_ms = query.kind.step_ms.max(1);
         let points = (i128::from(query.last_point_time().0) - i128::from(start)) / i128::from(step_ms) + 1;
         check_points(points)?;
         Ok(Self { start, step_ms, points: points as usize })
@@ -76,6 +76,7 @@ pub(crate) fn check_values(count: usize, rows: &str, points: usize) -> Result<()
 mod tests {
     use flamelake_model::TimeRange;
     use flamelake_model::function_series::FunctionSelector;
+    use flamelake_model::query::kind;
     use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
     use flamelake_model::selector::Selector;
 
@@ -86,9 +87,7 @@ mod tests {
         Grid::for_query(&FunctionSeriesQuery {
             selection: ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range },
             filter: SampleFilter::default(),
-            functions: FunctionSelector::All,
-            group_by: Vec::new(),
-            step_ms,
+            kind: kind::FunctionSeries { functions: FunctionSelector::All, group_by: Vec::new(), step_ms },
         })
     }
 

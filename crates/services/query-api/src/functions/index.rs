@@ -2,7 +2,7 @@
 
 use flamelake_model::StatusError;
 use flamelake_model::function_index::FunctionSearchResult;
-use flamelake_model::query::PartialQuery;
+use flamelake_model::query::Query;
 
 use crate::QueryApi;
 use crate::check::FunctionIndexInput;
@@ -19,6 +19,6 @@ impl QueryApi {
         let Some(query) = query else {
             return Ok(FunctionSearchResult::new(input.limit));
         };
-        self.execute(caller, PartialQuery::Functions(query)).await
+        self.execute(caller, Query::from(query)).await
     }
 }

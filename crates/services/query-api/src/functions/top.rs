@@ -8,9 +8,10 @@ use std::collections::HashMap;
 
 use flamelake_model::StatusError;
 use flamelake_model::function_series::{
-    AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult,
-    FunctionTimeSeries, SelfOrTotal,
+    AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries,
+    SelfOrTotal,
 };
+use flamelake_model::query::FunctionSeriesQuery;
 
 use super::Grid;
 use crate::QueryApi;
@@ -45,7 +46,7 @@ impl QueryApi {
         limit: usize,
     ) -> Result<Option<TopFunctions>, StatusError> {
         let Some(mut query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
-        let shift_ms = self.cached_hourly_sums(caller).align(&mut query.selection.range, &mut query.step_ms);
+        let shift_ms = self.cached_hourly_sums(caller).align(&mut query.selection.range, &mut query.kind.step_ms);
         let query = query.clipped_to_time_range();
         let grid = Grid::for_query(&query)?;
         let sums =
@@ -54,7 +55,8 @@ impl QueryApi {
         let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;
         let names = top.iter().map(|series| series.function.clone()).collect();
-        let over_time = FunctionSeriesQuery { functions: FunctionSelector::Names(names), ..query.clone() };
+        let mut over_time = query.clone();
+        over_time.kind.functions = FunctionSelector::Names(names);
         let FunctionSeriesResult { functions, totals } =
             self.read_unweighted_series(caller, over_time, SelfValueOwner::Innermost).await?;
         let functions = in_order_of(&top, functions);

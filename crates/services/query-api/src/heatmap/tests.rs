@@ -1,7 +1,7 @@
 //! Tests how dots are counted into cells. The expected cells are written as compact text.
 
 use flamelake_model::heatmap::HeatmapProfileOrSpanKey;
-use flamelake_model::query::ProfileSelectionCriteria;
+use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs};
 
@@ -11,7 +11,11 @@ fn checked(start: i64, end: i64, step_ms: i64, limit: Option<usize>) -> CheckedH
     let range = TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
     let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
     let group_by = vec!["pod".to_owned()];
-    let query = HeatmapQuery { selection, group_by, step_ms, kind: HeatmapDotKind::Profile, labels: true };
+    let query = HeatmapQuery {
+        selection,
+        filter: SampleFilter::default(),
+        kind: kind::Heatmap { group_by, step_ms, dots: HeatmapDotKind::Profile, labels: true },
+    };
     CheckedHeatmap { query, limit }
 }
 
@@ -98,7 +102,7 @@ fn spans_are_named_in_hex() {
     let mut dots = group(None, &[(100 * MS, 0, 5)]);
     dots.dots[0].key.span_id = u64::from_le_bytes([1, 2, 3, 4, 5, 6, 7, 0xff]);
     let mut checked = checked(100, 200, 10, None);
-    checked.query.kind = HeatmapDotKind::Span;
+    checked.query.kind.dots = HeatmapDotKind::Span;
     let series = render(std::slice::from_ref(&dots), &checked).unwrap();
     let exemplar = &series[0].slots[0].exemplars[0];
     assert_eq!((exemplar.span_id.as_str(), exemplar.trace_id.as_str()), ("01020304050607ff", ""));

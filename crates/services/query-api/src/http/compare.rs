@@ -9,10 +9,11 @@ use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
 use flamelake_wire::compare::{CompareRequest, ComparisonSideRequest, TimestampOrTimeExpression};
-use http::{HeaderMap, header};
+use http::header;
 
 use super::{Params, Routes, answer, json, time};
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
+use crate::notices::RequestHead;
 
 /// The maximum size of the request body.
 const BODY_BYTES_MAX: usize = 256 * 1024;
@@ -32,11 +33,11 @@ enum OutputFormat {
 
 pub(super) async fn compare(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let form = form(params.get("format"))?;

@@ -11,7 +11,6 @@ use flamelake_model::{HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
 use flamelake_wire::functions::{FunctionOccurrenceInService, FunctionSearchMatch, FunctionSearchResponse};
 use flamelake_wire::parameters::FunctionSearchParameters;
-use http::HeaderMap;
 
 use super::functions::{limit, step};
 use super::selector::split;
@@ -19,6 +18,7 @@ use super::{Params, Routes, json, parse_range};
 use crate::QueryApi;
 use crate::check::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput, SampleFilterInput};
 use crate::functions::Grid;
+use crate::notices::RequestHead;
 use crate::selection::SelfValueOwner;
 use crate::service::Caller;
 
@@ -32,10 +32,10 @@ const LIMIT_MAX_SHARES: usize = 200;
 
 pub(super) async fn list(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let params = Params::new(query).read::<FunctionSearchParameters>();
     let api = &routes.api;
     let (profile_type, label_selector) = split("query", &params.query)?;

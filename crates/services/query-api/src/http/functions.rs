@@ -11,13 +11,13 @@ use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
 use flamelake_wire::functions::{FunctionTimeline, FunctionValuesOverTime, LabelGroupTotals};
 use flamelake_wire::parameters::ProfileReportParameters;
-use http::HeaderMap;
 
 use super::selector::TypedSelector;
 use super::timeline::step_seconds;
 use super::{GROUP_BY_MAX, Params, Routes, json, parse_range};
 use crate::check::{FunctionSeriesInput, FunctionsInput};
 use crate::functions::{Grid, TopFunctions};
+use crate::notices::RequestHead;
 
 /// The approximate number of points if the request gives no step.
 const POINTS: i64 = 150;
@@ -27,10 +27,10 @@ const LIMIT_MAX: usize = 500;
 
 pub(super) async fn series(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let filter = params.stack_filter();
@@ -64,7 +64,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline,
     };
     let grid = Grid::for_query(&query)?;
     let group = |values: Vec<Option<String>>| -> BTreeMap<String, String> {
-        let pairs = query.group_by.iter().cloned().zip(values);
+        let pairs = query.kind.group_by.iter().cloned().zip(values);
         pairs.filter_map(|(name, value)| Some((name, value?))).collect()
     };
     let function =
@@ -77,11 +77,11 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline,
     let points =
         |totals: &AllFunctionsTotalSeries| totals.points.iter().map(|point| (point.timestamp, point.value)).collect();
     let all: Vec<Vec<(TimestampMs, i64)>> = totals.iter().map(points).collect();
-    let of_groups = if query.group_by.is_empty() { Vec::new() } else { totals };
+    let of_groups = if query.kind.group_by.is_empty() { Vec::new() } else { totals };
     grid.check(of_groups.len())?;
     Ok(FunctionTimeline {
         unit,
-        step_ms: query.step_ms,
+        step_ms: query.kind.step_ms,
         timestamps: grid.timestamps().into_iter().map(|ms| ms + shift_ms).collect(),
         totals: grid.dense(all.iter().flatten().copied()),
         groups: of_groups

@@ -10,12 +10,12 @@ use flamelake_analysis::overview::request_id::{RequestIds, TraceOrSpanId};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_rpc::{HttpError, TenancyMode};
-use http::HeaderMap;
 use tower_http::compression::CompressionLayer;
 
 use super::selector::split;
 use super::{Params, Routes, json};
 use crate::QueryApi;
+use crate::notices::RequestHead;
 use crate::overview::{ServiceFindingsCallback, SharedMarks};
 use crate::service::Caller;
 
@@ -28,7 +28,7 @@ impl QueryApi {
             .route("/api/v1/overview", get(overview))
             .route("/api/v1/overview/marks", get(marks))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
-            .layer(axum::middleware::from_fn(crate::range_cut::add_header))
+            .layer(axum::middleware::from_fn(crate::notices::add_header))
             .with_state(Arc::new(OverviewRoutes {
                 routes,
                 findings: load_findings,
@@ -52,8 +52,8 @@ struct Request {
 }
 
 impl Request {
-    fn new(routes: &Routes, headers: &HeaderMap, params: &Params) -> Result<Self, StatusError> {
-        let caller = routes.caller(headers)?;
+    fn new(routes: &Routes, head: &RequestHead, params: &Params) -> Result<Self, StatusError> {
+        let caller = routes.caller(head)?;
         let (kind, selector) = split("query", params.get("query"))?;
         let (from, until) = params.range(["from", "until"], HOUR_MS, routes.api.now().0)?;
         Ok(Self { caller, kind: kind.unwrap_or_default(), selector, range: (from.0, until.0) })
@@ -62,11 +62,11 @@ impl Request {
 
 async fn overview(
     State(state): State<Arc<OverviewRoutes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
     let OverviewRoutes { routes, findings, .. } = &*state;
-    let Request { caller, selector, range, .. } = Request::new(routes, &headers, &Params::new(query))?;
+    let Request { caller, selector, range, .. } = Request::new(routes, &head, &Params::new(query))?;
     let read = Box::pin(routes.api.overview(&caller, &selector, range.0, range.1, findings));
     let overview = routes.api.run(&caller, "overview", read).await?;
     json(overview.map(|overview| move || Ok(overview))).await
@@ -74,11 +74,11 @@ async fn overview(
 
 async fn marks(
     State(state): State<Arc<OverviewRoutes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
     let OverviewRoutes { routes, findings, shared_marks } = &*state;
-    let Request { caller, selector, range, .. } = Request::new(routes, &headers, &Params::new(query))?;
+    let Request { caller, selector, range, .. } = Request::new(routes, &head, &Params::new(query))?;
     let api = &routes.api;
     let result = shared_marks.join(api.list_tenant_lives(&caller), &selector, range, api.now().0.0);
     // Only the request that searches takes a turn in the queue.
@@ -89,11 +89,11 @@ async fn marks(
 
 pub(super) async fn trace(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
     let params = Params::new(query);
-    let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &params)?;
+    let Request { caller, selector, range, .. } = Request::new(&routes, &head, &params)?;
     let readings = TraceOrSpanId::list_readings(params.get("id"))?;
     let find = Box::pin(routes.api.find_trace(&caller, &readings, &selector, range));
     let mut report = routes.api.run(&caller, "trace", find).await?;
@@ -115,10 +115,10 @@ pub(super) async fn ids(RawQuery(query): RawQuery) -> Json<RequestIds> {
 
 pub(super) async fn why_empty(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let Request { caller, kind, selector, range } = Request::new(&routes, &headers, &Params::new(query))?;
+    let Request { caller, kind, selector, range } = Request::new(&routes, &head, &Params::new(query))?;
     let explain = Box::pin(routes.api.explain_empty(&caller, &kind, &selector, range));
     let reason = routes.api.run(&caller, "why-empty", explain).await?;
     json(reason.map(|reason| move || Ok(reason))).await

@@ -7,18 +7,19 @@ use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use flamelake_api::go_pgo_rejection_reason;
 use flamelake_api::google::v1::Profile;
-use flamelake_model::query::GoPgoOptions;
+use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ErrorCode, HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use http::{HeaderMap, header};
+use http::header;
 use prost::Message as _;
 
 use super::{Params, Routes, answer};
 use crate::blocking::run_blocking;
 use crate::check::{SampleFilterInput, StacktracesInput};
+use crate::notices::RequestHead;
 
 /// The profile type under which Go's CPU profiles are stored.
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -30,10 +31,10 @@ const KEEP_LOCATIONS: u32 = 5;
 
 pub(super) async fn go(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let (start, end) = params.range(["from", "until"], LENGTH_MS, api.now().0)?;

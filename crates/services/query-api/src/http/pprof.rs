@@ -10,7 +10,7 @@ use flamelake_api::google::v1::{Label, Profile};
 use flamelake_model::HOUR_MS;
 use flamelake_pprof::LABEL_MARKER_FUNCTION_NAME;
 use flamelake_rpc::HttpError;
-use http::{HeaderMap, header};
+use http::header;
 use prost::Message as _;
 
 use super::readings::with_form;
@@ -19,15 +19,16 @@ use super::{GROUP_BY_MAX, Routes, answer, stacktraces};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::check::{SampleFilterInput, StacktracesInput};
+use crate::notices::RequestHead;
 use crate::service::Caller;
 
 pub(super) async fn export(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let params = with_form(query, body).await?;
     let api = &routes.api;
     let query = TypedSelector::parse("query", params.get("query"))?;

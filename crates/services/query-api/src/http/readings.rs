@@ -9,7 +9,6 @@ use axum::response::Response;
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
 use flamelake_wire::parameters::{ProfileReportParameters, ProfileReportSection};
-use http::HeaderMap;
 use serde::Deserialize as _;
 use serde::de::value::{Error as ValueError, StrDeserializer};
 
@@ -17,6 +16,7 @@ use super::functions::{by, functions, limit, step};
 use super::selector::split;
 use super::{GROUP_BY_MAX, Params, Routes, json, parse_range};
 use crate::check::FunctionSeriesInput;
+use crate::notices::RequestHead;
 use crate::readings::ReadingsInput;
 
 /// The default number of rows in each table of a report. A request may ask for up to `LIMIT_MAX`.
@@ -27,11 +27,11 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 
 pub(super) async fn readings(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let api = &routes.api;
     let input = input(&with_form(query, body).await?, api.now().0)?;
     let report = Box::pin(api.run(&caller, "readings", api.readings(&caller, &input))).await?;
@@ -40,11 +40,11 @@ pub(super) async fn readings(
 
 pub(super) async fn types(
     State(routes): State<Arc<Routes>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&headers)?;
+    let caller = routes.caller(&head)?;
     let api = &routes.api;
     let params = with_form(query, body).await?;
     let (_, selector) = split("query", params.get("query"))?;

@@ -2,10 +2,11 @@
 
 use axum::body::Body;
 use flamelake_config::Limits;
-use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, TimeSpan};
+use flamelake_model::query::{Kind, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query, TimeSpan, kind};
 use flamelake_model::tree::Tree;
 use flamelake_model::{TenantId, TimestampNs};
 use flamelake_pprof::PprofBuilder;
+use http::HeaderMap;
 use http::{Request, StatusCode};
 use http_body_util::BodyExt as _;
 use serde_json::{Value, json};
@@ -17,17 +18,18 @@ use crate::fixture::api_with_results;
 const CPU: &str = "process_cpu%3Acpu%3Ananoseconds%3Acpu%3Ananoseconds";
 
 /// Answers each kind of query with fixed data.
-fn result(query: &PartialQuery) -> PartialResult {
-    match query {
-        PartialQuery::Tree { selection, .. } | PartialQuery::TreeSet { selection, .. } => {
+fn result(query: &Query) -> PartialResult {
+    let selection = &query.selection;
+    match &query.kind {
+        Kind::CallTree(_) => {
             let mut tree = Tree::default();
             if !selection.selector.to_string().contains("nothing") {
                 tree.add(["main", "a"], 3);
                 tree.add(["main", "b"], 4);
             }
-            PartialResult::Tree(tree)
+            PartialResult::from(tree)
         }
-        PartialQuery::TimeSeries(series) => {
+        Kind::TimeSeries(series) => {
             let timestamp = TimestampMs(1_015_000);
             let point = PartialTimeSeriesPoint {
                 timestamp,
@@ -39,15 +41,13 @@ fn result(query: &PartialQuery) -> PartialResult {
             let group = series.group_by.iter().map(|_| Some("p1".to_owned())).collect();
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: vec![point] }])
         }
-        PartialQuery::LabelNames(selection) => {
-            PartialResult::Strings([format!("{}", selection.selector), "pod".to_owned()].into())
-        }
-        PartialQuery::LabelValues { name, .. } => PartialResult::Strings([format!("{name}-1")].into()),
-        PartialQuery::TimeSpan(_) => {
+        Kind::LabelNames(_) => PartialResult::Strings([format!("{}", selection.selector), "pod".to_owned()].into()),
+        Kind::LabelValues(kind::LabelValues { name }) => PartialResult::Strings([format!("{name}-1")].into()),
+        Kind::TimeSpan(_) => {
             PartialResult::TimeSpan(Some(TimeSpan { min: TimestampNs(5_000_000), max: TimestampNs(9_000_000) }))
         }
-        PartialQuery::Pprof { .. } => PartialResult::Pprof(PprofBuilder::new().encode(None)),
-        other => PartialResult::empty(other),
+        Kind::Pprof(_) => PartialResult::Pprof(PprofBuilder::new().encode(None)),
+        _ => query.empty_result(),
     }
 }
 
@@ -185,7 +185,9 @@ async fn answers_are_compressed_and_name_their_gaps() {
 
 #[tokio::test]
 async fn stats_tell_first_and_last_profile_of_one_tenant() {
-    let caller = |tenants: &str| Caller::new(&TenantId::parse_list(tenants).unwrap(), false);
+    let caller = |tenants: &str| {
+        api().begin_request(&TenantId::parse_list(tenants).unwrap(), false, crate::notices::Notices::default())
+    };
     let span = api().time_span(&caller("t")).await.unwrap();
     assert_eq!(span, Some(TimeSpan { min: TimestampNs(5_000_000), max: TimestampNs(9_000_000) }));
     let error = api().time_span(&caller("a|b")).await.unwrap_err();

@@ -10,7 +10,7 @@ use flamelake_analysis::overview::topic::{ProfileCategory, group_types_for_overv
 use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryDescription, SuggestedQuery};
 use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_config::find_most_similar;
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
 
@@ -87,7 +87,7 @@ impl QueryApi {
         selection: &ProfileSelectionCriteria,
         name: &str,
     ) -> Result<BTreeSet<String>, StatusError> {
-        self.execute(caller, PartialQuery::LabelValues { selection: selection.clone(), name: name.to_owned() }).await
+        self.execute(caller, Query::new(selection.clone(), kind::LabelValues { name: name.to_owned() })).await
     }
 
     /// Explains an empty result for a kind of measurement that the service does not send.

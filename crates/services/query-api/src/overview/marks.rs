@@ -16,7 +16,7 @@ use flamelake_analysis::overview::topic::{
 use flamelake_analysis::overview::{ServiceMark, ServiceMarkList};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
 use flamelake_model::{Labels, StatusError, label_name};
 use futures::future::try_join_all;
 
@@ -86,7 +86,7 @@ impl QueryApi {
         selection: &ProfileSelectionCriteria,
     ) -> Result<Vec<EquivalentProfileTypes>, StatusError> {
         let selection = self.extend_to_day_before(caller, selection);
-        let query = PartialQuery::Series { selection, label_names: vec![label_name::PROFILE_TYPE.to_owned()] };
+        let query = Query::new(selection, kind::LabelSets { names: vec![label_name::PROFILE_TYPE.to_owned()] });
         let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
         let types = sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)).map(str::to_owned);
         Ok(group_types_for_overview(&Vec::from_iter(types)))
@@ -122,7 +122,7 @@ async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError
         // A service may have run only between two samples, and be silent now.
         let of_cpu_time = if probe.is_cpu_time { probe.selections() } else { Vec::new() };
         for selection in of_cpu_time {
-            let query = PartialQuery::LabelValues { selection, name: label_name::SERVICE_NAME.to_owned() };
+            let query = Query::new(selection, kind::LabelValues { name: label_name::SERVICE_NAME.to_owned() });
             let services: BTreeSet<String> = probe.api.execute(probe.caller, query).await?;
             services.into_iter().for_each(|service| samples.add_service(service, index));
         }
@@ -168,7 +168,7 @@ impl MarkSearch<'_> {
         let sources = Box::pin(self.api.list_overview_sources(self.caller, &selection)).await?;
         let sections = Box::pin(read_sections(&sources.kinds)).await?;
         // The overview also goes on without findings that cannot be read, and says so.
-        let found = (self.findings)(self.caller.tenants.clone(), suspect.service.clone()).await;
+        let found = (self.findings)(self.caller.tenants.to_vec(), suspect.service.clone()).await;
         let FindingsOverview { open_findings, newest_releases } = found.unwrap_or_default();
         let (leads, note) = Box::pin(find_leads(&sections, &newest_releases, LeadDetail::Cause)).await;
         Ok((leads.into_mark(&open_findings), note))

@@ -14,9 +14,9 @@ use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
 use flamelake_analysis::report::GroupByResultRow;
 use flamelake_analysis::totals::{FilteredProfileAggregates, SampleFilterOutcome};
 use flamelake_analysis::watch::TimeSpan;
-use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
+use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, Query, SampleFilter, kind};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
@@ -25,7 +25,6 @@ use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::QueryApi;
 use crate::blocking::run_blocking;
-use crate::budget::in_budget;
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::selection::{Detail, ResolvedSelection};
 use crate::service::Caller;
@@ -131,7 +130,7 @@ impl QueryApi {
     ) -> Result<(Vec<KindProfiles<'a>>, Vec<ProfilingSetupHint>), StatusError> {
         let whole = widen_to_service(selection);
         let label_names = SDK_LABELS.iter().chain([&label_name::PROFILE_TYPE]).map(|name| (*name).to_owned()).collect();
-        let query = PartialQuery::Series { selection: whole, label_names };
+        let query = Query::new(whole, kind::LabelSets { names: label_names });
         let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
         let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
         let kinds = group_types_for_overview(&Vec::from_iter(types.into_iter().map(str::to_owned)));
@@ -162,7 +161,7 @@ impl QueryApi {
         let typed = self.resolve_types(caller, name_for_queries(&kind), &whole).await?.selections;
         let mut label_names = BTreeSet::new();
         for one in &typed {
-            label_names.append(&mut self.execute(caller, PartialQuery::LabelNames(one.clone())).await?);
+            label_names.append(&mut self.execute(caller, Query::new(one.clone(), kind::LabelNames)).await?);
         }
         let is_absent = |matcher: &Matcher| {
             !label_names.contains(matcher.name())
@@ -319,13 +318,15 @@ impl<'a> KindProfiles<'a> {
 
     /// Reads the time series, the totals by the label `group_by`, and the costliest functions of the service's own code.
     pub(super) async fn measure(&self, group_by: Option<&str>) -> Result<Measurement, StatusError> {
-        in_budget(|| async {
-            let (weighted, totals, charges) =
-                Box::pin(self.read_totals(group_by.as_slice(), self.step_ms(), Detail::Samples)).await?;
-            let (functions, has_own_code) = Box::pin(rank_functions(&weighted, &totals.total())).await?;
-            Ok(Measurement { totals, functions, has_own_code, stacks: self.stacks.clone(), _charges: charges })
-        })
-        .await
+        self.api
+            .in_budget(self.caller, |caller| async move {
+                let attempt = self.in_attempt(&caller);
+                let (weighted, totals, charges) =
+                    Box::pin(attempt.read_totals(group_by.as_slice(), self.step_ms(), Detail::Samples)).await?;
+                let (functions, has_own_code) = Box::pin(rank_functions(&weighted, &totals.total())).await?;
+                Ok(Measurement { totals, functions, has_own_code, stacks: self.stacks.clone(), _charges: charges })
+            })
+            .await
     }
 
     /// Ranks the functions of the user's own code, as opposed to libraries, by the plain sums of their samples. This is for a single trace
@@ -334,8 +335,11 @@ impl<'a> KindProfiles<'a> {
         &self,
         total: &AggregatedProfileValue,
     ) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
-        let all = ResolvedSelection::unweighted(self.api, self.caller, &self.selections(), &SampleFilter::default());
-        Ok(in_budget(|| Box::pin(rank_functions(&all, total))).await?.0)
+        let rank = |caller| async move {
+            let all = ResolvedSelection::unweighted(self.api, &caller, &self.selections(), &SampleFilter::default());
+            Ok(Box::pin(rank_functions(&all, total)).await?.0)
+        };
+        self.api.in_budget(self.caller, rank).await
     }
 
     /// Reads the cost of each value of a label, the largest first.
@@ -356,8 +360,17 @@ impl<'a> KindProfiles<'a> {
         group_by: &[&str],
         step_ms: i64,
     ) -> Result<(FilteredProfileAggregates, Vec<MemoryReservation>), StatusError> {
-        let (_, totals, charges) = in_budget(|| Box::pin(self.read_totals(group_by, step_ms, Detail::Totals))).await?;
-        Ok((totals, charges))
+        let read = |caller| async move {
+            let attempt = self.in_attempt(&caller);
+            let (_, totals, charges) = Box::pin(attempt.read_totals(group_by, step_ms, Detail::Totals)).await?;
+            Ok((totals, charges))
+        };
+        self.api.in_budget(self.caller, read).await
+    }
+
+    /// Returns a copy whose queries are charged to the memory of `caller`.
+    fn in_attempt<'b>(&'b self, caller: &'b Caller) -> KindProfiles<'b> {
+        KindProfiles { caller, ..self.clone() }
     }
 
     /// Reads the total rate or average of the selected profiles. Also returns the selection with the weight of each profile, for further
@@ -373,12 +386,16 @@ impl<'a> KindProfiles<'a> {
         let detail = if filter.may_drop_stacks() { Detail::Samples } else { detail };
         let group_by = Vec::from_iter(group_by.iter().map(|name| (*name).to_owned()));
         let selection = self.selection.clone();
-        let query = FunctionSeriesQuery { selection, filter, functions: FunctionSelector::All, group_by, step_ms };
+        let query = FunctionSeriesQuery {
+            selection,
+            filter,
+            kind: kind::FunctionSeries { functions: FunctionSelector::All, group_by, step_ms },
+        };
         let selections = self.selections();
         let resolve = ResolvedSelection::resolve(self.api, self.caller, &selections, &query, Some(step_ms), detail);
         let (weighted, readings) = Box::pin(resolve).await?;
         let (samples, charges) = if query.filter.may_drop_stacks() && readings.total().profiles > 0 {
-            weighted.read_filtered_stacks(None, &query.group_by, Some(readings.time_steps())).await?
+            weighted.read_filtered_stacks(None, &query.kind.group_by, Some(readings.time_steps())).await?
         } else {
             (SampleFilterOutcome::All, Vec::new())
         };

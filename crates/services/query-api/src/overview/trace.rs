@@ -10,10 +10,10 @@ use flamelake_analysis::overview::{ServiceTraceSummary, TraceReport};
 use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
 use flamelake_analysis::type_name::sample_unit_of;
 use flamelake_model::coverage::CONTINUOUS_PROFILING_GAP_MAX_MS;
-use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapQuery};
+use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::query::{HeatmapQuery, ProfileSelectionCriteria, Query, SampleFilter, kind};
 use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
 
 use super::source::{KindProfiles, widen_to_service};
@@ -217,8 +217,12 @@ impl QueryApi {
     ) -> Result<Vec<HeatmapDot>, StatusError> {
         let mut dots = Vec::new();
         for selection in source.selections() {
-            let query = HeatmapQuery { selection, group_by: Vec::new(), step_ms: 1, kind, labels: true };
-            let groups: Vec<HeatmapDotGroup> = self.execute(caller, PartialQuery::Heatmap(query)).await?;
+            let query = HeatmapQuery {
+                selection,
+                filter: SampleFilter::default(),
+                kind: kind::Heatmap { group_by: Vec::new(), step_ms: 1, dots: kind, labels: true },
+            };
+            let groups: Vec<HeatmapDotGroup> = self.execute(caller, Query::from(query)).await?;
             dots.extend(groups.into_iter().flat_map(|group| group.dots).filter(|dot| dot.value != 0));
         }
         Ok(dots)
@@ -233,7 +237,7 @@ impl QueryApi {
         selection: &ProfileSelectionCriteria,
     ) -> Result<Vec<ProfileSelectionCriteria>, StatusError> {
         let name = label_name::SERVICE_NAME.to_owned();
-        let query = PartialQuery::LabelValues { selection: selection.clone(), name };
+        let query = Query::new(selection.clone(), kind::LabelValues { name });
         let mut services: BTreeSet<String> = self.execute(caller, query).await?;
         if services.len() > SERVICES_MAX {
             services.clear();

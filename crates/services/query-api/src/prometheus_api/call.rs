@@ -10,10 +10,11 @@ use flamelake_promql::{
 };
 use flamelake_rpc::TenancyMode;
 use futures::future::BoxFuture;
-use http::{HeaderMap, StatusCode, header};
+use http::{StatusCode, header};
 
 use super::params::Params;
 use crate::QueryApi;
+use crate::notices::RequestHead;
 use crate::service::{Caller, PossiblyIncompleteAnswer};
 
 /// The state that all routes of the Prometheus API share.
@@ -44,11 +45,12 @@ impl Prometheus {
 
     pub(super) fn call(
         &self,
-        headers: &HeaderMap,
+        head: &RequestHead,
         query_string: Option<&str>,
         form: &[u8],
     ) -> Result<ApiRequest, ApiError> {
-        let caller = Caller::new(self.tenancy.tenants(headers)?.as_slice(), true);
+        let caller =
+            self.api.begin_request(self.tenancy.tenants(&head.headers)?.as_slice(), true, head.notices.clone());
         Ok(ApiRequest { caller, params: Params::new(query_string, form) })
     }
 

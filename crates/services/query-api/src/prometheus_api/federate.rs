@@ -12,12 +12,13 @@ use flamelake_model::selector::quote;
 use flamelake_model::{Labels, StatusError};
 use flamelake_promql::document::PlainDecimalFormatter;
 use flamelake_promql::{self as promql, EvaluationTimes, ParsedPromqlQuery, promql_execution_error};
-use http::{HeaderMap, header};
+use http::header;
 
 use super::call::{ApiError, Prometheus};
 use super::params::invalid;
 use super::source::ProfileSource;
 use crate::blocking::run_blocking;
+use crate::notices::RequestHead;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::PossiblyIncompleteAnswer;
 
@@ -29,10 +30,10 @@ type Samples = BTreeMap<(Arc<str>, Labels), Sample>;
 
 pub(super) async fn federate(
     State(state): State<Arc<Prometheus>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query_string): RawQuery,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, query_string.as_deref(), &[])?;
+    let call = state.call(&head, query_string.as_deref(), &[])?;
     let steps = EvaluationTimes::single(state.api.now().0.0);
     let mut requests = Vec::new();
     for text in call.params.all("match[]") {
@@ -55,7 +56,7 @@ pub(super) async fn federate(
     };
     let PossiblyIncompleteAnswer { value: samples, excluded } =
         state.run(&call, "promql-federate", Box::pin(work)).await?;
-    let accepted = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
+    let accepted = head.headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let utf8 = accepted.replace(' ', "").contains("escaping=allow-utf-8");
     let kind = if utf8 {
         "text/plain; version=1.0.0; charset=utf-8; escaping=allow-utf-8"

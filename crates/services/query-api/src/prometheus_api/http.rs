@@ -11,7 +11,7 @@ use flamelake_model::{ErrorCode, StatusError};
 use flamelake_promql::document::{PrometheusResponseData, json_string_literal};
 use flamelake_promql::{self as promql, EvaluationTimes, parse_promql_query};
 use flamelake_rpc::TenancyMode;
-use http::{HeaderMap, header};
+use http::header;
 use tower_http::compression::CompressionLayer;
 
 use super::call::{ApiError, ApiRequest, Prometheus};
@@ -20,10 +20,11 @@ use super::labels::{self, MetadataQuery};
 use super::metrics::Metric;
 use super::params::invalid;
 use super::source::ProfileSource;
+use crate::QueryApi;
 use crate::blocking::run_blocking;
+use crate::notices::RequestHead;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::PossiblyIncompleteAnswer;
-use crate::{QueryApi, range_cut};
 
 /// The maximum size of a form body.
 const FORM_BYTES_MAX: usize = 1 << 20;
@@ -65,9 +66,9 @@ fn json_response(text: String) -> Response {
 
 /// Builds a success response. Besides `warnings`, it warns about data that could not be read (`excluded`) and about a truncated result
 /// (`cut`). The unreadable data is also listed in the header `x-flamelake-partial`.
-fn answer(data: &str, excluded: &[String], cut: bool, warnings: Vec<String>) -> Response {
+fn answer(call: &ApiRequest, data: &str, excluded: &[String], cut: bool, warnings: Vec<String>) -> Response {
     let gaps = excluded.iter().map(|gap| format!("the answer leaves out {gap}"));
-    let too_old = range_cut::recorded();
+    let too_old = call.caller.notices.describe_range();
     let cut = cut.then(|| "results truncated due to limit".to_owned());
     let warnings: Vec<String> =
         gaps.chain(too_old).chain(cut).chain(warnings).map(|warning| json_string_literal(&warning)).collect();
@@ -91,22 +92,22 @@ fn query_param_error(error: StatusError) -> ApiError {
 
 async fn query(
     State(state): State<Arc<Prometheus>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    let call = state.call(&head, query_string.as_deref(), &form)?;
     let at = call.params.time("time", state.api.now().0)?;
     evaluate(&state, &call, "promql-query", EvaluationTimes::single(at), true).await
 }
 
 async fn query_range(
     State(state): State<Arc<Prometheus>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    let call = state.call(&head, query_string.as_deref(), &form)?;
     let steps = call.params.steps()?;
     evaluate(&state, &call, "promql-range", steps, false).await
 }
@@ -126,16 +127,16 @@ async fn evaluate(
     let work = promql::evaluate_to_json(&source, request, limit);
     let PossiblyIncompleteAnswer { value: PrometheusResponseData { data, is_cut }, excluded } =
         state.run(call, method, Box::pin(work)).await?;
-    Ok(answer(&data, &excluded, is_cut, source.warnings()))
+    Ok(answer(call, &data, &excluded, is_cut, source.warnings()))
 }
 
 async fn label_names(
     State(state): State<Arc<Prometheus>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    let call = state.call(&head, query_string.as_deref(), &form)?;
     let request = MetadataQuery::new(&state.api, &call.params)?;
     let names = labels::names(&state.api, &call.caller, &request);
     let names = state.run(&call, "promql-labels", Box::pin(names)).await?;
@@ -145,10 +146,10 @@ async fn label_names(
 async fn label_values(
     State(state): State<Arc<Prometheus>>,
     Path(name): Path<String>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query_string): RawQuery,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, query_string.as_deref(), &[])?;
+    let call = state.call(&head, query_string.as_deref(), &[])?;
     let name = labels::unescape(&name);
     if name.is_empty() {
         return Err(StatusError::invalid_argument(
@@ -164,11 +165,11 @@ async fn label_values(
 
 async fn series(
     State(state): State<Arc<Prometheus>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    let call = state.call(&head, query_string.as_deref(), &form)?;
     let request = MetadataQuery::new(&state.api, &call.params)?;
     if request.selectors.is_empty() {
         return Err(StatusError::invalid_argument("no match[] parameter provided").into());
@@ -190,15 +191,15 @@ async fn list_response(
         let entries: Vec<String> = strings.iter().take(limit).map(|text| write(text)).collect();
         format!("[{}]", entries.join(","))
     };
-    Ok(answer(&run_blocking(encode).await?, &excluded, is_cut, Vec::new()))
+    Ok(answer(call, &run_blocking(encode).await?, &excluded, is_cut, Vec::new()))
 }
 
 async fn metadata(
     State(state): State<Arc<Prometheus>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query_string): RawQuery,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, query_string.as_deref(), &[])?;
+    let call = state.call(&head, query_string.as_deref(), &[])?;
     let limit = call.params.limit()?;
     let wanted = call.params.get("metric");
     let metrics = Metric::ALL.into_iter().filter(|metric| wanted.is_empty() || metric.name() == wanted).take(limit);
@@ -213,11 +214,11 @@ async fn metadata(
 
 async fn format_query(
     State(state): State<Arc<Prometheus>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    let call = state.call(&head, query_string.as_deref(), &form)?;
     let query = parse_promql_query(call.params.get("query")).map_err(query_param_error)?;
     Ok(document(&json_string_literal(&query.to_string())))
 }
@@ -225,11 +226,11 @@ async fn format_query(
 /// Always returns an empty list, because profiles are looked up by their id rather than through exemplar labels.
 async fn query_exemplars(
     State(state): State<Arc<Prometheus>>,
-    headers: HeaderMap,
+    head: RequestHead,
     RawQuery(query_string): RawQuery,
     form: Bytes,
 ) -> Result<Response, ApiError> {
-    let call = state.call(&headers, query_string.as_deref(), &form)?;
+    let call = state.call(&head, query_string.as_deref(), &form)?;
     parse_promql_query(call.params.get("query")).map_err(query_param_error)?;
     Ok(document("[]"))
 }

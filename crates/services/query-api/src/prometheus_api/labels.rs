@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{EvaluationTimes, LabelsToKeep, SampleLoadRequest, SelectorUsage, SeriesWithSamples, document};
@@ -67,7 +67,7 @@ pub(crate) async fn names(
 ) -> Result<Vec<String>, StatusError> {
     let mut names = BTreeSet::new();
     for (selected, selection) in request.selected(api, caller).await?.unwrap_or_default() {
-        let found: BTreeSet<String> = api.execute(caller, PartialQuery::LabelNames(selection)).await?;
+        let found: BTreeSet<String> = api.execute(caller, Query::new(selection, kind::LabelNames)).await?;
         if !found.is_empty() {
             names.insert(label_name::NAME.to_owned());
             names.extend(selected.metric.has_function().then(|| FUNCTION.to_owned()));
@@ -95,9 +95,9 @@ pub(crate) async fn values(
         }
         let stored = metric.stored_name(name).to_owned();
         let query = match name {
-            label_name::NAME => PartialQuery::LabelNames(selection),
+            label_name::NAME => Query::new(selection, kind::LabelNames),
             _ if metric.exposed_name(&stored).is_none() => continue,
-            _ => PartialQuery::LabelValues { selection, name: stored },
+            _ => Query::new(selection, kind::LabelValues { name: stored }),
         };
         let found: BTreeSet<String> = api.execute(caller, query).await?;
         if name != label_name::NAME {
@@ -124,7 +124,7 @@ pub(crate) async fn series(
             sets = extended(sets, found.into_iter().map(move |series| (metric.name(), series.labels))).await?;
             continue;
         }
-        let query = PartialQuery::Series { selection, label_names: Vec::new() };
+        let query = Query::new(selection, kind::LabelSets { names: Vec::new() });
         let found: BTreeSet<Labels> = api.execute(caller, query).await?;
         let exposed = found.into_iter().map(move |stored| (metric.name(), metric.exposed_labels(&stored)));
         sets = extended(sets, exposed).await?;

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use flamelake_model::query::{
-    ExemplarKind, PartialQuery, PartialTimeSeries, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery,
+    ExemplarKind, PartialTimeSeries, ProfileSelectionCriteria, Query, SampleFilter, TimeSeriesQuery, kind,
 };
 use flamelake_model::{HOUR_MS, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{
@@ -84,7 +84,7 @@ impl<'a> ProfileSource<'a> {
         load: &SampleLoadRequest,
         all: &mut Vec<SeriesWithSamples>,
     ) -> Result<(), StatusError> {
-        RangeCut::check(load.after, load.until, self.api.now().0, &self.limits());
+        self.caller.notices.record_cut(RangeCut::check(load.after, load.until, self.api.now().0, &self.limits()));
         let margin = if load.usage.is_rate { rates::margin_ms(load) } else { 0 };
         let Some(range) = self.visible_range(load.after - margin, load.until) else { return Ok(()) };
         let mut value_kinds = self.value_kinds(selected, range).await?;
@@ -152,12 +152,14 @@ impl<'a> ProfileSource<'a> {
         let query = TimeSeriesQuery {
             selection,
             filter: SampleFilter::default(),
-            group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),
-            step_ms: load.bucket_ms,
-            exemplars: ExemplarKind::None,
+            kind: kind::TimeSeries {
+                group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),
+                step_ms: load.bucket_ms,
+                exemplars: ExemplarKind::None,
+            },
         };
         let first = query.selection.range.start();
-        let answer: Vec<PartialTimeSeries> = self.api.execute(self.caller, PartialQuery::TimeSeries(query)).await?;
+        let answer: Vec<PartialTimeSeries> = self.api.execute(self.caller, Query::from(query)).await?;
         let series = answer.into_iter().map(|part| series(selected.metric, names, part, first));
         Ok(series.filter(|series| !series.points.is_empty()).collect())
     }
@@ -180,7 +182,7 @@ impl<'a> ProfileSource<'a> {
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
     fn selection(&self, selected: &SelectedMetric, load: &SampleLoadRequest) -> Option<ProfileSelectionCriteria> {
-        RangeCut::check(load.after, load.until, self.api.now().0, &self.limits());
+        self.caller.notices.record_cut(RangeCut::check(load.after, load.until, self.api.now().0, &self.limits()));
         let lookback = self.limits().lookback;
         let mut after = load.after;
         if !lookback.is_zero() {
@@ -214,7 +216,7 @@ impl<'a> ProfileSource<'a> {
             }
             LabelsToKeep::All | LabelsToKeep::AllBut(_) => {
                 let found: BTreeSet<String> =
-                    self.api.execute(self.caller, PartialQuery::LabelNames(selection.clone())).await?;
+                    self.api.execute(self.caller, Query::new(selection.clone(), kind::LabelNames)).await?;
                 let unwanted = match &load.labels {
                     LabelsToKeep::AllBut(names) => names.as_slice(),
                     _ => &[],

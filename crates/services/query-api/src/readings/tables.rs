@@ -11,8 +11,8 @@ use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::step_costs::{CostsByTimeStep, FunctionChartOptions};
 use flamelake_analysis::totals::SampleFilterOutcome;
 use flamelake_analysis::weighted_tree::{CallTreeStart, IntegerCallTree, tree_to_flame_graph};
-use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
-use flamelake_model::query::SampleFilter;
+use flamelake_model::function_series::FunctionSelector;
+use flamelake_model::query::{FunctionSeriesQuery, SampleFilter};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction};
@@ -80,22 +80,22 @@ impl<'a> TableReader<'a> {
         }
         // If the report needs a table of all functions anyway, read it now. Its sum is the cost of the matching samples, which saves a
         // separate query.
-        let has_all = (input.has(ProfileReportSection::Functions) && query.functions == FunctionSelector::All)
+        let has_all = (input.has(ProfileReportSection::Functions) && query.kind.functions == FunctionSelector::All)
             || input.has(ProfileReportSection::Packages);
         let complete =
             has_all.then_some(Rows::Functions).or(input.has(ProfileReportSection::Places).then_some(Rows::Positions));
         let mut known = None;
-        if let Some(rows) = complete.filter(|_| self.steps.is_none() && query.group_by.is_empty()) {
+        if let Some(rows) = complete.filter(|_| self.steps.is_none() && query.kind.group_by.is_empty()) {
             let (table, charge) = self.read_table(rows, &FunctionSelector::All).await?;
             known = Some(CostsByTimeStep::with_single_step(table.sum_self_costs()));
             self.table = Some((rows, (table, charge)));
         }
         if !self.is_of_spans {
-            return self.selection.read_filtered_stacks(known, &query.group_by, self.steps).await;
+            return self.selection.read_filtered_stacks(known, &query.kind.group_by, self.steps).await;
         }
         let (kept, charge) = match known {
-            Some(kept) => (kept, MemoryReservation::empty()),
-            None => self.selection.step_costs(BTreeSet::new(), &query.group_by, self.steps).await?,
+            Some(kept) => (kept, self.selection.memory().reserve_nothing()),
+            None => self.selection.step_costs(BTreeSet::new(), &query.kind.group_by, self.steps).await?,
         };
         Ok((SampleFilterOutcome::Spans { kept, unit: unit.to_owned() }, vec![charge]))
     }
@@ -130,7 +130,7 @@ impl<'a> TableReader<'a> {
         if !with_functions && !with_packages {
             return Ok(());
         }
-        let which = self.checked.query.functions.clone();
+        let which = self.checked.query.kind.functions.clone();
         let by = input.by;
         let limit = input.limit;
         let total = report.total.clone();
@@ -185,18 +185,14 @@ impl<'a> TableReader<'a> {
             return Ok(());
         }
         let per_query = (PAIRS_PER_QUERY / functions.len()).clamp(SERVICES_PER_QUERY[0], SERVICES_PER_QUERY[1]);
-        let counted = Arc::new(if functions.len() > NAMES_MAX {
-            FunctionSelector::All
-        } else {
-            FunctionSelector::Names(functions)
-        });
+        let counted =
+            if functions.len() > NAMES_MAX { FunctionSelector::All } else { FunctionSelector::Names(functions) };
         for services in services.chunks(per_query) {
-            let (sums, _charge) = self.unweighted.restrict_to_services(services)?.sums_by_service(&counted).await?;
-            let counted = Arc::clone(&counted);
+            let (sums, _charge) = self.unweighted.restrict_to_services(services)?.table_by_service(&counted).await?;
             let mut functions = std::mem::take(&mut report.functions);
             let mut packages = std::mem::take(&mut report.packages);
             (report.functions, report.packages) = run_blocking(move || {
-                add_service_counts_to_rows(&sums, &counted, &mut functions, &mut packages);
+                add_service_counts_to_rows(&sums, &mut functions, &mut packages);
                 (functions, packages)
             })
             .await?;
@@ -239,7 +235,7 @@ impl<'a> TableReader<'a> {
         }
         if let Some(IntegerCallTree { tree, scale }) = scaled {
             let max_nodes = self.checked.max_nodes;
-            let charged = ChargedTree::new(tree, max_nodes, 1).await?;
+            let charged = ChargedTree::new(self.selection.memory(), tree, max_nodes, 1).await?;
             report.tree = Some(run_blocking(move || tree_to_flame_graph(&charged, scale, max_nodes)).await?);
         }
         Ok(())
@@ -268,7 +264,7 @@ impl<'a> TableReader<'a> {
         report.call_graph = call_graph;
         if let Some(IntegerCallTree { tree, scale }) = inverted {
             // Inverting has applied the limit on nodes.
-            let charged = ChargedTree::new(tree, None, 1).await?;
+            let charged = ChargedTree::new(self.selection.memory(), tree, None, 1).await?;
             report.inverted_tree = Some(run_blocking(move || tree_to_flame_graph(&charged, scale, None)).await?);
         }
         Ok(())

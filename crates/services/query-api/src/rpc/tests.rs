@@ -1,7 +1,5 @@
 //! Tests the conversion of requests to inputs, and of excluded data to the response header.
 
-use flamelake_model::query::GoPgoOptions;
-
 use super::*;
 
 #[test]

@@ -10,7 +10,7 @@ use flamelake_analysis::kind::{
 use flamelake_analysis::reading::{AggregationMethod, ProfileAggregator, QueryResultCaveat};
 use flamelake_analysis::report::{ProfileTypeListEntry, ProfileTypeListResponse};
 use flamelake_analysis::type_name::sample_unit_of;
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, ProfileType, StatusError, is_gauge_profile_type, label_name};
 
@@ -199,7 +199,8 @@ impl QueryApi {
         // query.
         label_names.extend((!selection.selector.is_empty()).then(|| label_name::HAS_ESTIMATED_STACKS_LABEL.to_owned()));
         let selection = ProfileSelectionCriteria { profile_type: None, ..selection.clone() };
-        let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
+        let sets: BTreeSet<Labels> =
+            self.execute(caller, Query::new(selection, kind::LabelSets { names: label_names })).await?;
         let mut stored = StoredTypes::default();
         for (id, labels) in sets.iter().filter_map(|labels| Some((labels.get(label_name::PROFILE_TYPE)?, labels))) {
             let service = labels.value_or_empty(label_name::SERVICE_NAME);

@@ -6,68 +6,20 @@ use std::collections::BTreeSet;
 
 use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
-use flamelake_model::coverage::ProfilingActivity;
 use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::function_index::FunctionSearchResult;
-use flamelake_model::function_series::FunctionSeriesResult;
-use flamelake_model::function_sum_set::FunctionSumSet;
 use flamelake_model::heatmap::HeatmapDotGroup;
-use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, ProfileSelectionCriteria, TimeSpan};
+use flamelake_model::query::{PartialTimeSeries, ProfileSelectionCriteria, Query, TimeSpan, kind};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{CallTreeSet, HeaviestCallTreeNodes, HeaviestFlameGraphNodes};
+use flamelake_model::top_k::{HeaviestCallTreeNodes, HeaviestFlameGraphNodes, HeaviestNodesRequest};
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
 
 use super::top_k::WeightedSelections;
 use super::{Caller, QueryApi};
 use crate::blocking::run_blocking;
-use crate::budget::{ChargedTree, in_budget};
+use crate::budget::ChargedTree;
 use crate::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
 use crate::{heatmap, labels, render, series};
-
-/// The payload of one variant of [`PartialResult`].
-pub(crate) trait ResultPayload: Sized {
-    /// Extracts the payload. Returns `None` if the result is another variant.
-    fn from_result(result: PartialResult) -> Option<Self>;
-}
-
-macro_rules! result_payloads {
-    ($($kind:ident($merged:ty),)*) => {$(
-        impl ResultPayload for $merged {
-            fn from_result(result: PartialResult) -> Option<Self> {
-                match result {
-                    PartialResult::$kind(merged) => Some(merged),
-                    _ => None,
-                }
-            }
-        }
-    )*};
-}
-
-result_payloads! {
-    Strings(BTreeSet<String>),
-    LabelSets(BTreeSet<Labels>),
-    Tree(Tree),
-    Pprof(Vec<u8>),
-    TimeSeries(Vec<PartialTimeSeries>),
-    Heatmap(Vec<HeatmapDotGroup>),
-    TimeSpan(Option<TimeSpan>),
-    FunctionSeries(FunctionSeriesResult),
-    Functions(FunctionSearchResult),
-    Coverage(ProfilingActivity),
-}
-
-impl ResultPayload for CallTreeSet {
-    fn from_result(result: PartialResult) -> Option<Self> {
-        result.into_tree_set()
-    }
-}
-
-impl ResultPayload for FunctionSumSet {
-    fn from_result(result: PartialResult) -> Option<Self> {
-        result.into_function_sum_set()
-    }
-}
 
 impl QueryApi {
     /// Lists the profile types in the range.
@@ -80,7 +32,7 @@ impl QueryApi {
         let selection = self.check(caller, start, |checker| checker.profile_types(start, end)).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
         let name = label_name::PROFILE_TYPE.to_owned();
-        let ids = self.execute(caller, PartialQuery::LabelValues { selection, name }).await?;
+        let ids = self.execute(caller, Query::new(selection, kind::LabelValues { name })).await?;
         Ok(labels::profile_types(&ids))
     }
 
@@ -93,7 +45,7 @@ impl QueryApi {
         let types::LabelNamesRequest { start, end, ref matchers, .. } = request;
         let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
-        let names = self.execute(caller, PartialQuery::LabelNames(selection)).await?;
+        let names = self.execute(caller, Query::new(selection, kind::LabelNames)).await?;
         Ok(labels::names_for_client(names, caller.utf8_label_names))
     }
 
@@ -112,7 +64,7 @@ impl QueryApi {
         };
         let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, named)).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
-        let values: BTreeSet<String> = self.execute(caller, PartialQuery::LabelValues { selection, name }).await?;
+        let values: BTreeSet<String> = self.execute(caller, Query::new(selection, kind::LabelValues { name })).await?;
         run_blocking(|| values.into_iter().collect()).await
     }
 
@@ -127,7 +79,8 @@ impl QueryApi {
         let Some(selection) = selection else { return Ok(Default::default()) };
         // If the client asks for specific label names, assume that it supports them, even if they contain UTF-8 characters.
         let utf8 = caller.utf8_label_names || !label_names.is_empty();
-        let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
+        let sets: BTreeSet<Labels> =
+            self.execute(caller, Query::new(selection, kind::LabelSets { names: label_names })).await?;
         run_blocking(move || labels::sets_for_client(sets, utf8).iter().map(Into::into).collect()).await
     }
 
@@ -159,8 +112,10 @@ impl QueryApi {
     ) -> Result<T, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.tree(input)).await?;
         let max_nodes = max_nodes(checked.as_ref());
-        in_budget(|| async {
-            if let Some(drawn) = self.top_k(caller, [side(&checked)], max_nodes, move |top_k| of_top_k(&top_k)).await? {
+        let checked = &checked;
+        self.in_budget(caller, |caller| async move {
+            let caller = &caller;
+            if let Some(drawn) = self.top_k(caller, [side(checked)], max_nodes, move |top_k| of_top_k(&top_k)).await? {
                 return Ok(drawn);
             }
             let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
@@ -187,14 +142,16 @@ impl QueryApi {
             Ok((checker.diff_nodes(&left, &right)?.0, checker.tree(&left)?, checker.tree(&right)?))
         };
         let (max_nodes, left, right) = self.check(caller, left.start.min(right.start), check).await?;
-        in_budget(|| async {
+        let (left, right) = (&left, &right);
+        self.in_budget(caller, |caller| async move {
+            let caller = &caller;
             if let Some(drawn) =
-                self.top_k(caller, [side(&left), side(&right)], max_nodes, |top_k| top_k.to_flame_graph_diff()).await?
+                self.top_k(caller, [side(left), side(right)], max_nodes, |top_k| top_k.to_flame_graph_diff()).await?
             {
                 return Ok(drawn?.into());
             }
             let whole = |checked: &Option<CheckedTree>| self.tree(caller, checked.clone(), max_nodes, 2);
-            let (left, right) = futures::try_join!(whole(&left), whole(&right))?;
+            let (left, right) = futures::try_join!(whole(left), whole(right))?;
             run_blocking(move || render::diff(&left, &right, max_nodes)).await?
         })
         .await
@@ -209,20 +166,21 @@ impl QueryApi {
         max_nodes: Option<usize>,
         copies: usize,
     ) -> Result<ChargedTree, StatusError> {
-        let tree = match checked {
-            Some(CheckedTree { selection, filter, .. }) => {
-                self.execute(caller, PartialQuery::Tree { selection, filter }).await?
-            }
-            None => Tree::default(),
+        let Some(CheckedTree { selection, filter, .. }) = checked else {
+            return ChargedTree::new(&caller.memory, Tree::default(), max_nodes, copies).await;
         };
-        ChargedTree::new(tree, max_nodes, copies).await
+        let sums = self.tree_set(caller, selection, filter, HeaviestNodesRequest::default()).await?;
+        let charge = caller.memory.reserve(sums.memory_bytes()).await;
+        let (tree, charge) = run_blocking(move || (sums.into_merged_tree(), charge)).await?;
+        drop(charge);
+        ChargedTree::new(&caller.memory, tree, max_nodes, copies).await
     }
 
     /// Returns the totals of profiles over time, in the form of the public API.
     pub(crate) async fn series(&self, caller: &Caller, input: &SeriesInput) -> Result<Vec<types::Series>, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.series(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        let merged = self.execute(caller, PartialQuery::TimeSeries(checked.query.clone())).await?;
+        let merged = self.execute(caller, Query::from(checked.query.clone())).await?;
         run_blocking(move || series::render(merged, &checked)).await
     }
 
@@ -234,7 +192,7 @@ impl QueryApi {
     ) -> Result<Vec<PartialTimeSeries>, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.series(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        self.execute(caller, PartialQuery::TimeSeries(checked.query)).await
+        self.execute(caller, Query::from(checked.query)).await
     }
 
     /// Counts profiles or spans by time and value.
@@ -245,13 +203,13 @@ impl QueryApi {
     ) -> Result<Vec<types::HeatmapSeries>, StatusError> {
         let checked = self.check(caller, input.start, |checker| checker.heatmap(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        let groups: Vec<HeatmapDotGroup> = self.execute(caller, PartialQuery::Heatmap(checked.query.clone())).await?;
+        let groups: Vec<HeatmapDotGroup> = self.execute(caller, Query::from(checked.query.clone())).await?;
         run_blocking(move || heatmap::render(&groups, &checked)).await?
     }
 
     /// Returns the times of the first and the last profile within the retention, or `None` if there are no such profiles.
     pub(crate) async fn time_span(&self, caller: &Caller) -> Result<Option<TimeSpan>, StatusError> {
-        let Ok([tenant]) = <&[TenantId; 1]>::try_from(caller.tenants.as_slice()) else {
+        let Ok([tenant]) = <&[TenantId; 1]>::try_from(&caller.tenants[..]) else {
             let count = caller.tenants.len();
             return Err(StatusError::invalid_argument(format!(
                 "profile stats require exactly one tenant, but the request names {count}"
@@ -259,7 +217,7 @@ impl QueryApi {
         };
         let range = self.now().retained_range(self.tenant_limits(tenant).longest_retention_period());
         let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
-        let merged: Option<TimeSpan> = self.execute(caller, PartialQuery::TimeSpan(selection)).await?;
+        let merged: Option<TimeSpan> = self.execute(caller, Query::new(selection, kind::TimeSpan)).await?;
         // Expired data may not have been deleted yet, but must not be visible.
         Ok(merged.map(|span| TimeSpan { min: span.min.max(range.start_ns()), ..span }))
     }

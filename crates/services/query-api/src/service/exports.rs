@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_analysis::call_graph::render_dot_graph;
 use flamelake_api::google::v1 as pprof;
-use flamelake_model::query::PartialQuery;
+use flamelake_model::query::{Query, kind};
 use flamelake_model::top_k::PrunedCallTree;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{FlameGraphCutoff, PprofBuilder};
@@ -13,7 +13,7 @@ use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{Caller, QueryApi};
 use crate::blocking::run_blocking;
-use crate::budget::{charge_profile_cut, charge_profile_response, in_budget};
+use crate::budget::{charge_profile_cut, charge_profile_response};
 use crate::check::{CheckedPprof, StacktracesInput};
 use crate::render::{self, ProfileConsumer};
 
@@ -42,10 +42,12 @@ impl QueryApi {
         let max_nodes =
             (checked.go_pgo.is_none() && input.filter.labels.is_empty()).then_some(checked.max_nodes.0).flatten();
         let end = TimestampMs(input.end);
-        in_budget(|| async {
+        let checked = &checked;
+        self.in_budget(caller, |caller| async move {
+            let caller = &caller;
             let profile_type = checked.profile_type.clone();
             let encoded = if let Some(max_nodes) = max_nodes {
-                let cut = self.truncated_profile(caller, &checked, max_nodes, reader).await?;
+                let cut = self.truncated_profile(caller, checked, max_nodes, reader).await?;
                 let encode = move |(cut, _charge)| render::encode_profile(&cut, &profile_type, end, reader);
                 run_blocking(move || encode(cut)).await?
             } else {
@@ -53,7 +55,7 @@ impl QueryApi {
                 let finish = move |(merged, _charge)| render::encode_whole_profile(merged, &profile_type, end, reader);
                 run_blocking(move || finish(merged)).await??
             };
-            charge_profile_response(&encoded).await;
+            charge_profile_response(&caller.memory, &encoded).await;
             Ok(encoded)
         })
         .await
@@ -64,10 +66,12 @@ impl QueryApi {
         let checked = self.check(caller, input.start, |checker| checker.pprof(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         let max_nodes = checked.max_nodes.0.unwrap_or(DOT_NODES_DEFAULT);
-        in_budget(|| async {
+        let checked = &checked;
+        self.in_budget(caller, |caller| async move {
+            let caller = &caller;
             let kind = checked.profile_type.clone();
             let source_nodes = max_nodes.max(MIN_NODE_BUDGET_FOR_DOT);
-            let cut = self.truncated_profile(caller, &checked, source_nodes, ProfileConsumer::File).await?;
+            let cut = self.truncated_profile(caller, checked, source_nodes, ProfileConsumer::File).await?;
             let draw = move |(cut, _charge): (PprofBuilder, MemoryReservation)| {
                 render_dot_graph(&cut.to_call_tree(), &kind.to_string(), &kind.sample_unit, max_nodes)
             };
@@ -126,9 +130,9 @@ impl QueryApi {
         shown: Option<Arc<PrunedCallTree>>,
     ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
-        let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };
+        let query = Query::new(selection, kind::Pprof { go_pgo, shown }).with_filter(filter);
         let merged: Vec<u8> = self.execute(caller, query).await?;
-        let charge = charge_profile_cut(&merged).await;
+        let charge = charge_profile_cut(&caller.memory, &merged).await;
         Ok((merged, charge))
     }
 }

@@ -5,11 +5,11 @@
 //! rounds, and it does no harm if rows are flushed to blocks in between.
 
 use flamelake_model::StatusError;
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::query::{ProfileSelectionCriteria, Query, SampleFilter, kind};
 use flamelake_model::top_k::{
     CallTreeSet, HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch, TopKSearchOutcome,
 };
-use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
+use flamelake_runtime::query_memory::MemoryReservation;
 use futures::future::try_join_all;
 
 use super::{Caller, QueryApi};
@@ -45,7 +45,7 @@ impl QueryApi {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
         // Skip the search for the largest nodes if the query is short of memory, and let the caller use the whole tree. Such a query merges
         // its trees as they arrive, and the search would make another copy of the merged tree.
-        if QueryMemoryAccount::current().should_minimise_memory_use() {
+        if caller.memory.should_minimise_memory_use() {
             return Ok(None);
         }
         let mut demand = HeaviestNodesRequest::for_first_round(max_nodes);
@@ -58,7 +58,7 @@ impl QueryApi {
                 tree_sets.push((side, answer, *weight));
                 charges.push(charge);
             }
-            let mut drawing = MemoryReservation::empty();
+            let mut drawing = caller.memory.reserve_nothing();
             let find = move || {
                 let mut sums: [CallTreeSet; SIDES] = std::array::from_fn(|_| CallTreeSet::default());
                 tree_sets.into_iter().for_each(|(side, trees, weight)| sums[side].append_weighted(trees, weight));
@@ -80,7 +80,7 @@ impl QueryApi {
                 // The largest nodes are known, but there was not enough free memory to render them. Wait for the memory here, so that no
                 // blocking thread is held while waiting.
                 Round::Verdict(TopKSearchOutcome::Exact(top_k)) => {
-                    charge_drawing(top_k.node_count() * SIDES).await;
+                    charge_drawing(&caller.memory, top_k.node_count() * SIDES).await;
                     return Ok(Some(run_blocking(move || draw(top_k)).await?));
                 }
                 Round::Verdict(TopKSearchOutcome::NeedsAnotherRound(next)) => demand = next,
@@ -108,8 +108,7 @@ impl QueryApi {
             ..demand.clone()
         };
         let answer = self.tree_set(caller, selection, filter, demand).await?;
-        let charge =
-            MemoryReservation::reserve(answer.memory_bytes() + answer.estimate_top_k_search_bytes(max_nodes)).await;
+        let charge = caller.memory.reserve(answer.memory_bytes() + answer.estimate_top_k_search_bytes(max_nodes)).await;
         Ok((answer, charge))
     }
 
@@ -121,6 +120,7 @@ impl QueryApi {
         filter: SampleFilter,
         demand: HeaviestNodesRequest,
     ) -> Result<CallTreeSet, StatusError> {
-        self.execute(caller, PartialQuery::TreeSet { selection, filter, demand }).await
+        let query = Query::new(selection, kind::CallTree { demand }).with_filter(filter);
+        self.execute(caller, query).await.map(|sums: Box<CallTreeSet>| *sums)
     }
 }

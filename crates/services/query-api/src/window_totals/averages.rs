@@ -7,8 +7,8 @@ use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_api::roles::{ProfileTotalsQuery, SeriesGroupAggregate};
 use flamelake_model::StatusError;
 use flamelake_model::coverage::GroupByValues;
-use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult};
-use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult};
+use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, SampleFilter, kind};
 use flamelake_model::recording_rule::{RecordingRuleAggregation, RecordingRuleError};
 
 use crate::QueryApi;
@@ -32,7 +32,11 @@ impl QueryApi {
         };
         let group_by = query.group_by.clone();
         let functions = FunctionSelector::Names(query.function.iter().cloned().collect());
-        let asked = FunctionSeriesQuery { selection, filter: SampleFilter::default(), functions, group_by, step_ms: 1 };
+        let asked = FunctionSeriesQuery {
+            selection,
+            filter: SampleFilter::default(),
+            kind: kind::FunctionSeries { functions, group_by, step_ms: 1 },
+        };
         let selections = std::slice::from_ref(&asked.selection);
         let (selection, readings) =
             ResolvedSelection::resolve(self, caller, selections, &asked, None, Detail::Processes).await?;
@@ -52,7 +56,12 @@ impl QueryApi {
             // Queries of goroutine profiles normally drop the functions of Go's runtime from the inner end of each stack. Keep them here,
             // because a recording rule counts a function at any position in the stack.
             let whole = selection.refilter(|filter| filter.leaf_skips.clear());
-            sums = Some(whole.fold_series(asked.functions, &asked.group_by, None, GroupSums::new(), add_sums).await?.0);
+            sums = Some(
+                whole
+                    .fold_series(asked.kind.functions, &asked.kind.group_by, None, GroupSums::new(), add_sums)
+                    .await?
+                    .0,
+            );
         }
         let average = |(group, reading): (GroupByValues, AggregatedProfileValue)| {
             let whole =

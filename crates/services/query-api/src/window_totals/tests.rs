@@ -2,7 +2,7 @@
 
 use flamelake_config::Limits;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
-use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeriesPoint};
+use flamelake_model::query::{Kind, PartialResult, PartialTimeSeriesPoint, Query};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ProfileType, TenantId};
 
@@ -10,11 +10,11 @@ use super::*;
 use crate::fixture::api_with_results;
 
 /// Returns the value 1 at the start of a range and 40 at its end. The values of functions are higher by 2.
-fn result(query: &PartialQuery) -> PartialResult {
-    let range = query.selection().range;
+fn result(query: &Query) -> PartialResult {
+    let range = query.selection.range;
     let values = [(range.start(), 1), (range.end(), 40)];
-    match query {
-        PartialQuery::TimeSeries(query) => {
+    match &query.kind {
+        Kind::TimeSeries(query) => {
             assert_eq!(query.step_ms, range.end().0 - range.start().0);
             let point = |(timestamp, sum)| PartialTimeSeriesPoint {
                 timestamp,
@@ -26,7 +26,7 @@ fn result(query: &PartialQuery) -> PartialResult {
             let group = query.group_by.iter().map(|name| Some(format!("a {name}"))).collect();
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: values.map(point).to_vec() }])
         }
-        PartialQuery::FunctionSeries(query) => {
+        Kind::FunctionSeries(query) => {
             let FunctionSelector::Names(names) = &query.functions else { panic!("one function") };
             let point = |(timestamp, total)| FunctionSeriesPoint { timestamp, self_value: 7, total: total + 2 };
             let functions = names.iter().map(|name| FunctionTimeSeries {

@@ -7,10 +7,10 @@
 //! Entries are evicted only while a query is planned, and never while a query holds them. A query that is larger than the cache therefore
 //! cannot evict the entries that it has planned to use.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use flamelake_runtime::cache::{Cache, CacheValue, Evicts};
 use parking_lot::Mutex;
 
 use super::samples::{Piece, Samples, sample_bytes};
@@ -26,28 +26,18 @@ pub(super) enum PieceOrigin {
     Service(u16),
 }
 
-/// An LRU cache of the decoded samples of individual profiles and rollups, limited in bytes. The default cache has a
-/// capacity of 0.
-#[derive(Debug, Default)]
-pub(super) struct PieceCache {
-    bytes_max: usize,
-    state: Mutex<State>,
-}
+/// The entries, by the table and partition that they were read from, and by their first row. Each consists of complete profiles, and they
+/// do not overlap.
+type Pieces = Cache<(PieceOrigin, u64), CachedRows>;
 
-#[derive(Debug, Default)]
-struct State {
-    /// The entries, keyed by the table and partition that they were read from, and by their first row. Each entry consists of complete
-    /// profiles, and entries do not overlap.
-    entries: BTreeMap<(PieceOrigin, u64), Entry>,
-    bytes: usize,
-    /// A logical clock for the LRU order. It advances with each lookup.
-    now: u64,
-}
-
+/// The decoded samples of single profiles and rollups. The default cache has no room.
 #[derive(Debug)]
-struct Entry {
-    cached: Arc<CachedRows>,
-    used_at: u64,
+pub(super) struct PieceCache(Mutex<Pieces>);
+
+impl Default for PieceCache {
+    fn default() -> Self {
+        Self::new(0)
+    }
 }
 
 /// Samples of consecutive profiles of one series.
@@ -56,6 +46,12 @@ pub(super) struct CachedRows {
     /// The row numbers of the samples, relative to the partition's first row.
     pub(super) rows: Range<u64>,
     pub(super) samples: Samples,
+}
+
+impl CacheValue for CachedRows {
+    fn own_bytes(&self) -> usize {
+        entry_bytes(&self.rows)
+    }
 }
 
 /// The result of a cache lookup. Each requested profile is in exactly one of the two lists.
@@ -72,23 +68,23 @@ pub(super) fn entry_bytes(rows: &Range<u64>) -> usize {
 
 impl PieceCache {
     pub(super) fn new(bytes_max: usize) -> Self {
-        Self { bytes_max, state: Mutex::default() }
+        Self(Mutex::new(Cache::new(bytes_max)))
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.state.lock().bytes
+        self.0.lock().bytes()
     }
 
     /// Splits the requested profiles into cache hits and cache misses, and keeps their order.
     pub(super) fn look_up<'a>(&self, origin: PieceOrigin, pieces: &[Piece<'a>]) -> CacheLookup<'a> {
         let mut lookup = CacheLookup::default();
-        let mut state = self.state.lock();
-        state.now += 1;
+        let mut cache = self.0.lock();
         for &Piece { series, mut profiles } in pieces {
             while let Some(first) = profiles.first() {
                 let start = u64::from(first.samples_start);
-                let cached = state.touch(origin, start);
-                let end = cached.as_ref().map_or_else(|| state.next_start(origin, start), |cached| cached.rows.end);
+                let cached = find_row(&mut cache, origin, start);
+                let end =
+                    cached.as_ref().map_or_else(|| find_next_start(&cache, origin, start), |cached| cached.rows.end);
                 let count = 1 + profiles[1..].partition_point(|row| u64::from(row.samples_end) <= end);
                 let piece = Piece { series, profiles: &profiles[..count] };
                 match cached {
@@ -104,55 +100,34 @@ impl PieceCache {
     /// Copies the samples of consecutive profiles into the cache, unless there is no room or another query has already cached some of these
     /// rows.
     pub(super) fn insert(&self, origin: PieceOrigin, rows: Range<u64>, stacks: &[u32], values: &[i64]) {
-        let bytes = entry_bytes(&rows);
-        let mut state = self.state.lock();
-        let overlaps = state.touch(origin, rows.start).is_some() || state.next_start(origin, rows.start) < rows.end;
-        if rows.is_empty() || overlaps || bytes > self.bytes_max - state.bytes {
+        let mut cache = self.0.lock();
+        let overlaps = find_row(&mut cache, origin, rows.start).is_some()
+            || find_next_start(&cache, origin, rows.start) < rows.end;
+        if rows.is_empty() || overlaps || entry_bytes(&rows) > cache.bytes_max() - cache.bytes() {
             return;
         }
         let samples = Samples { stacks: stacks.to_vec(), values: values.to_vec(), ..Samples::default() };
-        let key = (origin, rows.start);
-        let used_at = state.now;
-        state.entries.insert(key, Entry { cached: Arc::new(CachedRows { rows, samples }), used_at });
-        state.bytes += bytes;
+        cache.insert(&(origin, rows.start), Arc::new(CachedRows { rows, samples }), Evicts::Nothing, 0);
     }
 
-    /// Evicts the least recently used entries until there is room for `bytes` more. Entries that a query is using are
-    /// never evicted.
+    /// See [`Cache::make_room`].
     pub(super) fn make_room(&self, bytes: usize) {
-        let target = self.bytes_max.saturating_sub(bytes);
-        let mut state = self.state.lock();
-        if state.bytes <= target {
-            return;
-        }
-        let unused = state.entries.iter().filter(|(_, entry)| Arc::strong_count(&entry.cached) == 1);
-        let mut oldest: Vec<_> = unused.map(|(key, entry)| (entry.used_at, *key)).collect();
-        oldest.sort_unstable();
-        for (_, key) in oldest {
-            if state.bytes <= target {
-                break;
-            }
-            if let Some(entry) = state.entries.remove(&key) {
-                state.bytes -= entry_bytes(&entry.cached.rows);
-            }
-        }
+        let mut cache = self.0.lock();
+        cache.make_room(bytes);
+        cache.take_evicted();
     }
 }
 
-impl State {
-    /// Finds the entry that contains a row, and marks it as used.
-    fn touch(&mut self, origin: PieceOrigin, row: u64) -> Option<Arc<CachedRows>> {
-        let (_, entry) = self.entries.range_mut((origin, 0)..=(origin, row)).next_back()?;
-        entry.cached.rows.contains(&row).then(|| {
-            entry.used_at = self.now;
-            Arc::clone(&entry.cached)
-        })
-    }
+/// Returns the entry that contains a row, and counts that as a use.
+fn find_row(cache: &mut Pieces, origin: PieceOrigin, row: u64) -> Option<Arc<CachedRows>> {
+    let (&key, _) =
+        cache.peek_range((origin, 0)..=(origin, row)).next_back().filter(|(_, cached)| cached.rows.contains(&row))?;
+    cache.get(&key)
+}
 
-    /// Returns the first row of the next entry at or after `row`.
-    fn next_start(&self, origin: PieceOrigin, row: u64) -> u64 {
-        self.entries.range((origin, row)..=(origin, u64::MAX)).next().map_or(u64::MAX, |((_, start), _)| *start)
-    }
+/// Returns the first row of the next entry at or after `row`.
+fn find_next_start(cache: &Pieces, origin: PieceOrigin, row: u64) -> u64 {
+    cache.peek_range((origin, row)..=(origin, u64::MAX)).next().map_or(u64::MAX, |((_, start), _)| *start)
 }
 
 #[cfg(test)]

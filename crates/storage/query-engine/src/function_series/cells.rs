@@ -5,7 +5,7 @@ use flamelake_model::function_series::{
     AllFunctionsTotalSeries, FUNCTION_SERIES_POINTS_MAX, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
     FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
-use flamelake_model::function_sums::SelfAndTotalByFunction;
+use flamelake_model::table::SelfAndTotalByFunction;
 use flamelake_model::top_k::{SelfAndTotal, SelfAndTotalByNameId};
 use flamelake_symbols::SymbolSource;
 use foldhash::{HashMap, HashMapExt};

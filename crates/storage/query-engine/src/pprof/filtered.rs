@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use flamelake_model::query::{QueryStats, SampleFilter};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_pprof::{FunctionToIntern, PprofBuilder};
-use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use flamelake_runtime::yield_to_other_tasks;
 use flamelake_symbols::{FilteredCallTree, SymbolDetailLevel, SymbolSource as _};
 
@@ -26,6 +26,7 @@ pub(super) struct FilteredExport<'a> {
     pub(super) series_filter: &'a SeriesFilter<'a>,
     pub(super) filter: &'a SampleFilter,
     pub(super) stacks: &'a StackFilter,
+    pub(super) memory: &'a QueryMemoryAccount,
 }
 
 impl FilteredExport<'_> {
@@ -35,9 +36,9 @@ impl FilteredExport<'_> {
         charge: &mut MemoryReservation,
         stats: &mut QueryStats,
     ) -> Result<(), ProfileSourceError> {
-        let Self { source, partition, series_filter, filter, stacks } = *self;
+        let Self { source, partition, series_filter, filter, stacks, memory } = *self;
         let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
-        let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
+        let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service, memory).await;
         let tree = FilteredCallTree::new(&matcher);
         let kept_locations = matcher.kept_locations_collector();
         let site = CallSite::resolve(&tree, &filter.call_site);

@@ -9,6 +9,10 @@ const VALUE_BYTES: usize = 1000;
 
 struct Value(Vec<Arc<CallTrie>>);
 
+impl Keyed for Value {
+    type Key = CacheKey;
+}
+
 impl CacheableQueryResult for Value {
     fn own_bytes(&self) -> usize {
         VALUE_BYTES - ENTRY_BYTES
@@ -28,10 +32,10 @@ fn count_hits(cache: &SharedQueryResultCache, keys: std::ops::Range<u32>) -> usi
     let query = begin(cache, "shop");
     let mut hits = 0;
     for key in keys.map(|key| CacheKey::from_inputs(&key)) {
-        if query.get::<Value>(key).is_some() {
+        if query.get::<Value>(&key).is_some() {
             hits += 1;
         } else {
-            query.try_insert(key, &Arc::new(Value(Vec::new())));
+            query.try_insert(&key, &Arc::new(Value(Vec::new())));
         }
     }
     hits
@@ -58,11 +62,11 @@ fn a_final_result_outlasts_intermediate_results_but_not_for_ever() {
     let key = CacheKey::from_inputs(&"four weeks");
     for (queries, is_kept) in [(FINAL_RESULT_REPRIEVES, true), (FINAL_RESULT_REPRIEVES + 1, false)] {
         let cache = SharedQueryResultCache::new(3 * VALUE_BYTES as u64);
-        assert!(begin(&cache, "shop").try_insert_long_lived(key, &Arc::new(Value(Vec::new()))));
+        assert!(begin(&cache, "shop").try_insert_long_lived(&key, &Arc::new(Value(Vec::new()))));
         for query in 0..queries {
             count_hits(&cache, 10 * query..10 * query + 10);
         }
-        assert_eq!(begin(&cache, "shop").get::<Value>(key).is_some(), is_kept, "after {queries} queries");
+        assert_eq!(begin(&cache, "shop").get::<Value>(&key).is_some(), is_kept, "after {queries} queries");
     }
 }
 
@@ -71,12 +75,12 @@ fn a_final_result_evicts_intermediate_results_first_and_then_the_oldest_final_on
     let cache = SharedQueryResultCache::new(2 * VALUE_BYTES as u64);
     let query = begin(&cache, "shop");
     let keys = [0_u32, 1, 2, 3].map(|key| CacheKey::from_inputs(&key));
-    let list_kept = || keys.map(|key| query.get::<Value>(key).is_some());
-    assert!(query.try_insert_long_lived(keys[0], &Arc::new(Value(Vec::new()))));
-    assert!(query.try_insert(keys[1], &Arc::new(Value(Vec::new()))));
-    assert!(query.try_insert_long_lived(keys[2], &Arc::new(Value(Vec::new()))));
+    let list_kept = || keys.map(|key| query.get::<Value>(&key).is_some());
+    assert!(query.try_insert_long_lived(&keys[0], &Arc::new(Value(Vec::new()))));
+    assert!(query.try_insert(&keys[1], &Arc::new(Value(Vec::new()))));
+    assert!(query.try_insert_long_lived(&keys[2], &Arc::new(Value(Vec::new()))));
     assert_eq!(list_kept(), [true, false, true, false]);
-    assert!(query.try_insert_long_lived(keys[3], &Arc::new(Value(Vec::new()))));
+    assert!(query.try_insert_long_lived(&keys[3], &Arc::new(Value(Vec::new()))));
     assert_eq!(list_kept(), [false, false, true, true]);
 }
 
@@ -84,7 +88,7 @@ fn a_final_result_evicts_intermediate_results_first_and_then_the_oldest_final_on
 fn a_value_that_a_query_holds_is_not_evicted() {
     let cache = SharedQueryResultCache::new(2 * VALUE_BYTES as u64);
     count_hits(&cache, 0..2);
-    let held = begin(&cache, "shop").get::<Value>(CacheKey::from_inputs(&0_u32));
+    let held = begin(&cache, "shop").get::<Value>(&CacheKey::from_inputs(&0_u32));
     assert_eq!([10..20, 10..20, 0..1].map(|keys| count_hits(&cache, keys)), [0, 1, 1]);
     drop(held);
     assert_eq!([30..32, 30..32].map(|keys| count_hits(&cache, keys)), [0, 2]);
@@ -97,7 +101,7 @@ fn a_call_trie_counts_once_and_as_long_as_a_value_holds_it() {
     let trie = Arc::clone(DataSourceCallTree::from(&tree).trie());
     let cache = SharedQueryResultCache::new(1 << 20);
     let query = begin(&cache, "shop");
-    let insert = |key: u32, tries| assert!(query.try_insert(CacheKey::from_inputs(&key), &Arc::new(Value(tries))));
+    let insert = |key: u32, tries| assert!(query.try_insert(&CacheKey::from_inputs(&key), &Arc::new(Value(tries))));
     (0..2).for_each(|key| insert(key, vec![Arc::clone(&trie)]));
     assert_eq!(cache.memory_bytes(), 2 * VALUE_BYTES + trie.memory_bytes());
     insert(0, Vec::new());
@@ -111,8 +115,8 @@ fn values_belong_to_their_tenant_and_leave_with_it_or_after_an_idle_hour() {
     let cache = SharedQueryResultCache::new(1 << 20);
     let key = CacheKey::from_inputs(&0_u32);
     count_hits(&cache, 0..3);
-    assert!(begin(&cache, "bank").get::<Value>(key).is_none());
-    assert!(begin(&cache, "bank").try_insert(key, &Arc::new(Value(Vec::new()))));
+    assert!(begin(&cache, "bank").get::<Value>(&key).is_none());
+    assert!(begin(&cache, "bank").try_insert(&key, &Arc::new(Value(Vec::new()))));
     let shop = TenantId::parse("shop").unwrap();
     cache.forget_tenant(&shop);
     assert_eq!(cache.memory_bytes(), VALUE_BYTES);

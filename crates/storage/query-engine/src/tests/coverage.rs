@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::{ProfilingActivity, ProfilingActivityQuery};
+use flamelake_model::coverage::ProfilingActivity;
 use flamelake_model::empty_profile;
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
+use flamelake_model::query::kind;
 
 use super::*;
 
@@ -22,17 +23,17 @@ fn pushes() -> Vec<TestProfile> {
 }
 
 fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNamesByService) -> ProfilingActivity {
-    let query = ProfilingActivityQuery {
-        may_pool: true,
+    let query = Query {
         selection: selection(selector, 0, 100),
-        profile_ids: Vec::new(),
-        group_by: vec!["handler".to_owned()],
-        cell_ms: 1000,
-        sample_labels: sample_labels.clone(),
+        filter: SampleFilter::default(),
+        kind: kind::Coverage {
+            may_pool: true,
+            group_by: vec!["handler".to_owned()],
+            cell_ms: 1000,
+            sample_labels: sample_labels.clone(),
+        },
     };
-    let PartialResult::Coverage(found) = ask(profiles, &PartialQuery::Coverage(query)).result else {
-        panic!("no coverage")
-    };
+    let PartialResult::Coverage(found) = ask(profiles, &Query::from(query)).result else { panic!("no coverage") };
     found
 }
 
@@ -76,7 +77,7 @@ fn a_filter_by_process_selects_pushes_by_time() {
         let ranges = ranges.iter().map(|&(pod, from, to)| (process(pod), vec![(from, to)])).collect();
         let processes = Some(Arc::new(ProcessFilter { sample_labels: handler(), ranges }));
         let filter = SampleFilter { processes, ..SampleFilter::default() };
-        folded(&ask(&pushes(), &PartialQuery::Tree { selection: selection("{}", 0, 100), filter }))
+        folded(&ask(&pushes(), &Query::new(selection("{}", 0, 100), kind::CallTree::default()).with_filter(filter)))
     };
     assert_eq!(tree(&[("a", i64::MIN, 19)]), ["main;cart 1", "main;export 2"]);
     assert_eq!(tree(&[("a", 20, i64::MAX), ("b", 10, 10)]), ["main;cart 12"]);

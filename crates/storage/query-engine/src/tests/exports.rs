@@ -1,7 +1,8 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
+use flamelake_model::query::kind;
 use flamelake_model::top_k::{
-    HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch as _, TopKSearchOutcome,
+    CallTreeSet, HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch as _, TopKSearchOutcome,
 };
 use flamelake_pprof::{
     FlameGraphCutoff, PprofBuilder, PprofMetadata, UnsymbolisedLocationPolicy, try_append_pprof_metadata,
@@ -45,8 +46,7 @@ fn sources(stacks: &[(String, i64, usize)]) -> Vec<Vec<TestProfile>> {
 
 fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&HeaviestCallTreeNodes<1>>) -> Vec<u8> {
     let shown = top_k.map(|top_k| top_k.visible_paths_within_size_limit().unwrap().into());
-    let query =
-        PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter: filter.clone(), go_pgo: None, shown };
+    let query = Query::new(selection("{}", 0, 1000), kind::Pprof { go_pgo: None, shown }).with_filter(filter.clone());
     match ask(source, &query).result {
         PartialResult::Pprof(bytes) => bytes,
         other => panic!("no pprof: {other:?}"),
@@ -62,11 +62,11 @@ fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
 fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> HeaviestCallTreeNodes<1> {
     let demand = HeaviestNodesRequest::for_first_round(max_nodes);
     let query =
-        PartialQuery::TreeSet { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
+        Query::new(selection("{}", 0, 1000), kind::CallTree { demand: demand.clone() }).with_filter(filter.clone());
     let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
     match HeaviestCallTreeNodes::search_server_results(
-        [merger.finish().unwrap().result.into_tree_set().unwrap()],
+        [*Box::<CallTreeSet>::try_from(merger.finish().unwrap().result).unwrap()],
         max_nodes,
         &demand,
     ) {

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchQuery, FunctionSearchResult};
+use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::function_series::FunctionRegex;
+use flamelake_model::query::kind;
 
 use super::*;
 
 fn found(selection: ProfileSelectionCriteria, text: &str, limit: usize) -> FunctionSearchResult {
     let functions = FunctionRegex::containing(text).unwrap();
-    let query = PartialQuery::Functions(FunctionSearchQuery { selection, functions, limit });
+    let query = Query::new(selection, kind::FunctionSearch { functions, limit });
     match ask(&fleet(), &query).result {
         PartialResult::Functions(index) => index,
         other => panic!("no functions: {other:?}"),

@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::function_series::{
-    FunctionRegex, FunctionSelector, FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
-};
+use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesResult, FunctionTimeSeries};
+use flamelake_model::query::kind;
+use flamelake_model::tree::Tree;
 
 use super::*;
 
@@ -12,14 +12,16 @@ fn question(start: i64, end: i64, step_ms: i64, group_by: &[&str]) -> FunctionSe
     FunctionSeriesQuery {
         selection: selection("{}", start, end),
         filter: SampleFilter::default(),
-        functions: FunctionSelector::All,
-        group_by: group_by.iter().map(|name| (*name).to_owned()).collect(),
-        step_ms,
+        kind: kind::FunctionSeries {
+            functions: FunctionSelector::All,
+            group_by: group_by.iter().map(|name| (*name).to_owned()).collect(),
+            step_ms,
+        },
     }
 }
 
 fn answer(profiles: &[TestProfile], query: FunctionSeriesQuery) -> FunctionSeriesResult {
-    match ask(profiles, &PartialQuery::FunctionSeries(query)).result {
+    match ask(profiles, &Query::from(query)).result {
         PartialResult::FunctionSeries(series) => series,
         other => panic!("no functions: {other:?}"),
     }
@@ -86,15 +88,20 @@ fn stacks_lose_the_inner_frames_of_the_first_expression_that_leaves_one() {
     let filter = SampleFilter { leaf_skips, ..SampleFilter::default() };
     let query = FunctionSeriesQuery { filter: filter.clone(), ..question(100, 100, 50, &[]) };
     assert_eq!(lines(&answer(&fleet, query)), ["/a 100=1/3", "/b 100=2/2", "/park 100=8/8", "/rt 100=4/7", " 100=15"]);
-    let tree = ask(&fleet, &PartialQuery::Tree { selection: selection("{}", 100, 100), filter }).result;
-    let PartialResult::Tree(tree) = tree else { panic!("no tree: {tree:?}") };
+    let tree =
+        ask(&fleet, &Query::new(selection("{}", 100, 100), kind::CallTree::default()).with_filter(filter)).result;
+    let tree = Tree::try_from(tree).unwrap();
     let expected = [("rt;a", 1), ("a;rt;b", 2), ("rt", 4), ("park;park", 8)];
     assert_eq!(tree.folded_stacks(), expected.map(|(stack, value)| (stack.to_owned(), value)).into());
 }
 
 #[test]
 fn functions_are_chosen_by_name_and_totals_count_all() {
-    let of = |functions| lines(&answer(&fleet(), FunctionSeriesQuery { functions, ..question(200, 200, 50, &[]) }));
+    let of = |functions| {
+        let mut query = question(200, 200, 50, &[]);
+        query.kind.functions = functions;
+        lines(&answer(&fleet(), query))
+    };
     let names = ["leaf", "nope", "wor"].map(str::to_owned);
     assert_eq!(of(FunctionSelector::Names(names.into())), ["/leaf 200=7/7", " 200=18"]);
     assert_eq!(of(FunctionSelector::Names(BTreeSet::new())), [" 200=18"]);
@@ -123,7 +130,7 @@ fn filters_restrict_functions_and_totals() {
 fn brute_force(profiles: &[TestProfile], query: &FunctionSeriesQuery) -> Vec<String> {
     let start = query.selection.range.start().0;
     let last = query.last_point_time().0;
-    let step = query.step_ms;
+    let step = query.kind.step_ms;
     let mut functions: BTreeMap<(String, String), BTreeMap<i64, (i64, i64)>> = BTreeMap::new();
     let mut totals: BTreeMap<String, BTreeMap<i64, i64>> = BTreeMap::new();
     for profile in profiles {
@@ -140,7 +147,9 @@ fn brute_force(profiles: &[TestProfile], query: &FunctionSeriesQuery) -> Vec<Str
                 && stack.iter().zip(&query.filter.call_site).all(|(name, wanted)| name == wanted);
             let (Some(leaf), true) = (stack.last(), is_below) else { continue };
             *totals.entry(group.clone()).or_default().entry(bucket).or_default() += sample.value;
-            for name in stack.iter().collect::<BTreeSet<_>>().into_iter().filter(|name| query.functions.matches(name)) {
+            for name in
+                stack.iter().collect::<BTreeSet<_>>().into_iter().filter(|name| query.kind.functions.matches(name))
+            {
                 let function = functions.entry((group.clone(), (*name).to_owned())).or_default();
                 let (self_value, total) = function.entry(bucket).or_default();
                 *total += sample.value;
@@ -183,10 +192,10 @@ proptest! {
         filter in any_filter(),
     ) {
         let profiles: Vec<TestProfile> = pushes.into_iter().flatten().collect();
-        let selection = ProfileSelectionCriteria { profile_type: Some(ProfileType::parse(CPU).unwrap()), ..query.selection().clone() };
+        let selection = ProfileSelectionCriteria { profile_type: Some(ProfileType::parse(CPU).unwrap()), ..query.selection.clone() };
         // Stack filters are tested separately, in the module `stack_filter`.
         let filter = SampleFilter { stacks: None, ..filter };
-        let query = FunctionSeriesQuery { selection, filter, functions, group_by: vec!["pod".to_owned()], step_ms };
+        let query = FunctionSeriesQuery { selection, filter, kind: kind::FunctionSeries { functions, group_by: vec!["pod".to_owned()], step_ms } };
         prop_assert_eq!(lines(&answer(&profiles, query.clone())), brute_force(&profiles, &query));
     }
 }

@@ -2,9 +2,12 @@
 
 use std::sync::Arc;
 
-use flamelake_model::function_series::{FunctionSelector, FunctionSeriesQuery};
+use flamelake_model::function_series::FunctionSelector;
+use flamelake_model::query::{FunctionSeriesResult, kind};
 use flamelake_model::stack_filter::StackFilter;
+use flamelake_model::table::{FunctionTable, PackedFunctionSums};
 use flamelake_model::top_k::DataSourceCallTree;
+use flamelake_model::tree::Tree;
 
 use super::*;
 
@@ -51,24 +54,28 @@ proptest! {
         let fleet = pushes.concat();
         let selection = selection("{}", 0, 2_000);
         let filter = SampleFilter { stacks: Some(StackFilter::parse(&rules).unwrap().into()), ..SampleFilter::default() };
-        let graph = ask(&fleet, &PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() });
-        let table = ask(&fleet, &PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: false, may_defer: false });
-        let PartialResult::Tree(tree) = graph.result else { panic!("expected a tree") };
+        let graph = ask(&fleet, &Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter.clone()));
+        let table = ask(&fleet, &Query::new(selection, kind::Table { functions: FunctionSelector::All, is_by_service: false }).with_filter(filter));
+        let tree = Tree::try_from(graph.result).unwrap();
         let expected = DataSourceCallTree::from(&tree).function_sums(&FunctionSelector::All);
-        prop_assert_eq!((table.result.into_function_sums().map(|sums| sums.unpack()), table.stats), (Some(expected), graph.stats));
+        prop_assert_eq!((FunctionTable::try_from(table.result).unwrap(), table.stats), (PackedFunctionSums::from(&expected).into(), graph.stats));
     }
 
-    /// Release 0.4.0 answers a table by service with the time series of one bucket.
     #[test]
     fn a_table_by_service_equals_the_series_by_service(pushes in proptest::collection::vec(any_push(), 1..12), stacks in any_stack_filter()) {
         let fleet = pushes.concat();
         let selection = selection("{}", 0, 2_000);
         let filter = SampleFilter { stacks: Some(stacks), ..SampleFilter::default() };
         let group_by = vec![label_name::SERVICE_NAME.to_owned()];
-        let series = FunctionSeriesQuery { selection: selection.clone(), filter: filter.clone(), functions: FunctionSelector::All, group_by, step_ms: 1 };
-        let series = ask(&fleet, &PartialQuery::FunctionSeries(series.with_one_step_covering_range()));
-        let table = ask(&fleet, &PartialQuery::FunctionSums { selection, filter, functions: FunctionSelector::All, is_by_service: true, may_defer: false });
-        prop_assert_eq!(table.result.into_function_sums().unwrap(), series.result.into_function_sums().unwrap());
+        let series = FunctionSeriesQuery { selection: selection.clone(), filter: filter.clone(), kind: kind::FunctionSeries { functions: FunctionSelector::All, group_by, step_ms: 1 } };
+        let series = ask(&fleet, &Query::from(series.with_one_step_covering_range()));
+        let table = ask(&fleet, &Query::new(selection, kind::Table { functions: FunctionSelector::All, is_by_service: true }).with_filter(filter));
+        let mut expected = FunctionTable::default();
+        for line in FunctionSeriesResult::try_from(series.result).unwrap().functions {
+            let rows = line.points.iter().map(|point| (line.function.as_str(), [point.self_value, point.total]));
+            expected.add_rows(line.group[0].as_deref().map(Into::into), rows.collect());
+        }
+        prop_assert_eq!(FunctionTable::try_from(table.result).unwrap(), expected);
     }
 
     #[test]
@@ -78,9 +85,9 @@ proptest! {
         fleet.iter_mut().for_each(|profile| profile.samples.retain(|sample| sample.value > 0 && !sample.stack.is_empty()));
         let selection = selection("{}", 0, 2_000);
         let filter = SampleFilter { stacks: Some(stacks), ..SampleFilter::default() };
-        let total = |query: PartialQuery| -> i64 {
+        let total = |query: Query| -> i64 {
             match ask(&fleet, &query).result {
-                PartialResult::Tree(tree) => tree.folded_stacks().values().sum(),
+                PartialResult::Sums(sums) => sums.into_merged_tree().folded_stacks().values().sum(),
                 PartialResult::Pprof(bytes) => <Profile as prost::Message>::decode(&bytes[..]).unwrap().sample.iter().map(|it| it.value[0]).sum(),
                 PartialResult::TimeSeries(series) => series.iter().flat_map(|it| &it.points).map(|it| it.sum).sum(),
                 PartialResult::FunctionSeries(table) if table.functions.is_empty() => table.totals.iter().flat_map(|it| &it.points).map(|it| it.value).sum(),
@@ -89,10 +96,10 @@ proptest! {
             }
         };
         let chart = TimeSeriesQuery { filter: filter.clone(), ..series_query(0, 2_000, 500, &[]) };
-        let export = PartialQuery::Pprof { selection: selection.clone(), filter: filter.clone(), go_pgo: None, shown: None };
-        let graph = total(PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() });
-        let table = FunctionSeriesQuery { selection, filter, functions: FunctionSelector::All, group_by: Vec::new(), step_ms: 500 };
-        let totals = PartialQuery::FunctionSeries(FunctionSeriesQuery { functions: FunctionSelector::Names(Default::default()), ..table.clone() });
-        prop_assert_eq!([PartialQuery::TimeSeries(chart), export, PartialQuery::FunctionSeries(table), totals].map(total), [graph; 4]);
+        let export = Query::new(selection.clone(), kind::Pprof::default()).with_filter(filter.clone());
+        let graph = total(Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter.clone()));
+        let table = FunctionSeriesQuery { selection, filter, kind: kind::FunctionSeries { functions: FunctionSelector::All, group_by: Vec::new(), step_ms: 500 } };
+        let totals = Query::from(FunctionSeriesQuery { kind: kind::FunctionSeries { functions: FunctionSelector::Names(Default::default()), ..table.kind.clone() }, ..table.clone() });
+        prop_assert_eq!([Query::from(chart), export, Query::from(table), totals].map(total), [graph; 4]);
     }
 }

@@ -27,7 +27,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "catalog" => &["block", "config", "model", "object-storage", "runtime"],
         "query-engine" => &["block", "model", "pprof", "runtime", "symbols"],
         // The `net` layer does not depend on storage.
-        "api" => &["model", "pprof", "wire"],
+        "api" => &["model", "pprof", "runtime", "wire"],
         "outgoing" => &[],
         "auth" => &["config", "model", "outgoing", "runtime", "wire"],
         "rpc" => &["auth", "config", "model", "runtime", "telemetry", "wire"],

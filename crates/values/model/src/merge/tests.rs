@@ -1,6 +1,7 @@
 //! Tests that the layout of the data changes neither results nor errors, and checks each bound.
 
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use flamelake_testkit::seeded_rng;
 use rand::Rng as _;
@@ -8,20 +9,18 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use super::*;
-use crate::coverage::{
-    ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, ProfilingActivityQuery,
-    SampleSumsOfLabelGroup,
-};
-use crate::function_index::{FunctionOccurrence, FunctionSearchQuery};
-use crate::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesQuery, TotalOfAllFunctionsAtTime};
-use crate::function_sums::{PackedFunctionSums, SelfAndTotalByFunction};
-use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey, HeatmapQuery};
+use crate::coverage::{ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup};
+use crate::function_index::FunctionOccurrence;
+use crate::function_index::FunctionSearchResult;
+use crate::function_series::{FunctionRegex, FunctionSelector, TotalOfAllFunctionsAtTime};
+use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey};
+use crate::query::TimeSpan;
 use crate::query::{
     AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult,
-    FunctionTimeSeries, PartialTimeSeries, PartialTimeSeriesPoint, ProfileSelectionCriteria, SampleFilter,
-    TimeSeriesQuery,
+    FunctionTimeSeries, Kind, PartialTimeSeries, PartialTimeSeriesPoint, ProfileSelectionCriteria, SampleFilter, kind,
 };
 use crate::selector::Selector;
+use crate::table::PackedFunctionSums;
 use crate::top_k::HeaviestNodesRequest;
 use crate::tree::Tree;
 use crate::{ErrorCode, Label, Labels, ProfileId, TimeRange, TimestampMs, TimestampNs};
@@ -56,62 +55,43 @@ fn selection() -> ProfileSelectionCriteria {
 }
 
 /// One query of each kind.
-fn queries() -> Vec<PartialQuery> {
+fn queries() -> Vec<Query> {
     let filter = SampleFilter::default();
     let group_by = vec!["pod".to_owned()];
     let step_ms = 10;
     vec![
-        PartialQuery::LabelNames(selection()),
-        PartialQuery::Series { selection: selection(), label_names: Vec::new() },
-        PartialQuery::Tree { selection: selection(), filter: filter.clone() },
-        PartialQuery::Pprof { selection: selection(), filter: filter.clone(), go_pgo: None, shown: None },
-        PartialQuery::TimeSeries(TimeSeriesQuery {
-            selection: selection(),
-            filter: filter.clone(),
-            group_by: group_by.clone(),
-            step_ms,
-            exemplars: ExemplarKind::Individual,
-        }),
-        PartialQuery::FunctionSeries(FunctionSeriesQuery {
-            selection: selection(),
-            filter,
-            functions: FunctionSelector::All,
-            group_by: group_by.clone(),
-            step_ms,
-        }),
-        PartialQuery::Functions(FunctionSearchQuery {
-            selection: selection(),
-            functions: FunctionRegex::containing("").unwrap(),
-            limit: 4,
-        }),
-        PartialQuery::Heatmap(HeatmapQuery {
-            selection: selection(),
-            group_by,
-            step_ms,
-            kind: HeatmapDotKind::Profile,
-            labels: true,
-        }),
-        PartialQuery::TimeSpan(selection()),
-        PartialQuery::Coverage(ProfilingActivityQuery {
-            may_pool: true,
-            selection: selection(),
-            profile_ids: Vec::new(),
-            group_by: vec!["pod".to_owned()],
-            cell_ms: 20,
-            sample_labels: Default::default(),
-        }),
-        PartialQuery::FunctionSums {
-            is_by_service: false,
-            may_defer: false,
-            selection: selection(),
-            filter: SampleFilter::default(),
-            functions: FunctionSelector::All,
-        },
+        Query::new(selection(), kind::LabelNames),
+        Query::new(selection(), kind::LabelSets { names: Vec::new() }),
+        Query::new(selection(), kind::CallTree::default()).with_filter(filter.clone()),
+        Query::new(selection(), kind::Pprof::default()).with_filter(filter.clone()),
+        Query::new(
+            selection(),
+            kind::TimeSeries { group_by: group_by.clone(), step_ms, exemplars: ExemplarKind::Individual },
+        )
+        .with_filter(filter.clone()),
+        Query::new(
+            selection(),
+            kind::FunctionSeries { functions: FunctionSelector::All, group_by: group_by.clone(), step_ms },
+        )
+        .with_filter(filter),
+        Query::new(selection(), kind::FunctionSearch { functions: FunctionRegex::containing("").unwrap(), limit: 4 }),
+        Query::new(selection(), kind::Heatmap { group_by, step_ms, dots: HeatmapDotKind::Profile, labels: true }),
+        Query::new(selection(), kind::TimeSpan),
+        Query::new(
+            selection(),
+            kind::Coverage {
+                may_pool: true,
+                group_by: vec!["pod".to_owned()],
+                cell_ms: 20,
+                sample_labels: Default::default(),
+            },
+        ),
+        Query::new(selection(), kind::Table { is_by_service: false, functions: FunctionSelector::All }),
     ]
 }
 
 /// The result for one random row. The value ranges are small, so that rows often share a group, point or dot.
-fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
+fn row(query: &Query, rng: &mut StdRng) -> PartialResultWithStats {
     let mut one_of = |count: u8| rng.random_range(0..count);
     let name = one_of(12);
     let pod = one_of(3);
@@ -122,32 +102,25 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
     let labels = Labels::from_pairs([("core", (id % 2).to_string()), ("zone", "z".to_owned())]);
     let profile_id = ProfileId([id; 16]);
     let timestamp = TimestampMs(i64::from(at) * 10);
-    let result = match query {
-        PartialQuery::LabelNames(_) | PartialQuery::LabelValues { .. } => {
-            PartialResult::Strings([format!("label{name}")].into())
-        }
-        PartialQuery::Series { .. } => {
-            PartialResult::LabelSets([Labels::from_pairs([("name", name.to_string())])].into())
-        }
-        PartialQuery::Tree { .. } | PartialQuery::TreeSet { .. } => {
+    let result = match &query.kind {
+        Kind::LabelNames(_) | Kind::LabelValues(_) => PartialResult::Strings([format!("label{name}")].into()),
+        Kind::LabelSets(_) => PartialResult::LabelSets([Labels::from_pairs([("name", name.to_string())])].into()),
+        Kind::CallTree(_) => {
             let mut tree = Tree::new();
             tree.add(["main", &format!("f{name}"), "leaf"].into_iter().take(usize::from(pod) + 1), value);
-            PartialResult::Tree(tree)
+            PartialResult::from(tree)
         }
-        PartialQuery::FunctionSums { .. } => PartialResult::FunctionSums(
-            PackedFunctionSums::from(&SelfAndTotalByFunction::from_sorted(
-                [(&*format!("f{name}"), [0, value])].into_iter(),
-            ))
-            .into(),
-        ),
-        PartialQuery::Pprof { .. } => PartialResult::Pprof(if pod == 0 { Vec::new() } else { vec![name] }),
-        PartialQuery::TimeSeries(_) => {
+        Kind::Table(_) => {
+            PartialResult::Table(PackedFunctionSums::from_iter([(&*format!("f{name}"), [0, value])]).into())
+        }
+        Kind::Pprof(_) => PartialResult::Pprof(if pod == 0 { Vec::new() } else { vec![name] }),
+        Kind::TimeSeries(_) => {
             let annotations = vec![Label { name: "kept".into(), value: at.to_string().into() }];
             let exemplars = vec![ExemplarCandidate { timestamp, profile_id, value, labels }];
             let point = PartialTimeSeriesPoint { timestamp, sum: value, profiles: 1, exemplars, annotations };
             PartialResult::TimeSeries(vec![PartialTimeSeries { group, points: vec![point] }])
         }
-        PartialQuery::FunctionSeries(_) => {
+        Kind::FunctionSeries(_) => {
             let points = vec![FunctionSeriesPoint { timestamp, self_value: 0, total: value }];
             let totals = AllFunctionsTotalSeries {
                 group: group.clone(),
@@ -156,7 +129,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
             let function = FunctionTimeSeries { group, function: format!("f{name}"), points };
             PartialResult::FunctionSeries(FunctionSeriesResult { functions: vec![function], totals: vec![totals] })
         }
-        PartialQuery::Functions(asked) => {
+        Kind::FunctionSearch(asked) => {
             let first = TimestampNs(value);
             let place = FunctionOccurrence {
                 profile_types: [format!("t{id}")].into(),
@@ -168,17 +141,17 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
             index.record_function_in_service(&format!("f{name}"), &format!("s{at}"), place);
             PartialResult::Functions(index)
         }
-        PartialQuery::Heatmap(_) => {
+        Kind::Heatmap(_) => {
             let key = HeatmapProfileOrSpanKey { time: timestamp.to_ns(), profile_id, span_id: 0, trace_id: [0; 16] };
             PartialResult::Heatmap(vec![HeatmapDotGroup { group, dots: vec![HeatmapDot { key, value, labels }] }])
         }
-        PartialQuery::Coverage(asked) => {
+        Kind::Coverage(asked) => {
             let summaries = vec![ConsecutivePushesSummary::from_single_profile(timestamp.0, value)];
             let groups = vec![SampleSumsOfLabelGroup { group, sums: vec![(0, value)] }];
             let processes = vec![ProcessProfilingActivity { labels, summaries, groups }];
             PartialResult::Coverage(ProfilingActivity { processes, ..ProfilingActivity::new(asked.cell_ms) })
         }
-        PartialQuery::TimeSpan(_) => {
+        Kind::TimeSpan(_) => {
             let at = timestamp.to_ns();
             PartialResult::TimeSpan((pod > 0).then_some(TimeSpan { min: at, max: at }))
         }
@@ -191,7 +164,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialResultWithStats {
 }
 
 fn merged(
-    query: &PartialQuery,
+    query: &Query,
     bounds: ResultSizeLimits,
     parts: impl IntoIterator<Item = PartialResultWithStats>,
 ) -> Result<PartialResultWithStats, StatusError> {
@@ -202,7 +175,7 @@ fn merged(
 
 /// Shuffles the rows, distributes them over a random hierarchy of sources, and merges the results.
 fn spread(
-    query: &PartialQuery,
+    query: &Query,
     bounds: ResultSizeLimits,
     rows: &mut [PartialResultWithStats],
     rng: &mut StdRng,
@@ -220,7 +193,7 @@ fn spread(
         rest = others;
     }
     // Include the result of a source without rows.
-    parts.push(PartialResultWithStats { result: PartialResult::empty(query), stats: QueryStats::default() });
+    parts.push(PartialResultWithStats { result: query.empty_result(), stats: QueryStats::default() });
     merged(query, bounds, parts)
 }
 
@@ -230,9 +203,9 @@ fn outcome(
     answer: Result<PartialResultWithStats, StatusError>,
 ) -> Result<String, StatusError> {
     let PartialResultWithStats { result, stats } = answer?;
-    bounds.check_final_result_size(&result)?;
+    result.check_size(&bounds, true)?;
     let result = match &result {
-        PartialResult::Tree(tree) => format!("{:?}", tree.folded_stacks()),
+        PartialResult::Sums(sums) => format!("{:?}", sums.clone().into_merged_tree().folded_stacks()),
         PartialResult::Functions(index) => format!("{:?} {}", index.occurrences_by_function(), index.more),
         other => format!("{other:?}"),
     };
@@ -265,8 +238,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
             }
             *(if expected.is_ok() { &mut answers } else { &mut refusals }) += 1;
         }
-        let has_bound =
-            !matches!(query, PartialQuery::Tree { .. } | PartialQuery::Pprof { .. } | PartialQuery::TimeSpan(_));
+        let has_bound = !matches!(query.kind, Kind::CallTree(_) | Kind::Pprof(_) | Kind::TimeSpan(_));
         assert!(answers > 0 && (refusals > 0) == has_bound, "{answers} answers, {refusals} refusals: {query:?}");
     }
 }
@@ -358,7 +330,7 @@ fn only_few_small_parts_are_quick_to_merge() {
         result: PartialResult::Strings((0..count).map(|name| name.to_string()).collect()),
         stats: QueryStats::default(),
     };
-    let mut merger = QueryResultMerger::<Stacks>::new(&PartialQuery::LabelNames(selection()), u64::MAX);
+    let mut merger = QueryResultMerger::<Stacks>::new(&Query::new(selection(), kind::LabelNames), u64::MAX);
     assert!(merger.is_quick_to_merge(&[names(0), names(256)]));
     assert!(!merger.is_quick_to_merge(&[names(0), names(257)]));
     assert!(!merger.is_quick_to_merge(&[1; 5].map(names)));
@@ -376,17 +348,13 @@ fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     merged.add_merged_tree(tree.clone());
     let answer = |result| PartialResultWithStats { result, stats: QueryStats::default() };
     let [apart, merged] =
-        [apart, merged].map(|tree_set| move || answer(PartialResult::TreeSet(Box::new(tree_set.clone()))));
-    let query = PartialQuery::TreeSet {
-        selection: selection(),
-        filter: SampleFilter::default(),
-        demand: HeaviestNodesRequest::default(),
-    };
+        [apart, merged].map(|tree_set| move || answer(PartialResult::Sums(Box::new(tree_set.clone()))));
+    let query = Query::new(selection(), kind::CallTree { demand: HeaviestNodesRequest::default() });
     let mut merger = QueryResultMerger::<Stacks>::new(&query, u64::MAX);
     assert!(merger.is_quick_to_merge(&[apart(), apart()]));
     assert!(
         !merger.is_quick_to_merge(&[apart(), merged()])
-            && !merger.is_quick_to_merge(&[apart(), answer(PartialResult::Tree(tree))])
+            && !merger.is_quick_to_merge(&[apart(), answer(PartialResult::from(tree))])
     );
     merger.add(merged()).unwrap();
     assert!(!merger.is_quick_to_merge(&[apart()]));

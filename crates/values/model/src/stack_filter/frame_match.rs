@@ -1,5 +1,7 @@
 //! Patterns that select the frames to which a stack filter rule applies.
 
+use std::hash::{Hash, Hasher};
+
 use regex_automata::meta::Regex;
 
 use crate::package::{CodeOrigin, FunctionSymbol};
@@ -34,6 +36,12 @@ impl PartialEq for FramePattern {
 }
 
 impl Eq for FramePattern {}
+
+impl Hash for FramePattern {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.text.hash(state);
+    }
+}
 
 impl FramePattern {
     pub(super) fn parse(text: &str) -> Result<Self, String> {

@@ -300,19 +300,6 @@ impl CallTrie {
         if steps == 0 { place } else { Place { node, name: self.name_id_of(node), fork: place.fork } }
     }
 
-    /// Prefetches into the CPU cache the data for walking down from this node. It loads the name ids of the chain of single children below
-    /// the node, and the children at the point where the tree next branches.
-    #[inline]
-    pub(super) fn touch_run(&self, place: Place) {
-        let heading = self.forks[place.fork as usize];
-        // Only a node that starts a chain of single children needs its name id prefetched. For a node with several children, read the
-        // root's name id as a dummy. That is cheaper than a branch that the CPU cannot predict.
-        let name = self.name_id_of(if heading.node == place.node { 0 } else { place.node });
-        // A CPU cache line holds five entries of `forks`, so reading at these offsets prefetches the next three cache lines.
-        let ahead = [4, 9, 14].map(|step| self.forks[(place.fork + heading.fork.min(step)) as usize].node);
-        std::hint::black_box(ahead.into_iter().fold(name, |all, node| all ^ node));
-    }
-
     /// Returns the children of a node that has several, sorted by id. The slice is empty for a node with fewer than two children.
     #[inline]
     pub(super) fn fork_children(&self, place: Place) -> &[Place] {

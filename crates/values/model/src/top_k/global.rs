@@ -10,7 +10,7 @@ use std::sync::Arc;
 use super::lazy_merge::{LazyMerge, Node};
 use super::name_list::NameList;
 use super::shown_nodes::{ShownNode, ShownNodes};
-use super::{CallTreeSet, DataSourceCallTree, HeaviestNodesRequest, PrunedCallTree, single_tree};
+use super::{CallTreeSet, DataSourceCallTree, HeaviestNodesRequest, PrunedCallTree};
 use crate::StatusError;
 use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
@@ -126,24 +126,14 @@ impl<const PROFILE_COUNT: usize> HeaviestCallTreeNodes<PROFILE_COUNT> {
         last_request: &HeaviestNodesRequest,
     ) -> TopKSearchOutcome<PROFILE_COUNT> {
         let trees = tree_set_per_profile.map(CallTreeSet::into_trees);
-        if let [side] = &trees[..]
-            && let [tree] = &side[..]
-            && tree.bound() == 0
-        {
-            return Self::verdict(single_tree::find(tree, max_nodes));
-        }
         let listed = last_request.listed_tree();
         let search = LazyMerge::new(&trees, listed.as_ref(), max_nodes).and_then(|merge| Search::run(merge, max_nodes));
         let Some(search) = search else { return TopKSearchOutcome::NeedsWholeTrees };
         if search.is_exact() {
-            return Self::verdict(search.copy_shown());
+            return search.copy_shown().map(Self).map_or(TopKSearchOutcome::NeedsWholeTrees, TopKSearchOutcome::Exact);
         }
         let local_lists = |side: &Vec<DataSourceCallTree>| side.iter().filter(|tree| tree.bound() > 0).count() as i64;
         search.next_demand(last_request, trees.iter().map(local_lists).max().unwrap_or(1))
-    }
-
-    fn verdict(shown: Option<ShownNodes<PROFILE_COUNT>>) -> TopKSearchOutcome<PROFILE_COUNT> {
-        shown.map(Self).map_or(TopKSearchOutcome::NeedsWholeTrees, TopKSearchOutcome::Exact)
     }
 }
 

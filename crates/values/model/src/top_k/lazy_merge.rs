@@ -2,19 +2,14 @@
 //! totals. Only the nodes that a search selects are expanded.
 
 use std::collections::HashMap;
-use std::sync::Arc;
 
 use super::DataSourceCallTree;
-use super::name_list::{MISSING, NameList};
 use super::queue::Queue;
 use super::source_tree::Branch;
 
 const NONE: u32 = u32::MAX;
 /// The initial capacity of the name table, which is enough for a typical flame graph.
 const NAMES_EXPECTED: usize = 7000;
-/// The function names of the input trees are matched with each other in advance only if there are at most this many trees. With more trees,
-/// a flame graph shows only a few nodes of each, so matching all names would not pay off.
-const MATCHED_SOURCES_MAX: usize = 64;
 /// The estimated bytes of memory for one merged node, including its name and its entry in the priority queue.
 const NODE_BYTES: usize = 96;
 /// The estimated number of nodes that the merge creates for each node that it selects. Selecting a node creates all its children, including
@@ -88,33 +83,6 @@ struct Source<'a> {
     side: Option<usize>,
     /// Maps the name ids of this input tree to the name ids of the merged tree. Entries are filled in on first use.
     names: Vec<u32>,
-    /// The index of another input tree that has mostly the same function names, and a mapping from this tree's name ids to that tree's.
-    kin: Option<(u32, Arc<[u32]>)>,
-}
-
-/// Links input trees that have mostly the same function names, such as the trees of one service in different blocks. Each name is then
-/// hashed only once, instead of once per block. Only trees with a shared call trie are linked.
-fn match_names(sources: &mut [Source<'_>]) {
-    let mut shared = Vec::from_iter((0..sources.len()).filter(|at| sources[*at].tree.is_shared()));
-    if !(2..=MATCHED_SOURCES_MAX).contains(&shared.len()) {
-        return;
-    }
-    shared.sort_by_cached_key(|at| !sources[*at].tree.trie().names().is_first());
-    let mut firsts = Vec::<&Arc<NameList>>::new();
-    let mut positions = Vec::new();
-    for at in shared {
-        let names = sources[at].tree.trie().names();
-        // Two input trees share one list of names if they read the same stored data. That happens for the two profiles of a diff. It also
-        // happens if a query splits profiles into groups to scale them by different weights.
-        if let Some(same) = firsts.iter().position(|first| Arc::ptr_eq(first, names)) {
-            sources[at].kin = Some((positions[same], (0..names.len() as u32).collect()));
-        } else if let Some((first, ids)) = names.match_with(&firsts) {
-            sources[at].kin = Some((positions[first], ids));
-        } else {
-            firsts.push(names);
-            positions.push(at as u32);
-        }
-    }
 }
 
 /// A node of one input tree that contributes to a node of the merged tree.
@@ -161,11 +129,10 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
             for tree in trees {
                 totals[side] = totals[side].checked_add(tree.total(tree.root())).filter(|_| tree.is_ordered())?;
                 bounds[side] = bounds[side].checked_add(tree.bound())?;
-                sources.push(Source { tree, side: Some(side), names: Vec::new(), kin: None });
+                sources.push(Source { tree, side: Some(side), names: Vec::new() });
             }
         }
-        sources.extend(listed.map(|tree| Source { tree, side: None, names: Vec::new(), kin: None }));
-        match_names(&mut sources);
+        sources.extend(listed.map(|tree| Source { tree, side: None, names: Vec::new() }));
         let origin = |(source, at): (&Source<'_>, u32)| Origin {
             source: at,
             branch: source.tree.root(),
@@ -287,8 +254,7 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
 
     fn name_id(&mut self, source: u32, branch: Branch) -> u32 {
         let is_alone = self.sources.len() == 1;
-        let kin = self.sources[source as usize].kin.as_ref().map(|(kin, ids)| (*kin, ids[branch.name() as usize]));
-        let (source, name) = kin.filter(|(_, name)| *name != MISSING).unwrap_or((source, branch.name()));
+        let name = branch.name();
         let Source { tree, names, .. } = &mut self.sources[source as usize];
         if names.is_empty() {
             names.resize(tree.trie().name_count(), NONE);

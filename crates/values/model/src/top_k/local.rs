@@ -21,7 +21,7 @@ const MERGED_NODE_BYTES: usize = 24;
 
 /// A querier's request that says which nodes a server must include when it sends only the heaviest nodes of its tree. The server may send
 /// additional nodes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct HeaviestNodesRequest {
     /// The number of heaviest nodes to send. Nodes that tie with the last of them are sent too.
     pub heaviest: usize,
@@ -67,7 +67,7 @@ impl HeaviestNodesRequest {
 
 /// The heaviest nodes of one process's tree, with an upper bound for the omitted nodes. Node 0 is the root, and parents come before their
 /// children.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct PrunedCallTree {
     names: Vec<String>,
     nodes: Vec<PrunedCallTreeNode>,
@@ -75,7 +75,7 @@ pub struct PrunedCallTree {
 }
 
 /// A node of a [`PrunedCallTree`].
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct PrunedCallTreeNode {
     /// The index of the parent. The root has 0.
     pub parent: u32,
@@ -235,7 +235,9 @@ impl CallTreeSet {
         {
             return CallTreeResponse::Trees(trees, Arc::clone(&whole.known));
         }
-        if let Some(top) = take(&trees, &demand) {
+        // A querier that wants all nodes, but no whole sums, is short of memory. It merges a plain tree as that arrives.
+        let wants_plain_tree = demand.requests_all_nodes() && demand.whole.is_none();
+        if !wants_plain_tree && let Some(top) = take(&trees, &demand) {
             return CallTreeResponse::Top(top);
         }
         let mut whole = Tree::new();

@@ -1,15 +1,9 @@
 //! A list of function names, indexed by id and stored in one string.
 
-use std::cmp::Ordering;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{OnceLock, };
 
 use xxhash_rust::xxh3::xxh3_64;
-
-/// In a mapping between the ids of two name lists, marks a name that the other list does not have.
-pub(super) const MISSING: u32 = u32::MAX;
-/// The number of names that are sampled to compare two lists. The lists count as similar if most of the sampled names are in both.
-const PROBES: usize = 16;
 
 /// The function names of a tree, which its nodes refer to by id.
 #[derive(Debug)]
@@ -23,33 +17,11 @@ pub(super) struct NameList {
     order: OnceLock<Vec<u32>>,
     /// A short hash of each name. They are computed when many names are first searched.
     tags: OnceLock<Box<[u16]>>,
-    kinship: Mutex<Kinship>,
-}
-
-/// Caches which other name list has mostly the same names as this one. A service has mostly the same function names in all its blocks. Each
-/// list is therefore matched with a reference list only once, instead of in every query.
-#[derive(Clone, Debug, Default)]
-enum Kinship {
-    #[default]
-    Unknown,
-    /// No list with mostly the same function names was found. This list therefore serves as a reference: later lists with similar names are
-    /// mapped to its ids.
-    First,
-    /// Another list has mostly the same function names. The fields are that list, and a table that translates this list's name ids into
-    /// that list's ids.
-    Matched(Weak<NameList>, Arc<[u32]>),
 }
 
 impl NameList {
     pub(super) fn new(text: String, ends: Vec<usize>) -> Self {
-        let names = Self {
-            text,
-            ends,
-            is_sorted: false,
-            order: OnceLock::new(),
-            tags: OnceLock::new(),
-            kinship: Mutex::default(),
-        };
+        let names = Self { text, ends, is_sorted: false, order: OnceLock::new(), tags: OnceLock::new() };
         let is_sorted = (1..names.len() as u32).all(|name| names.text(name - 1) < names.text(name));
         Self { is_sorted, ..names }
     }
@@ -70,7 +42,7 @@ impl NameList {
         self.text.len()
             + size_of_val(&self.ends[..])
             + self.len() * size_of::<u16>()
-            + (1 + usize::from(!self.is_sorted)) * self.len() * size_of::<u32>()
+            + usize::from(!self.is_sorted) * self.len() * size_of::<u32>()
     }
 
     #[inline]
@@ -106,46 +78,6 @@ impl NameList {
         if self.is_sorted { place } else { self.order.get_or_init(sort)[place as usize] }
     }
 
-    /// Looks for a list in `firsts` that has mostly the same function names as this list. Returns the index of that list in `firsts`, and a
-    /// table that translates this list's name ids into that list's ids.
-    pub(super) fn match_with(&self, firsts: &[&Arc<Self>]) -> Option<(usize, Arc<[u32]>)> {
-        let mut kinship = self.kinship.lock().unwrap_or_else(PoisonError::into_inner);
-        match &*kinship {
-            Kinship::First => return None,
-            Kinship::Matched(other, ids) => {
-                if let Some(at) = firsts.iter().position(|first| Arc::as_ptr(first) == other.as_ptr()) {
-                    return Some((at, Arc::clone(ids)));
-                }
-            }
-            Kinship::Unknown => {}
-        }
-        let found = firsts.iter().position(|first| self.is_like(first)).map(|at| (at, self.find_ids_in(firsts[at])));
-        *kinship = found
-            .as_ref()
-            .map_or(Kinship::First, |(at, ids)| Kinship::Matched(Arc::downgrade(firsts[*at]), Arc::clone(ids)));
-        found
-    }
-
-    /// Whether no similar list of function names was found for this list. Later lists with similar names can then translate their name ids
-    /// into this list's ids.
-    pub(super) fn is_first(&self) -> bool {
-        matches!(*self.kinship.lock().unwrap_or_else(PoisonError::into_inner), Kinship::First)
-    }
-
-    /// Whether the list has this name.
-    fn contains(&self, name: &[u8]) -> bool {
-        let mut places = 0..self.len() as u32;
-        while !places.is_empty() {
-            let middle = places.start.midpoint(places.end);
-            match self.bytes(self.id_at(middle)).cmp(name) {
-                Ordering::Less => places.start = middle + 1,
-                Ordering::Equal => return true,
-                Ordering::Greater => places.end = middle,
-            }
-        }
-        false
-    }
-
     /// Finds the ids of names, and leaves out those that the list lacks. One pass over the tags is faster than a binary search for each
     /// name, whose steps would miss the CPU's cache one after the other.
     pub(super) fn find_all<'a>(&self, names: impl Iterator<Item = &'a str>) -> impl Iterator<Item = (&'a str, u32)> {
@@ -171,28 +103,6 @@ impl NameList {
         std::hint::black_box(last_bytes.fold(0, |all, byte| all ^ byte));
         tagged.sort_unstable();
         tagged
-    }
-
-    fn is_like(&self, other: &Self) -> bool {
-        let probes = (0..self.len()).step_by(self.len().div_ceil(PROBES).max(1));
-        2 * probes.clone().filter(|name| other.contains(self.bytes(*name as u32))).count() > probes.len()
-    }
-
-    /// Maps each id of this list to the id of the same name in `other`, or to `MISSING`, by walking both lists in sort order.
-    fn find_ids_in(&self, other: &Self) -> Arc<[u32]> {
-        let mut ids = vec![MISSING; self.len()];
-        let mut others = other.in_order().peekable();
-        for name in self.in_order() {
-            while others.next_if(|id| other.bytes(*id) < self.bytes(name)).is_some() {}
-            ids[name as usize] = others.next_if(|id| other.bytes(*id) == self.bytes(name)).unwrap_or(MISSING);
-        }
-        ids.into()
-    }
-
-    /// Orders two names by their bytes.
-    #[inline]
-    pub(super) fn compare(&self, left: u32, right: u32) -> Ordering {
-        if self.is_sorted { left.cmp(&right) } else { self.bytes(left).cmp(self.bytes(right)) }
     }
 }
 
@@ -221,17 +131,5 @@ mod tests {
         let list = NameList::from_names(&[alike[1].as_str(), alike[0].as_str()]);
         let ids = list.find_all(alike.iter().map(String::as_str)).map(|(_, id)| id);
         assert_eq!(Vec::from_iter(ids), [1, 0]);
-    }
-
-    #[test]
-    fn a_list_is_matched_with_one_that_is_alike_and_present() {
-        let [other, first, later] = [&["x", "y"][..], &["c", "a", "b", "e"], &["b", "d", "a", "e"]]
-            .map(|names| Arc::new(NameList::from_names(names)));
-        assert!(first.match_with(&[&other]).is_none() && first.is_first());
-        for firsts in [&[&other, &first][..], &[&first]] {
-            let (at, ids) = later.match_with(firsts).unwrap();
-            assert_eq!((at, &ids[..]), (firsts.len() - 1, &[2, MISSING, 1, 3][..]));
-        }
-        assert!(later.match_with(&[&other]).is_none() && later.is_first());
     }
 }

@@ -12,7 +12,7 @@ use super::node_set::NodeSet;
 use super::sums_by_name::visit_selected;
 use super::{CallTrie, FunctionSumsOfTrie, SelfAndTotalCalculator};
 use crate::function_series::FunctionSelector;
-use crate::function_sums::{SelfAndTotalByFunction, SelfAndTotalPair};
+use crate::table::{SelfAndTotalByFunction, SelfAndTotalPair};
 use crate::tree::{NameId, NodeId, ParentId, ROOT_NODE, Tree};
 
 /// Decides when a tree gets a private copy of its call paths, instead of sharing a larger set of paths (a call trie) with other trees. With
@@ -117,11 +117,6 @@ impl DataSourceCallTree {
     #[must_use]
     pub fn with_trie_owned_by_cache(self, cache_entry: Arc<dyn Any + Send + Sync>) -> Self {
         Self { keeper: Some(cache_entry), ..self }
-    }
-
-    /// Whether a cache accounts for the tree's memory.
-    pub fn is_cached(&self) -> bool {
-        self.keeper.is_some()
     }
 
     /// Drops the tree's reference to the cache entry that holds its call trie. Call this before the tree is stored in another cache entry.
@@ -260,30 +255,6 @@ impl DataSourceCallTree {
         visit_selected(&self.trie, functions_to_include, |name| self.sums_by_name()[name as usize], sink);
     }
 
-    /// Calls `sink` with the name's id, the name and the sums of each function that has a value. Unlike the order of the names, that of the
-    /// ids reads the memory from start to end.
-    #[inline]
-    pub(crate) fn visit_function_sums_by_id(&self, mut sink: impl FnMut(NameId, &[u8], SelfAndTotalPair)) {
-        let names = self.trie.names();
-        for (name, sums) in (0..).zip(self.sums_by_name()).filter(|(_, sums)| **sums != [0; 2]) {
-            sink(name, names.bytes(name), *sums);
-        }
-    }
-
-    /// Lists the sums of those `names` that have a value.
-    pub fn find_function_sums<'a>(
-        &self,
-        names: impl Iterator<Item = &'a str>,
-    ) -> impl Iterator<Item = (&'a str, SelfAndTotalPair)> {
-        let found = self.trie.names().find_all(names);
-        found.map(|(text, name)| (text, self.sums_by_name()[name as usize])).filter(|(_, sums)| *sums != [0; 2])
-    }
-
-    /// Computes the sums of all functions now, so that later reads are quick.
-    pub fn prepare_function_sums(&self) {
-        self.sums_by_name();
-    }
-
     /// Returns the sums that the functions would have if the hidden ones were removed from all stacks. That changes no total. The self
     /// value of a hidden function goes to its nearest caller that is shown.
     pub fn sum_functions_except(&self, is_hidden: impl Fn(&str) -> bool) -> FunctionSumsOfTrie {
@@ -323,13 +294,6 @@ impl DataSourceCallTree {
     #[inline]
     pub(super) fn touch(&self, branch: Branch) {
         std::hint::black_box(self.trie.next_fork(branch.place));
-    }
-
-    /// Prefetches the chain of single children below a node, and the children at the end of that chain. Call [`touch`](Self::touch) first.
-    /// Otherwise this call stalls on a cache miss while it locates the chain.
-    #[inline]
-    pub(super) fn touch_run(&self, branch: Branch) {
-        self.trie.touch_run(branch.place);
     }
 
     #[inline]

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::CallTrie;
 use crate::function_series::FunctionSelector;
-use crate::function_sums::SelfAndTotalPair;
+use crate::table::SelfAndTotalPair;
 use crate::tree::NameId;
 
 /// The self value and the total of each function of a call trie. Unlike a table of functions, it does not copy their names.

@@ -2,6 +2,7 @@
 //! tries, so each is sent only once (docs/design/queries.md#between-processes).
 
 use std::collections::BTreeMap;
+use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
 use super::{CallTrie, CallTrieHash, DataSourceCallTree};
@@ -33,7 +34,7 @@ impl CallTrie {
 }
 
 /// The conditions under which a server may send its complete trees to the querier, instead of only their heaviest nodes.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct UnprunedResponseOptions {
     /// The maximum memory, in bytes, of the trees in one response. Call tries that the querier has cached count too, because the querier
     /// must keep them in memory during the query.
@@ -83,6 +84,12 @@ impl PartialEq for CallTriesKnownToQuerier {
 }
 
 impl Eq for CallTriesKnownToQuerier {}
+
+impl Hash for CallTriesKnownToQuerier {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        Vec::from_iter(self.hashes()).hash(state);
+    }
+}
 
 impl std::fmt::Debug for CallTriesKnownToQuerier {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

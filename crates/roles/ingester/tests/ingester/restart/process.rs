@@ -4,18 +4,20 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{
-    AppendRequest, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, WalFlushWatermark,
+    AppendRequest, Budget, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _, WalFlushWatermark,
 };
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, LogStore, open_log_store};
-use flamelake_model::query::{PartialQuery, PartialResult, ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
 use flamelake_model::selector::Selector;
+use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::execute_query;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::ProfileFrameBuilder;
 use prometheus::Registry;
 
@@ -60,6 +62,7 @@ impl Process {
             registrar: Arc::new(NoopRingRegistrar),
             clock,
             registry: Registry::new(),
+            budget: Budget::without_memory_limit(),
         };
         let ingester = Ingester::start("one", IngesterConfig::default(), journal(), deps).await.unwrap();
         Self { bucket: bucket.clone(), logs, catalog, ingester }
@@ -81,15 +84,20 @@ impl Process {
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap(),
         };
-        let query = PartialQuery::Tree { selection, filter: SampleFilter::default() };
+        let query = Query::new(selection, kind::CallTree::default());
         let state = self.catalog.load(&tenant()).await.unwrap();
         let watermarks = state
             .covered
             .iter()
             .map(|(log, through)| WalFlushWatermark { log: log.clone(), through: *through })
             .collect();
-        let request =
-            IngesterQuery { tenant: tenant(), catalog_version: state.version, watermarks, query: query.clone() };
+        let request = IngesterQuery {
+            tenant: tenant(),
+            catalog_version: state.version,
+            watermarks,
+            query: query.clone(),
+            memory: QueryMemoryAccount::default(),
+        };
         let mut answers = vec![self.ingester.query(request).await.unwrap()];
         for ulid in state.blocks.keys() {
             let reader = BlockReader::open(self.bucket.clone(), &tenant(), *ulid).await.unwrap();
@@ -98,7 +106,7 @@ impl Process {
         let mut merged = flamelake_model::tree::Tree::default();
         for answer in answers {
             assert!(answer.stats.excluded.is_empty());
-            let PartialResult::Tree(tree) = answer.result else { panic!("expected a tree") };
+            let tree = Tree::try_from(answer.result).unwrap();
             merged.merge(&tree);
         }
         let mut want = flamelake_model::tree::Tree::default();

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{
-    FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesQuery, FunctionSeriesResult, FunctionTimeSeries,
+    FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries,
 };
-use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
+use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, SampleFilter, kind};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
 use flamelake_promql::{LabelsToKeep, PointRepresentation, SampleLoadRequest, SeriesWithSamples};
@@ -36,9 +36,11 @@ impl ProfileSource<'_> {
         let query = FunctionSeriesQuery {
             selection,
             filter: SampleFilter::default(),
-            functions: function_match(&selected.function)?,
-            group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),
-            step_ms: load.bucket_ms,
+            kind: kind::FunctionSeries {
+                functions: function_match(&selected.function)?,
+                group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),
+                step_ms: load.bucket_ms,
+            },
         };
         let answer = self.api.read_unweighted_series(self.caller, query, owner).await?;
         Ok(series(selected, &load.labels, names, answer, first))

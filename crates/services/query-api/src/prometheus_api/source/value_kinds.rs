@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::reading::AggregationMethod;
-use flamelake_model::query::{PartialQuery, ProfileSelectionCriteria};
+use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileType, StatusError, TimeRange, is_gauge_profile_type, label_name};
 use flamelake_promql::{AmountOrState, FunctionInputRequirement, promql_execution_error};
@@ -54,7 +54,7 @@ impl ProfileSource<'_> {
 
     async fn type_ids(&self, selection: ProfileSelectionCriteria) -> Result<BTreeSet<String>, StatusError> {
         let name = label_name::PROFILE_TYPE.to_owned();
-        self.api.execute(self.caller, PartialQuery::LabelValues { selection, name }).await
+        self.api.execute(self.caller, Query::new(selection, kind::LabelValues { name })).await
     }
 }
 

@@ -11,8 +11,9 @@
 //! varints, they are read and skipped without a branch that the CPU cannot predict.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 
-use super::{SelfAndTotalByFunction, SelfAndTotalPair, add, malformed_table};
+use super::{SelfAndTotalByFunction, SelfAndTotalPair, add};
 use crate::StatusError;
 use crate::varint::{put_varint, read_varint};
 
@@ -232,10 +233,28 @@ impl From<&SelfAndTotalByFunction> for PackedFunctionSums {
     }
 }
 
+impl<'a> FromIterator<(&'a str, SelfAndTotalPair)> for PackedFunctionSums {
+    /// Packs rows in any order. Those of one name are added up.
+    fn from_iter<I: IntoIterator<Item = (&'a str, SelfAndTotalPair)>>(rows: I) -> Self {
+        let mut by_name = BTreeMap::<&str, SelfAndTotalPair>::new();
+        for (name, sums) in rows {
+            let known = by_name.entry(name).or_default();
+            *known = add(*known, sums);
+        }
+        Self::from_sorted(by_name.into_iter().map(|(name, sums)| (name.as_bytes(), sums)))
+    }
+}
+
 impl std::fmt::Debug for PackedFunctionSums {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_map().entries(self.unpack().iter()).finish()
     }
+}
+
+fn malformed_table() -> StatusError {
+    StatusError::internal(
+        "internal error: the functions in a partial query result are malformed, or not sorted by name; please report this",
+    )
 }
 
 /// Reads a varint that nearly always has one byte.
@@ -281,10 +300,16 @@ mod tests {
 
     use super::*;
 
+    fn list<'a>(rows: impl Iterator<Item = (&'a str, SelfAndTotalPair)>) -> SelfAndTotalByFunction {
+        let mut table = SelfAndTotalByFunction::default();
+        rows.for_each(|(name, sums)| table.push(name, sums));
+        table
+    }
+
     #[test]
     fn a_row_holds_only_what_it_does_not_share() {
         let rows = [("main.parse", [1, 2]), ("main.print", [0, 256])];
-        let table = SelfAndTotalByFunction::try_from_sorted(rows.into_iter()).unwrap();
+        let table = list(rows.into_iter());
         let packed = PackedFunctionSums::from(&table);
         assert_eq!(packed.unpacked_bytes(), table.memory_bytes());
         assert_eq!(packed.into_bytes(), b"\0\x0amain.parse\x11\x01\x02\x06\x04rint\x20\x00\x01");
@@ -310,7 +335,7 @@ mod tests {
     proptest! {
         #[test]
         fn a_table_is_read_as_it_was_packed(rows in prop::collection::btree_map("(aaaaaaa|ä|ö){0,5}", [i64::MIN..i64::MAX, 1..i64::MAX], 0..30)) {
-            let table = SelfAndTotalByFunction::try_from_sorted(rows.iter().map(|(name, sums)| (name.as_str(), *sums))).unwrap();
+            let table = list(rows.iter().map(|(name, sums)| (name.as_str(), *sums)));
             let packed = PackedFunctionSums::from(&table);
             let received = PackedFunctionSums::try_from_bytes(packed.clone().into_bytes()).unwrap();
             prop_assert_eq!(received.unpack(), table);

@@ -1,17 +1,16 @@
-//! Numbers the functions of many tables and call trees, and copies only the names that no call tree holds.
+//! Numbers the functions of many tables, so that their values can be weighted and ranked in plain arrays.
 
 use hashbrown::HashTable;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::function_sums::{PackedFunctionSums, SelfAndTotalByFunction, SelfAndTotalPair};
-use crate::top_k::DataSourceCallTree;
+use super::{PackedFunctionSums, SelfAndTotalByFunction, SelfAndTotalPair};
 
 /// Gives each function name a number, counting from 0. A name is recognised by a hash of 128 bits, as call tries are between processes.
 /// Comparing the text too would miss the CPU's cache for each name.
 #[derive(Debug, Default)]
 pub struct FunctionNumbering {
-    /// The tables and trees in which a name was first seen.
-    sources: Vec<Source>,
+    /// The rows of each table whose names were new.
+    sources: Vec<SelfAndTotalByFunction>,
     functions: Vec<Function>,
     /// The low bits of each function's hash, and its number.
     index: HashTable<(u32, u32)>,
@@ -19,17 +18,10 @@ pub struct FunctionNumbering {
 }
 
 #[derive(Debug)]
-enum Source {
-    /// The rows of a table that had new names.
-    Table(SelfAndTotalByFunction),
-    Tree(DataSourceCallTree),
-}
-
-#[derive(Debug)]
 struct Function {
     hash: [u64; 2],
     source: u32,
-    /// The row of the table, or the id of the name in the tree.
+    /// The row in that source.
     name: u32,
 }
 
@@ -49,20 +41,7 @@ impl FunctionNumbering {
         });
         if !new_rows.is_empty() {
             self.table_bytes += new_rows.memory_bytes();
-            self.sources.push(Source::Table(new_rows));
-        }
-    }
-
-    /// Calls `sink` with the number and the sums of each function that has a value in `tree`.
-    #[inline]
-    pub fn add_tree(&mut self, tree: DataSourceCallTree, mut sink: impl FnMut(usize, SelfAndTotalPair)) {
-        let known = self.functions.len();
-        // With the hashes at hand, the CPU can wait for several places of the index at once.
-        let mut hashed = Vec::with_capacity(tree.trie().name_count());
-        tree.visit_function_sums_by_id(|id, name, sums| hashed.push((xxh3_128(name), id, sums)));
-        hashed.into_iter().for_each(|(hash, id, sums)| sink(self.number(hash, id), sums));
-        if self.functions.len() > known {
-            self.sources.push(Source::Tree(tree));
+            self.sources.push(new_rows);
         }
     }
 
@@ -85,13 +64,10 @@ impl FunctionNumbering {
     #[inline]
     pub fn name(&self, number: usize) -> &str {
         let Function { source, name, .. } = self.functions[number];
-        match &self.sources[source as usize] {
-            Source::Table(table) => table.row(name as usize).0,
-            Source::Tree(tree) => tree.trie().name_text(name),
-        }
+        self.sources[source as usize].row(name as usize).0
     }
 
-    /// The memory in bytes, without that of the trees, which belong to a cache.
+    /// The memory in bytes.
     pub fn memory_bytes(&self) -> usize {
         let lists = size_of_val(&self.functions[..]) + size_of_val(&self.sources[..]);
         self.table_bytes + lists + self.index.allocation_size()

@@ -6,9 +6,7 @@
 use crate::StatusError;
 use crate::function_index::FUNCTION_SEARCH_MATCHES_MAX;
 use crate::function_series::FUNCTION_SERIES_POINTS_MAX;
-use crate::heatmap::{HEATMAP_DOTS_MAX, count_dots};
-use crate::query::PartialResult;
-use crate::time_series::{count_exemplars, count_points};
+use crate::heatmap::HEATMAP_DOTS_MAX;
 
 /// Maximum number of label names, label values or label sets.
 const LABELS_MAX: usize = 1_000_000;
@@ -17,6 +15,15 @@ const POINTS_MAX: usize = 5_000_000;
 /// The memory limit for queries is divided by this number to get the maximum number of items in a result. Items are labels, points and so
 /// on. The largest allowed result then takes about a seventh of that memory.
 const MEMORY_BYTES_PER_ITEM: u64 = 512;
+
+/// Adding an encoded pprof profile to a sum needs this many times its encoded size in memory. That covers the parsed message and the growth
+/// of the sum.
+const PPROF_MERGE_MEMORY_PER_ENCODED_BYTE: usize = 6;
+
+/// Estimates the bytes of memory that are needed to add an encoded pprof profile to a sum.
+pub fn estimate_pprof_merge_bytes(encoded_profile_bytes: usize) -> usize {
+    encoded_profile_bytes * PPROF_MERGE_MEMORY_PER_ENCODED_BYTE
+}
 
 /// The maximum number of items of each kind in one result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -52,40 +59,6 @@ impl ResultSizeLimits {
             function_points: FUNCTION_SERIES_POINTS_MAX,
             function_occurrences: FUNCTION_SEARCH_MATCHES_MAX,
             tree_bytes: usize::try_from(memory_limit_bytes / 8).unwrap_or(usize::MAX),
-        }
-    }
-
-    /// Checks a partial result. Fails with `resource_exhausted` if it is already certain that the final result will exceed a size limit.
-    pub(crate) fn check_partial_result_size(&self, result: &PartialResult) -> Result<(), StatusError> {
-        match result {
-            PartialResult::Strings(all) => self.check_label_count(all.len()),
-            PartialResult::LabelSets(all) => self.check_label_count(all.len()),
-            PartialResult::TimeSeries(all) => {
-                self.check_time_series_point_count(count_points(all))?;
-                self.check_exemplar_candidate_count(count_exemplars(all))
-            }
-            PartialResult::FunctionSeries(all) => self.check_points_in_function_series(all.count_points()),
-            PartialResult::FunctionSums(all) => self.check_points_in_function_series(all.table.len()),
-            PartialResult::Coverage(all) => self.check_time_series_point_count(all.count_points()),
-            PartialResult::Heatmap(all) => self.check_heatmap_dot_count(count_dots(all)),
-            // Do not check a partial function search result, because its number of (function, service) pairs can still fall. It keeps only
-            // the alphabetically first names, and merging may replace them with earlier names that occur in fewer services.
-            PartialResult::Functions(_) => Ok(()),
-            // Trees and profiles need no size limit. They are no larger than the symbol tables from which they are built, and those are
-            // already in memory.
-            PartialResult::Tree(_)
-            | PartialResult::TreeSet(_)
-            | PartialResult::LocalTopK(_)
-            | PartialResult::Pprof(_) => Ok(()),
-            PartialResult::TimeSpan(_) => Ok(()),
-        }
-    }
-
-    /// Checks a final result. Fails with `resource_exhausted` if it exceeds a size limit.
-    pub fn check_final_result_size(&self, result: &PartialResult) -> Result<(), StatusError> {
-        match result {
-            PartialResult::Functions(all) => self.check_function_places(all.count_function_service_pairs()),
-            other => self.check_partial_result_size(other),
         }
     }
 
@@ -138,7 +111,7 @@ impl ResultSizeLimits {
 
     /// Fails with `resource_exhausted` if `count` exceeds [`function_occurrences`](Self::function_occurrences), the limit on (function,
     /// service) pairs. Call it only for a final result, because the count of a partial result can still fall.
-    fn check_function_places(&self, count: usize) -> Result<(), StatusError> {
+    pub(crate) fn check_function_places(&self, count: usize) -> Result<(), StatusError> {
         let max = self.function_occurrences;
         check(count, max, || {
             format!("{max} (function, service) pairs: use a more specific function name, a smaller limit or a selector")

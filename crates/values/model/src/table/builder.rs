@@ -20,19 +20,9 @@ pub struct FunctionSumsBuilder {
     run_start: usize,
     /// The position in the first list at which the search for the run's next name starts.
     cursor: usize,
-    /// In a table by service, the name of the current row. It begins with `prefix_bytes` that name the service.
-    key: String,
-    prefix_bytes: usize,
 }
 
 impl FunctionSumsBuilder {
-    /// Keeps the rows that follow apart from those of other services. Their names get the prefix `LENGTH:SERVICE`, which
-    /// [`SelfAndTotalByFunction::iter_by_service`] removes again.
-    pub fn start_service(&mut self, service: &str) {
-        self.key = format!("{}:{service}", service.len());
-        self.prefix_bytes = self.key.len();
-    }
-
     /// Ends the current run, so that the next name may be any.
     pub fn start_run(&mut self) {
         let mut list = Vec::from_iter(self.run_start as u32..self.rows.len() as u32);
@@ -46,19 +36,7 @@ impl FunctionSumsBuilder {
 
     /// Adds to the sums of a function. Within a run, the names must ascend.
     #[inline]
-    pub fn add(&mut self, function: &str, sums: SelfAndTotalPair) {
-        if self.prefix_bytes == 0 {
-            return self.add_row(function, sums);
-        }
-        let mut key = std::mem::take(&mut self.key);
-        key.truncate(self.prefix_bytes);
-        key.push_str(function);
-        self.add_row(&key, sums);
-        self.key = key;
-    }
-
-    #[inline]
-    fn add_row(&mut self, name: &str, sums: SelfAndTotalPair) {
+    pub fn add(&mut self, name: &str, sums: SelfAndTotalPair) {
         let Self { rows, lists, cursor, .. } = self;
         let known = lists.first().map_or(&[][..], Vec::as_slice);
         match seek(*cursor..known.len(), name.as_bytes(), |at| rows.name_bytes(known[at] as usize)) {

@@ -1,0 +1,29 @@
+//! A request: the value that every step of a query is given (docs/design/queries.md#a-request).
+
+use std::sync::Arc;
+
+use flamelake_api::roles::QuerierRequest;
+use flamelake_model::TenantId;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
+
+use crate::notices::Notices;
+
+/// One request, which may run any number of queries. Cheap to clone.
+#[derive(Clone, Debug)]
+pub(crate) struct Caller {
+    pub(crate) tenants: Arc<[TenantId]>,
+    /// Whether the client understands label names with any characters.
+    pub(crate) utf8_label_names: bool,
+    pub(crate) notices: Notices,
+    /// Runs the queries. It holds the deadline, the version of each catalog and the meter.
+    pub(crate) querier: Arc<dyn QuerierRequest>,
+    /// The account of the attempt that [`QueryApi::in_budget`](crate::QueryApi::in_budget) has started.
+    pub(crate) memory: QueryMemoryAccount,
+}
+
+impl Caller {
+    /// See [`Notices::list_excluded`].
+    pub(crate) fn list_excluded(&self) -> Vec<String> {
+        self.notices.list_excluded()
+    }
+}

@@ -1,0 +1,46 @@
+//! Folds partition sums into a table of functions.
+
+use std::sync::Arc;
+
+use flamelake_model::query::{Query, QueryStats, kind};
+use flamelake_model::table::{FunctionSumsBuilder, FunctionTable};
+use flamelake_runtime::yield_to_other_tasks;
+
+use crate::partition_sum::PartitionSumReader;
+use crate::{ProfileSource, ProfileSourceError, QueryContext, bounds};
+
+/// Returns the self value and the total of each selected function, in all services together or in each.
+pub(crate) async fn query_table(
+    source: &dyn ProfileSource,
+    query: &Query,
+    kind: &kind::Table,
+    context: &QueryContext,
+    stats: &mut QueryStats,
+) -> Result<FunctionTable, ProfileSourceError> {
+    let sums = PartitionSumReader::new(source, query, context);
+    let mut table = FunctionTable::default();
+    let mut rows = FunctionSumsBuilder::default();
+    let mut charge = context.memory.reserve_nothing();
+    for partition in sums.select_partitions().await? {
+        if let Some(shown) = sums.read_shown_functions(&partition).await? {
+            stats.merge(shown.stats.clone());
+            for part in &shown.parts {
+                rows.start_run();
+                part.visit(&kind.functions, |name, values| rows.add(name, values));
+            }
+        } else {
+            for tree in sums.read_trees(&partition, stats).await? {
+                rows.start_run();
+                tree.visit_function_sums(&kind.functions, |name, values| rows.add(name, values));
+            }
+        }
+        if kind.is_by_service {
+            table.add_rows(Some(Arc::clone(&partition.service)), std::mem::take(&mut rows).finish());
+        }
+        charge.resize_to_bytes(table.memory_bytes() + rows.memory_bytes()).await;
+        yield_to_other_tasks().await;
+    }
+    table.add_rows(None, rows.finish());
+    bounds::check_function_points(table.count_rows())?;
+    Ok(table)
+}
