@@ -1,14 +1,19 @@
 //! Backs up one tenant. The objects are written in such an order that a server could use a copy of the backup as its storage after every
 //! step. The backup therefore stays readable even without its manifests.
 
+#[cfg(test)]
+mod tests;
+
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 
 use anyhow::{Context as _, ensure};
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::{DELETE_RECEIPT_FILE_NAME, DELETION_APPLIED_FILE_NAME};
 use flamelake_model::TenantId;
-use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use futures::FutureExt as _;
+use futures::stream::{self, StreamExt as _};
 
 use super::copies::{BackupObjects, OBJECTS_AT_ONCE};
 use super::{BackupRequest, Run};
@@ -20,6 +25,11 @@ use crate::objects::{is_missing_or_damaged, is_not_found};
 use crate::place::PlaceKind;
 use crate::progress::count;
 use crate::stored_block::blocks_folder;
+
+/// Maximum number of versions of a tenant's catalog that one run tries to copy. Without it, a run that is slower than the servers would
+/// never end.
+const CATALOGS_MAX: u32 = 100;
+const FALLS_BEHIND: &str = "objects keep disappearing before they are copied. If the servers merge blocks faster than this run copies them, raise catalog.delete-delay and run the backup again";
 
 /// For each block of a tenant, the key, size and checksum of its `block.json`.
 type BlockEntries = BTreeMap<Ulid, IndexEntry>;
@@ -52,14 +62,23 @@ impl Run<'_> {
                 .note(format!("{tenant}: a restore into this tenant has not finished: run that restore again"));
         }
         let last = self.read_last_copy(tenant).await?;
-        for _ in 1..ATTEMPTS_MAX {
-            match self.copy_current_state(tenant, last.as_ref()).await {
-                // A block was merged and deleted during a long copy, or a document was replaced. Start again from the current catalog.
-                Err(error) if is_not_found(&error) => {}
+        // The blocks that this run has stored and verified. No later attempt reads them again.
+        let mut stored = BlockEntries::new();
+        let mut attempts = 0;
+        let mut fruitless_attempts = 0;
+        loop {
+            let stored_before = stored.len();
+            let error = match self.copy_current_state(tenant, last.as_ref(), &mut stored).await {
+                // A block was merged and deleted during a long copy, or a document was replaced. Go on with the current catalog.
+                Err(error) if is_not_found(&error) => error,
                 outcome => return outcome,
+            };
+            attempts += 1;
+            fruitless_attempts = if stored.len() > stored_before { 0 } else { fruitless_attempts + 1 };
+            if attempts == CATALOGS_MAX || fruitless_attempts == ATTEMPTS_MAX {
+                return Err(error.context(FALLS_BEHIND));
             }
         }
-        self.copy_current_state(tenant, last.as_ref()).await
     }
 
     /// Reads the tenant's newest intact copy in the backup. Damaged copies are skipped, so that they cannot prevent a new snapshot.
@@ -88,25 +107,29 @@ impl Run<'_> {
         continued.map(|version| version.part).collect()
     }
 
-    async fn copy_current_state(&self, tenant: &TenantId, last: Option<&LastCopy<'_>>) -> anyhow::Result<Part> {
+    async fn copy_current_state(
+        &self,
+        tenant: &TenantId,
+        last: Option<&LastCopy<'_>>,
+        stored: &mut BlockEntries,
+    ) -> anyhow::Result<Part> {
         let BackupRequest { storage, backup, report, .. } = self.request;
         let (mut state, documents) = storage.read_tenant(tenant, PlaceKind::Storage, *report).await?;
         let copies = self.list_copies(tenant, last.map(|last| (last.part, &last.index))).await?;
 
-        let mut blocks = BlockEntries::new();
         if let Some(last) = last {
             self.check_catalog(tenant, &state, last).await?;
             if !self.directory.was_tenant_erased_since(tenant, &last.part.settings) {
-                blocks = self.reuse_logged_rows(tenant, &mut state, &last.state, &copies).await?;
+                stored.extend(self.reuse_logged_rows(tenant, &mut state, &last.state, &copies).await?);
             }
         }
-        self.store_blocks(tenant, &state, &copies, &mut blocks).await?;
+        self.store_blocks(tenant, &state, &copies, stored).await?;
         self.spool.write_blocks(tenant, &mut state, backup, *report).await?;
         if let Some(last) = last {
             self.check_profiles(tenant, &state, last)?;
         }
         // Verify the blocks that were just built from the write-ahead logs, and add their index entries.
-        self.store_blocks(tenant, &state, &copies, &mut blocks).await?;
+        self.store_blocks(tenant, &state, &copies, stored).await?;
 
         // Copy the catalog first, and the objects that mark a delete request as finished afterwards. Otherwise the backup could show a
         // delete as finished while its catalog still lists blocks with the deleted rows.
@@ -119,7 +142,7 @@ impl Run<'_> {
             backup.catalog.write_backup_copy(tenant, &state).await?;
         }
         objects.extend(copies.store_documents(&ends_of_deletes).await?);
-        objects.extend(blocks.into_values());
+        objects.extend(state.blocks.keys().map(|block| stored[block].clone()));
 
         let expiring = storage.catalog.list_expiring_blocks(tenant).await?;
         let index = Index { state: String::from_utf8(state.to_checkpoint())?, objects, expiring };
@@ -156,7 +179,8 @@ impl Run<'_> {
         Ok(copies)
     }
 
-    /// Makes sure that the backup has all blocks of `state`, and adds their entries to `stored`.
+    /// Makes sure that the backup has all blocks of `state`, and adds their entries to `stored`. If a block has disappeared from the
+    /// storage, the other blocks are still stored before the error is returned.
     async fn store_blocks(
         &self,
         tenant: &TenantId,
@@ -165,23 +189,37 @@ impl Run<'_> {
         stored: &mut BlockEntries,
     ) -> anyhow::Result<()> {
         let BackupRequest { backup, report, .. } = self.request;
-        let wanted = Vec::from_iter(state.blocks.keys().copied().filter(|block| !stored.contains_key(block)));
+        let mut wanted = Vec::from_iter(state.blocks.keys().copied().filter(|block| !stored.contains_key(block)));
         if wanted.is_empty() {
             return Ok(());
         }
+        // Servers merge small blocks soonest, so these must not wait behind the large ones.
+        wanted.sort_by_key(|block| state.blocks[block].bytes);
         let missing = &backup.catalog.incomplete_blocks(tenant, state).await?;
         count(&report.progress.bytes_planned, missing.iter().map(|block| state.blocks[block].bytes).sum());
         let store = async |block: Ulid| {
             let found = if missing.contains(&block) { None } else { copies.find_block(tenant, block).await? };
-            let entry = match found {
-                Some(entry) => entry,
-                None => copies.copy_block(tenant, block).await.with_context(|| format!("block {block}"))?,
-            };
-            anyhow::Ok((block, entry))
+            match found {
+                Some(entry) => Ok(entry),
+                None => copies.copy_block(tenant, block).await.with_context(|| format!("block {block}")),
+            }
         };
-        let entries = stream::iter(wanted).map(|block| Box::pin(store(block))).buffer_unordered(OBJECTS_AT_ONCE);
-        stored.extend(entries.try_collect::<Vec<_>>().await?);
-        Ok(())
+        let outcomes = stream::iter(wanted).map(|block| Box::pin(store(block)).map(move |outcome| (block, outcome)));
+        let mut outcomes = outcomes.buffer_unordered(OBJECTS_AT_ONCE);
+        let mut disappeared = None;
+        while let Some((block, outcome)) = outcomes.next().await {
+            match outcome {
+                Ok(entry) => _ = stored.insert(block, entry),
+                Err(error) if is_not_found(&error) => {
+                    if missing.contains(&block) {
+                        report.progress.bytes_planned.fetch_sub(state.blocks[&block].bytes, Ordering::Relaxed);
+                    }
+                    disappeared = Some(error);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        disappeared.map_or(Ok(()), Err)
     }
 
     /// Reuses blocks that an earlier backup run has built from write-ahead logs. A run builds such blocks for rows that the servers have
