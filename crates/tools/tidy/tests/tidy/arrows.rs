@@ -59,7 +59,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "backup" => &["admin", "block", "catalog", "compactor", "ingester", "journal", "model", "object-storage", "runtime"],
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
-            "admin", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo",
+            "admin", "analysis", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo",
             "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "query-api",
             "recording-rules", "ring", "rpc", "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web", "wire",
         ],
