@@ -45,10 +45,12 @@ class Server(NamedTuple):
     port: int
     pids: Sequence[int]
     state: pathlib.Path | None = None
+    # The URL of a server that the user has started. It replaces the port.
+    address: str = ""
 
     @property
     def url(self) -> str:
-        return f"http://127.0.0.1:{self.port}"
+        return self.address or f"http://127.0.0.1:{self.port}"
 
     def flags(self, prefix: str) -> list[str]:
         return [f"{prefix}url={self.url}", *(f"{prefix}pid={pid}" for pid in self.pids), *([f"{prefix}data={self.state}"] if self.state else [])]
@@ -147,6 +149,12 @@ def post(server: Server, path: str, body: bytes, kind: str) -> None:
 def cpu_ms(server: Server) -> float:
     """Adds up the clocks of the whole processes, whose ids Linux derives from the pids."""
     return sum(time.clock_gettime(~pid << 3 | 2) for pid in server.pids) * 1000
+
+
+def peak_megabytes(server: Server) -> float:
+    """Adds up the largest resident memory that each process has had."""
+    statuses = (pathlib.Path(f"/proc/{pid}/status").read_text() for pid in server.pids)
+    return sum(int(re.findall(r"VmHWM:\s*(\d+)", status)[0]) for status in statuses) * 1024 / 1e6
 
 
 def request_ms(server: Server, path: str, request: dict[str, Any]) -> tuple[float, Any]:

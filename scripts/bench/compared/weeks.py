@@ -1,21 +1,19 @@
-#!/usr/bin/env python3
-"""Measures the CPU time of the web UI's requests over an hour, a day and all days, for one build or for several side by side.
-Usage: scripts/bench/bench-weeks.py [--days 14] [--services 4] [--pods 25] [--interval 15] [PROGRAM...].
+"""The CPU time of the web UI's requests over an hour, a day and all days. All builds get the same pushes at the same time.
 Each pod sends a small profile per interval, and is replaced once a day. Servers have 512 MiB. At the end, each request for all days is sent to
 a server that has just started, with 30 ms per request to the bucket."""
 import argparse
 import itertools
-import json
 import pathlib
 import random
 import statistics
 import time
-import urllib.parse
 
 import measuring
-from measuring import HEADERS, cpu_ms, encode, post
+from measuring import encode, post
 
 import exercised
+
+from .setups import Figures
 
 DAY, INTERVAL, FUNCTIONS, STACKS = 86_400, 15, 600, 1000
 FLAGS = ["--memory.limit=512MiB", "--findings.enabled=false"]
@@ -27,6 +25,7 @@ READINGS = {
     "functions of the fleet": {"query": "cpu{}", "include": "functions"},
     "functions over time": {"query": f"cpu{ONE}", "include": "series,functions,function_series", "limit": "8"},
 }
+NAMES = [*READINGS, "comparison"]
 
 
 def draw_profile(draw: random.Random, stacks: list[list[int]]) -> bytes:
@@ -54,49 +53,45 @@ def fill(servers: list[measuring.Server], end: int, shape: argparse.Namespace) -
             post(server, "/ingester/flush", b"", "json")
 
 
-def measure(server: measuring.Server, name: str, start: int, end: int) -> float:
-    began = cpu_ms(server)
+def request_ms(server: measuring.Server, name: str, start: int, end: int) -> float:
     if name in READINGS:
-        query = urllib.parse.urlencode({**READINGS[name], "from": start, "until": end})
-        status, text = exercised.ask(f"{server.url}/api/v1/readings?{query}", headers=HEADERS)
-        assert status == 200 and json.loads(text)["total"]["profiles"] > 0, text[:500]
-    else:
-        sides = [{"query": ONE, "from": str(first), "until": str(last)} for first, last in itertools.pairwise([start, (start + end) // 2, end])]
-        post(server, "/api/v1/compare", json.dumps({"profile_type": "cpu", "baseline": sides[0], "candidate": sides[1]}).encode(), "json")
-    return cpu_ms(server) - began
+        cpu_ms, answer = measuring.request_ms(server, "/api/v1/readings", {**READINGS[name], "from": start, "until": end})
+        assert answer["total"]["profiles"] > 0, answer
+        return cpu_ms
+    baseline, candidate = ({"query": ONE, "from": str(first), "until": str(last)} for first, last in itertools.pairwise([start, (start + end) // 2, end]))
+    return measuring.request_ms(server, "/api/v1/compare", {"profile_type": "cpu", "baseline": baseline, "candidate": candidate})[0]
 
 
-def measure_cold(program: pathlib.Path, data: pathlib.Path, name: str, start: int, end: int) -> list[str | float]:
+def measure_warm(server: measuring.Server, end: int, days: int) -> Figures:
+    measuring.wait_until_merged(server, 20)
+    # The range moves, as that of a page that refreshes.
+    ends = range(end - 7 * INTERVAL, end, INTERVAL)
+    lengths = {"an hour": 3600, "a day": DAY, "all days": days * DAY - 3600}
+    figures = {f"{name}: {span}, CPU ms": statistics.median(request_ms(server, name, at - length, at) for at in ends)
+               for name in NAMES for span, length in lengths.items()}
+    return figures | {"peak memory, MB": measuring.peak_megabytes(server)}
+
+
+def measure_cold(program: pathlib.Path, data: pathlib.Path, name: str, start: int, end: int) -> Figures:
     with measuring.started(data, *FLAGS, measuring.NO_MERGING, "--testing.storage-faults=any * delay:30ms", program=program) as server:
         began, before = time.monotonic(), measuring.metric(server, REQUESTS)
-        measure(server, name, start, end)
-        return [name, time.monotonic() - began, measuring.metric(server, REQUESTS) - before]
+        request_ms(server, name, start, end)
+        return {f"{name}: after a start, seconds": time.monotonic() - began,
+                f"{name}: after a start, requests to the bucket": measuring.metric(server, REQUESTS) - before}
 
 
-def print_warm(data: pathlib.Path, end: int, shape: argparse.Namespace) -> None:
-    with measuring.side_by_side(shape.programs, data, *FLAGS, "--compactor.compaction-interval=1s") as servers:
-        fill(servers, end, shape)
-        for program, server in zip(shape.programs, servers):
-            measuring.wait_until_merged(server, 20)
-            # The range moves, as that of a page that refreshes.
-            ends, lengths = range(end - 7 * INTERVAL, end, INTERVAL), [3600, DAY, shape.days * DAY - 3600]
-            measuring.print_table([f"CPU ms of {program.name}", "an hour", "a day", f"{shape.days} days"], (
-                [name, *(statistics.median(measure(server, name, at - length, at) for at in ends) for length in lengths)] for name in [*READINGS, "comparison"]))
-            print(next(line for line in pathlib.Path(f"/proc/{server.pids[0]}/status").read_text().splitlines() if "VmHWM" in line), flush=True)
-
-
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+def add_flags(parser: argparse.ArgumentParser) -> None:
     for name, default in [("days", 14), ("services", 4), ("pods", 25), ("interval", INTERVAL)]:
-        parser.add_argument(f"--{name}", type=int, default=default)
-    parser.add_argument("programs", nargs="*", type=pathlib.Path, default=[measuring.SERVER])
-    shape, end = parser.parse_args(), int(time.time() - 3600) // DAY * DAY
+        parser.add_argument(f"--{name}", type=int, default=default, help=f"default: {default}")
+
+
+def measure(arguments: argparse.Namespace) -> list[Figures]:
+    end = int(time.time() - 3600) // DAY * DAY
     with measuring.folder() as data:
-        print_warm(data, end, shape)
-        for number, program in enumerate(shape.programs):
-            measuring.print_table([f"after a start of {program.name}", "seconds", "requests"], (
-                measure_cold(program, data / str(number), name, end - shape.days * DAY + 3600, end) for name in [*READINGS, "comparison"]))
-
-
-if __name__ == "__main__":
-    main()
+        with measuring.side_by_side(arguments.programs, data, *FLAGS, "--compactor.compaction-interval=1s") as servers:
+            fill(servers, end, arguments)
+            columns = [measure_warm(server, end, arguments.days) for server in servers]
+        for number, (program, column) in enumerate(zip(arguments.programs, columns)):
+            for name in NAMES:
+                column |= measure_cold(program, data / str(number), name, end - arguments.days * DAY + 3600, end)
+    return columns

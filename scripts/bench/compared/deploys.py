@@ -1,11 +1,11 @@
-#!/usr/bin/env python3
-"""Measures the web UI's page of a service over weeks of daily deploys, with 512 MiB, for one build or for several on the same blocks.
+"""The web UI's page of a service over weeks of daily deploys, with 512 MiB. All builds read the same blocks.
 The first build writes and merges them. Each day, a rolling deploy replaces all pods, renames a few functions and moves lines. Each pod sends a profile
 a minute. To keep the run short, these have one sample, except one a day with 8,000 of the program's 25,000 stacks. So a day has the stacks of a real day."""
 import argparse
 import functools
 import itertools
 import pathlib
+import sys
 import time
 from typing import Any
 
@@ -13,8 +13,12 @@ import measuring
 from generated_program import DRAW, FUNCTIONS, LINES, draw_stacks, encode_sample, encode_symbols
 from measuring import encode
 
+from .setups import Figures
+
 DAY, STACKS = 86_400, 25_000
 FLAGS = ["--memory.limit=512MiB", "--findings.enabled=false", "--log.flush-interval=1ms", "--catalog.upgrade-delay=0s"]
+# The seconds by which the range of each page has moved, and its filter of stacks.
+PAGES = {"first load": (0, ""), "first refresh": (15, ""), "second refresh": (30, ""), "new filter": (30, "hide=runtime")}
 
 
 def find_version(pod: int, pods: int, at: int) -> int:
@@ -52,28 +56,27 @@ def list_readings(start: int, end: int, stacks: str) -> list[dict[str, Any]]:
     return [*({**plain, **part, "stacks": stacks} for part in shown), *own, {**plain, "groupBy": ["service_name", "version"], "limit": 2000}]
 
 
-def measure(program: pathlib.Path, data: pathlib.Path, start: int, end: int) -> list[str | float]:
+def open_pages(program: pathlib.Path, data: pathlib.Path, start: int, end: int) -> Figures:
+    figures = {}
     with measuring.started(data, *FLAGS, measuring.NO_MERGING, program=program) as server:
         measuring.wait_until_merged(server)
-        pages = [list_readings(start + 3600 + shift, end - 3600 + shift, stacks) for shift, stacks in [(0, ""), (15, ""), (30, ""), (30, "hide=runtime")]]
-        return [program.name, *(sum(measuring.request_ms(server, "/api/v1/readings", reading)[0] for reading in page) for page in pages)]
+        for name, (shift, stacks) in PAGES.items():
+            readings = list_readings(start + 3600 + shift, end - 3600 + shift, stacks)
+            figures[f"{name}, CPU ms"] = sum(measuring.request_ms(server, "/api/v1/readings", reading)[0] for reading in readings)
+    return figures
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
+def add_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--days", type=int, default=28)
     parser.add_argument("--pods", type=int, default=100)
-    parser.add_argument("programs", nargs="*", type=pathlib.Path, default=[measuring.SERVER])
-    shape, end = parser.parse_args(), int(time.time()) // DAY * DAY - DAY
-    start = end - shape.days * DAY
+
+
+def measure(arguments: argparse.Namespace) -> list[Figures]:
+    end = int(time.time()) // DAY * DAY - DAY
+    start = end - arguments.days * DAY
     with measuring.folder() as data:
-        with measuring.started(data, *FLAGS, "--compactor.compaction-interval=1s", program=shape.programs[0]) as server:
-            profiles = fill(server, start, end, shape.pods)
+        with measuring.started(data, *FLAGS, "--compactor.compaction-interval=1s", program=arguments.programs[0]) as server:
+            profiles = fill(server, start, end, arguments.pods)
             measuring.wait_until_merged(server, 20)
-            print(f"CPU ms per profile, for its push, its flush and its merges: {measuring.cpu_ms(server) / profiles:.3f}\n")
-        measuring.print_table(["CPU ms of a page", "first load", "first refresh", "second refresh", "new filter"],
-                              (measure(program, data, start, end) for program in shape.programs))
-
-
-if __name__ == "__main__":
-    main()
+            print(f"CPU ms per profile, for its push, its flush and its merges: {measuring.cpu_ms(server) / profiles:.3f}", file=sys.stderr)
+        return [open_pages(program, data, start, end) for program in arguments.programs]

@@ -1,30 +1,31 @@
-#!/usr/bin/env python3
-"""Compares two builds, each as a cluster with three ingesters and three store-gateways: the CPU time of all its Flamelake processes, and the bytes
-between them for each query. The load of docs/benchmarks.md arrives in three parts with a flush after each, so every service has three sources.
-Requires `ss` (iproute2), and etcd and versitygw from `scripts/lib/install-tools.sh test` and `s3`. FLAMELAKE_LOADGEN names the load generator."""
+"""One or two builds at the same time, each as a cluster with three ingesters and three store-gateways: the CPU time of all its Flamelake processes, and
+the bytes between them for each query. The load of docs/benchmarks.md arrives in three parts with a flush after each, so every service has three sources.
+Requires `ss` (iproute2), and etcd and versitygw from `scripts/lib/install-tools.sh test` and `s3`."""
 import argparse
 import contextlib
 import pathlib
 import re
 import statistics
 import subprocess
-import sys
 import time
-from collections.abc import Iterator
 
 import measuring
 
-sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
-import exercised
 from cluster import Cluster
+
+from .setups import Figures, require_two_at_most
 
 INGESTERS, GATEWAYS = ([f"{role}-{number}" for number in range(3)] for role in ("ingester", "store-gateway"))
 ROLES = {"front": "distributor,querier"} | dict.fromkeys(INGESTERS, "ingester") | dict.fromkeys(GATEWAYS, "store-gateway")
 QUERIES = [measuring.SERVICE, measuring.POD, measuring.EVERYTHING, measuring.DIFF, measuring.EXPORT]
-PARTS, PART_PROFILES, PART_SECONDS = 3, 1500, 300
+PARTS, PART_SECONDS = 3, 300
 RUNS = 5
 # With these keys at 0, each service stays on one ingester and the tenant uses all three, however fast the load arrives.
 FIXED_PLACEMENT = ["--distributor.service-rate-per-shard=0", "--distributor.tenant-rate-per-shard=0"]
+
+
+def add_flags(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument("--profiles", type=int, default=4500, help="of all three parts")
 
 
 def start(program: pathlib.Path, data: pathlib.Path) -> Cluster:
@@ -40,9 +41,7 @@ def as_server(cluster: Cluster) -> measuring.Server:
 def flush(clusters: list[Cluster]) -> None:
     for cluster in clusters:
         for name in INGESTERS:
-            status, text = exercised.ask(cluster.url(name) + "/ingester/flush", "POST")
-            if status != 204:
-                sys.exit(f"flush of {name}: {status} {text}")
+            measuring.post(measuring.Server(cluster.port(name), []), "/ingester/flush", b"", "json")
 
 
 def internal_bytes(cluster: Cluster) -> int:
@@ -52,18 +51,20 @@ def internal_bytes(cluster: Cluster) -> int:
     return sum(map(int, re.findall(r"\bbytes_(?:acked|received):(\d+)", sockets)))
 
 
-def push(clusters: list[Cluster], end: float) -> list[float]:
-    """Leaves the last part in the ingesters, and returns the profiles per CPU second of each cluster."""
+def push(clusters: list[Cluster], end: float, profiles: int) -> list[Figures]:
+    """Leaves the last part in the ingesters."""
     reports = []
     for left in reversed(range(PARTS)):
-        flags = [f"--profiles={PART_PROFILES}", f"--seed={left}", measuring.age_flag(end - left * PART_SECONDS), "--push-only"]
+        flags = [f"--profiles={profiles // PARTS}", f"--seed={left}", measuring.age_flag(end - left * PART_SECONDS), "--push-only"]
         reports.append(measuring.loadgen([as_server(cluster) for cluster in clusters], *flags))
         if left:
             flush(clusters)
-    return [statistics.harmonic_mean([report.figures[build][measuring.PUSHES]["value"] for report in reports]) for build in (0, 1)]
+    builds = zip(*(report.figures for report in reports), strict=True)
+    return [{"a push, CPU ms": statistics.fmean(1000 / part[measuring.PUSHES]["value"] for part in parts)} for parts in builds]
 
 
-def query(clusters: list[Cluster], end: float) -> Iterator[list[str | float]]:
+def query(clusters: list[Cluster], end: float, layout: str, columns: list[Figures]) -> None:
+    """Adds the costs of each cluster to its column. `layout` says where the profiles are."""
     servers, now = [as_server(cluster) for cluster in clusters], f"--now={int(end * 1e9)}"
     # Opens the blocks and the connections.
     measuring.loadgen(servers, now, "--runs=1", *measuring.only([measuring.EVERYTHING]))
@@ -71,26 +72,18 @@ def query(clusters: list[Cluster], end: float) -> Iterator[list[str | float]]:
         counted = [internal_bytes(cluster) for cluster in clusters]
         report = measuring.loadgen(servers, now, f"--runs={RUNS}", *measuring.only([name]))
         measuring.require_same_answers(report)
-        kilobytes = [(internal_bytes(cluster) - before) / (RUNS + 1) / 1000 for cluster, before in zip(clusters, counted, strict=True)]
-        cpu = [figures[name]["cpu_ms"] for figures in report.figures]
-        yield [name, *kilobytes, kilobytes[0] / kilobytes[1], *cpu, cpu[0] / cpu[1]]
+        for cluster, before, figures, column in zip(clusters, counted, report.figures, columns, strict=True):
+            column[f"{layout}: {name}, kB between processes"] = (internal_bytes(cluster) - before) / (RUNS + 1) / 1000
+            column[f"{layout}: {name}, CPU ms"] = figures[name]["cpu_ms"]
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("before", type=pathlib.Path)
-    parser.add_argument("after", type=pathlib.Path)
-    arguments = parser.parse_args()
-    head = ["kB between processes: before", "after", "times better", "CPU ms: before", "after", "times better"]
+def measure(arguments: argparse.Namespace) -> list[Figures]:
+    require_two_at_most(arguments.programs)
     with measuring.folder() as data, contextlib.ExitStack() as running:
-        clusters = [running.enter_context(start(getattr(arguments, build).resolve(), data / build)) for build in ("before", "after")]
+        clusters = [running.enter_context(start(program.resolve(), data / str(number))) for number, program in enumerate(arguments.programs)]
         end = time.time()
-        before, after = push(clusters, end)
-        measuring.print_table(["pushes", "before", "after", "times better"], [[measuring.PUSHES, before, after, after / before]])
-        measuring.print_table(["a third of the load in ingesters", *head], query(clusters, end))
+        columns = push(clusters, end, arguments.profiles)
+        query(clusters, end, "a third in ingesters", columns)
         flush(clusters)
-        measuring.print_table(["all of the load in blocks", *head], query(clusters, end))
-
-
-if __name__ == "__main__":
-    main()
+        query(clusters, end, "all in blocks", columns)
+    return columns
