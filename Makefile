@@ -16,7 +16,15 @@ DATA ?= ./data
 SERVER_ARGS = --target=all --storage.filesystem.dir=$(DATA) $(ARGS)
 IS_MAC := $(filter Darwin,$(shell uname -s))
 # The tests of connections read a server's memory and open files from /proc, which macOS lacks.
-PORTABLE_TESTS := $(if $(IS_MAC),-E "not test(/^connections::/)")
+NOT_PORTABLE := $(if $(IS_MAC),test(/^connections::/),none())
+# The Rust tests that read ../shared, which is not part of the repository. `make golden` runs these, and `make test` all others.
+GOLDEN_TESTS := \
+  (binary(it) & test(/^(golden|cluster_golden|real_input)::/)) \
+  | (binary(it) & test(/what_the_node_sdk_sends|real_files_(keep|have)_their|for_the_corpus|real_curves_of_traffic|real_profiles_are_uploaded/)) \
+  | (package(flamelake-pprof) & test(/^corpus::/)) \
+  | (package(flamelake-formats) & test(/^real_files::|real_recordings_say_what|a_recorded_request_is_taken/)) \
+  | (package(flamelake-distributor) & test(/golden_pushes|profiles_of_the_corpus/)) \
+  | (package(flamelake-promql) & test(prometheus_own_tests))
 # Linters and the test runner, where scripts/lib/install-tools.sh puts them.
 export PATH := $(HOME)/.cache/flamelake/tools-venv/bin:$(PATH)
 # Of property tests: the same cases each time. Every night has its own.
@@ -28,7 +36,7 @@ RUN_TESTS = $(UNOPTIMISED_TESTS) PROPTEST_RNG_SEED=$(SEED) cargo nextest run --c
 # Runs each of its arguments as a command, also after a failure, and ends with the number of skipped tests and their reasons.
 COLLECT_SKIPS := python3 scripts/lib/skips.py collect
 
-.PHONY: print-bin help run dev cluster-up local server build web page test run-tests test-release test-real quick check bench book chart-test docs-test image-test golden fuzz sim tools docs
+.PHONY: print-bin help run demo dev cluster-up local server build web page test run-tests test-release test-real quick check bench book chart-test docs-test image-test golden fuzz sim tools docs
 .DEFAULT_GOAL := help
 
 help: ## Show the targets.
@@ -36,6 +44,9 @@ help: ## Show the targets.
 
 run: local ## Build what is missing and start Flamelake on port 4040 with data in ./data.
 	exec $(LOCAL_BIN) $(SERVER_ARGS)
+
+demo: local ## Build what is missing and open the web UI on three days of example data, which are removed at the end.
+	exec $(LOCAL_BIN) demo $(ARGS)
 
 local: tools page ## Build the server and command line as `run` and `test` do: only the code that takes a server's time is optimised.
 	@[ -x $(LOCAL_BIN) ] || echo "Compiling the server. The first build takes about 15 minutes on two free cores; later ones compile only what has changed."
@@ -55,13 +66,14 @@ build: server ## Build these and the tools of benchmarks and simulation.
 test: PROFILE = local
 test: run-tests ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
 
+run-tests quick: export FLAMELAKE_SHARED = none
 run-tests: tools page
 	@echo "After 'make run', the first 'make test' takes about 30 minutes on two cores. 'make quick' runs fewer tests."
 	@echo "Step 1 of 2: installing the programs that the tests use."
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
 	@echo "Step 2 of 2: testing the web UI, the Rust code, the HTTP API and the scripts. Each Rust test prints its number and the total."
-	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS)' scripts/check/api-test.py scripts/check/agents-check.py 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
+	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS) -E "not ($(GOLDEN_TESTS))"' scripts/check/api-test.py scripts/check/agents-check.py 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
 
 test-release: export FLAMELAKE_FULL_TESTS = 1
 test-release: SEED = $(shell date +%Y%m%d)
@@ -73,7 +85,7 @@ test-real: server ## Test beside real third-party software (scripts/real); night
 quick: PROFILE = local
 quick: tools page ## Run the tests that take two minutes: unit tests, laws, simulated stories, a test of each promise.
 	@scripts/lib/install-tools.sh runner
-	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick $(PORTABLE_TESTS)'
+	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick -E "not ($(GOLDEN_TESTS) | $(NOT_PORTABLE))"'
 
 check: tools ## What CI checks besides tests: format, lints, dependencies, documentation.
 	@scripts/lib/install-tools.sh check
@@ -90,9 +102,13 @@ web: ## Build the web page (web/dist), which the server holds; needs Node.
 page:
 	@scripts/generate/build-web.sh try
 
-bench: tools build ## Measure kernels by criterion, then a server under load. ONLY=NAME runs scripts/bench/bench-NAME.py with ARGS (docs/benchmarks.md).
+bench: tools build ## Measure kernels by criterion, then a server under load. ONLY=NAME runs one benchmark with ARGS; OTHER_URL and OTHER_PID compare with a running server (docs/benchmarks.md).
+ifneq ($(OTHER_URL)$(OTHER_PID),)
+	scripts/bench/bench-compare.py beside $(ARGS) --url $(OTHER_URL) --pid $(OTHER_PID)
+else
 	$(if $(ONLY),,cargo bench --locked --profile release --workspace --bench '*' -- $(BENCH_ARGS))
-	set -e; for name in $(or $(ONLY),growth server scaling drilldown memory tenants); do scripts/bench/bench-$$name.py $(ARGS); done
+	set -e; $(foreach name,$(or $(ONLY),growth server scaling drilldown memory tenants),$(or $(wildcard scripts/bench/bench-$(name).py),scripts/bench/bench-compare.py $(name)) $(ARGS);)
+endif
 
 cluster-up: tools build ## Start a whole cluster as processes: etcd, an S3 server, every role more than once (data in ./data-cluster).
 	scripts/lib/install-tools.sh test
@@ -118,8 +134,16 @@ image-test: build ## Build the image and run it without rights or network; start
 	scripts/check/systemd-test.sh
 	scripts/check/image-test.sh
 
-golden: build ## Play ../shared/golden (recorded answers) to a fresh server; skips where it is absent.
-	scripts/check/golden.sh
+golden: PROFILE = local
+golden: ## Run the tests that need ../shared, or the folder FLAMELAKE_SHARED: recorded answers and real profiles. Does nothing without it.
+ifeq ($(wildcard $(or $(FLAMELAKE_SHARED),../shared)/.),)
+	@echo "There is no folder $(or $(FLAMELAKE_SHARED),../shared), so the tests that need it were not run. 'make test' does not need it."
+else
+	@$(MAKE) --no-print-directory tools page
+	@scripts/lib/install-tools.sh runner
+	@scripts/lib/install-tools.sh test
+	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile golden -E "$(GOLDEN_TESTS)"'
+endif
 
 fuzz: tools ## Run each fuzz target for FUZZ_SECONDS (default 60).
 	scripts/check/fuzz.sh

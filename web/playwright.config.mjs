@@ -29,10 +29,13 @@ const optionsByProject = {
   'cross-site': { launchOptions: crossSiteLaunchOptions },
   'cross-site-password': { launchOptions: crossSiteLaunchOptions, storedPassword: true },
 };
+const CORPUS_TESTS = /uploads the corpus/;
+const filtersByProject = { files: { grepInvert: CORPUS_TESTS }, corpus: { grep: CORPUS_TESTS } };
 const projects = Object.entries(SPECS_BY_PROJECT).map(([name, specs]) => ({
   name,
   testMatch: toFiles(specs),
   use: optionsByProject[name],
+  ...filtersByProject[name],
 }));
 
 export default defineConfig({

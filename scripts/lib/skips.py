@@ -6,7 +6,8 @@ Usage:
   scripts/lib/skips.py report KIND TEST REASON  report a skip from a script; KIND is tool, shared or machine
 
 Skips are appended to the file that FLAMELAKE_SKIPS names, one per line: kind, test and reason, separated by tabs.
-With CI=true, both commands fail on a skip of the kind `tool`."""
+With CI=true, both commands fail on a skip of the kind `tool`. With FLAMELAKE_SHARED=none, which `make test` sets, they fail on one of the
+kind `shared`."""
 import collections
 import os
 import pathlib
@@ -16,13 +17,15 @@ import tempfile
 
 KINDS = {
     "tool": "A tool is missing that `make test` should have installed (a failure with CI=true)",
-    "shared": "Data of ../shared is absent",
+    "shared": "Data of ../shared is absent (a failure in `make test`: list such tests in GOLDEN_TESTS of the Makefile)",
     "machine": "This machine cannot run them",
 }
 NAMES_PER_REASON_MAX = 3
 
 
 def is_failure(kind: str) -> bool:
+    if kind == "shared":
+        return os.environ.get("FLAMELAKE_SHARED") == "none"
     return kind == "tool" and os.environ.get("CI") == "true"
 
 
@@ -35,7 +38,7 @@ def report(kind: str, test: str, reason: str) -> None:
         with open(path, "a", encoding="utf-8") as file:
             file.write("\t".join(" ".join(column.split()) for column in (kind, test, reason)) + "\n")
     if is_failure(kind):
-        raise SystemExit(f"with CI=true, a test may not skip because of a tool that `make test` installs: {reason}")
+        raise SystemExit(f"{KINDS[kind]}: {reason}")
 
 
 def summary(skips: list[list[str]]) -> str:
@@ -71,7 +74,7 @@ def collect(commands: list[str]) -> int:
     for command in failed:
         print(f"FAILED: {command}")
     print(summary(skips))
-    # Tests in other languages may append to the file directly and bypass `report`, so the rule for CI is also checked here.
+    # Tests in other languages may append to the file directly and bypass `report`, so the rules are also checked here.
     return 1 if failed or any(is_failure(kind) for kind, _, _ in skips) else 0
 
 

@@ -14,9 +14,9 @@ def report(kind: str, test: str, reason: str) -> str:
     return shlex.join([*SCRIPT, "report", kind, test, reason])
 
 
-def collect(*commands: str, ci: str = "") -> tuple[int, str]:
+def collect(*commands: str, ci: str = "", shared: str = "") -> tuple[int, str]:
     """Runs `skips.py collect` with the commands, and returns its exit code and its summary."""
-    done = subprocess.run([*SCRIPT, "collect", *commands], env=os.environ | {"CI": ci}, capture_output=True, text=True)
+    done = subprocess.run([*SCRIPT, "collect", *commands], env=os.environ | {"CI": ci, "FLAMELAKE_SHARED": shared}, capture_output=True, text=True)
     return done.returncode, done.stdout.rsplit("\n\n", 1)[1]
 
 
@@ -41,6 +41,9 @@ class Collect(unittest.TestCase):
 
     def test_a_missing_tool_fails_in_ci_even_if_its_test_passes(self) -> None:
         self.assertEqual(collect(report("tool", "a", "missing") + " || true", ci="true")[0], 1)
+
+    def test_missing_data_fails_where_no_test_may_need_it(self) -> None:
+        self.assertEqual(collect(report("shared", "a", "missing") + " || true", shared="none")[0], 1)
 
     def test_long_lists_of_names_are_cut(self) -> None:
         self.assertIn("and 2 more", skips.summary([["shared", name, "no data"] for name in "abcde"]))

@@ -1,5 +1,5 @@
 // Divides the files of `specs` into Playwright projects. `make test` runs the projects side by side, each as one test of
-// integration-tests/tests/it/web_page.rs.
+// integration-tests/tests/it/web_page.rs. Only `corpus` needs data from outside the repository, so `make golden` runs it.
 //
 // A project should take no more than about two minutes of CPU time. Keep files together that use the same server, because each project
 // starts and seeds its own.
@@ -10,6 +10,7 @@ export const SPECS_BY_PROJECT = {
   controls: ['controls'],
   accessibility: ['accessibility'],
   files: ['files', 'flame-graph'],
+  corpus: ['files'],
   incidents: ['incidents', 'own-code'],
   findings: ['findings', 'stories'],
   operators: ['admin', 'cardinality', 'refusals'],

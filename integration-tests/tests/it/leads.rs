@@ -4,6 +4,7 @@
 mod services;
 
 use std::io::Read as _;
+use std::path::Path;
 
 use anyhow::ensure;
 use flamelake_integration_tests::{Client, Server, now_ns};
@@ -97,16 +98,13 @@ fn list_healthy_stories() -> Vec<Story> {
             at.is_in_last(55.0)
                 .then(|| serve(0.3).with_other("inuse_space", "main.main;main.fillCache", 50.0 * MIB + bytes))
         }),
+        story("random-walk", 2, 1, |at| Some(serve(0.1 + 0.2 * (at.draw(3.0) + at.draw(11.0) + at.draw(37.0))))),
     ]
 }
 
-/// Returns a service whose traffic varies at random, and one for each real curve of requests per minute in `../shared`.
-fn list_stories_of_traffic() -> anyhow::Result<Vec<Story>> {
-    let mut stories =
-        vec![story("random-walk", 2, 1, |at| Some(serve(0.1 + 0.2 * (at.draw(3.0) + at.draw(11.0) + at.draw(37.0)))))];
-    let Some(folder) = shared_test_data_path_or_skip("real curves of traffic", "fleet/traffic") else {
-        return Ok(stories);
-    };
+/// Returns one service for each real curve of requests per minute in `folder`.
+fn list_stories_of_traffic(folder: &Path) -> anyhow::Result<Vec<Story>> {
+    let mut stories = Vec::new();
     for name in ["mongo-01", "mongo-02", "mongo-03", "mongo-04"] {
         let mut text = String::new();
         flate2::read::GzDecoder::new(std::fs::File::open(folder.join(format!("{name}.csv.gz")))?)
@@ -364,12 +362,21 @@ async fn check_against_comparison(client: &Client, lead: &Value) -> anyhow::Resu
 }
 
 #[tokio::test]
-#[expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 async fn healthy_services_get_no_blame() -> anyhow::Result<()> {
-    let mut random = seeded_rng("healthy_services_get_no_blame");
+    expect_no_blame("healthy_services_get_no_blame", &list_healthy_stories()).await
+}
+
+#[tokio::test]
+async fn real_curves_of_traffic_get_no_blame() -> anyhow::Result<()> {
+    let test_name = "real_curves_of_traffic_get_no_blame";
+    let Some(folder) = shared_test_data_path_or_skip(test_name, "fleet/traffic") else { return Ok(()) };
+    expect_no_blame(test_name, &list_stories_of_traffic(&folder)?).await
+}
+
+#[expect(clippy::print_stdout, reason = "observed rates are worth a line")]
+async fn expect_no_blame(test_name: &str, stories: &[Story]) -> anyhow::Result<()> {
+    let mut random = seeded_rng(test_name);
     let fleet = Fleet::start().await?;
-    let mut stories = list_healthy_stories();
-    stories.extend(list_stories_of_traffic()?);
     let rounds = test_iteration_count(1, 6);
     let mut blamed = Vec::new();
     let mut red = Vec::new();

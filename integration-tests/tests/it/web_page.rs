@@ -77,6 +77,11 @@ fn uploaded_files_and_the_flame_graph_work_in_a_browser() -> anyhow::Result<()> 
 }
 
 #[test]
+fn real_profiles_are_uploaded_in_a_browser() -> anyhow::Result<()> {
+    run_browser_tests("corpus")
+}
+
+#[test]
 fn incidents_lead_to_their_lines_of_code() -> anyhow::Result<()> {
     run_browser_tests("incidents")
 }
