@@ -18,6 +18,7 @@ import yaml
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts/lib"))
+import exercised  # noqa: E402
 from ports import free_port  # noqa: E402
 
 CHART = ROOT / "helm/flamelake"
@@ -63,7 +64,7 @@ class ApiServer:
             "users": [{"name": "admin", "user": {"token": "token"}}],
             "contexts": [{"name": "test", "context": {"cluster": "test", "user": "admin"}}]}))
         self.environment = {**os.environ, "KUBECONFIG": str(folder / "kubeconfig"), "HOME": str(folder)}
-        deadline = time.monotonic() + 120
+        deadline = time.monotonic() + exercised.PATIENCE_SECONDS
         while (told := self.run("kubectl", "get", "--raw=/readyz", ok=None)).strip() != "ok":
             if time.monotonic() > deadline or any(process.poll() is not None for process in self.processes):
                 raise RuntimeError(f"the API server does not get ready: {told}\n" + (folder / "kube-apiserver.log").read_text()[-2000:])
@@ -85,7 +86,7 @@ class ApiServer:
         for process in reversed(self.processes):
             process.terminate()
             try:
-                process.wait(timeout=60)
+                process.wait(timeout=exercised.PATIENCE_SECONDS)
             except subprocess.TimeoutExpired:
                 process.kill()
                 process.wait()
@@ -104,7 +105,7 @@ def foreign_kinds(server):
             # The names of its API group are protected.
             definition["metadata"]["annotations"] = {"api-approved.kubernetes.io": "unapproved, for a test"}
         server.run("kubectl", "apply", "-f", "-", stdin=json.dumps(definition))
-        server.run("kubectl", "wait", "--for=condition=Established", f"crd/{plural}.{group}", "--timeout=60s")
+        server.run("kubectl", "wait", "--for=condition=Established", f"crd/{plural}.{group}", f"--timeout={exercised.PATIENCE_SECONDS}s")
 
 
 def values_file(folder, name, values):

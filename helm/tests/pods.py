@@ -121,11 +121,11 @@ class Pod:
         log = open(self.world.folder / f"{self.name}.log", "a")
         self.process = subprocess.Popen(command, env=environment | {"PATH": os.environ["PATH"]}, stdout=log, stderr=log, start_new_session=True)
 
-    def wait_ready(self, seconds=60):
+    def wait_ready(self):
         container = self.spec["containers"][0]
         ports = {each["name"]: each["containerPort"] for each in container["ports"]}
-        probe, end = container["readinessProbe"], time.time() + seconds
-        while time.time() < end:
+        probe = container["readinessProbe"]
+        for _ in exercised.attempts():
             if self.process.poll() is not None:
                 break
             try:
@@ -139,7 +139,6 @@ class Pod:
                     return
             except OSError:
                 pass
-            time.sleep(0.1)
         raise SystemExit(f"pods: {self.name} is not ready:\n{(self.world.folder / f'{self.name}.log').read_text()[-2000:]}")
 
     def run_to_the_end(self):
@@ -250,9 +249,13 @@ class Users(drills.Users):
         self.push_to = [f"http://{in_url(address)}:4040" for address in world.behind("fl-flamelake-distributor")]
         self.ask_at = [f"http://{in_url(address)}:4040" for address in world.behind("fl-flamelake-querier")]
 
-    def post(self, n, path, body, timeout=10):
+    def post(self, n, path, body, timeout=exercised.PATIENCE_SECONDS):
         self.fronts = self.push_to if "push" in path else self.ask_at
         return super().post(n, path, body, timeout)
+
+    def wait_for_pushes(self):
+        wanted = self.acknowledged + 10
+        check(any(self.acknowledged >= wanted for _ in exercised.attempts()), f"pushes are acknowledged: {self.errors}")
 
 
 def check(condition, what):
@@ -267,14 +270,14 @@ def rolled_under_load():
             world.start()
             check(world.helm_test() == [0], "helm test")
             with Users(world) as users:
-                time.sleep(3)
+                users.wait_for_pushes()
                 for component in ("store-gateway", "querier", "compactor", "ingester", "distributor"):
                     for pod in world.role(component):
                         check(pod.stop() == 0, f"{pod.name} ends cleanly at SIGTERM")
                         pod.start()
                         pod.wait_ready()
-                time.sleep(3)
-            stored = (users.total(timeout=60) or 0) // drills.VALUE_NS
+                users.wait_for_pushes()
+            stored = (users.total(timeout=exercised.PATIENCE_SECONDS) or 0) // drills.VALUE_NS
             check(stored == users.acknowledged > 0, f"{users.acknowledged} acknowledged, {stored} stored")
             check(world.helm_test() == [0], "helm test after the upgrade")
             print(f"pods: {len(world.pods)} pods, rolled under load: {users.acknowledged} pushes acknowledged and stored once, "

@@ -24,7 +24,7 @@ def queries() -> Iterator[tuple[str, str, str]]:
     for path in sorted(FOLDER.glob("*.json")):
         for panel in json.loads(path.read_text())["panels"]:
             for target in panel.get("targets", []):
-                query = target["expr"].replace("$namespace", ".*").replace("$__rate_interval", "30s")
+                query = target["expr"].replace("$namespace", ".*").replace("$__rate_interval", "5m")
                 yield path.stem, panel["title"], query
 
 
@@ -58,9 +58,9 @@ def main() -> None:
         process = subprocess.Popen(["prometheus", f"--config.file={config}", f"--storage.tsdb.path={scratch}/data",
                                     f"--web.listen-address=127.0.0.1:{port}", "--log.level=error", "--enable-feature=exemplar-storage"])
         try:
-            end, faults = time.time() + 40, ["no dashboard query has run yet"]
+            faults = ["no dashboard query has run yet"]
             # Rates need counters that change between two scrapes, so keep generating load until every panel has data.
-            while faults and time.time() < end:
+            for _ in exercised.attempts():
                 exercised.exercise(url, rounds=2)
                 time.sleep(1)
                 try:
@@ -69,9 +69,11 @@ def main() -> None:
                     faults += filter(None, [exemplars(prometheus)])
                 except OSError:
                     continue  # Prometheus is not up yet
+                if not faults:
+                    break
         finally:
             process.terminate()
-            process.wait(30)
+            process.wait(exercised.PATIENCE_SECONDS)
     for each in faults:
         print(f"dashboards: {each}")
     print(f"dashboards: {len(list(queries()))} queries, {len(faults)} failed")

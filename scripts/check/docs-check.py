@@ -17,19 +17,22 @@ import re
 import subprocess
 import sys
 import tempfile
+import threading
+import time
 from collections.abc import Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "drill"))
 import drills
 import exercised
+import skips
 
 ROOT = exercised.ROOT
 RUNBOOKS = ROOT / "docs/runbooks"
 # An /etc/hosts line that maps the host names of the examples to loopback.
 HOSTS = "127.0.0.1 localhost flamelake pyroscope shop querier collector\n"
 # The recipes of docs/agents.md profile these programs, whose function `checkout` uses 0.2 cores. Each recipe must measure that within 25 %, unless
-# its profile gives only a sum and not a rate.
+# its profile gives only a sum and not a rate. On a busy machine the programs cannot keep that pace, so the rates are not judged there.
 RECIPES = ROOT / "scripts/check/recipes"
 BEFORE_RECIPES = f"""set -e
 kill $!
@@ -44,11 +47,13 @@ AFTER_RECIPES = """for service in shop-go shop-java shop-native shop-python shop
   flamelake top $service --cumulative --output json 2>/dev/null | python3 -c '
 import json, sys
 row = next(row for row in json.load(sys.stdin) if "checkout" in row["function"])
-print("recipe:", sys.argv[1], row["total_reading"], row["reading_unit"])
-assert row["measure"] == "sum" or 0.15 <= row["total_reading"] <= 0.25' $service
+print("recipe:", sys.argv[1], row["measure"], row["total_reading"], row["reading_unit"])
+assert row["total_reading"] > 0' $service
 done
 """
-READY = "for _ in $(seq 240); do command curl -sf http://127.0.0.1:{port}/ready >/dev/null && break; sleep 0.5; done\n"
+# Waits for the server that was last started in the background, and fails if it has ended.
+READY = "until command curl -sf http://127.0.0.1:{port}/ready >/dev/null; do kill -0 $! || {{ cat ./*.log; exit 1; }}; sleep 0.2; done\n"
+PAGE_SECONDS_MAX = 4 * exercised.PATIENCE_SECONDS
 IN_A_NETWORK = ["unshare", "--net", "--mount", "sh", "-c", 'ip link set lo up && mount --bind "$0" /etc/hosts && exec "$@"']
 
 
@@ -96,7 +101,7 @@ def can_have_a_network() -> bool:
     return subprocess.run(["unshare", "--net", "--mount", "ip", "link", "set", "lo", "up"], capture_output=True).returncode == 0
 
 
-def bash(script: str, env: dict[str, str], cwd: pathlib.Path, timeout: float = 600) -> tuple[str | int, str]:
+def bash(script: str, env: dict[str, str], cwd: pathlib.Path) -> tuple[str | int, str]:
     """Runs a bash script, and returns its exit status and output. Afterwards it kills the script's process group, to stop any background
     processes."""
     with tempfile.NamedTemporaryFile("w") as hosts, tempfile.TemporaryFile("w+") as output:
@@ -104,7 +109,7 @@ def bash(script: str, env: dict[str, str], cwd: pathlib.Path, timeout: float = 6
         hosts.flush()
         process = subprocess.Popen([*IN_A_NETWORK, hosts.name, "bash", "-c", script], stdout=output, stderr=output, env=env, cwd=cwd, start_new_session=True)
         try:
-            code: str | int = process.wait(timeout)
+            code: str | int = process.wait(PAGE_SECONDS_MAX)
         except subprocess.TimeoutExpired:
             code = "no end"
         with contextlib.suppress(ProcessLookupError):
@@ -116,13 +121,14 @@ def bash(script: str, env: dict[str, str], cwd: pathlib.Path, timeout: float = 6
 
 def page_script(path: pathlib.Path) -> str:
     """Joins the `sh` blocks of a page into one script. A block that starts a server runs in the background."""
-    script = "set -eo pipefail\ncurl() { command curl --fail-with-body --max-time 60 \"$@\"; }\n"
+    script = f"set -eo pipefail\ncurl() {{ command curl --fail-with-body --max-time {exercised.PATIENCE_SECONDS} \"$@\"; }}\n"
     for number, block in enumerate(blocks(path.read_text()), 1):
         script += f"echo '--- block {number}'\n"
         if re.match(r"make run\b", block):
-            script += f"({block.strip()}\n) >server.log 2>&1 &\nserver=$!\n"
-            script += ("for _ in $(seq 600); do command curl -sf http://127.0.0.1:4040/ready >/dev/null && break; "
-                       "kill -0 $server || { cat server.log; exit 1; }; sleep 0.5; done\n")
+            script += f"({block.strip()}\n) >server.log 2>&1 &\n" + READY.format(port=4040)
+        elif re.match(r"make demo\b", block):
+            script += f"({block.strip()} ARGS=--no-browser\n) >demo.log 2>&1 &\n"
+            script += "until grep -qs 'Press Ctrl-C' demo.log; do kill -0 $! || { cat demo.log; exit 1; }; sleep 0.2; done\n"
         else:
             script += block + "\n"
     return script
@@ -177,7 +183,43 @@ def quick_start(folder: str) -> tuple[str | int, str]:
         env["CARGO_TARGET_DIR"] = str(target)
     # The quick start must use the binary in the clone's own build folder, so remove the other one from PATH.
     (bin_folder / "flamelake").unlink()
-    return bash(page_script(clone / "README.md"), env, clone, timeout=900)
+    return bash(page_script(clone / "README.md"), env, clone)
+
+
+@contextlib.contextmanager
+def probed_cores() -> Iterator[list[float]]:
+    """Computes for a tenth of each second, as the programs of the recipes do. The list gets the share of a core that each such turn has had."""
+    shares: list[float] = []
+    over = threading.Event()
+
+    def probe() -> None:
+        while not over.wait(0.9):
+            began, used = time.monotonic(), time.thread_time()
+            while time.thread_time() - used < 0.1:
+                pass
+            shares.append(0.1 / (time.monotonic() - began))
+
+    thread = threading.Thread(target=probe)
+    thread.start()
+    try:
+        yield shares
+    finally:
+        over.set()
+        thread.join()
+
+
+def run_recipes(script: str, env: dict[str, str], work: pathlib.Path) -> tuple[str | int, str]:
+    with probed_cores() as shares:
+        code, output = bash(with_server(BEFORE_RECIPES + script + AFTER_RECIPES), env, work)
+    rates = re.findall(r"^recipe: (\S+) (?!sum )\S+ (\S+)", output, re.M)
+    wrong = [service for service, cores in rates if not 0.15 <= float(cores) <= 0.25]
+    if code or not wrong:
+        return code, output
+    # The shortest recipe runs for four seconds.
+    if any(max(shares[first:first + 3]) < 0.8 for first in range(len(shares) - 2)):
+        skips.report("machine", "the rates of the recipes in docs/agents.md", f"the cores were busy, so these are not judged: {', '.join(wrong)}")
+        return 0, output
+    return 1, f"{output}\nthese recipes did not measure 0.2 cores: {', '.join(wrong)}"
 
 
 def run(path: pathlib.Path) -> tuple[str | int, str]:
@@ -191,7 +233,7 @@ def run(path: pathlib.Path) -> tuple[str | int, str]:
         (work / "cpu.pb.gz").write_bytes(gzip.compress(base64.b64decode(drills.stamped(profile))))
         script = page_script(path)
         if path == ROOT / "docs/agents.md":
-            script = BEFORE_RECIPES + script + AFTER_RECIPES
+            return run_recipes(script, env, work)
         return bash((with_operator if path.name == "tenants.md" else with_server)(script), env, work)
 
 

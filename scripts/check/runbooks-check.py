@@ -43,7 +43,7 @@ def run(text: str, known: set[str]) -> list[str]:
         for block in runbooks.blocks(text):
             # By default, curl succeeds even on an HTTP error. Make it fail, so that an unknown route is detected.
             script = "set -eo pipefail\ncurl() { command curl --fail-with-body \"$@\"; }\n" + block
-            done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, env=env, timeout=60)
+            done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, env=env, timeout=exercised.PATIENCE_SECONDS)
             if done.returncode:
                 faults.append(f"{block.strip()!r} ends with {done.returncode}: {(done.stdout + done.stderr)[-300:]}")
     return faults

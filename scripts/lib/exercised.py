@@ -20,6 +20,8 @@ from ports import free_port as free_port
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PROFILE = ROOT / "helm/flamelake/files/test.pprof"
+# How long a test waits for something that normally takes seconds. It is long, because the machine may be busy, and only a failure uses it up.
+PATIENCE_SECONDS = 300
 TYPE = "process_cpu:cpu:nanoseconds:cpu:nanoseconds"
 
 
@@ -72,15 +74,22 @@ def make_rule(url: str, metric: str = "profiles_cpu") -> None:
         assert status == 200, text
 
 
+def attempts(pause_seconds: float = 0.1) -> Iterator[None]:
+    """Yields once per attempt, with a pause between two, until PATIENCE_SECONDS have passed. The caller leaves the loop when its condition holds."""
+    end = time.monotonic() + PATIENCE_SECONDS
+    while time.monotonic() < end:
+        yield
+        time.sleep(pause_seconds)
+
+
 def is_ready(url: str, process: subprocess.Popen[str] | subprocess.Popen[bytes]) -> bool:
-    """Waits until the server answers; false if it ends first, or does not within half a minute."""
-    for _ in range(300):
+    """Waits until the server answers; false if it ends first, or does not within PATIENCE_SECONDS."""
+    for _ in attempts():
         with contextlib.suppress(OSError):
             if ask(url + "/ready")[0] == 200:
                 return True
         if process.poll() is not None:
             return False
-        time.sleep(0.1)
     return False
 
 
@@ -109,7 +118,7 @@ def server(*flags: str, data: str | None = None) -> Iterator[str]:
             yield url
         finally:
             process.terminate()
-            process.wait(30)
+            process.wait(PATIENCE_SECONDS)
 
 
 def exercise(url: str, rounds: int = 3) -> None:
@@ -144,13 +153,12 @@ def exercised_scrape() -> str:
         exercise(url)
         places = [f"--storage.filesystem.dir={folder}/data", f"--backup.filesystem.dir={folder}/backup"]
         subprocess.run([binary(), "admin", "backup", *places], check=True, stdout=subprocess.DEVNULL)
-        for _ in range(100):
+        for _ in attempts():
             text = scrape(url)
             if all(name + "{" in text for name in late):
                 return text
-            time.sleep(0.1)
             ask(url + f"/pyroscope/label-names?from=now-{2 + int(time.time()) % 50}h&until=now")
-        return text
+        sys.exit(f"the server does not export {[name for name in late if name + '{' not in text]}")
 
 
 def canary_scrape() -> str:
@@ -158,10 +166,9 @@ def canary_scrape() -> str:
     address = f"127.0.0.1:{free_port()}"
     with server() as url, subprocess.Popen([binary(), "canary", f"--url={url}", f"--listen={address}"]) as canary:
         try:
-            for _ in range(300):
+            for _ in attempts():
                 with contextlib.suppress(OSError):
                     return scrape(f"http://{address}")
-                time.sleep(0.1)
             sys.exit("the canary does not serve its metrics")
         finally:
             canary.terminate()

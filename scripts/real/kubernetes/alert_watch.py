@@ -1,4 +1,5 @@
 """A Prometheus that scrapes a release as the chart's monitors do, and evaluates the alerts without changes."""
+import functools
 import json
 import subprocess
 import threading
@@ -6,7 +7,7 @@ import urllib.parse
 from collections.abc import Iterator
 from typing import Self
 
-from helm_release import CHART, Object, Release, require
+from helm_release import CHART, Object, Release, require, wait_until
 
 import exercised
 from cluster import TOOLS
@@ -62,7 +63,8 @@ class AlertWatch:
     def require_silence(self) -> str:
         require(self.thread.is_alive(), "the list of targets was not kept current")
         for metric in ("flamelake_ingester_peers_recovered_total", "flamelake_compactor_cleanups_total", "flamelake_canary_failing"):
-            require(self.query(f"count_over_time({metric}[1d])"), f"Prometheus has never seen {metric}, so its silence proves nothing")
+            # A new pod is discovered and scraped only after up to two intervals.
+            wait_until(functools.partial(self.query, f"count_over_time({metric}[1d])"), f"Prometheus has seen {metric}, without which its silence proves nothing")
         fired = self.query('count_over_time(ALERTS{alertstate="firing"}[1d])')
         require(not fired, f"alerts fired without a cause: {fired}")
         return "no alert has fired"
