@@ -17,6 +17,8 @@ LICENSE_FILE = re.compile(r"(licen[cs]e|unlicense|copying|copyright|notice)([-_.
 SOURCE_SUFFIXES = {".rs", ".js", ".ts", ".py", ".c", ".h"}
 # Zstandard is offered under its BSD licence (LICENSE) or the GPL (COPYING). We use it under the first.
 UNUSED_ALTERNATIVES = {("zstd-sys", "zstd/COPYING")}
+# From this line on, the copyright file of these crates is about the sources of their documentation (GPL and GFDL), which we do not ship.
+DOCUMENTATION_NOTICES = dict.fromkeys(["procfs", "procfs-core"], "\n\nThe documentation of this library is derived from")
 RULE = "=" * 80
 
 
@@ -51,6 +53,10 @@ def standard_text(crate: Crate) -> str:
 def crate_package(crate: Crate) -> Package:
     files = [path for path in license_files(crate.folder) if (crate.name, path.relative_to(crate.folder).as_posix()) not in UNUSED_ALTERNATIVES]
     texts = [read_text(path) for path in files]
+    if notice := DOCUMENTATION_NOTICES.get(crate.name):
+        if not any(notice in text for text in texts):
+            sys.exit(f"licenses: the notices of the crate {crate.name} have changed: read them, and update DOCUMENTATION_NOTICES in {__file__}")
+        texts = [text.partition(notice)[0] for text in texts]
     if not any(path.parent == crate.folder for path in files):
         texts.append(standard_text(crate))
     return Package(f"{crate.name} {crate.version}", crate.license, texts)
