@@ -12,7 +12,7 @@ x-flamelake: &flamelake
   depends_on: [etcd-0, etcd-1, etcd-2, s3]
 
 x-etcd: &etcd
-  image: quay.io/coreos/etcd:v3.5.26
+  image: quay.io/coreos/etcd:v3.5.36
   restart: unless-stopped
 
 services:
@@ -47,7 +47,7 @@ services:
 
   # One address for pushes and queries.
   front:
-    image: nginx:1.29-alpine
+    image: nginx:1.30-alpine
     restart: unless-stopped
     ports: ["127.0.0.1:4040:4040"]
     volumes: ["./nginx.conf:/etc/nginx/nginx.conf:ro"]

@@ -1,13 +1,13 @@
 # One image for every role: `docker build -f deploy/docker/Dockerfile -t flamelake .`
 # The page is the same for every machine.
-FROM --platform=$BUILDPLATFORM node:20-bookworm-slim AS page
+FROM --platform=$BUILDPLATFORM node:24-trixie-slim AS page
 WORKDIR /src
 COPY scripts/generate/build-web.sh scripts/generate/
 COPY web web
 RUN scripts/generate/build-web.sh
 RUN npm --prefix web run --silent sbom > /web.cdx.json
 
-FROM rust:1.95-bookworm AS build
+FROM rust:1.95-trixie AS build
 RUN apt-get update && apt-get install -y --no-install-recommends protobuf-compiler libprotobuf-dev python3 && rm -rf /var/lib/apt/lists/*
 WORKDIR /src
 COPY . .
@@ -20,7 +20,7 @@ RUN python3 scripts/release/sbom.py /web.cdx.json > /flamelake.cdx.json
 RUN mkdir /empty
 
 # glibc and certificates, no shell, not root.
-FROM gcr.io/distroless/cc-debian12:nonroot
+FROM gcr.io/distroless/cc-debian13:nonroot
 COPY --from=build --chmod=0755 /flamelake /usr/bin/flamelake
 COPY --from=build --chmod=0644 /flamelake.cdx.json /usr/share/doc/flamelake/flamelake.cdx.json
 COPY --from=build --chmod=0644 /src/LICENSE /src/THIRD-PARTY-LICENSES.txt /usr/share/doc/flamelake/

@@ -3,7 +3,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.5.0-097f5a82
+defaultsOf: 0.5.0-e29d75b7
 
 nameOverride: ""
 fullnameOverride: ""
@@ -216,7 +216,7 @@ storage:
 # own node. It needs no backup. Do not use it with `log.arbiter: etcd`: then etcd decides which writes count and must never be lost or restored.
 etcd:
   enabled: false
-  image: quay.io/coreos/etcd:v3.5.26
+  image: quay.io/coreos/etcd:v3.5.36
   # An image with a static /bin/busybox, which runs the script that brings back a member with a lost volume. Also used by trial.etcd.
   # Empty: busybox:1.37.0-musl.
   shellImage: ""
@@ -251,7 +251,7 @@ externalEtcd:
 trial:
   etcd:
     enabled: false
-    image: quay.io/coreos/etcd:v3.5.26
+    image: quay.io/coreos/etcd:v3.5.36
     replicaCount: 3
     persistence: {enabled: true, size: 2Gi, storageClassName: ""}
     resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
@@ -290,7 +290,7 @@ serviceAccount:
 # One address for all roles of a cluster: the service NAME-gateway. With tls.public, the certificate must also have that name.
 gateway:
   enabled: false
-  image: nginxinc/nginx-unprivileged:1.29-alpine
+  image: nginxinc/nginx-unprivileged:1.30-alpine
   replicaCount: 2
   # Enough for 10,000 agents per pod. With tls.public, each takes 30 kB.
   resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 512Mi}}
@@ -329,7 +329,7 @@ route:
 # A proxy in front of the public port that checks users against a password file and sets the tenant. It takes the place of the gateway.
 authProxy:
   enabled: false
-  image: nginxinc/nginx-unprivileged:1.29-alpine
+  image: nginxinc/nginx-unprivileged:1.30-alpine
   replicaCount: 2
   # A Secret with the password file (htpasswd). The user name becomes the tenant. The tenant that the client names is ignored.
   existingSecret: {name: "", key: .htpasswd}

@@ -5,18 +5,28 @@
 # Usage: scripts/lib/image-bases.sh IMAGE…, where IMAGE is distroless, rust, node or systemd (a bootable Debian). Requires root, buildah and
 # debootstrap.
 set -euo pipefail
-distroless=gcr.io/distroless/cc-debian12:nonroot rust=docker.io/library/rust:1.95-bookworm node=docker.io/library/node:20-bookworm-slim systemd=localhost/flamelake-systemd
+distroless=gcr.io/distroless/cc-debian13:nonroot rust=docker.io/library/rust:1.95-trixie node=docker.io/library/node:24-trixie-slim systemd=localhost/flamelake-systemd
+debian_release=trixie
 mirror="${DEBIAN_MIRROR:-http://deb.debian.org/debian}"
 path=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin
 scratch="$(mktemp -d)"
 trap 'rm -rf "$scratch"' EXIT
 
 have() { buildah inspect --type image "$1" >/dev/null 2>&1 || timeout 60 buildah pull --quiet "$1" >/dev/null 2>&1; }
+# Downloads packages of the images' release of Debian into $scratch/debs. This machine may run another release, with another C library.
+download() {
+  mkdir -p "$scratch/apt/lists/partial"
+  echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror $debian_release main" > "$scratch/apt/sources.list"
+  local apt=(apt-get -qq -o Dir::Etc::SourceList="$scratch/apt/sources.list" -o Dir::Etc::SourceParts=/dev/null -o Dir::State::Lists="$scratch/apt/lists"
+    -o Dir::State::Status=/dev/null -o Dir::Cache="$scratch/apt" -o APT::Sandbox::User=root)
+  "${apt[@]}" update
+  (cd "$scratch/debs" && "${apt[@]}" download "$@")
+}
 # The packages are only unpacked: their install scripts do not run, and the image has no shell.
 make_distroless() {
   mkdir -p "$scratch/root/etc/ssl/certs" "$scratch/root/tmp" "$scratch/debs"
-  (cd "$scratch/debs" && apt-get download -qq base-files netbase tzdata ca-certificates libc6 libssl3 libgcc-s1 libgomp1 libstdc++6)
-  for deb in "$scratch"/debs/*.deb; do dpkg-deb -x "$deb" "$scratch/root"; done
+  download base-files netbase tzdata ca-certificates libc6 libssl3t64 libgcc-s1 libgomp1 libstdc++6
+  for deb in "$scratch"/debs/*.deb; do dpkg-deb --fsys-tarfile "$deb" | tar --extract --keep-directory-symlink --directory "$scratch/root"; done
   find "$scratch/root/usr/share/ca-certificates" -name '*.crt' -exec cat {} + > "$scratch/root/etc/ssl/certs/ca-certificates.crt"
   printf 'root:x:0:0:root:/:/sbin/nologin\nnonroot:x:65532:65532:nonroot:/:/sbin/nologin\n' > "$scratch/root/etc/passwd"
   printf 'root:x:0:\nnonroot:x:65532:\n' > "$scratch/root/etc/group"
@@ -26,7 +36,7 @@ make_distroless() {
 # Copies this machine's CA certificates and npm settings into the image, because the machine may reach registries through a mirror.
 debian() {
   local root="$1"
-  debootstrap --variant=minbase --include="ca-certificates,$2" bookworm "$root" "$mirror" >/dev/null
+  debootstrap --variant=minbase --include="ca-certificates,$2" "$debian_release" "$root" "$mirror" >/dev/null
   cp /etc/ssl/certs/ca-certificates.crt "$root/etc/ssl/certs/ca-certificates.crt"
   [ ! -e "$HOME/.npmrc" ] || cp "$HOME/.npmrc" "$root/root/.npmrc"
 }
@@ -46,7 +56,7 @@ make_node() {
 }
 # This image has no CA certificates on purpose, to show that the server does not require them when it does not use TLS.
 make_systemd() {
-  debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus bookworm "$scratch/systemd" "$mirror" >/dev/null
+  debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus "$debian_release" "$scratch/systemd" "$mirror" >/dev/null
   commit "$scratch/systemd" "$systemd" --cmd /sbin/init
 }
 commit() {

@@ -270,9 +270,10 @@ chart() {
 # An nginx that can run the chart's gateway. Debian's is older than the directive `http2`.
 gateway() {
   local prefix="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}/../conda/nginx"
-  [ ! -x "$prefix/bin/nginx" ] || return 0
-  say "getting nginx from conda-forge into $prefix"
-  micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge nginx=1.29 >/dev/null \
+  local version=1.30 # as the chart's image
+  [[ "$("$prefix/bin/nginx" -v 2>&1)" != *"nginx/$version."* ]] || return 0
+  say "getting nginx $version from conda-forge into $prefix"
+  micromamba create --yes --quiet --prefix "$prefix" --channel conda-forge "nginx=$version" >/dev/null \
     || say "could not get nginx: the gateway's test will skip, saying so"
 }
 image() {

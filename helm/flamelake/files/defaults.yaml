@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.5.0-097f5a82
+defaultsOf: 0.5.0-e29d75b7
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -164,7 +164,7 @@ storage:
     existingSecret: {name: "", key: account-key}
 etcd:
   enabled: false
-  image: quay.io/coreos/etcd:v3.5.26
+  image: quay.io/coreos/etcd:v3.5.36
   shellImage: ""
   replicaCount: 3
   tls:
@@ -188,7 +188,7 @@ externalEtcd:
 trial:
   etcd:
     enabled: false
-    image: quay.io/coreos/etcd:v3.5.26
+    image: quay.io/coreos/etcd:v3.5.36
     replicaCount: 3
     persistence: {enabled: true, size: 2Gi, storageClassName: ""}
     resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
@@ -211,7 +211,7 @@ serviceAccount:
   labels: {}
 gateway:
   enabled: false
-  image: nginxinc/nginx-unprivileged:1.29-alpine
+  image: nginxinc/nginx-unprivileged:1.30-alpine
   replicaCount: 2
   resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 512Mi}}
 ingress:
@@ -237,7 +237,7 @@ route:
   exposeAll: false
 authProxy:
   enabled: false
-  image: nginxinc/nginx-unprivileged:1.29-alpine
+  image: nginxinc/nginx-unprivileged:1.30-alpine
   replicaCount: 2
   existingSecret: {name: "", key: .htpasswd}
   bodySizeMax: 64m
