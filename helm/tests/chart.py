@@ -15,7 +15,6 @@ import subprocess
 import sys
 import tempfile
 import threading
-import time
 import urllib.request
 
 import kubernetes_validate
@@ -25,6 +24,7 @@ from relabelling import Container, Pod, scraped
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts/lib"))
+import exercised  # noqa: E402
 from ports import free_port  # noqa: E402
 
 CHART = ROOT / "helm/flamelake"
@@ -646,7 +646,7 @@ def images_are_where_releases_are():
     workflow = (ROOT / ".github/workflows/image.yaml").read_text()
     repository = json.loads((CHART / "files/addresses.json").read_text())["repository"]
     home = repository.removeprefix("https://github.com/") or "flamelake/flamelake"
-    pushed = re.search(r'IMAGE: "(.*)"', workflow)[1].replace("${{ github.repository }}", home)
+    pushed = re.search(r'"IMAGE=(.*?)"', workflow)[1].replace("${GITHUB_REPOSITORY,,}", home.lower())
     image = lambda **own: of(render(values={"flamelake": {"image": own}}), "StatefulSet")[0]["spec"]["template"]["spec"]["containers"][0]["image"]
     version = subprocess.check_output([ROOT / "scripts/release/version.sh"], text=True).strip()
     assert image() == f"{pushed}:{version}", image()
@@ -1114,13 +1114,12 @@ def a_server_that_knows_nothing():
 
 
 def wait_for(url, process):
-    for _ in range(100):
+    for _ in exercised.attempts():
         try:
             # As kubelet, which believes any certificate.
             return urllib.request.urlopen(url, timeout=1, context=ssl._create_unverified_context()).read()
         except OSError:
             assert process.poll() is None, process.stderr.read().decode()[-1000:]
-            time.sleep(0.1)
     raise AssertionError(f"{url} does not answer")
 
 
