@@ -333,11 +333,12 @@ async fn a_cluster_on_minio_is_backed_up_under_load() -> anyhow::Result<()> {
     let clients = [cluster.client("a"), cluster.client("b")];
     let to = tempfile::tempdir()?;
     let pushers = BackgroundPushers::start_on(&clients, 0);
+    let merges = async |cluster: &mut Cluster| {
+        let of_a = cluster.server("a").metric("flamelake_compactor_merges_total").await?;
+        anyhow::Ok(of_a + cluster.server("b").metric("flamelake_compactor_merges_total").await?)
+    };
+    let mut rounds = Vec::new();
     for client in &clients {
-        let merges = async |cluster: &mut Cluster| {
-            let of_a = cluster.server("a").metric("flamelake_compactor_merges_total").await?;
-            anyhow::Ok(of_a + cluster.server("b").metric("flamelake_compactor_merges_total").await?)
-        };
         // The ledger does not record this profile, so its check fails if the profile is still present after the delete and the restore.
         push_cpu(client, "secret", "main;secret 1", now_ns()).await?;
         let before = merges(&mut cluster).await?;
@@ -346,16 +347,28 @@ async fn a_cluster_on_minio_is_backed_up_under_load() -> anyhow::Result<()> {
         let id = delete(client, r#"{service_name="secret"}"#).await?;
         let acknowledged = pushers.ledger().snapshot();
         run("backup", &bucket(&minio), &folder(to.path())).await?;
-        let copy = restore_and_start("restore", &folder(to.path()), options_for_old_profiles().flags(FLAGS)).await?;
+        let kept = tempfile::tempdir()?;
+        copy_folder(to.path(), kept.path())?;
+        rounds.push((kept, id, acknowledged));
+    }
+    // The restores need no load. On a busy machine, pushes during them would pile up more blocks than the compactors can merge.
+    let ledger = pushers.stop().await?;
+    for (kept, id, acknowledged) in rounds {
+        let copy = restore_and_start("restore", &folder(kept.path()), options_for_old_profiles().flags(FLAGS)).await?;
         wait_for_receipt(&copy.client(), &id).await?;
-        pushers.ledger().verify_snapshot(&copy.client(), &acknowledged).await?;
+        ledger.verify_snapshot(&copy.client(), &acknowledged).await?;
         ensure!(copy.logged_errors().is_empty(), "{:?}", copy.logged_errors());
     }
     expect_refusal("restore", &bucket(&minio), &folder(to.path()), "in use").await?;
-    pushers.stop().await?;
-    wait_until("a backup with nothing new", async || {
-        Ok(run("backup", &bucket(&minio), &folder(to.path())).await?.contains("Objects copied: 0 "))
-    })
-    .await?;
+    // Each merge gives the next backup something new, so wait for as long as the compactors make progress.
+    let mut has_nothing_new = false;
+    while !has_nothing_new {
+        let before = merges(&mut cluster).await?;
+        wait_until("a backup with nothing new, or another merge", async || {
+            has_nothing_new = run("backup", &bucket(&minio), &folder(to.path())).await?.contains("Objects copied: 0 ");
+            Ok(has_nothing_new || merges(&mut cluster).await? > before)
+        })
+        .await?;
+    }
     cluster.expect_no_repairs()
 }
