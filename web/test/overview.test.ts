@@ -6,7 +6,7 @@ import { axisTicks, axisValues } from '../src/ui/axis';
 import { releasesWorthListing, textWithoutLeads } from '../src/views/overview';
 
 test('"Nothing stands out" is never said above a red period', () => {
-  const calm = { title: 'CPU', deviations: [] } as unknown as KindOverview;
+  const calm = { title: 'CPU', deviations: [], grown: [] } as unknown as KindOverview;
   const red = { ...calm, title: 'Goroutines', deviations: [{ from_ms: 0, until_ms: 1, is_spike: true, value: 9 }] };
   const textOf = (kinds: KindOverview[]) => textWithoutLeads({ kinds, compared: 'Compared.', is_compared: true });
   expect(textOf([calm])).toBe('Nothing stands out. Compared.');

@@ -507,6 +507,44 @@ async fn leads_agree_with_the_findings_on_their_page() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn a_kind_in_trouble_lists_what_grew_and_a_wait_keeps_the_frames_of_libraries() -> anyhow::Result<()> {
+    let mut random = seeded_rng("a_kind_in_trouble_lists_what_grew_and_a_wait_keeps_the_frames_of_libraries");
+    let fleet = Fleet::start().await?;
+    let shop = story("shop", 2, 0, |at| {
+        let wait = |handler| if handler == 0 { 3.0 } else { 0.01 };
+        Some(serve_with_pool(1.0, wait).with(JOB, 1.5).with(LOOP, only(at.is_in_last(10.0), 1.5)))
+    });
+    shop.push(&fleet.server.client(), shop.name, fleet.end_s, &mut random).await?;
+    let overview = fleet.ask("overview", shop.name).await?;
+    let [cpu, waits] = [0, 1].map(|kind| &overview["kinds"][kind]);
+    let grown = &cpu["grown"][0];
+    ensure!(cpu["functions"][0]["function"] == "main.refreshPrices", "{cpu}");
+    ensure!(grown["function"] == "main.retryLoop" && grown["before"] == 0.0, "{cpu}");
+    ensure!((grown["value"].as_f64().unwrap() - 3.0).abs() < 0.3, "{cpu}");
+    ensure!(waits["grown"] == json!([]) && waits["to"]["stacks"] == "focus=origin:own focus=role:request", "{waits}");
+    let pod_cost = overview["pods"][0]["costs"][0]["value"].as_f64().unwrap();
+    ensure!((pod_cost - 2.75).abs() < 0.2, "{}", overview["pods"]);
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_overview_finds_releases_by_the_labels_of_the_background_check() -> anyhow::Result<()> {
+    let mut random = seeded_rng("the_overview_finds_releases_by_the_labels_of_the_background_check");
+    let flags = ["findings.enabled=false", "findings.version-labels=pod"];
+    let server = Server::start(options_for_old_profiles().flags(flags)).await?;
+    let fleet = Fleet { server, end_s: now_ns() / 60_000_000_000 * 60 - 600 };
+    let shop = story("shop", 2, 0, |at| {
+        let activity = serve(0.5).with(&format!("{SERVE};main.search;main.rank"), only(at.pod == 1, 0.5));
+        (at.is_in_last(15.0) == (at.pod == 1)).then_some(activity)
+    });
+    shop.push(&fleet.server.client(), shop.name, fleet.end_s, &mut random).await?;
+    let (leads, _) = fleet.read_leads(shop.name).await?;
+    let is_release = |lead: &Value| lead["text"].as_str().unwrap().starts_with("CPU: pod-1 costs more than pod-0.");
+    ensure!(leads.first().is_some_and(is_release), "{leads:#?}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn the_wall_clock_of_node_is_judged_as_cpu_time() -> anyhow::Result<()> {
     let mut random = seeded_rng("the_wall_clock_of_node_is_judged_as_cpu_time");
     let fleet = Fleet::start().await?;

@@ -259,7 +259,7 @@ async fn expect_states(minutes: &Minutes) -> anyhow::Result<()> {
     );
     let moved = minutes.get("?query=memory").await?;
     ensure!(
-        moved["total"]["text"] == "64.0MiB" && moved["total"]["profiles"] == 4,
+        moved["total"]["text"] == "64.0 MiB" && moved["total"]["profiles"] == 4,
         "a change of agent loses nothing: {moved}"
     );
     Ok(())
@@ -294,7 +294,7 @@ async fn a_kind_covers_the_states_of_all_agents_once() -> anyhow::Result<()> {
         .push(["memory", "freed", "e"], 0, 15, ProfileBuilder::heap().add_sample("main.load", &[1, MIB, 0, 0]))
         .await?;
     let freed = minutes.get("?query=memory%7Bservice_name%3D%22freed%22%7D").await?;
-    ensure!(freed["total"]["text"] == "0B" && freed["total"]["profiles"] == 1, "{freed}");
+    ensure!(freed["total"]["text"] == "0 B" && freed["total"]["profiles"] == 1, "{freed}");
     Ok(())
 }
 

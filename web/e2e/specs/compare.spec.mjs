@@ -8,7 +8,11 @@ test('compares two versions', async ({ open }) => {
     `${SHOP}&${FULL_COMPARE}&left.filter=${encodeURIComponent('version="2.3.1"')}&right.filter=${encodeURIComponent('version="2.4.0"')}`,
   );
   await drawn(page);
-  await expect(page.locator('.headline')).toHaveText(
+  await expect(page.locator('.headline b')).toHaveText(/pricing\.matchRule costs \D*[\d.]+\D*$/, RENDERED);
+  await expect(page.locator('.headline-summary')).toBeHidden();
+  await page.getByText('Details', { exact: true }).click();
+  await expect(page.locator('.headline-summary')).toBeVisible();
+  await expect(page.locator('.headline-summary')).toHaveText(
     /Total \+1\d %.*This is a regression: \S*pricing\.matchRule costs/,
     RENDERED,
   );

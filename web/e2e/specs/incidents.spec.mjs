@@ -203,6 +203,7 @@ test('Compare opens on the last release, with few controls and its graph in the 
   const page = await open('service=catalog&view=compare', { viewport });
   await drawn(page);
   await expect(page.locator('.sides-line')).toHaveText(/1\.4\.0.*1\.5\.0/);
+  await expect(page.getByRole('region', { name: 'Both sides over time' }).getByLabel(/2 lines/)).toBeVisible();
   expect(
     await page.locator('a, button, input, select, [role=separator]').filter({ visible: true }).count(),
   ).toBeLessThanOrEqual(CONTROLS_MAX);
@@ -215,7 +216,7 @@ test('Compare opens on the last release, with few controls and its graph in the 
 test('the function in the verdict of a comparison leads to its lines', async ({ open }) => {
   const page = await open('service=catalog&view=compare', { viewport });
   await drawn(page);
-  await page.locator('.headline').getByRole('button', { name: 'main.slugify' }).click();
+  await page.locator('.headline b').getByRole('button', { name: 'main.slugify' }).click();
   const lines = page.getByRole('region', { name: 'Lines' });
   await expect(lines).toContainText('Lines of main.slugify');
   await expect(lines.getByRole('table').locator('.lines-sides th')).toHaveText(['Baseline', 'Comparison']);
@@ -228,6 +229,7 @@ test('the filter that the server chooses for a wait is told in words', async ({ 
     .filter({ hasText: /^Block/ })
     .click();
   await expect(page.getByRole('list', { name: 'Filter of stacks' })).toContainText('Stacks that serve a request');
+  await expect(page.getByRole('list', { name: 'Filter of stacks' })).toContainText('Stacks through own code');
 });
 
 test('middleware is folded until it is clicked', async ({ open }) => {

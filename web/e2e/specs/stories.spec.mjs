@@ -28,7 +28,8 @@ test('a release with less work and a slower function says both', async ({ open }
     'aria-pressed',
     'true',
   );
-  await expect(page.locator('.headline b')).toHaveText(
+  await expect(page.locator('.headline b')).toHaveText(/^\S*applyDiscounts costs 30 % more for the same work\.$/);
+  await expect(page.locator('.headline-summary')).toHaveText(
     /^Total −15(\.\d)? %.*Work −20(\.\d)? % \(.*\)\. For the same work, 1\.42\.0 costs (6|6\.\d|5\.9) % more: (shop\.)?applyDiscounts \+30 %/,
   );
   expect(await colours(page)).toEqual({ red: ['applyDiscounts'], blue: [] });

@@ -26,11 +26,11 @@ const MULTIPLES: Record<string, Multiples> = {
     [1, 'ms'],
   ],
   bytes: [
-    [2 ** 40, 'TiB'],
-    [2 ** 30, 'GiB'],
-    [2 ** 20, 'MiB'],
-    [2 ** 10, 'KiB'],
-    [1, 'B'],
+    [2 ** 40, ' TiB'],
+    [2 ** 30, ' GiB'],
+    [2 ** 20, ' MiB'],
+    [2 ** 10, ' KiB'],
+    [1, ' B'],
   ],
 };
 const PREFIXES: Multiples = [
@@ -42,14 +42,14 @@ const PREFIXES: Multiples = [
 const COUNTS = ['', 'count', 'objects', 'samples', 'goroutines'];
 const DECIMALS_MAX = 9;
 
-/** Writes a value with its unit, such as `6.65 cores`, `12.0MiB/s` or `9000`. */
+/** Writes a value with its unit, such as `6.65 cores`, `12.0 MiB/s` or `9000`. */
 export function formatReading(value: number, unit: string): string {
   if (unit === 'cores' && isTiny(value)) return `${significant(value * 1e6)} microcores`;
   if (unit === 'seconds/s' && isTiny(value)) return `${significant(value * 1e6)} µs/s`;
   if (unit === 'cores') return `${significant(value)} cores`;
   if (unit === 'seconds/s') return `${significant(value)} s/s`;
   if (unit === 'bytes/s')
-    return Math.abs(value) < 1024 ? `${significant(value)}B/s` : `${inMultiples(value, MULTIPLES.bytes)}/s`;
+    return Math.abs(value) < 1024 ? `${significant(value)} B/s` : `${inMultiples(value, MULTIPLES.bytes)}/s`;
   if (unit.endsWith('/s') && COUNTS.includes(unit.slice(0, -2))) return `${withPrefix(value)}/s`;
   if (Object.hasOwn(MULTIPLES, unit)) return inMultiples(round(value), MULTIPLES[unit]);
   if (!COUNTS.includes(unit)) return `${withPrefix(value)} ${unit}`;

@@ -33,11 +33,8 @@ const KNOWN_TERMS = new Map([
   ['own', 'Only own code'],
   ['hide=origin:runtime', 'Without runtime frames'],
   ['focus=origin:own', 'Stacks through own code'],
-  [
-    'focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/',
-    'Stacks that serve a request',
-  ],
-  ['ignore=[(]idle[)]', 'Without idle time'],
+  ['focus=role:request', 'Stacks that serve a request'],
+  ['ignore=role:idle', 'Without idle time'],
 ]);
 const WORDS = new Map([
   ['focus', 'Stacks through'],

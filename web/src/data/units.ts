@@ -33,8 +33,8 @@ export function formatValue(value: number, unit: string): string {
   return withSpace(text);
 }
 
-/** Puts a space between the number and the unit of a value that the server has written. */
-export const withSpace = (text: string): string => text.replace(/^(-?[\d.]+)(?=[KMGT]iB|B|[mµn]?s$)/, '$1 ');
+/** Puts a space between the number and the unit of a time that the server has written. */
+export const withSpace = (text: string): string => text.replace(/^(-?[\d.]+)(?=[mµn]?s$)/, '$1 ');
 
 /** Processes overlap at a restart, which does not make them several. */
 const SEVERAL = 1.5;

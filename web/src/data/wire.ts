@@ -390,6 +390,8 @@ export interface components {
             filtered_out: number;
             /** @description If requested, all functions, largest difference first, truncated to the limit. */
             functions: components["schemas"]["FunctionShares"][];
+            /** @description The main result in one sentence with at most one figure. It contains names from the profiles. */
+            headline: string;
             /**
              * Format: uint
              * @description Number of functions that were skipped because they cost too little.
@@ -1104,10 +1106,15 @@ export interface components {
              * @description The share of the service's cost, from 0 to 1.
              */
             share: number;
-            /** @description The cost formatted for display. */
+            /** @description `value` formatted for display. */
             text: string;
             /** @description A reference to the profiles that have this cost. */
             to: components["schemas"]["Destination"];
+            /**
+             * Format: double
+             * @description The cost, in the same unit as the total of its kind of measurement.
+             */
+            value: number;
         };
         /** @description The response of `/api/v1/readings/types`. */
         KindList: {
@@ -1122,6 +1129,8 @@ export interface components {
             deviations: components["schemas"]["Deviation"][];
             /** @description The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that the function calls. If no such function is found, all functions are considered. */
             functions: components["schemas"]["PlacedFunction"][];
+            /** @description If the measurement is unusually high, the own functions whose measured cost grew most. Each has its cost in the unusual period, and in the field `before` its cost in the baseline of that period. If only one pod is unusual, these are its costs. */
+            grown: components["schemas"]["PlacedFunction"][];
             /** @description The value in each time step, or `null` for a step without profiles. */
             series: (number | null)[];
             /**
@@ -1133,7 +1142,7 @@ export interface components {
             timestamps: number[];
             /** @description The display name of the measurement. */
             title: string;
-            /** @description A reference to all profiles of this measurement. */
+            /** @description A reference to all profiles of this measurement. For a wait, its stack filter keeps the frames of libraries. */
             to: components["schemas"]["Destination"];
             /** @description The category of the measurement, such as CPU, waiting or memory. */
             topic: components["schemas"]["Topic"];
@@ -1432,6 +1441,11 @@ export interface components {
         };
         /** @description A function with its cost and its costliest source line. */
         PlacedFunction: {
+            /**
+             * Format: double
+             * @description The cost before the function grew. It is set only in lists of functions that grew.
+             */
+            before?: number | null;
             /** @description The name of the function. */
             function: string;
             /** @description The costliest line of the function. */
@@ -2157,6 +2171,8 @@ export interface components {
             title: string;
             /** @description A reference to the profiles with these samples. */
             to: components["schemas"]["Destination"];
+            /** @description The unit of the values in `functions`, such as `nanoseconds`. */
+            value_unit: string;
         };
         /** @description The response of `/api/v1/traces`. */
         TraceReport: {

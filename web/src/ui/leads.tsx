@@ -5,7 +5,7 @@ import { useMemo, type ReactNode } from 'react';
 import { destinationState, type Destination, type Lead, type MissingKind, type PlacedFunction } from '../data/overview';
 import { usePage } from '../data/state';
 import { resolve, type Instants } from '../data/time';
-import { readingColumn, withSpace } from '../data/units';
+import { readingColumn } from '../data/units';
 import type { State } from '../data/url';
 import { momentText, Sentence, StateLink } from './finding-row';
 import { fileLine, Name } from './name';
@@ -24,7 +24,7 @@ export const LEADS: Partial<Record<string, string>> = {
   pod: 'Odd pod',
 };
 /** These leads explain a higher cost, and blame nothing. */
-const HARMLESS = ['work', 'warm_up'];
+export const isHarmless = ({ kind }: Pick<Lead, 'kind'>): boolean => ['work', 'warm_up'].includes(kind);
 
 export function useRange(): Instants {
   const {
@@ -58,7 +58,7 @@ export function LeadRow({
   const { now } = usePage();
   return (
     <li className="finding open">
-      <span className={HARMLESS.includes(kind) ? 'badge' : 'badge outlier'}>{LEADS[kind] ?? kind}</span>
+      <span className={isHarmless({ kind }) ? 'badge' : 'badge outlier'}>{LEADS[kind] ?? kind}</span>
       <p className="finding-text">
         <DestinationLink to={to}>
           {namesService && <b>{to.service}</b>} <Sentence text={text} name={to.function} />
@@ -74,18 +74,19 @@ export function LeadRow({
 interface OwnFunctionsProps {
   functions: PlacedFunction[];
   to: Destination;
-  /** The unit of the functions' values. Without it, each cost is shown as the server wrote it. */
-  unit?: string;
+  /** The unit of the functions' values. */
+  unit: string;
 }
 
 /** Lists functions of the service's own code, each with a link to its lines. */
 export function OwnFunctions({ functions, to, unit }: OwnFunctionsProps) {
   const names = functions.map((each) => each.function);
   const values = functions.map(({ value }) => value);
-  const format = unit === undefined ? null : readingColumn(values, unit);
+  const format = readingColumn(values, unit);
+  const hasGrown = functions.some(({ before }) => typeof before === 'number');
   return (
-    <ol className="ranking" aria-label="Own functions">
-      {functions.map(({ function: name, place, value, text }) => (
+    <ol className="ranking" aria-label={hasGrown ? 'Own functions that grew' : 'Own functions'}>
+      {functions.map(({ function: name, place, value, before }) => (
         <li key={name} title={place ? `${name}\n${place.file}` : name}>
           <DestinationLink
             to={{ ...to, function: name }}
@@ -94,7 +95,10 @@ export function OwnFunctions({ functions, to, unit }: OwnFunctionsProps) {
           >
             <Name of={name} among={names} file={place ? fileLine(place) : undefined} />
           </DestinationLink>
-          <span className="ranking-cost">{format ? format(value) : withSpace(text)}</span>
+          <span className="ranking-cost">
+            {typeof before === 'number' && <span className="muted">{format(before).split(' ')[0]} → </span>}
+            {format(value)}
+          </span>
         </li>
       ))}
     </ol>

@@ -20,9 +20,11 @@ export interface ChartRelease {
 export function LevelChart({
   kind: { title, series, timestamps, step_ms: step, usual, deviations, total, to },
   releases,
+  hasAxis,
 }: {
   kind: KindOverview;
   releases: ChartRelease[];
+  hasAxis: boolean;
 }) {
   const { now } = usePage();
   const highest = Math.max(usual ?? 0, ...series.map(Number));
@@ -37,7 +39,7 @@ export function LevelChart({
     )
     .join('');
   const format = (value: number) => formatValue(value, total.value_unit);
-  const ticks = deviations.length ? axisTicks(highest * HEADROOM, total.value_unit) : [];
+  const ticks = hasAxis ? axisTicks(highest * HEADROOM, total.value_unit) : [];
   return (
     <>
       <div className="level-chart">

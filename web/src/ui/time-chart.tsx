@@ -48,6 +48,7 @@ interface Props {
 export const LINES_MAX = 41;
 /** The opacity of the lines that do not stand out. */
 const DIM = 0.18;
+const KEYS = ' Arrow left and right move the range, plus and minus zoom.';
 
 /** Keeps a plot in the element `host`, and builds a new one only if its design changes. */
 function usePlot(
@@ -127,7 +128,7 @@ export function TimeChart(props: Props) {
       className="chart"
       ref={host}
       role="application"
-      aria-label={`${props.label}. ${summary(lines, unit)} Arrow left and right move the range, plus and minus zoom.`}
+      aria-label={`${props.label}. ${summary(lines, unit)}${brush ? KEYS : ''}`}
       tabIndex={brush ? 0 : -1}
       onDoubleClick={props.zoomOut}
       onKeyDown={onKeyDown}

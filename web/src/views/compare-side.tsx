@@ -81,8 +81,8 @@ interface CommonScale {
 }
 
 const POINTS = 120;
-const TITLES: Record<Which, string> = { left: 'Baseline', right: 'Comparison' };
-const COLORS: Record<Which, Record<Theme, string>> = {
+export const TITLES: Record<Which, string> = { left: 'Baseline', right: 'Comparison' };
+export const COLORS: Record<Which, Record<Theme, string>> = {
   left: { light: '#4468b8', dark: '#82a4f0' },
   right: { light: '#a2429a', dark: '#dd86d5' },
 };

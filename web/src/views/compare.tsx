@@ -5,6 +5,7 @@ import { useVersions } from '../data/backdrop';
 import { diffOf, perWhat, scaleDiff, type Comparison, type Diff, type ScaledDiff } from '../data/comparison';
 import { VERDICTS } from '../data/findings';
 import { graphOf } from '../data/graph';
+import type { Note } from '../data/readings';
 import { lastReleases } from '../data/releases';
 import { queryKey, useSelection } from '../data/selection';
 import { ALL, formatMatcher, selector, serviceLabel, withoutLabel } from '../data/selector';
@@ -40,6 +41,7 @@ import { StackTerms } from '../ui/stack-filter';
 import { WhyEmpty } from '../ui/why-empty';
 import { Analysis } from './analysis';
 import { Changes, useComparison } from './changes';
+import { BothSidesChart } from './compare-chart';
 import { SidePanels, useSide } from './compare-side';
 import { describeSelection, savePprof } from './explore';
 
@@ -47,6 +49,10 @@ interface Props {
   theme: Theme;
   services: readonly string[];
 }
+
+/** These notes explain the verdict, and are folded with its details. The others say that the data is incomplete. */
+const isFolded = ({ kind }: Note): boolean =>
+  ['mix_changed', 'work_uncertain', 'machine_speed', 'single_processes'].includes(kind);
 
 /** Without sides in the address, it first looks for the two that are worth comparing. */
 export function Compare(props: Props) {
@@ -84,11 +90,22 @@ function Sides({ theme, services }: Props) {
   // If no diff can be shown, the user needs the controls to change that.
   const needsControls = !alike || lacking.includes(true) || state.side === 'both';
   const isUnfolded = state.controls === 'all' || needsControls;
+  const hasHeadline = key !== null && !lacking.includes(true);
+  const notes = found ? found.notes : result.loading ? [] : both.data?.notes;
   return (
     <>
-      {key && !lacking.includes(true) && <Headline result={result} tree={scaled?.tree} tellsProblems={!showsChanges} />}
-      <Notes notes={found ? found.notes : result.loading ? [] : both.data?.notes} />
+      {hasHeadline && <Headline result={result} tree={scaled?.tree} tellsProblems={!showsChanges} />}
+      <Notes notes={hasHeadline ? notes?.filter((note) => !isFolded(note)) : notes} />
       <SidesLine left={left} right={right} canFold={!needsControls} />
+      {key && !isUnfolded && (
+        <BothSidesChart
+          left={left}
+          right={right}
+          sidesKey={key}
+          perProcess={found?.per_process ?? false}
+          theme={theme}
+        />
+      )}
       {isUnfolded && (
         <>
           <SidePanels
@@ -317,17 +334,18 @@ function useScaledDiff(both: QueryState<Diff>, result: QueryState<Comparison>): 
   return useMemo(() => both.data && scaleDiff(both.data, own, scale), [both.data, own, scale]);
 }
 
-/** Returns the functions that the summary of a comparison may mention. `tree` is the diff of the same sides. */
+/** Returns the functions that a `text` about a comparison may mention. `tree` is the diff of the same sides. */
 function namesIn(
-  { summary, release, changed, uncertain, unjudged }: Comparison,
+  { release, changed, uncertain, unjudged }: Comparison,
+  text: string,
   tree: FlameTree | undefined,
 ): string[] {
   const names = [...changed, ...uncertain, ...unjudged].map(({ name }) => name);
   const listed = release?.function ? [release.function, ...names] : names;
-  const mentionsListed = splitAtNames(summary, listed).length > 1;
+  const mentionsListed = splitAtNames(text, listed).length > 1;
   if (mentionsListed || !tree) return listed;
-  // The summary can be about a caller that no list has. A name such as `run` could also be a plain word in it.
-  return [...listed, ...tree.names.filter((name) => /\w[.:_]+\W*\w/.test(name) && summary.includes(name))];
+  // The text can be about a caller that no list has. A name such as `run` could also be a plain word in it.
+  return [...listed, ...tree.names.filter((name) => /\w[.:_]+\W*\w/.test(name) && text.includes(name))];
 }
 
 interface HeadlineProps {
@@ -336,7 +354,7 @@ interface HeadlineProps {
   tellsProblems: boolean;
 }
 
-/** Shows the server's sentence, and the totals that it is about. */
+/** Shows the server's headline. Its summary, the totals and the notes on the verdict are folded. */
 function Headline({ result, tree, tellsProblems }: HeadlineProps) {
   const { update } = usePage();
   const { data, error, cancelled, stale } = result;
@@ -354,17 +372,25 @@ function Headline({ result, tree, tellsProblems }: HeadlineProps) {
     );
   }
   if (!data) return <p className="headline-waiting">Comparing…</p>;
+  const linked = (text: string) => (
+    <LinkedNames text={text} names={namesIn(data, text, tree)} open={(func) => update({ func, pane: 'lines' })} />
+  );
   return (
-    <p className={stale ? 'headline stale' : 'headline'} role="status">
-      <b>
+    <div className={stale ? 'headline stale' : 'headline'}>
+      <b role="status">
         {data.release && <span className={`badge ${data.release.verdict}`}>{VERDICTS[data.release.verdict]}</span>}
-        <LinkedNames text={data.summary} names={namesIn(data, tree)} open={(func) => update({ func, pane: 'lines' })} />
+        {linked(data.headline || data.summary)}
       </b>
-      <span>
-        {data.sides.map(({ value }) => formatValue(value, data.value_unit)).join(' → ')}
-        {perWhat(data)}
-      </span>
-    </p>
+      <details>
+        <summary>Details</summary>
+        <p className="headline-summary">{linked(data.summary)}</p>
+        <p>
+          {data.sides.map(({ value }) => formatValue(value, data.value_unit)).join(' → ')}
+          {perWhat(data)}
+        </p>
+        <Notes notes={data.notes.filter(isFolded)} />
+      </details>
+    </div>
   );
 }
 

@@ -10,11 +10,12 @@ import {
 import { selector } from '../data/selector';
 import { usePage } from '../data/state';
 import type { Instants } from '../data/time';
-import { formatValue, readingColumn, readingText, withSpace } from '../data/units';
+import { readingColumn, readingText } from '../data/units';
 import { useQuery } from '../data/use-query';
+import { classNames } from '../ui/class-names';
 import { FindingRow } from '../ui/finding-row';
 import { GraphState } from '../ui/graph-state';
-import { DestinationLink, LeadRow, MissingKinds, OwnFunctions, useRange } from '../ui/leads';
+import { DestinationLink, isHarmless, LeadRow, MissingKinds, OwnFunctions, useRange } from '../ui/leads';
 import { LevelChart, type ChartRelease } from '../ui/level-chart';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
@@ -24,8 +25,8 @@ import { ReleaseRow } from './findings';
 
 const FUNCTIONS = 3;
 
-/** Whether the kind's card has a red band. */
-const isUnusual = ({ deviations }: KindOverview): boolean => deviations.length > 0;
+/** Whether the kind's chart has a marked period, or a lead tells of its growth. */
+const isUnusual = ({ deviations, grown }: KindOverview): boolean => deviations.length + grown.length > 0;
 
 export function Overview() {
   const { state, update } = usePage();
@@ -38,8 +39,7 @@ export function Overview() {
   );
   const overview = answer.data;
   const kinds = overview?.kinds.filter(({ total }) => total.profiles > 0) ?? [];
-  const releases = overview ? listReleases(overview) : [];
-  const cardOf = (kind: KindOverview) => <KindCard key={kind.to.kind} kind={kind} releases={releases} />;
+  const cardOf = (kind: KindOverview) => overview && <KindCard key={kind.to.kind} kind={kind} overview={overview} />;
   return (
     <GraphState query={answer}>
       {overview && (
@@ -126,10 +126,18 @@ function listReleases({ releases, leads }: Answer): ChartRelease[] {
     : ofLeads;
 }
 
-function KindCard({ kind, releases }: { kind: KindOverview; releases: ChartRelease[] }) {
-  const { title, total, to, functions } = kind;
+/** Whether more work or a warm-up explains what is unusual in a kind, so that its card is grey. */
+function isExplained({ to }: KindOverview, { leads, findings }: Answer): boolean {
+  const hasFault = leads.some((lead) => !isHarmless(lead) && lead.to.kind === to.kind);
+  return !hasFault && leads.some(isHarmless) && findings.every(({ kind }) => kind === 'advice');
+}
+
+function KindCard({ kind, overview }: { kind: KindOverview; overview: Answer }) {
+  const { title, total, to, functions, grown } = kind;
+  const isLarge = isUnusual(kind);
+  const tones = { unusual: isLarge, explained: isLarge && isExplained(kind, overview) };
   return (
-    <section className={isUnusual(kind) ? 'card kind unusual' : 'card kind'} aria-label={title}>
+    <section className={classNames('card kind', tones)} aria-label={title}>
       <div className="card-head">
         <h2>
           <DestinationLink to={to} className="kind-link">
@@ -138,22 +146,23 @@ function KindCard({ kind, releases }: { kind: KindOverview; releases: ChartRelea
         </h2>
         <span className="muted">{readingText(total)}</span>
       </div>
-      <LevelChart kind={kind} releases={releases} />
-      <OwnFunctions functions={functions.slice(0, FUNCTIONS)} to={to} unit={total.value_unit} />
+      <LevelChart kind={kind} releases={listReleases(overview)} hasAxis={isLarge} />
+      {grown.length > 0 && <h3 className="level-text">What grew</h3>}
+      <OwnFunctions
+        functions={(grown.length ? grown : functions).slice(0, FUNCTIONS)}
+        to={to}
+        unit={total.value_unit}
+      />
     </section>
   );
 }
 
-/**
- * Returns the format for the costs of one kind. The server sends only their shares and texts. So they get one unit only
- * if each share of the total gives the server's text, which is not so for averages per process.
- */
+/** Returns the format that gives all costs of one kind the same unit. */
 function costFormat(rows: LabelCosts[], { to, total }: KindOverview): (cost: KindCost) => string {
   const costs = rows.flatMap((row) => row.costs.filter((cost) => cost.to.kind === to.kind));
-  const valueOf = ({ share }: KindCost) => share * total.value;
-  const addsUp = costs.every((cost) => formatValue(valueOf(cost), total.value_unit) === withSpace(cost.text));
-  const format = readingColumn(costs.map(valueOf), total.value_unit);
-  return (cost) => (addsUp ? format(valueOf(cost)) : withSpace(cost.text));
+  const values = costs.map(({ value }) => value);
+  const format = readingColumn(values, total.value_unit);
+  return ({ value }) => format(value);
 }
 
 /** Each cost leads to the profiles of its kind. */

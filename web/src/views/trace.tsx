@@ -77,7 +77,7 @@ export function Trace({ id }: { id: string }) {
 }
 
 function Part({
-  part: { title, endpoint, pod, span_id: spanId, first_ms: time, text, functions, to },
+  part: { title, endpoint, pod, span_id: spanId, first_ms: time, text, value_unit: unit, functions, to },
   traceId,
 }: {
   part: TracePart;
@@ -102,7 +102,7 @@ function Part({
         </span>
         <TraceLink request={{ traceId, spanId, time }}>Open span</TraceLink>
       </p>
-      <OwnFunctions functions={functions} to={to} />
+      <OwnFunctions functions={functions} to={to} unit={unit} />
     </section>
   );
 }

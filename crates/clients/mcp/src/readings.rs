@@ -15,7 +15,7 @@ use crate::times::show;
 /// Number of significant digits of a value in structured content. More digits would only use up the size budget.
 const DIGITS: usize = 4;
 
-/// Formats a rate, average or sum with an explanation: `0.500 cores (30.0 min in 360 profiles)`, `64.0MiB on average`.
+/// Formats a rate, average or sum with an explanation: `0.500 cores (30.0 min in 360 profiles)`, `64.0 MiB on average`.
 pub(crate) fn explain(whole: &AggregatedProfileValue, unit: &str) -> String {
     let average = if whole.measure == AggregationMethod::Average { " on average" } else { "" };
     escape(&format!("{}{average}{}", whole.text, format_aggregation_details(whole, unit)))
@@ -96,10 +96,10 @@ mod tests {
             profiles: 4,
             ..AggregatedProfileValue::default()
         };
-        assert_eq!(explain(&of(AggregationMethod::Average, "1.00MiB", 4 << 20), "bytes"), "1.00MiB on average");
+        assert_eq!(explain(&of(AggregationMethod::Average, "1.00 MiB", 4 << 20), "bytes"), "1.00 MiB on average");
         let cpu = of(AggregationMethod::Rate, "0.500 cores", 1_800_000_000_000);
         assert_eq!(explain(&cpu, "nanoseconds"), "0.500 cores (30.0 min in 4 profiles)");
-        assert_eq!(explain(&of(AggregationMethod::Sum, "1.00KiB", 1024), "bytes"), "1.00KiB");
+        assert_eq!(explain(&of(AggregationMethod::Sum, "1.00 KiB", 1024), "bytes"), "1.00 KiB");
     }
 
     #[test]

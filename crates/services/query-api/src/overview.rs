@@ -16,13 +16,16 @@ mod empty;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_analysis::finding::FindingsOverview;
-use flamelake_analysis::overview::difference::Difference;
+use flamelake_analysis::finding::{FindingsOverview, Release};
+use flamelake_analysis::overview::difference::{Difference, DifferenceKind};
+use flamelake_analysis::overview::grown::list_grown_functions;
 use flamelake_analysis::overview::history::LevelHistory;
+use flamelake_analysis::overview::lead::LeadList;
 use flamelake_analysis::overview::sentence::describe_what_was_compared;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_analysis::overview::{
-    EndpointOrPodCostShare, EndpointOrPodCosts, ProfileTypeOverview, ProfilingSetupHint, ServiceOverviewResponse,
+    EndpointOrPodCostShare, EndpointOrPodCosts, FunctionWithHottestLine, ProfileTypeOverview, ProfilingSetupHint,
+    ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::GroupByResultRow;
@@ -30,7 +33,8 @@ use flamelake_model::query::ProfileSelectionCriteria;
 use flamelake_model::{DAY_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use futures::future::{BoxFuture, try_join_all};
 
-use self::leads::{LeadDetail, find_leads};
+use self::judgement::{LeadDetail, Sides};
+use self::leads::LeadSearch;
 pub(crate) use self::shared_marks::SharedMarks;
 use self::source::{KindProfiles, Measurement, service_of};
 use crate::QueryApi;
@@ -59,6 +63,12 @@ struct OverviewSources<'a> {
     missing: Vec<ProfilingSetupHint>,
     /// Names the kinds beyond the limit.
     note: Option<QueryResultCaveat>,
+}
+
+/// The history of one kind of measurement, and what differs from usual in it.
+struct ExaminedHistory {
+    history: LevelHistory,
+    differences: Vec<Difference>,
 }
 
 /// What has been read about one kind of measurement of a service, such as CPU time or memory in use.
@@ -107,8 +117,7 @@ impl QueryApi {
         overview.missing = sources.missing;
         let sections = Box::pin(read_sections(&sources.kinds)).await?;
 
-        let (leads, note) = Box::pin(find_leads(&sections, &overview.releases, LeadDetail::Spread)).await;
-        overview.leads = leads.into_hints(&overview.findings);
+        let (leads, note) = Box::pin(find_leads(&sections, &sources.kinds, &overview.releases)).await;
         overview.notes.extend(note);
         overview.compared = describe_what_was_compared(&Vec::from_iter(
             sections.iter().map(|section| (section.source.title(), &section.history)),
@@ -126,8 +135,11 @@ impl QueryApi {
                 pods.extend(list_costs(source, label, section.measured.groups(label)));
             }
             overview.notes.extend(section.list_notes());
-            overview.kinds.extend((!sources.is_silent).then(|| section.to_overview()));
+            if !sources.is_silent {
+                overview.kinds.push(section.to_overview(Box::pin(section.read_grown_functions(&leads)).await?));
+            }
         }
+        overview.leads = leads.into_hints(&overview.findings);
         overview.endpoints = rank_values(endpoints.iter());
         overview.pods = rank_values(pods.iter());
         overview.notes.extend(missing_data_notes(None, &caller.list_excluded()));
@@ -176,19 +188,40 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<Qu
 async fn read_sections<'a>(sources: &[KindProfiles<'a>]) -> Result<Vec<Section<'a>>, StatusError> {
     let mut sections = Vec::new();
     for some in sources.chunks(KINDS_AT_ONCE) {
-        let reads = Vec::from_iter(some.iter().map(|source| Box::pin(Section::read(source))));
+        let reads = Vec::from_iter(some.iter().map(|source| Box::pin(Section::read(source, None))));
         sections.extend(try_join_all(reads).await?);
     }
     Ok(sections)
 }
 
+async fn find_leads<'a>(
+    sections: &[Section<'a>],
+    kinds: &[KindProfiles<'a>],
+    releases: &[Release],
+) -> (LeadList, Option<QueryResultCaveat>) {
+    let Some((main, others)) = sections.split_first() else { return (LeadList::default(), None) };
+    let mut search = LeadSearch::start(main, kinds, releases, LeadDetail::Spread).await;
+    search.go_on(others).await;
+    search.finish()
+}
+
+impl ExaminedHistory {
+    async fn read(source: &KindProfiles<'_>) -> Result<Self, StatusError> {
+        let history = Box::pin(source.read_history()).await?;
+        run_blocking(move || Self { differences: history.list_differences(), history }).await
+    }
+}
+
 impl<'a> Section<'a> {
-    /// Reads the costs and the history of one kind of measurement, and finds what differs from usual.
-    async fn read(source: &KindProfiles<'a>) -> Result<Self, StatusError> {
+    /// Reads the costs and the history of one kind of measurement, and finds what differs from usual. `known` is that history, if the
+    /// caller has already read it.
+    async fn read(source: &KindProfiles<'a>, known: Option<ExaminedHistory>) -> Result<Self, StatusError> {
         let measured = source.measure_without_idle_threads(source.find_pod_label()).await?;
         let source = source.with_stacks(&measured.stacks);
-        let history = Box::pin(source.read_history()).await?;
-        let (differences, history) = run_blocking(move || (history.list_differences(), history)).await?;
+        let ExaminedHistory { history, differences } = match known {
+            Some(known) => known,
+            None => ExaminedHistory::read(&source).await?,
+        };
         let topic = ProfileCategory::from_profile_types(&source.kind);
         Ok(Self { source, topic, measured, history, differences })
     }
@@ -198,12 +231,33 @@ impl<'a> Section<'a> {
         difference.describe(&self.source.title(), &self.history.value_unit)
     }
 
-    fn to_overview(&self) -> ProfileTypeOverview {
+    /// Reads which functions grew in the first rise that the chart marks, or that one of the `leads` tells of.
+    async fn read_grown_functions(&self, leads: &LeadList) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
+        let is_shown_rise = |difference: &&Difference| {
+            let is_shown =
+                difference.to_deviation().is_some() || leads.covers_in(&self.source.kind.name, difference.span);
+            is_shown && !matches!(difference.kind, DifferenceKind::Silence | DifferenceKind::Fall)
+        };
+        let Some(difference) = self.differences.iter().find(is_shown_rise) else { return Ok(Vec::new()) };
+        let sides = Sides::of_difference(&self.source, difference)?;
+        let mut before = Box::pin(sides.baseline.measure(None)).await?;
+        let after = Box::pin(sides.candidate.measure(None)).await?;
+        let baseline = before.totals.total();
+        // If the baseline is the other pods, one pod is compared with their mean.
+        let is_of_peers = difference.baseline.is_none() && baseline.value > 0.0;
+        let scale = if is_of_peers { baseline.per_process / baseline.value } else { 1.0 };
+        before.functions.iter_mut().for_each(|function| function.value *= scale);
+        let excess = after.totals.total().value - scale * baseline.value;
+        Ok(list_grown_functions(&before.functions, &after.functions, excess).into_iter().take(ROWS).collect())
+    }
+
+    fn to_overview(&self, grown: Vec<FunctionWithHottestLine>) -> ProfileTypeOverview {
         let totals = &self.measured.totals;
         let total = totals.total();
         let listed = self.measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
         ProfileTypeOverview {
             functions: listed.cloned().collect(),
+            grown,
             topic: self.topic,
             title: self.source.title(),
             total,
@@ -236,7 +290,10 @@ fn list_costs(
     let cost = |group: GroupByResultRow| {
         let value = group.labels.get(label).filter(|_| group.reading.sum != 0)?.clone();
         let to = source.with_label(label, &value).destination();
-        Some((value, EndpointOrPodCostShare { text: group.reading.text, share: group.share, to }))
+        Some((
+            value,
+            EndpointOrPodCostShare { value: group.reading.value, text: group.reading.text, share: group.share, to },
+        ))
     };
     groups.into_iter().filter_map(cost).collect()
 }

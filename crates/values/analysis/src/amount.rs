@@ -6,14 +6,16 @@ pub fn format_count_with_noun(number: impl std::fmt::Display, noun: &str) -> Str
     format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }
 
-/// Formats a value with a suitable multiple of its unit: `1.25s`, `35.1 min`, `64.0MiB`, `12.3k`.
+/// Formats a value with a suitable multiple of its unit: `1.25s`, `35.1 min`, `64.0 MiB`, `12.3k`.
 pub fn format_value(value: f64, unit: &str) -> String {
     let scale: &[(f64, &str)] = match crate::type_name::spell_out_unit(unit) {
         // Minutes are written `min`, because `35.1m` could be read as thousandths or as metres.
         "nanoseconds" => &[(3.6e12, " h"), (6e10, " min"), (1e9, "s"), (1e6, "ms"), (1e3, "µs"), (1.0, "ns")],
         "microseconds" => &[(3.6e9, " h"), (6e7, " min"), (1e6, "s"), (1e3, "ms"), (1.0, "µs")],
         "milliseconds" => &[(3.6e6, " h"), (6e4, " min"), (1e3, "s"), (1.0, "ms")],
-        "bytes" => &[(1099511627776.0, "TiB"), (1073741824.0, "GiB"), (1048576.0, "MiB"), (1024.0, "KiB"), (1.0, "B")],
+        "bytes" => {
+            &[(1099511627776.0, " TiB"), (1073741824.0, " GiB"), (1048576.0, " MiB"), (1024.0, " KiB"), (1.0, " B")]
+        }
         _ => &[(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k"), (1.0, "")],
     };
     let last = scale[scale.len() - 1];
@@ -29,7 +31,7 @@ pub fn format_value(value: f64, unit: &str) -> String {
     format!("{scaled:.digits$}{name}")
 }
 
-/// Formats a rate, an average or a sum in its `value_unit`: `6.65 cores`, `12.0MiB/s`, `9000`.
+/// Formats a rate, an average or a sum in its `value_unit`: `6.65 cores`, `12.0 MiB/s`, `9000`.
 ///
 /// The web UI has the same function. Both are tested with the cases of `testdata/amounts.json`.
 pub fn format_aggregated_value(value: f64, value_unit: &str) -> String {
@@ -38,7 +40,7 @@ pub fn format_aggregated_value(value: f64, value_unit: &str) -> String {
         ("cores", _) => format!("{} cores", format_significant(value)),
         ("seconds/s", _) if is_tiny(value) => format!("{} µs/s", format_significant(value * 1e6)),
         ("seconds/s", _) => format!("{} s/s", format_significant(value)),
-        ("bytes/s", _) if value.abs() < 1024.0 => format!("{}B/s", format_significant(value)),
+        ("bytes/s", _) if value.abs() < 1024.0 => format!("{} B/s", format_significant(value)),
         ("bytes/s", _) => format!("{}/s", format_value(value, "bytes")),
         (_, Some(unit)) if is_count(unit) => format!("{}/s", format_multiple(value)),
         ("bytes" | "nanoseconds" | "microseconds" | "milliseconds", _) => format_value(value.round() + 0.0, value_unit),
@@ -119,10 +121,10 @@ mod tests {
         check(15e6, "nanoseconds", "15.0ms");
         check(7.0, "nanoseconds", "7ns");
         check(2.106e12, "nanoseconds", "35.1 min");
-        check(64.0 * 1024.0 * 1024.0, "bytes", "64.0MiB");
+        check(64.0 * 1024.0 * 1024.0, "bytes", "64.0 MiB");
         check(12_345.0, "count", "12.3k");
         check(307.0, "count", "307");
-        check(0.0, "bytes", "0B");
+        check(0.0, "bytes", "0 B");
     }
 
     #[test]

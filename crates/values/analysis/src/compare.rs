@@ -9,7 +9,7 @@
 //! 2. `work` estimates how each kind of request changed in number. `work_change` adds a confidence interval for the whole workload.
 //! 3. `function_tests` tests each function twice: its self cost, and its cost including callees.
 //! 4. `review` decides which growth is a regression, and `outcome` compares that growth with the threshold of a CI check.
-//! 5. `summary`, `markdown` and `picture` present the result. `named_growth` gives it to the overview of a service.
+//! 5. `summary`, `headline`, `markdown` and `picture` present the result. `named_growth` gives it to the overview of a service.
 
 mod observations;
 mod result;
@@ -21,6 +21,7 @@ mod function_tests;
 mod review;
 mod outcome;
 mod summary;
+mod headline;
 mod named_growth;
 mod markdown;
 mod picture;
@@ -165,6 +166,7 @@ pub fn compare_profile_sets(
         add_notes(&work, &noise, &mut found);
     }
     found.summary = found.summarise(str::to_owned);
+    found.headline = found.write_headline();
     found.changed.truncate(limit);
     found.unjudged.truncate(limit);
     found

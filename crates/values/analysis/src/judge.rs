@@ -17,6 +17,7 @@
 
 pub(crate) mod subject;
 pub(crate) mod names;
+pub(crate) mod anonymous;
 pub(crate) mod runtime_work;
 pub(crate) mod stable_paths;
 pub(crate) mod call_paths;

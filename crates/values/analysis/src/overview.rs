@@ -9,7 +9,8 @@
 //! 1. `level` holds a time series, and `episode` finds the periods in which it leaves its calm level.
 //! 2. `history` decides which of them are usual. `difference` lists the others, each with its baseline, and `sentence` describes them.
 //!    `odd_pod`, `slow_rise` and `growth` find the differences that are not episodes of the whole service.
-//! 3. `culprit` decides whether the function that the comparison names accounts for a difference.
+//! 3. `culprit` decides whether the function that the comparison names accounts for a difference. `grown` lists the functions that
+//!    cost more during it.
 //! 4. `lead` keeps one lead for each trouble, and makes the first a mark. `suspects` chooses the services that the start page examines.
 
 pub mod level;
@@ -20,6 +21,7 @@ mod odd_pod;
 mod slow_rise;
 mod growth;
 pub mod culprit;
+pub mod grown;
 pub mod sentence;
 pub mod lead;
 pub mod suspects;
@@ -150,8 +152,19 @@ pub struct ProfileTypeOverview {
     /// The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that
     /// the function calls. If no such function is found, all functions are considered.
     pub functions: Vec<FunctionWithHottestLine>,
-    /// A reference to all profiles of this measurement.
+    /// If the measurement is unusually high, the own functions whose measured cost grew most. Each has its cost in the
+    /// unusual period, and in the field `before` its cost in the baseline of that period. If only one pod is unusual, these are its costs.
+    #[serde(default)]
+    pub grown: Vec<FunctionWithHottestLine>,
+    /// A reference to all profiles of this measurement. For a wait, its stack filter keeps the frames of libraries.
     pub to: ProfileQueryDescription,
+}
+
+impl ProfileTypeOverview {
+    /// Returns the functions that deserve a look first: those that grew, or else the costliest.
+    pub fn choose_functions(&self) -> &[FunctionWithHottestLine] {
+        if self.grown.is_empty() { &self.functions } else { &self.grown }
+    }
 }
 
 /// A function with its cost and its costliest source line.
@@ -166,6 +179,9 @@ pub struct FunctionWithHottestLine {
     pub value: f64,
     /// `value` formatted for display.
     pub text: String,
+    /// The cost before the function grew. It is set only in lists of functions that grew.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<f64>,
 }
 
 /// The costs of one endpoint or pod.
@@ -182,7 +198,10 @@ pub struct EndpointOrPodCosts {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "KindCost")]
 pub struct EndpointOrPodCostShare {
-    /// The cost formatted for display.
+    /// The cost, in the same unit as the total of its kind of measurement.
+    #[serde(default)]
+    pub value: f64,
+    /// `value` formatted for display.
     pub text: String,
     /// The share of the service's cost, from 0 to 1.
     pub share: f64,
@@ -274,6 +293,9 @@ pub struct ServiceTraceSummary {
     pub first_ms: i64,
     /// The sum of the samples, formatted for display.
     pub text: String,
+    /// The unit of the values in `functions`, such as `nanoseconds`.
+    #[serde(default)]
+    pub value_unit: String,
     /// The costliest functions of the service's own code, as opposed to libraries and the runtime.
     pub functions: Vec<FunctionWithHottestLine>,
     /// A reference to the profiles with these samples.

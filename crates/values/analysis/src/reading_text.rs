@@ -8,7 +8,7 @@ use crate::reading::{AggregatedProfileValue, AggregationMethod};
 const ONE_PROCESS_MAX: f64 = 1.05;
 
 /// Returns a suffix that explains a formatted value: ` (30.0 min in 360 profiles)` after a rate, and
-/// ` per process (3.00GiB in 6 processes together)` after the average of several processes. `sample_unit` is the unit of the
+/// ` per process (3.00 GiB in 6 processes together)` after the average of several processes. `sample_unit` is the unit of the
 /// sum.
 pub fn format_aggregation_details(aggregate: &AggregatedProfileValue, sample_unit: &str) -> String {
     match aggregate.measure {
@@ -59,8 +59,11 @@ mod tests {
             ..AggregatedProfileValue::default()
         };
         assert_eq!(format_aggregation_details(&heap(1.01), "bytes"), "");
-        assert_eq!(format_aggregation_details(&heap(2.0), "bytes"), " per process (2.00KiB in 2 processes together)");
-        assert_eq!(format_aggregation_details(&heap(2.5), "bytes"), " per process (2.50KiB in 2.5 processes together)");
+        assert_eq!(format_aggregation_details(&heap(2.0), "bytes"), " per process (2.00 KiB in 2 processes together)");
+        assert_eq!(
+            format_aggregation_details(&heap(2.5), "bytes"),
+            " per process (2.50 KiB in 2.5 processes together)"
+        );
         assert_eq!(
             [AggregationMethod::Rate, AggregationMethod::Average, AggregationMethod::Sum]
                 .map(|of| value_in_sample_unit(of, 40, 9.9)),

@@ -7,6 +7,8 @@
 //! A false alarm does more harm than a missed problem, so the rules report nothing when in doubt.
 
 mod fleet;
+mod release;
+mod builds;
 mod timeline;
 mod beside;
 mod requests;
@@ -27,6 +29,7 @@ pub use self::leak::{
 };
 pub use self::outlier::{CpuOutlierProcess, find_cpu_outlier_processes};
 pub use self::regression::{Regression, RegressionCause, RegressionImpact, RegressionInEnvironment, RegressionOnset};
+pub use self::release::{NewestRelease, list_newest_releases};
 pub use self::requests::RequestRateSeries;
 pub use self::search::{REGRESSION_LOOKBACK_MS, RELEASE_OBSERVATION_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
 pub use crate::judge::growth::{AverageProcessUsage, CostGrowth, NoVerdictReason};

@@ -3,6 +3,7 @@
 mod known;
 mod dispatch;
 mod origin;
+mod unlisted;
 
 use std::borrow::Cow;
 use std::sync::LazyLock;
@@ -11,6 +12,7 @@ use foldhash::HashSet;
 
 pub use self::dispatch::is_dispatching;
 pub use self::origin::{CodeOrigin, is_application_code, origin_of};
+pub use self::unlisted::{CallRole, StackContext, UnlistedLibraries, organisation_of};
 
 /// The placeholder package for names that do not contain a package, such as C functions and raw addresses.
 pub const NO_PACKAGE: &str = "(no package)";

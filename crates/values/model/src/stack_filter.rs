@@ -120,16 +120,19 @@ impl StackFilter {
         self.is_own_only || self.rules.iter().any(|(_, frames)| frames.is_by_origin())
     }
 
-    /// Classifies a function as the service's own code, library code or runtime code, taking `as_own` and `as_library` rules into account.
-    /// The last matching rule wins. The rules of the query come after those in the tenant's settings.
-    pub fn classify_code_origin(&self, service: &str, symbol: FunctionSymbol<'_>) -> CodeOrigin {
-        let guess = symbol.origin();
+    /// Returns the origin that `as_own` and `as_library` rules give a function in place of `guess`, if any of them matches. The last
+    /// matching rule wins. The rules of the query come after those in the tenant's settings.
+    pub fn correct_code_origin(
+        &self,
+        service: &str,
+        symbol: FunctionSymbol<'_>,
+        guess: CodeOrigin,
+    ) -> Option<CodeOrigin> {
         let rules = self.corrections.get(service).into_iter().flat_map(|stored| &stored.rules).chain(&self.rules);
-        let corrected = rules.rev().find_map(|(action, frames)| match action {
+        rules.rev().find_map(|(action, frames)| match action {
             StackRuleAction::AsOwn if frames.matches(symbol, guess) => Some(CodeOrigin::Own),
             StackRuleAction::AsLibrary if frames.matches(symbol, guess) => Some(CodeOrigin::Library),
             _ => None,
-        });
-        corrected.unwrap_or(guess)
+        })
     }
 }

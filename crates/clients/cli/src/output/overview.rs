@@ -47,8 +47,11 @@ pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
         let facts = [&part.to.service, &part.endpoint, &part.pod].map(String::as_str).into_iter();
         let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(", ");
         let title = heading(&format!("{facts}: {} {}", part.title, part.text), screen);
-        parts
-            .push(title + &draw_functions(&part.functions, screen) + &line(&shell_command_for_query(&part.to), screen));
+        parts.push(
+            title
+                + &draw_functions(&part.functions, &part.value_unit, screen)
+                + &line(&shell_command_for_query(&part.to), screen),
+        );
     }
     parts.extend(report.waits.iter().map(|lead| draw_lead(lead, None, screen)));
     parts.push(draw_remarks(&report.missing, &report.notes, screen));
@@ -85,7 +88,7 @@ fn draw_kind(kind: &ProfileTypeOverview, zone: Zone, screen: &Screen) -> String 
         let since = zone.show_minute(deviation.from_ms);
         out += &line(&format!("{} from {since}, usually {}", format(deviation.value), format(usual)), screen);
     }
-    out + &draw_functions(&kind.functions, screen)
+    out + &draw_functions(kind.choose_functions(), &kind.total.value_unit, screen)
 }
 
 /// Draws a time series as a sparkline. If one column covers several values, it shows their maximum, so that a spike stays visible.
@@ -98,10 +101,12 @@ fn draw_chart(series: &[Option<f64>], screen: &Screen) -> String {
     columns.map(|steps| highest_of(steps).map_or(' ', level_of)).collect()
 }
 
-fn draw_functions(functions: &[FunctionWithHottestLine], screen: &Screen) -> String {
+fn draw_functions(functions: &[FunctionWithHottestLine], unit: &str, screen: &Screen) -> String {
     let draw = |it: &FunctionWithHottestLine| {
         let place = it.place.as_ref().map(|place| format!("  {place}")).unwrap_or_default();
-        line(&format!("{:>13}  {}{place}", it.text, it.function), screen)
+        let before =
+            it.before.map(|cost| format!("  (before: {})", format_aggregated_value(cost, unit))).unwrap_or_default();
+        line(&format!("{:>13}  {}{place}{before}", it.text, it.function), screen)
     };
     functions.iter().take(FUNCTIONS).map(draw).collect()
 }

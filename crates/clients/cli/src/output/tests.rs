@@ -177,13 +177,13 @@ fn groups_are_a_table() {
     let mut found = report("bytes", heap(2e9));
     found.groups = vec![group("service_name", "billing", heap(4e9), 0.9), group("service_name", "", heap(1e6), 0.1)];
     found.groups_found = 2;
-    let expected = "    VALUE  SERVICE_NAME\n  3.73GiB  billing\n… and 1 more\n";
+    let expected = "    VALUE  SERVICE_NAME\n 3.73 GiB  billing\n… and 1 more\n";
     assert_eq!(groups(&found, 1, "service_name", &PIPE), expected);
-    assert!(groups(&found, 2, "pod", &PIPE).ends_with("\n 976.6KiB  -\n"));
+    assert!(groups(&found, 2, "pod", &PIPE).ends_with("\n976.6 KiB  -\n"));
     assert_eq!(as_json(&group_rows(&found))[0]["value"], 4e9);
     found.groups[0].reading = AggregatedProfileValue { processes: 3.0, together: 12e9, ..heap(4e9) };
     assert!(
-        groups(&found, 1, "pod", &PIPE).contains("3.73GiB  billing  per process (11.2GiB in 3 processes together)\n")
+        groups(&found, 1, "pod", &PIPE).contains("3.73 GiB  billing  per process (11.2 GiB in 3 processes together)\n")
     );
     found.groups[0].reading = reading(AggregationMethod::Rate, 1, 1.8, "cores");
     assert!(groups(&found, 1, "pod", &PIPE).contains("\n1.80 cores  billing  (90.0%)\n"));

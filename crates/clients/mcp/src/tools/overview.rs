@@ -1,5 +1,6 @@
 //! `service_overview` and `find_trace`: summarise the profiles of one service or one traced request.
 
+use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::overview::{
     EndpointOrPodCosts, FunctionWithHottestLine, PerformanceHint, ProfileTypeOverview, ProfilingSetupHint,
     ServiceTraceSummary,
@@ -146,19 +147,24 @@ fn lead_row(lead: &PerformanceHint) -> Row {
     row(text, json)
 }
 
-fn list_functions(functions: &[FunctionWithHottestLine]) -> (String, Vec<Value>) {
+fn list_functions(functions: &[FunctionWithHottestLine], unit: &str) -> (String, Vec<Value>) {
     let describe = |it: &FunctionWithHottestLine| {
         let place = it.place.as_ref().map(ToString::to_string);
         let at = place.as_ref().map(|place| format!(" at {}", quote(place))).unwrap_or_default();
-        let json =
+        let mut json =
             json!({ "function": escape(&it.function), "cost": escape(&it.text), "at": place.as_deref().map(escape) });
-        (format!("\n  {} {}{at}", escape(&it.text), quote(&it.function)), json)
+        let before = it.before.map(|cost| escape(&format_aggregated_value(cost, unit)));
+        let grown = before.as_ref().map(|cost| format!(", grown from {cost}")).unwrap_or_default();
+        if let Some(cost) = before {
+            json["before"] = json!(cost);
+        }
+        (format!("\n  {} {}{at}{grown}", escape(&it.text), quote(&it.function)), json)
     };
     functions.iter().take(FUNCTIONS).map(describe).unzip()
 }
 
 fn kind_row(kind: &ProfileTypeOverview) -> Row {
-    let (lines, functions) = list_functions(&kind.functions);
+    let (lines, functions) = list_functions(kind.choose_functions(), &kind.total.value_unit);
     let [title, name, cost] = [&kind.title, &kind.to.kind, &kind.total.text].map(|text| escape(text));
     let text = format!("{title} (profile_type {name}): {cost}{lines}");
     row(text, json!({ "profile_type": name, "stacks": escape(&kind.to.stacks), "cost": cost, "functions": functions }))
@@ -170,7 +176,7 @@ fn costs_row(what: &str, row: &EndpointOrPodCosts) -> Row {
 }
 
 fn part_row(part: &ServiceTraceSummary) -> Row {
-    let (lines, functions) = list_functions(&part.functions);
+    let (lines, functions) = list_functions(&part.functions, &part.value_unit);
     let cost = escape(&format!("{} {}", part.title, part.text));
     let [service, endpoint, pod] = [&part.to.service, &part.endpoint, &part.pod].map(|text| quote(text));
     let text = format!("{cost} in {service}, endpoint {endpoint}, pod {pod}{lines}\n  {}", write_call(&part.to));

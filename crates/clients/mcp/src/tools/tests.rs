@@ -408,7 +408,7 @@ async fn hotspots_have_costs_shares_and_places() {
 async fn states_are_averages_per_profile() {
     let arguments = json!({ "service": "shop", "profile_type": "memory", "sort_by": "total" });
     let answer = ask("find_hotspots", arguments).await.unwrap();
-    assert!(answer.text.contains("in all 23.3GiB on average."), "{}", answer.text);
+    assert!(answer.text.contains("in all 23.3 GiB on average."), "{}", answer.text);
     assert_eq!(answer.json["functions"][0]["total"], 25.0 * SECOND as f64);
     let over_time = ask("cost_over_time", json!({ "service": "shop", "profile_type": "memory", "function": "main" }))
         .await

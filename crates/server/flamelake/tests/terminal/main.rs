@@ -300,8 +300,8 @@ fn answers_are_about_what_was_asked() {
         push(&server, "heap", "inuse_space", "main;cache 2048\n");
     }
     let memory = "memory:inuse_space:bytes::";
-    assert!(server.run(&["query", "top", "-t", memory]).starts_with("total 2.00KiB\n"), "one profile, not the sum");
-    assert!(server.run(&["query", "series", "-t", memory]).contains(" 2.00KiB  {"));
+    assert!(server.run(&["query", "top", "-t", memory]).starts_with("total 2.00 KiB\n"), "one profile, not the sum");
+    assert!(server.run(&["query", "series", "-t", memory]).contains(" 2.00 KiB  {"));
     assert_eq!(server.run(&["query", "types", "-q", "{service_name=\"shop\"}"]), format!("{TYPE}\n"));
     assert_eq!(server.run(&["query", "types", "-q", "{service_name=\"nobody\"}"]), "");
     assert_eq!(server.run(&["query", "labels", "service_name", "-t", memory]), "heap\n");

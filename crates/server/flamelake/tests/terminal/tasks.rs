@@ -77,7 +77,7 @@ const TASKS: [Task; 10] = [
         keys_max: NO_LIMIT,
         answers: "",
         code: 0,
-        seen: &["  4.00GiB  billing\n 500.0MiB  cart\n"],
+        seen: &[" 4.00 GiB  billing\n500.0 MiB  cart\n"],
     },
     Task {
         typed: "flamelake admin delete create cart --wait",
@@ -171,9 +171,9 @@ fn long_ranges_are_merged_and_states_averaged() {
     let from = now_ms.to_string();
     let until = (now_ms + 1000).to_string();
     let top = server.run(&["query", "top", "edge", "-t", "memory", "--from", &from, "--until", &until]);
-    assert!(top.starts_with("total 4.00KiB\n"), "{top}");
+    assert!(top.starts_with("total 4.00 KiB\n"), "{top}");
     // Four profiles are in the range, and five are just before it.
     let top = server.run(&["query", "top", "cart", "-t", "memory", "--from", "270s"]);
-    assert!(top.starts_with("total 500.0MiB\n"), "{top}");
+    assert!(top.starts_with("total 500.0 MiB\n"), "{top}");
     server.stop();
 }

@@ -2,12 +2,22 @@
 
 use flamelake_analysis::compare::{Comparison, LanguageRuntimeActivity, NamedGrowth, ProfileComparisonOptions};
 use flamelake_analysis::overview::culprit::find_culprit;
+use flamelake_analysis::overview::difference::Difference;
 use flamelake_analysis::overview::history::FunctionCourse;
 use flamelake_analysis::overview::{PerformanceHint, ProfileQueryDescription};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::StatusError;
 
 use super::source::KindProfiles;
+
+/// How much a lead tells.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LeadDetail {
+    /// The difference and its cause, which is all that a mark shows.
+    Cause,
+    /// Also the source line, and how far the trouble reaches, for which other services are read.
+    Spread,
+}
 
 /// The two sets of profiles that a lead compares.
 #[derive(Clone)]
@@ -26,6 +36,20 @@ pub(super) struct Judgement<'a> {
 }
 
 impl<'a> Sides<'a> {
+    /// Returns the profiles of `service` during a difference, and those of its baseline.
+    pub(super) fn of_difference(service: &KindProfiles<'a>, difference: &Difference) -> Result<Self, StatusError> {
+        // The profile during which a spike began has an earlier time than the spike.
+        let early_ms = if difference.is_lasting { 0 } else { service.step_ms() };
+        let during = service.during(TimeSpan::new(difference.span.from_ms - early_ms, difference.span.until_ms));
+        let pod = service.find_pod_label().zip(difference.pod.as_deref());
+        let candidate = pod.map_or_else(|| during.clone(), |(label, pod)| during.with_label(label, pod));
+        let baseline = match (difference.baseline, pod) {
+            (None, Some((label, pod))) => during.without_label(label, pod)?,
+            (baseline, _) => candidate.during(baseline.unwrap_or(difference.span)),
+        };
+        Ok(Self { baseline, candidate })
+    }
+
     pub(super) fn map(&self, change: impl Fn(&KindProfiles<'a>) -> KindProfiles<'a>) -> Self {
         Self { baseline: change(&self.baseline), candidate: change(&self.candidate) }
     }
@@ -90,13 +114,14 @@ impl<'a> Judgement<'a> {
         &self,
         opening: &str,
         allocations: Option<&KindProfiles<'a>>,
+        detail: LeadDetail,
     ) -> Result<PerformanceHint, StatusError> {
         let mut lead =
             PerformanceHint { text: opening.to_owned(), to: self.sides.destination(), ..PerformanceHint::default() };
         let Some(culprit) = &self.culprit else { return Ok(lead) };
         lead.text += &format!(" {}", culprit.text);
         if !culprit.is_caused_by(LanguageRuntimeActivity::GarbageCollection) {
-            return point_to(lead, &self.sides, culprit).await;
+            return point_to(lead, &self.sides, culprit, detail).await;
         }
         if !culprit.text.contains("garbage collector") {
             lead.text += " So the garbage collector has more to do.";
@@ -105,7 +130,7 @@ impl<'a> Judgement<'a> {
             let sides = self.sides.map(|side| allocations.like(side));
             if let Some(allocator) = find_culprit(&sides.compare().await?, false) {
                 lead.text += &format!(" The allocations grew too: {}", allocator.text);
-                return point_to(lead, &sides, &allocator).await;
+                return point_to(lead, &sides, &allocator, detail).await;
             }
         }
         lead.to.function.clone_from(&culprit.function);
@@ -118,8 +143,12 @@ async fn point_to(
     lead: PerformanceHint,
     sides: &Sides<'_>,
     culprit: &NamedGrowth,
+    detail: LeadDetail,
 ) -> Result<PerformanceHint, StatusError> {
-    let functions = Box::pin(sides.candidate.measure(None)).await?.functions;
+    let functions = match detail {
+        LeadDetail::Cause => Vec::new(),
+        LeadDetail::Spread => Box::pin(sides.candidate.measure(None)).await?.functions,
+    };
     let hottest = functions.into_iter().find(|it| it.function == culprit.function).and_then(|it| it.place);
     let to = ProfileQueryDescription { function: culprit.function.clone(), ..sides.destination() };
     Ok(PerformanceHint { place: hottest.or_else(|| culprit.explanation.place.clone()), to, ..lead })

@@ -12,90 +12,94 @@ use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::StatusError;
 
 use super::Section;
-use super::judgement::{Judgement, Sides};
+use super::judgement::{Judgement, LeadDetail, Sides};
 use super::release::NewVersion;
 use super::source::KindProfiles;
 use super::spread::describe_spread;
 use super::waits::find_waits;
 
-/// At most so many differences are compared for each kind of measurement.
+/// At most so many differences are compared for each kind of measurement, and the releases of so many environments.
 const COMPARISONS_MAX: usize = 3;
 /// The waits of a healthy service vary much more than its CPU time. So they count only if they grew this many times as much as it did.
 const WAITS_BEYOND_TRAFFIC: f64 = 2.0;
 const WARM_UP: &str = "New processes were warming up.";
 
-/// How much a lead tells.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum LeadDetail {
-    /// The difference and its cause.
-    Cause,
-    /// Also how far the trouble reaches, for which other services are read.
-    Spread,
-}
-
-/// Searches the sections of one service for leads.
-struct LeadSearch<'a, 'b> {
+/// Searches the sections of one service for leads. A comparison that fails leaves a note, because the other leads are still useful.
+pub(super) struct LeadSearch<'a, 'b> {
     /// The first section, which is CPU time if the service sends it. Only it explains a difference for which nothing is to blame.
     main: &'b Section<'a>,
-    sections: &'b [Section<'a>],
+    allocations: Option<&'b KindProfiles<'a>>,
     detail: LeadDetail,
     /// When new versions began to run.
     releases_ms: Vec<i64>,
-    leads: LeadList,
+    pub(super) leads: LeadList,
+    failure: Option<StatusError>,
 }
 
-/// Returns the leads of a service. `releases` have the verdicts of the background check. A comparison that fails leaves a note, because the
-/// other leads are still useful.
-pub(super) async fn find_leads(
-    sections: &[Section<'_>],
-    releases: &[Release],
-    detail: LeadDetail,
-) -> (LeadList, Option<QueryResultCaveat>) {
-    let Some((main, others)) = sections.split_first() else { return (LeadList::default(), None) };
-    let mut search = LeadSearch { main, sections, detail, releases_ms: Vec::new(), leads: LeadList::default() };
-    let mut failure = Box::pin(search.examine_release(releases)).await.err();
-
-    // The profile of blocking shows the line that waits, and that of mutexes only the line that unlocks. So locks come last.
-    let mut others = Vec::from_iter(others);
-    others.sort_by_key(|section| is_lock_wait_measurement(&section.source.kind.name));
-    others.insert(0, main);
-    for section in others {
-        for difference in section.differences.iter().take(COMPARISONS_MAX) {
-            let outcome = Box::pin(search.examine(section, difference)).await;
-            match outcome {
-                Ok(Some(hint)) => search.leads.add(Lead::from_difference(hint, difference)),
-                Ok(None) => {}
-                Err(error) => failure = failure.or(Some(error)),
-            }
-        }
+impl<'a, 'b> LeadSearch<'a, 'b> {
+    /// Searches the releases and the `main` section. `kinds` are all kinds of measurement of the service, and `releases` have the verdicts
+    /// of the background check.
+    pub(super) async fn start(
+        main: &'b Section<'a>,
+        kinds: &'b [KindProfiles<'a>],
+        releases: &[Release],
+        detail: LeadDetail,
+    ) -> Self {
+        let allocations =
+            kinds.iter().find(|it| ProfileCategory::from_profile_types(&it.kind) == ProfileCategory::Allocations);
+        let mut search =
+            Self { main, allocations, detail, releases_ms: Vec::new(), leads: LeadList::default(), failure: None };
+        search.failure = Box::pin(search.examine_releases(releases)).await.err();
+        Box::pin(search.examine_section(main)).await;
+        search
     }
-    search.add_standing_lock();
-    let text = failure.map(|error| format!("A comparison failed, so a lead may be missing: {}.", error.message));
-    (search.leads, text.map(|text| QueryResultCaveat::new("leads_left_out", text)))
-}
 
-impl<'a> LeadSearch<'a, '_> {
+    /// Searches the other sections.
+    pub(super) async fn go_on(&mut self, others: &[Section<'a>]) {
+        // The profile of blocking shows the line that waits, and that of mutexes only the line that unlocks. So locks come last.
+        let mut sorted = Vec::from_iter(others);
+        sorted.sort_by_key(|section| is_lock_wait_measurement(&section.source.kind.name));
+        for section in sorted {
+            Box::pin(self.examine_section(section)).await;
+        }
+        self.add_standing_lock(others);
+    }
+
+    /// Returns the leads, and a note if one may be missing.
+    pub(super) fn finish(self) -> (LeadList, Option<QueryResultCaveat>) {
+        let text =
+            self.failure.map(|error| format!("A comparison failed, so a lead may be missing: {}.", error.message));
+        (self.leads, text.map(|text| QueryResultCaveat::new("leads_left_out", text)))
+    }
+
     fn is_main(&self, section: &Section<'a>) -> bool {
         std::ptr::eq(section, self.main)
     }
 
-    fn find_allocations(&self) -> Option<&KindProfiles<'a>> {
-        let section = self.sections.iter().find(|section| section.topic == ProfileCategory::Allocations)?;
-        Some(&section.source)
+    /// Judges the versions that began within the range, unless the background check has passed them.
+    async fn examine_releases(&mut self, verdicts: &[Release]) -> Result<(), StatusError> {
+        let mut versions = NewVersion::list(self.main).await?;
+        self.releases_ms.extend(versions.iter().map(|version| version.release.span.from_ms));
+        versions.retain(|NewVersion { release, .. }| {
+            let has_passed = verdicts.iter().any(|it| it.version == release.new && it.verdict == ReleaseVerdict::Pass);
+            release.span.from_ms >= self.main.history.range.from_ms && !has_passed
+        });
+        for version in versions.iter().take(COMPARISONS_MAX) {
+            let lead = version.judge(self.main, self.allocations, self.detail).await?;
+            lead.into_iter().for_each(|lead| self.leads.add(lead));
+        }
+        Ok(())
     }
 
-    /// Judges a version that began within the range, unless the background check has passed it.
-    async fn examine_release(&mut self, releases: &[Release]) -> Result<(), StatusError> {
-        let Some(version) = NewVersion::find(self.main).await? else { return Ok(()) };
-        self.releases_ms.push(version.span.from_ms);
-        let is_in_range = version.span.from_ms >= self.main.history.range.from_ms;
-        let has_passed = releases.iter().any(|it| it.version == version.new && it.verdict == ReleaseVerdict::Pass);
-        if !is_in_range || has_passed {
-            return Ok(());
+    async fn examine_section(&mut self, section: &Section<'a>) {
+        for difference in section.differences.iter().take(COMPARISONS_MAX) {
+            let outcome = Box::pin(self.examine(section, difference)).await;
+            match outcome {
+                Ok(Some(hint)) => self.leads.add(Lead::from_difference(hint, difference)),
+                Ok(None) => {}
+                Err(error) => self.failure = self.failure.take().or(Some(error)),
+            }
         }
-        let lead = version.judge(self.main, self.find_allocations()).await?;
-        lead.into_iter().for_each(|lead| self.leads.add(lead));
-        Ok(())
     }
 
     /// Returns the lead for one difference, if it deserves one.
@@ -148,7 +152,7 @@ impl<'a> LeadSearch<'a, '_> {
         difference: &Difference,
     ) -> Result<Option<PerformanceHint>, StatusError> {
         let service = choose_stacks(section);
-        let sides = choose_sides(&service, difference)?;
+        let sides = Sides::of_difference(&service, difference)?;
         let mut judgement =
             sides.judge(&service, &self.releases_ms, difference.span, difference.pod.as_deref()).await?;
 
@@ -161,7 +165,7 @@ impl<'a> LeadSearch<'a, '_> {
         }
         let Some(kind) = self.choose_kind(section, &difference, &judgement) else { return Ok(None) };
 
-        let mut hint = judgement.to_lead(&section.describe(&difference), self.find_allocations()).await?;
+        let mut hint = judgement.to_lead(&section.describe(&difference), self.allocations, self.detail).await?;
         let mut sentences = Vec::new();
         if kind == LeadKind::WarmUp {
             sentences.push(WARM_UP.to_owned());
@@ -202,11 +206,12 @@ impl<'a> LeadSearch<'a, '_> {
     }
 
     /// Adds the lock for which a service has waited since its first profile. With any past, only a rise of the waiting gets a lead.
-    fn add_standing_lock(&mut self) {
-        if self.leads.has(LeadKind::Waiting) || self.sections.iter().any(|section| section.history.has_past()) {
+    fn add_standing_lock(&mut self, others: &[Section<'a>]) {
+        let sections = Vec::from_iter([self.main].into_iter().chain(others));
+        if self.leads.has(LeadKind::Waiting) || sections.iter().any(|section| section.history.has_past()) {
             return;
         }
-        let measured = Vec::from_iter(self.sections.iter().map(|section| (&section.source, &section.measured)));
+        let measured = Vec::from_iter(sections.iter().map(|section| (&section.source, &section.measured)));
         let Some(wait) = find_waits(&measured).into_iter().find(|wait| wait.is_for_lock) else { return };
         let mut hint = wait.hint;
         hint.text += " There are no earlier profiles that could show whether this is usual.";
@@ -226,17 +231,4 @@ fn choose_stacks<'a>(section: &Section<'a>) -> KindProfiles<'a> {
         ProfileCategory::Waiting => source.with_stacks(&keep_library_frames(stacks)),
         _ => source.with_stacks(stacks),
     }
-}
-
-fn choose_sides<'a>(service: &KindProfiles<'a>, difference: &Difference) -> Result<Sides<'a>, StatusError> {
-    // The profile during which a spike began has an earlier time than the spike.
-    let early_ms = if difference.is_lasting { 0 } else { service.step_ms() };
-    let during = service.during(TimeSpan::new(difference.span.from_ms - early_ms, difference.span.until_ms));
-    let pod = service.find_pod_label().zip(difference.pod.as_deref());
-    let candidate = pod.map_or_else(|| during.clone(), |(label, pod)| during.with_label(label, pod));
-    let baseline = match (difference.baseline, pod) {
-        (None, Some((label, pod))) => during.without_label(label, pod)?,
-        (baseline, _) => candidate.during(baseline.unwrap_or(difference.span)),
-    };
-    Ok(Sides { baseline, candidate })
 }

@@ -2,7 +2,7 @@
 //!
 //! 1. Short samples of all services show the suspects.
 //! 2. The history of a suspect shows whether anything differs.
-//! 3. Only then are its leads searched, in the same way as for its overview.
+//! 3. Only then are its leads searched, in the same way as for its overview, until the mark is settled.
 
 use std::collections::BTreeSet;
 
@@ -20,9 +20,10 @@ use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
 use flamelake_model::{Labels, StatusError, label_name};
 use futures::future::try_join_all;
 
-use super::leads::{LeadDetail, find_leads};
+use super::judgement::LeadDetail;
+use super::leads::LeadSearch;
 use super::source::KindProfiles;
-use super::{KINDS_MAX, ServiceFindingsCallback, read_sections};
+use super::{ExaminedHistory, KINDS_MAX, OverviewSources, Section, ServiceFindingsCallback, read_sections};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::selection::{join_first_names, missing_data_notes};
@@ -154,7 +155,7 @@ struct MarkSearch<'a> {
     findings: &'a ServiceFindingsCallback,
 }
 
-impl MarkSearch<'_> {
+impl<'a> MarkSearch<'a> {
     /// Returns the mark of a suspect, if it deserves one, and a note if a comparison failed.
     async fn find_mark(
         &self,
@@ -162,33 +163,44 @@ impl MarkSearch<'_> {
     ) -> Result<(Option<ServiceMark>, Option<QueryResultCaveat>), StatusError> {
         let selector = self.selection.selector.clone().with_equal(label_name::SERVICE_NAME, &suspect.service);
         let selection = ProfileSelectionCriteria { selector, ..self.selection.clone() };
-        if !Box::pin(self.differs_now(suspect, &selection)).await? {
+        let Some((probe, history)) = Box::pin(self.find_differing_probe(suspect, &selection)).await? else {
             return Ok((None, None));
-        }
-        let sources = Box::pin(self.api.list_overview_sources(self.caller, &selection)).await?;
-        let sections = Box::pin(read_sections(&sources.kinds)).await?;
+        };
+        let OverviewSources { kinds, is_silent, .. } =
+            Box::pin(self.api.list_overview_sources(self.caller, &selection)).await?;
+        let Some((main, others)) = kinds.split_first() else { return Ok((None, None)) };
+        let is_probed =
+            main.is_cpu_time && probe.is_cpu_time && (&main.kind, &main.stacks) == (&probe.kind, &probe.stacks);
+        let main = Box::pin(Section::read(main, (is_probed && !is_silent).then_some(history))).await?;
         // The overview also goes on without findings that cannot be read, and says so.
         let found = (self.findings)(self.caller.tenants.to_vec(), suspect.service.clone()).await;
         let FindingsOverview { open_findings, newest_releases } = found.unwrap_or_default();
-        let (leads, note) = Box::pin(find_leads(&sections, &newest_releases, LeadDetail::Cause)).await;
+        let mut search = Box::pin(LeadSearch::start(&main, &kinds, &newest_releases, LeadDetail::Cause)).await;
+        if !search.leads.is_mark_settled(&open_findings) {
+            let others = Box::pin(read_sections(others)).await?;
+            Box::pin(search.go_on(&others)).await;
+        }
+        let (leads, note) = search.finish();
         Ok((leads.into_mark(&open_findings), note))
     }
 
-    /// Whether the history of a suspect has a current difference in one of the probes that made it a suspect.
-    async fn differs_now(&self, suspect: &Suspect, selection: &ProfileSelectionCriteria) -> Result<bool, StatusError> {
+    /// Finds a probe that made a service a suspect, and in which its history has a current difference. Returns it with that history.
+    async fn find_differing_probe(
+        &self,
+        suspect: &Suspect,
+        selection: &ProfileSelectionCriteria,
+    ) -> Result<Option<(&'a Probe<'a>, ExaminedHistory)>, StatusError> {
         for index in &suspect.probes {
             let probe = &self.probes[*index];
             let mut source = self.api.open_source(self.caller, probe.kind.clone(), selection).await?;
             source.stacks.clone_from(&probe.stacks);
             source.is_cpu_time = probe.is_cpu_time;
-            let history = source.read_history().await?;
-            let has_standing_lock = classify(probe) == ProbeKind::Locks && !history.has_past();
-            if has_standing_lock
-                || run_blocking(move || history.list_differences()).await?.iter().any(Difference::is_current)
-            {
-                return Ok(true);
+            let examined = ExaminedHistory::read(&source).await?;
+            let has_standing_lock = classify(probe) == ProbeKind::Locks && !examined.history.has_past();
+            if has_standing_lock || examined.differences.iter().any(Difference::is_current) {
+                return Ok(Some((probe, examined)));
             }
         }
-        Ok(false)
+        Ok(None)
     }
 }

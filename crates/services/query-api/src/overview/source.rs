@@ -7,7 +7,7 @@ use flamelake_analysis::kind::EquivalentProfileTypes;
 use flamelake_analysis::overview::sdk::{SDK_LABELS, hints_for_missing_profiles, is_node_js};
 use flamelake_analysis::overview::topic::{
     NOT_IDLE_FILTER, OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
-    profile_kind_title,
+    keep_library_frames, profile_kind_title,
 };
 use flamelake_analysis::overview::{FunctionWithHottestLine, ProfileQueryDescription, ProfilingSetupHint};
 use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
@@ -20,7 +20,7 @@ use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, Quer
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
-use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, is_gauge_profile_type, label_name};
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::QueryApi;
@@ -218,9 +218,12 @@ impl<'a> KindProfiles<'a> {
     }
 
     pub(super) fn without_label(&self, name: &str, value: &str) -> Result<Self, StatusError> {
-        let others = Selector::from_matchers(vec![Matcher::new(name, MatchOp::NotEqual, value)?]);
-        let selector = self.selection.selector.clone().and(others);
-        Ok(Self { selection: ProfileSelectionCriteria { selector, ..self.selection.clone() }, ..self.clone() })
+        Ok(self.with_matchers(Selector::from_matchers(vec![Matcher::new(name, MatchOp::NotEqual, value)?])))
+    }
+
+    pub(super) fn with_matchers(&self, matchers: Selector) -> Self {
+        let selector = self.selection.selector.clone().and(matchers);
+        Self { selection: ProfileSelectionCriteria { selector, ..self.selection.clone() }, ..self.clone() }
     }
 
     /// Returns the same selection with one more term in its stack filter.
@@ -276,13 +279,15 @@ impl<'a> KindProfiles<'a> {
         }
     }
 
+    /// Returns the reference to these profiles. That of a wait keeps the frames of libraries, because they show what is waited for.
     pub(super) fn destination(&self) -> ProfileQueryDescription {
         let (from_ms, until_ms) = self.range();
+        let is_wait = ProfileCategory::from_profile_types(&self.kind) == ProfileCategory::Waiting;
         ProfileQueryDescription {
             service: service_of(&self.selection.selector).unwrap_or_default(),
             kind: self.kind.name.clone(),
             labels: write_labels(&self.selection),
-            stacks: self.stacks.clone(),
+            stacks: if is_wait { keep_library_frames(&self.stacks) } else { self.stacks.clone() },
             from_ms,
             until_ms,
             ..ProfileQueryDescription::default()
@@ -383,7 +388,12 @@ impl<'a> KindProfiles<'a> {
     ) -> Result<(ResolvedSelection<'a>, FilteredProfileAggregates, Vec<MemoryReservation>), StatusError> {
         let stacks = StackFilter::parse(&self.stacks)?;
         let filter = SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() };
-        let detail = if filter.may_drop_stacks() { Detail::Samples } else { detail };
+        let detail = match () {
+            // A snapshot is averaged per process, so a query that adds up similar processes would have to be repeated.
+            () if is_gauge_profile_type(&self.kind.types[0]) => Detail::Processes,
+            () if filter.may_drop_stacks() => Detail::Samples,
+            () => detail,
+        };
         let group_by = Vec::from_iter(group_by.iter().map(|name| (*name).to_owned()));
         let selection = self.selection.clone();
         let query = FunctionSeriesQuery {

@@ -195,6 +195,7 @@ impl QueryApi {
                 span_id: span.map(|key| hex::encode(key.span_id.to_le_bytes())).unwrap_or_default(),
                 first_ms,
                 text: format_aggregated_value(sum as f64, &total.value_unit),
+                value_unit: total.value_unit,
                 functions,
                 to,
             });

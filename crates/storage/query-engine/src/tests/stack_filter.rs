@@ -48,6 +48,31 @@ fn each_rule_leaves_the_stacks_that_the_manual_states() {
     }
 }
 
+#[test]
+fn own_code_leaves_out_a_library_that_only_its_stack_reveals() {
+    let stacks = [("com/acme/A.f;com/zaxxer/Pool.get;org/tinydb/T.scan", 3), ("org/tinydb/T.scan", 1)];
+    let fleet = [profile(1, 100, labels("a", CPU, &[]), &stacks)];
+    for (text, expected) in [
+        ("own", "com/acme/A.f 3, org/tinydb/T.scan 1"),
+        ("own as_own=tinydb", "com/acme/A.f;org/tinydb/T.scan 3, org/tinydb/T.scan 1"),
+        ("hide=origin:own", "com/zaxxer/Pool.get;org/tinydb/T.scan 3"),
+    ] {
+        let filter = SampleFilter { stacks: Some(StackFilter::parse(text).unwrap().into()), ..SampleFilter::default() };
+        let graph = ask(&fleet, &tree_query("{}", filter.clone()));
+        assert_eq!(folded(&graph).join(", "), expected, "{text}");
+
+        let selection = selection("{}", 0, 2_000);
+        let functions = FunctionSelector::All;
+        let table = ask(
+            &fleet,
+            &PartialQuery::FunctionSums { selection, filter, functions, is_by_service: false, may_defer: false },
+        );
+        let PartialResult::Tree(tree) = graph.result else { panic!("expected a tree") };
+        let expected = DataSourceCallTree::from(&tree).function_sums(&FunctionSelector::All);
+        assert_eq!(table.result.into_function_sums().map(|sums| sums.unpack()), Some(expected), "{text}");
+    }
+}
+
 proptest! {
     #[test]
     fn a_table_without_hidden_functions_equals_that_of_the_filtered_tree(pushes in proptest::collection::vec(any_push(), 1..12), rules in r"((hide|show)=[a-d](\|[a-d])? ){1,3}") {

@@ -1,6 +1,7 @@
 //! Lists the functions that a filter hides. For a filter that does nothing else, a table of functions can be computed from this list and the
 //! unfiltered call tree, without building a filtered one.
 
+use flamelake_model::package::{CallRole, organisation_of};
 use flamelake_model::tree::NameInterner;
 
 use super::locations::{TESTS_PER_STEP, is_hidden, slot};
@@ -20,11 +21,15 @@ pub struct HiddenFunctions {
     /// The listed functions that are still to be tested, each with the mapping of its binary. The last is the next.
     untested: Vec<(u32, u32)>,
     is_ambiguous: bool,
+    /// The first organisation whose JVM methods count as own code.
+    organisation: Option<String>,
+    has_other_organisations: bool,
+    has_libraries: bool,
 }
 
 impl HiddenFunctions {
     /// Whether the names of the call tree do not tell what the filter hides. That is the case if it hides only some of the functions that
-    /// have the same name, or if the symbols have addresses without a name.
+    /// have the same name, or if the symbols have addresses without a name. It is also the case if stacks can reveal an unlisted library.
     pub fn is_ambiguous(&self) -> bool {
         self.is_ambiguous
     }
@@ -52,8 +57,10 @@ impl HiddenFunctions {
             };
             if matcher.recall_frame(function, mapping).is_none() {
                 // Only a frame without a function needs its address.
-                let flags = matcher.match_frame(function, mapping, 0);
-                self.record(symbols.function(function).name, is_hidden(flags));
+                let frame = matcher.match_frame(function, mapping, 0);
+                let name = symbols.function(function).name;
+                self.record(name, is_hidden(frame.flags));
+                self.record_role(name, frame.role);
             }
         }
         self.untested = Vec::new();
@@ -84,6 +91,18 @@ impl HiddenFunctions {
             Some(known) => self.is_ambiguous |= *known != is_hidden,
             None => self.is_hidden.push(is_hidden),
         }
+    }
+
+    /// An unlisted library takes a known library, and two organisations that look like own code.
+    fn record_role(&mut self, function: &str, role: CallRole) {
+        self.has_libraries |= role == CallRole::Library;
+        if let CallRole::Presumed(_) | CallRole::Confirmed(_) = role
+            && let Some(organisation) = organisation_of(function)
+        {
+            let first = self.organisation.get_or_insert_with(|| organisation.to_owned());
+            self.has_other_organisations |= first != organisation;
+        }
+        self.is_ambiguous |= self.has_libraries && self.has_other_organisations;
     }
 
     /// Whether the filter hides the function.

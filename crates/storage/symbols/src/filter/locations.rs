@@ -1,11 +1,15 @@
 //! Step 1 of a stack filter: matches the rules against each location. A location is a code address with its inlined functions. This step
 //! determines which of the location's frames are kept. It also sets flags, such as "an `ignore` rule matches", which apply to every stack
 //! that contains the location.
+//!
+//! One thing depends on the stack: a JVM method that looks like own code can be a library on some stacks. Its location is then matched a
+//! second time, as a library.
 
 use std::ops::Range;
 
-use flamelake_model::package::{CodeOrigin, FunctionSymbol};
+use flamelake_model::package::{CallRole, CodeOrigin, FunctionSymbol, StackContext, UnlistedLibraries};
 use flamelake_model::stack_filter::{FOCUS_RULES_MAX, StackFilter, StackRuleAction};
+use foldhash::HashMap;
 
 use crate::{FunctionAndLineNumber, SymbolSource, unsymbolised_frame_name};
 
@@ -37,6 +41,15 @@ pub(super) struct MatchedLocation {
     pub(super) flags: u32,
     /// The frames of this location that the stack filter keeps, as indexes into `StackFilterLocationMatcher::frames`.
     pub(super) frames: Range<u32>,
+    /// The role of the location's innermost function.
+    role: CallRole,
+}
+
+/// The result of the rules for one function.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct MatchedFrame {
+    pub(super) flags: u32,
+    pub(super) role: CallRole,
 }
 
 /// Whether a stack filter has been matched against all locations.
@@ -59,13 +72,18 @@ pub struct StackFilterLocationMatcher<'a> {
     given: u32,
     /// For each stack that was processed so far, the id of its parent stack and the id of its leaf location.
     pub(super) stacks: Vec<(u32, u32)>,
-    pub(super) locations: Vec<MatchedLocation>,
+    locations: Vec<MatchedLocation>,
+    /// The result for a location on those stacks on which it is an unlisted library.
+    as_libraries: HashMap<u32, MatchedLocation>,
+    libraries: UnlistedLibraries,
+    /// The context of each stack. It stays empty unless the filter needs origins, and the stacks have JVM methods.
+    contexts: Vec<StackContext>,
     /// The kept frames of all locations. The frames of one location are ordered from the caller to the innermost
     /// inlined function.
     pub(super) frames: Vec<FunctionAndLineNumber>,
     /// Caches which rules match each function, as bit flags indexed by function id. Rules can also match on the binary that contains the
     /// function, so each result is stored with the id of that binary's mapping.
-    functions: Vec<(u32, u32)>,
+    functions: Vec<(MatchedFrame, u32)>,
     /// The number of rules that the current step has evaluated.
     pub(super) tests: usize,
 }
@@ -78,7 +96,7 @@ impl std::fmt::Debug for StackFilterLocationMatcher<'_> {
 
 impl<'a> StackFilterLocationMatcher<'a> {
     /// Estimated working memory per stack, over all steps of a filter.
-    pub const SCRATCH_BYTES_PER_STACK: usize = 64;
+    pub const SCRATCH_BYTES_PER_STACK: usize = 64 + size_of::<StackContext>();
 
     /// Creates a matcher. The symbols must have been read with their [locations](crate::SymbolDetailLevel::Locations).
     /// `profiled_service` is the name of the service, which is needed to recognise its own code.
@@ -98,6 +116,9 @@ impl<'a> StackFilterLocationMatcher<'a> {
             given,
             stacks,
             locations: Vec::new(),
+            as_libraries: HashMap::default(),
+            libraries: UnlistedLibraries::default(),
+            contexts: Vec::new(),
             frames: Vec::new(),
             functions: Vec::new(),
             tests: 0,
@@ -109,20 +130,53 @@ impl<'a> StackFilterLocationMatcher<'a> {
         self.tests = 0;
         for stack in self.stacks.len() as u32..self.symbols.stack_count() {
             let location = self.symbols.stack_location(stack);
-            self.stacks.push((self.symbols.stack_parent(stack), location));
+            let parent = self.symbols.stack_parent(stack);
+            self.stacks.push((parent, location));
             if slot(&mut self.locations, location).flags == 0 {
-                self.locations[location as usize] = self.match_location(location);
-                if self.tests >= TESTS_PER_STEP {
-                    return StackFilterProgress::Unfinished;
-                }
+                self.locations[location as usize] = self.match_location(location, Self::match_frame);
+            }
+            if self.libraries.has_organisations() {
+                self.follow_stack(stack, parent, location);
+            }
+            if self.tests >= TESTS_PER_STEP {
+                return StackFilterProgress::Unfinished;
             }
         }
         StackFilterProgress::Finished
     }
 
+    /// Finds out whether the leaf `location` of a stack is an unlisted library there, and if so matches it as one.
+    fn follow_stack(&mut self, stack: u32, parent: u32, location: u32) {
+        let caller = *slot(&mut self.contexts, parent);
+        let context = self.libraries.enter(caller, self.locations[location as usize].role);
+        *slot(&mut self.contexts, stack) = context;
+        if context.is_unlisted_library() && !self.as_libraries.contains_key(&location) {
+            let as_library = self.match_location(location, Self::match_frame_as_library);
+            self.as_libraries.insert(location, as_library);
+        }
+    }
+
+    /// Returns the result for the leaf location of a stack.
+    pub(super) fn leaf_of(&self, stack: usize) -> &MatchedLocation {
+        let (_, location) = self.stacks[stack];
+        match self.contexts.get(stack).is_some_and(|context| context.is_unlisted_library()) {
+            true => &self.as_libraries[&location],
+            false => &self.locations[location as usize],
+        }
+    }
+
+    /// Whether the filter keeps any frame of the leaf location of a stack.
+    pub(super) fn shows_leaf_of(&self, stack: usize) -> bool {
+        !self.leaf_of(stack).frames.is_empty()
+    }
+
     /// Applies the filter's rules to the frames of one location. As in pprof, `focus` and `ignore` rules are tested on all frames, even on
     /// hidden ones. In contrast, `show_from` and `prune_from` rules apply only to the frames that `hide` and `show` rules have kept.
-    fn match_location(&mut self, location: u32) -> MatchedLocation {
+    fn match_location(
+        &mut self,
+        location: u32,
+        match_frame: impl Fn(&mut Self, u32, u32, u64) -> MatchedFrame,
+    ) -> MatchedLocation {
         let view = self.symbols.location(location);
         let (lines, mut flags) = if view.lines.is_empty() {
             (&[FunctionAndLineNumber { function: UNNAMED, line: 0 }][..], 0)
@@ -131,8 +185,12 @@ impl<'a> StackFilterLocationMatcher<'a> {
         };
         let start = self.frames.len();
         let mut pruned_end = None;
+        let mut role = CallRole::Other;
         for line in lines.iter().rev() {
-            let of_frame = self.match_frame(line.function, view.mapping, view.address);
+            let frame = match_frame(self, line.function, view.mapping, view.address);
+            let of_frame = frame.flags;
+            // Only a whole location can count as a library. The JVM's profilers give each frame its own location.
+            role = if lines.len() == 1 { frame.role } else { frame.role.confirm() };
             flags |= of_frame & !(STARTS | PRUNES);
             if is_hidden(of_frame) {
                 continue;
@@ -151,44 +209,62 @@ impl<'a> StackFilterLocationMatcher<'a> {
             self.frames.truncate(end);
             flags |= PRUNES;
         }
-        MatchedLocation { flags, frames: start as u32..self.frames.len() as u32 }
+        MatchedLocation { flags, frames: start as u32..self.frames.len() as u32, role }
     }
 
-    /// Returns the flags of a function if it was already tested in this binary. Each build of a binary has a mapping of its own, but only
+    /// Returns the result for a function if it was already tested in this binary. Each build of a binary has a mapping of its own, but only
     /// the file's name matters.
     #[inline]
-    pub(super) fn recall_frame(&mut self, function: u32, mapping: u32) -> Option<u32> {
-        let (flags, tested_in) = self.functions.get_mut(function as usize).filter(|(flags, _)| *flags != 0)?;
+    pub(super) fn recall_frame(&mut self, function: u32, mapping: u32) -> Option<MatchedFrame> {
+        let (frame, tested_in) = self.functions.get_mut(function as usize).filter(|(frame, _)| frame.flags != 0)?;
         if *tested_in != mapping && self.symbols.mapping(*tested_in).filename != self.symbols.mapping(mapping).filename
         {
             return None;
         }
         *tested_in = mapping;
-        Some(*flags)
+        Some(*frame)
     }
 
-    pub(super) fn match_frame(&mut self, function: u32, mapping: u32, address: u64) -> u32 {
-        if let Some(flags) = self.recall_frame(function, mapping) {
-            return flags;
+    pub(super) fn match_frame(&mut self, function: u32, mapping: u32, address: u64) -> MatchedFrame {
+        if let Some(frame) = self.recall_frame(function, mapping) {
+            return frame;
         }
-        let binary = self.symbols.mapping(mapping).filename;
+        let symbols = self.symbols;
+        let binary = symbols.mapping(mapping).filename;
         if function == UNNAMED {
-            return self.test_rules(FunctionSymbol {
+            return self.match_symbol(FunctionSymbol {
                 name: &unsymbolised_frame_name(binary, address),
                 file: "",
                 binary,
             });
         }
-        let view = self.symbols.function(function);
-        let flags = self.test_rules(FunctionSymbol { name: view.name, file: view.filename, binary });
-        *slot(&mut self.functions, function) = (flags, mapping);
-        flags
+        let view = symbols.function(function);
+        let frame = self.match_symbol(FunctionSymbol { name: view.name, file: view.filename, binary });
+        *slot(&mut self.functions, function) = (frame, mapping);
+        frame
     }
 
-    fn test_rules(&mut self, symbol: FunctionSymbol<'_>) -> u32 {
+    fn match_frame_as_library(&mut self, function: u32, mapping: u32, _address: u64) -> MatchedFrame {
+        let symbols = self.symbols;
+        let view = symbols.function(function);
+        let symbol = FunctionSymbol { name: view.name, file: view.filename, binary: symbols.mapping(mapping).filename };
+        MatchedFrame { flags: self.test_rules(symbol, CodeOrigin::Library), role: CallRole::Library }
+    }
+
+    fn match_symbol(&mut self, symbol: FunctionSymbol<'_>) -> MatchedFrame {
+        if !self.needs_origins {
+            return MatchedFrame { flags: self.test_rules(symbol, CodeOrigin::Own), role: CallRole::Other };
+        }
+        let guess = symbol.origin();
+        let corrected = self.filter.correct_code_origin(self.service, symbol, guess);
+        let origin = corrected.unwrap_or(guess);
+        let role = self.libraries.classify(symbol.name, origin);
+        let role = if corrected.is_some() { role.confirm() } else { role };
+        MatchedFrame { flags: self.test_rules(symbol, origin), role }
+    }
+
+    fn test_rules(&mut self, symbol: FunctionSymbol<'_>, origin: CodeOrigin) -> u32 {
         self.tests += self.filter.rules.len().max(1);
-        let origin =
-            if self.needs_origins { self.filter.classify_code_origin(self.service, symbol) } else { CodeOrigin::Own };
         let mut flags = self.given;
         let mut focus_rules = 0;
         for (action, frames) in &self.filter.rules {
@@ -213,7 +289,10 @@ impl<'a> StackFilterLocationMatcher<'a> {
     }
 
     pub(super) fn frames_of(&self, location: u32) -> &[FunctionAndLineNumber] {
-        let Range { start, end } = self.locations[location as usize].frames;
+        let usual = &self.locations[location as usize];
+        // A location that can be a library has one frame, so the two results differ only in whether they keep it.
+        let as_library = usual.frames.is_empty().then(|| self.as_libraries.get(&location)).flatten();
+        let Range { start, end } = as_library.unwrap_or(usual).frames;
         &self.frames[start as usize..end as usize]
     }
 }

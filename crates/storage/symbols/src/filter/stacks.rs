@@ -19,9 +19,9 @@ impl StackFilterLocationMatcher<'_> {
     pub(super) fn match_stacks(&self) -> Vec<MatchedStack> {
         let mut stacks = Vec::with_capacity(self.stacks.len());
         stacks.push(MatchedStack::default());
-        for (stack, &(parent, location)) in (0..).zip(&self.stacks).skip(1) {
+        for (stack, &(parent, _)) in (0_u32..).zip(&self.stacks).skip(1) {
             let above = stacks[parent as usize];
-            let mut own = self.locations[location as usize].flags;
+            let mut own = self.leaf_of(stack as usize).flags;
             if (above.flags | own) & STARTS == 0 {
                 own &= !PRUNES;
             }
@@ -47,7 +47,7 @@ impl StackFilterLocationMatcher<'_> {
             let mut at = stacks[stack as usize].end as usize;
             while stacks[at].flags & STARTS != 0 {
                 let (parent, location) = self.stacks[at];
-                out.extend((!self.frames_of(location).is_empty()).then_some(location));
+                out.extend(self.shows_leaf_of(at).then_some(location));
                 at = parent as usize;
             }
         }

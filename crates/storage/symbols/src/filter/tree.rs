@@ -42,7 +42,7 @@ impl FilteredCallTree {
         let mut nodes = vec![0; stacks.len()];
         for at in (1..stacks.len()).filter(|at| is_needed[*at] && stacks[*at].flags & STARTS != 0) {
             let (parent, location) = matcher.stacks[at];
-            let shown = names.of_location(matcher, location);
+            let shown = if matcher.shows_leaf_of(at) { names.of_location(matcher, location) } else { &[] };
             // A stack can begin with addresses that have no function name. Leave those out, so that the first named function is a child of
             // the root, as in the unfiltered tree.
             let is_outermost = stacks[at].flags & !stacks[parent as usize].flags & NAMED != 0 && !shown.is_empty();
@@ -72,9 +72,9 @@ impl FilteredCallTree {
     pub fn for_totals_only(matcher: &StackFilterLocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         let mut has_frames = vec![false; stacks.len()];
-        for (at, &(parent, location)) in matcher.stacks.iter().enumerate().skip(1) {
+        for (at, &(parent, _)) in matcher.stacks.iter().enumerate().skip(1) {
             let is_shown = stacks[at].flags & STARTS != 0;
-            has_frames[at] = is_shown && (has_frames[parent as usize] || !matcher.frames_of(location).is_empty());
+            has_frames[at] = is_shown && (has_frames[parent as usize] || matcher.shows_leaf_of(at));
         }
         let trie =
             CallTrie::from_preorder(vec![0; 2], vec![0; 2], String::new(), vec![0]).expect("one node is in order");

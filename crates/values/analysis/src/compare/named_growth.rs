@@ -53,7 +53,7 @@ impl Comparison {
             verdict: ReleaseVerdict::Fail, function, detail, growth, explanation, ..
         }) = &self.release
         {
-            let text = format!("{function} {detail}{}.", without_place(explanation).describe(function, str::to_owned));
+            let text = format!("{function} {detail}{}.", explanation.describe_without_place(function));
             return Some(NamedGrowth {
                 explanation: explanation.clone(),
                 text,
@@ -71,7 +71,8 @@ impl Comparison {
     fn name_suspect(&self) -> Option<NamedGrowth> {
         let suspicion = self.suspicion.as_ref()?;
         let SuspectedRegression { function, growth, explanation, .. } = suspicion;
-        let shortened = SuspectedRegression { explanation: without_place(explanation), ..suspicion.clone() };
+        let mut shortened = suspicion.clone();
+        shortened.explanation.place = None;
         let text = self.state_suspicion(&shortened, &str::to_owned);
         Some(NamedGrowth { explanation: explanation.clone(), text, ..self.describe_growth(function, *growth, false) })
     }
@@ -114,8 +115,4 @@ impl Comparison {
             text,
         }
     }
-}
-
-fn without_place(explanation: &CostGrowthExplanation) -> CostGrowthExplanation {
-    CostGrowthExplanation { place: None, ..explanation.clone() }
 }

@@ -227,6 +227,8 @@ pub struct SuspectedRegression {
 pub struct Comparison {
     /// The result in a few sentences. It contains names from the profiles.
     pub summary: String,
+    /// The main result in one sentence with at most one figure. It contains names from the profiles.
+    pub headline: String,
     /// Which cost of each function was compared: its self cost (`self`), or its cost including callees (`total`).
     pub by: SelfOrTotal,
     /// The confidence level. With 0.95, the chance of reporting any unchanged function as changed is at most 5 %.

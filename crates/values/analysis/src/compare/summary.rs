@@ -214,7 +214,7 @@ impl Comparison {
 
     /// Returns the relative change of the total cost after correcting for traffic, as the summary states it. A comparison from an older
     /// Flamelake server has no `confirmed_change`, so `same_work_change` is used instead.
-    fn confirmed(&self) -> f64 {
+    pub(super) fn confirmed(&self) -> f64 {
         self.confirmed_change.or(self.same_work_change).unwrap_or_default()
     }
 
@@ -368,7 +368,7 @@ impl Comparison {
 
     /// Returns the functions that best explain `change`, the overall change of cost. The second result is the number of all functions that
     /// changed, including those that are not returned.
-    fn choose_named(&self, change: f64) -> (Vec<(&str, &TrafficAdjustedCostChange)>, usize) {
+    pub(super) fn choose_named(&self, change: f64) -> (Vec<(&str, &TrafficAdjustedCostChange)>, usize) {
         let mut all: Vec<(&str, &TrafficAdjustedCostChange)> = match self.tested {
             0 => self.unjudged.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),
             _ => self.changed.iter().map(|one| (one.function.as_str(), &one.same_work)).collect(),

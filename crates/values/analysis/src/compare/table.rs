@@ -2,14 +2,13 @@
 //! call trees are mapped onto one shared tree of paths, so function names are matched only once.
 //!
 //! 1. `side_values` adds up the trees of each side per call path.
-//! 2. `functions` and `anonymous` decide which names are one function, and `function_trie` adds up the paths of each function.
+//! 2. `functions` decides which names are one function, and `function_trie` adds up the paths of each function.
 //! 3. `rows` adds the samples of each time slice and process.
 //!
 //! In an array of two sides, the baseline comes first. In an array of two costs, the indexes are [`OWN`] and [`TOTAL`].
 
 mod side_values;
 mod functions;
-mod anonymous;
 mod function_trie;
 mod rows;
 

@@ -107,6 +107,7 @@ impl FunctionCostTable {
             place: find_hottest(&lines),
             value,
             text: format_aggregated_value(value, value_unit),
+            before: None,
         };
         functions.into_iter().take(max_functions).map(describe).collect()
     }

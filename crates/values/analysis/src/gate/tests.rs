@@ -133,7 +133,8 @@ fn a_well_known_library_is_own_code_in_its_own_benchmarks() {
     assert_eq!(patterns, ["^github[.]com/sirupsen/logrus(_test)?[./]"]);
     let filter = StackFilter::parse(&format_filter_term("as_own", &patterns[0])).unwrap();
     let is_own = |name: &&str| {
-        filter.classify_code_origin("", FunctionSymbol { name, ..FunctionSymbol::default() }) == CodeOrigin::Own
+        let symbol = FunctionSymbol { name, ..FunctionSymbol::default() };
+        filter.correct_code_origin("", symbol, symbol.origin()).unwrap_or(symbol.origin()) == CodeOrigin::Own
     };
     let own_code = ApplicationFunctions::from_names(builds[1].iter().flat_map(|run| run.whole.names()).filter(is_own));
     let [old, new] = builds;

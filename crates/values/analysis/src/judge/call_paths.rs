@@ -13,7 +13,8 @@ use flamelake_model::top_k::{CallPathId, CallPathInterner, ROOT_PATH};
 use flamelake_model::tree::{NameId, NameInterner, Tree};
 use foldhash::{HashMap, HashMapExt};
 
-use super::names::{is_overhead, stable_name};
+use super::anonymous::{AnonymousFunctions, BuildNames};
+use super::names::{POSITION_MARK, is_overhead, stable_name};
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
 use super::stable_paths::StablePaths;
 
@@ -49,6 +50,7 @@ pub(crate) struct CallPaths {
     called: Vec<usize>,
     children: HashMap<(usize, usize), usize>,
     numbers: HashMap<String, usize>,
+    anonymous: AnonymousFunctions,
     /// Like `numbers`, by the id of the name in the [`StablePaths`] from which this tree was built.
     numbers_by_id: Vec<Option<u32>>,
     /// Caches two facts per function name for [`Self::locate`]. The boolean is false if the function belongs to the profiler itself and is
@@ -127,8 +129,10 @@ impl CostColumn {
 
 impl CallPaths {
     /// Builds the shared call tree of two trees. `usual_sample` is the value that most profilers record for one sample, such as 10 ms.
-    pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2]) -> Self {
+    /// The anonymous functions of a file count as one, apart from those in `anonymous`.
+    pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2], anonymous: AnonymousFunctions) -> Self {
         let mut paths = StablePaths::default();
+        paths.anonymous = anonymous;
         let values = trees.map(|tree| paths.stored.intern_tree(tree)).map(|values| {
             let mut by_path = vec![0; paths.stored.count_paths()];
             values.into_iter().for_each(|(path, value)| by_path[path as usize] = value);
@@ -147,8 +151,9 @@ impl CallPaths {
 
         // Names that differ only in details of the build, such as an address, are one function.
         paths.stabilise_names();
+        let anonymous = paths.anonymous.clone();
         let (merged, weights, names) = paths.merge_weights(weights);
-        Self::from_weights(sample, merged, names, weights)
+        Self { anonymous, ..Self::from_weights(sample, merged, names, weights) }
     }
 
     /// Keeps the heavy ones of `paths`, whose calls are in `names`. `weights` has the weight of each path without its callees.
@@ -261,7 +266,7 @@ impl CallPaths {
     fn locate_name(&self, caller: u32, name: &str) -> NodePlace {
         let mut known = self.known.borrow_mut();
         let (counts, number) = known.get(name).copied().unwrap_or_else(|| {
-            let number = self.numbers.get(&*stable_name(name)).copied();
+            let number = self.numbers.get(&*self.anonymous.stabilise(name)).copied();
             *known.entry(name.to_owned()).or_insert((!is_overhead(name), number))
         });
         counts.then(|| self.locate_function(caller, number))
@@ -359,7 +364,23 @@ impl CallPaths {
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<&Function> {
-        self.numbers.get(&*stable_name(name)).map(|number| &self.functions[*number])
+        self.numbers.get(&*self.anonymous.stabilise(name)).map(|number| &self.functions[*number])
+    }
+
+    /// Returns the call paths of the function that a stored finding names. An anonymous function that is not told apart stands for all
+    /// those of its file, as does the name that release 0.5.0 gave them together.
+    pub(crate) fn find_paths(&self, name: &str) -> Vec<Range<usize>> {
+        if !name.contains(POSITION_MARK) || self.anonymous.contains(name) {
+            return self.find(name).map(|function| function.paths.clone()).unwrap_or_default();
+        }
+        let file = stable_name(name);
+        let of_file = self.functions.iter().filter(|function| stable_name(&function.name) == file);
+        join_ranges(of_file.flat_map(|function| function.paths.clone()))
+    }
+
+    /// Returns the name under which one of `names`, which are those of one build, stands for the same function as `name`.
+    pub(crate) fn find_name_among<'a>(&self, name: &str, names: &'a BuildNames) -> Option<&'a String> {
+        names.iter().find(|other| self.anonymous.contains(other) && self.anonymous.stabilise(other) == name)
     }
 }
 
@@ -443,7 +464,8 @@ mod tests {
     #[test]
     fn recursion_counts_once_and_unknown_paths_count_for_their_caller() {
         let known = tree(&[("main;a;b;a", 3), ("main;c;a", 4), ("main;c", 5)]);
-        let call_paths = CallPaths { sample: 1.0, ..CallPaths::new(1.0, [&known, &known]) };
+        let call_paths =
+            CallPaths { sample: 1.0, ..CallPaths::new(1.0, [&known, &known], AnonymousFunctions::default()) };
         let column = call_paths.map_tree(&tree(&[
             ("main;a;b;a", 1),
             ("main;c;x;a", 2),

@@ -5,10 +5,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::package::{CodeOrigin, is_dispatching, origin_of, package_of};
+use flamelake_model::package::{CodeOrigin, is_dispatching, organisation_of, origin_of, package_of};
 
 use super::call_paths::{CallPaths, CostColumn, Function};
-use super::names::find_organisation;
 
 /// A growth gathers in a function if none of its callers has more than this fraction of it.
 const CALLER_SHARE_MAX: f64 = 0.8;
@@ -89,7 +88,7 @@ pub(super) fn find_real_caller(call_paths: &CallPaths, node: usize) -> usize {
 }
 
 pub(super) fn are_in_same_library(one: &Function, other: &Function) -> bool {
-    let [one, other] = [&one.name, &other.name].map(|name| find_organisation(name).unwrap_or_else(|| package_of(name)));
+    let [one, other] = [&one.name, &other.name].map(|name| organisation_of(name).unwrap_or_else(|| package_of(name)));
     one == other
 }
 

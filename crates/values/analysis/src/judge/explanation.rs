@@ -80,6 +80,11 @@ impl CostGrowthExplanation {
         self.place = Some(place);
     }
 
+    /// Like [`Self::describe`], as plain text and without the source line.
+    pub(crate) fn describe_without_place(&self, function: &str) -> String {
+        Self { place: None, ..self.clone() }.describe(function, str::to_owned)
+    }
+
     /// Returns this explanation as a clause, such as `; the cause is …`, to append to a sentence about the growth of `function`. It is
     /// empty if there is nothing to explain. `quote` escapes names for the output format.
     pub(crate) fn describe(&self, function: &str, quote: impl Fn(&str) -> String) -> String {

@@ -18,7 +18,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use flamelake_model::package::is_dispatching;
+use flamelake_model::package::{is_dispatching, organisation_of};
 
 use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
 use super::cause::{
@@ -27,7 +27,7 @@ use super::cause::{
 use super::controls::ExpectedCost;
 use super::explanation::CostGrowthExplanation;
 use super::growth::CostGrowth;
-use super::names::{find_organisation, is_nameless};
+use super::names::is_nameless;
 use super::own_code::ApplicationFunctions;
 use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, LanguageRuntimeActivity};
@@ -155,7 +155,7 @@ impl<'a> LeadFinder<'a, '_> {
     }
 
     fn is_own(&self, function: &Function) -> bool {
-        let is_of = |library: &&str| find_organisation(&function.name) == Some(*library);
+        let is_of = |library: &&str| organisation_of(&function.name) == Some(*library);
         self.own_code.contains(function) && !self.unlisted_libraries.iter().any(is_of)
     }
 

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 
 use flamelake_model::frame_name::FrameName;
-use flamelake_model::package::package_of;
 
 /// Substrings that mark the generated part of a function name, as in Java's `$$Lambda`. The text after such a marker differs between
 /// processes or builds.
@@ -123,15 +122,6 @@ pub(crate) fn is_task_frame(name: &str) -> bool {
 /// Whether a name stands for all functions without a name. Node.js gives it to those of its own module loader too, so it locates nothing.
 pub(crate) fn is_nameless(name: &str) -> bool {
     name == "(anonymous)"
-}
-
-/// Returns the reversed domain with which the package of a JVM method begins, such as `org/hibernate`.
-pub(crate) fn find_organisation(function: &str) -> Option<&str> {
-    let package = package_of(function);
-    let mut segments = package.split(['/', '.']);
-    let top_level =
-        segments.next().filter(|it| matches!(it.len(), 2 | 3) && it.bytes().all(|byte| byte.is_ascii_lowercase()))?;
-    Some(&package[..top_level.len() + 1 + segments.next()?.len()])
 }
 
 /// Whether a frame belongs to the profiler itself, or represents idle time.

@@ -7,14 +7,13 @@
 use std::collections::BTreeMap;
 use std::sync::OnceLock;
 
-use flamelake_model::package::{CodeOrigin, NO_PACKAGE, is_dispatching, origin_of, package_of};
-use foldhash::HashSet;
+use flamelake_model::package::{
+    CallRole, NO_PACKAGE, StackContext, UnlistedLibraries, organisation_of, origin_of, package_of,
+};
+use foldhash::{HashMap, HashSet};
 
 use super::call_paths::{CallPaths, CostColumn, Function};
-use super::names::{find_organisation, is_nameless, is_task_frame, stable_name};
-
-/// Parts of the names of the JVM's servers. What a server calls is own code, even if other unknown code, such as a filter, calls the server.
-const SERVERS: [&str; 3] = ["servlet", "grpc", "netty"];
+use super::names::{POSITION_MARK, is_nameless, is_task_frame, stable_name};
 
 /// The set of functions that a program's authors wrote, as opposed to libraries and the runtime. The default value guesses this from
 /// function names.
@@ -33,40 +32,49 @@ impl ApplicationFunctions {
     }
 
     pub(crate) fn contains(&self, function: &Function) -> bool {
-        let is_listed = if self.names.is_empty() { function.looks_own } else { self.names.contains(&function.name) };
+        let is_listed = match &function.name {
+            _ if self.names.is_empty() => function.looks_own,
+            name if name.contains(POSITION_MARK) => self.names.contains(&*stable_name(name)),
+            name => self.names.contains(name),
+        };
         // Functions of the runtime never count as application code, even if they are in `names`. They can be listed there because the CLI
         // adds the garbage collector, so that its samples are not filtered out.
         is_listed && function.work.is_none() && !is_task_frame(&function.name) && !is_nameless(&function.name)
     }
 
-    /// Lists the organisations, such as `org/h2`, whose code looks like own code only because it is not in the list of known libraries.
+    /// Lists the organisations, such as `org/tinydb`, that are unlisted libraries on the stacks with most of their cost in `costs`.
     ///
-    /// Java's profiles have no file paths, but the stacks give such a library away: the service calls a known library, such as a pool of
-    /// connections, and that calls the unknown one. Most of its cost in `costs` must come about in this way.
+    /// The filter `own` applies the same rule to each stack. So a library's function still passes it if the function also occurs in a
+    /// thread of that library, or in a truncated stack.
     pub(crate) fn find_unlisted_libraries<'a>(&self, call_paths: &'a CallPaths, costs: &CostColumn) -> Vec<&'a str> {
-        // For each node, the organisation of the nearest own code on its stack.
-        let mut owners = vec![None; call_paths.count_nodes()];
-        // For each organisation, the cost of the calls from a known library, minus that of all other calls.
+        let mut libraries = UnlistedLibraries::default();
+        let mut roles = HashMap::<&str, CallRole>::default();
+        let mut contexts = vec![StackContext::default(); call_paths.count_nodes()];
+        // For each node, the organisation of the nearest frame that looks like own code.
+        let mut nearest = vec![None; contexts.len()];
+        // For each organisation, the cost of its calls as a library, minus that of all other calls.
         let mut balances = BTreeMap::<&str, f64>::new();
-        for node in 1..owners.len() {
-            let Some(function) = call_paths.function_of(node) else { continue };
+        // If the filter has hidden nothing of an organisation, the tenant has corrected the rule.
+        let mut hidden = HashSet::default();
+        for node in 1..contexts.len() {
+            let name = call_paths.name(node);
             let parent = call_paths.parent(node);
-            let outer = owners[parent];
-            let Some(organisation) = self.contains(function).then(|| find_organisation(&function.name)).flatten()
-            else {
-                owners[node] = outer.filter(|_| !SERVERS.iter().any(|server| function.name.contains(server)));
-                continue;
-            };
-            owners[node] = Some(organisation);
-            if outer != Some(organisation) {
-                let caller = call_paths.name(parent);
-                let is_behind_library =
-                    outer.is_some() && origin_of(caller) == CodeOrigin::Library && !is_dispatching(caller);
+            let role = *roles.entry(name).or_insert_with(|| libraries.classify(name, origin_of(name)));
+            contexts[node] = libraries.enter(contexts[parent], role);
+            nearest[node] = nearest[parent];
+            let CallRole::Presumed(_) = role else { continue };
+            let Some(organisation) = organisation_of(name) else { continue };
+            let is_library = contexts[node].is_unlisted_library();
+            if is_library && !self.names.contains(name) {
+                hidden.insert(organisation);
+            }
+            if nearest[node].replace(organisation) != Some(organisation) {
                 let cost = costs.cost_of(&call_paths.subtree(node));
-                *balances.entry(organisation).or_default() += if is_behind_library { cost } else { -cost };
+                *balances.entry(organisation).or_default() += if is_library { cost } else { -cost };
             }
         }
-        balances.into_iter().filter(|(_, balance)| *balance > 0.0).map(|(organisation, _)| organisation).collect()
+        balances.retain(|organisation, balance| *balance > 0.0 && hidden.contains(organisation));
+        balances.into_keys().collect()
     }
 
     /// Whether there is no way to tell if a function is application code or a library. That is the case for names without a package, as in

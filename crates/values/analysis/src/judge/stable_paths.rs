@@ -8,7 +8,8 @@ use std::cell::OnceCell;
 use flamelake_model::top_k::{CallPathId, CallPathInterner};
 use flamelake_model::tree::{NameId, NameInterner};
 
-use super::names::{is_overhead, stable_name};
+use super::anonymous::AnonymousFunctions;
+use super::names::is_overhead;
 
 /// The memory for one stored name in the lists of [`StablePaths`], in bytes.
 const NAME_BYTES: usize = 2 * size_of::<NameId>() + 1;
@@ -17,6 +18,8 @@ const NAME_BYTES: usize = 2 * size_of::<NameId>() + 1;
 #[derive(Debug, Default)]
 pub struct StablePaths {
     pub(crate) stored: CallPathInterner,
+    /// The anonymous functions that keep separate names. It must not change once there are stable names.
+    pub(super) anonymous: AnonymousFunctions,
     /// Has all stable names. It gets paths only if several stored names have the same stable name.
     stable: CallPathInterner,
     /// The id in `stable` of each stored name.
@@ -36,7 +39,7 @@ impl StablePaths {
     pub(crate) fn stabilise_names(&mut self) {
         let names = self.stored.names();
         for name in self.stable_names.len() as NameId..names.len() as NameId {
-            self.stable_names.push(self.stable.intern_name(&stable_name(names.get(name))));
+            self.stable_names.push(self.stable.intern_name(&self.anonymous.stabilise(names.get(name))));
         }
         self.is_overhead.resize(names.len(), OnceCell::new());
     }

@@ -142,6 +142,17 @@ impl LeadList {
         self.0.iter().any(|lead| lead.hint.kind == kind)
     }
 
+    /// Whether no further lead can become the mark, because there is a fault that goes on and that none of the `findings` replaces.
+    pub fn is_mark_settled(&self, findings: &[Finding]) -> bool {
+        let is_current_fault = |lead: &&Lead| lead.is_lasting && lead.is_ongoing && lead.hint.kind.is_fault();
+        self.0.iter().filter(is_current_fault).any(|lead| !lead.is_told_by(findings))
+    }
+
+    /// Whether a lead about the kind of measurement `kind` tells of a time that overlaps `span`.
+    pub fn covers_in(&self, kind: &str, span: TimeSpan) -> bool {
+        self.0.iter().any(|lead| lead.hint.to.kind == kind && lead.span.overlaps(span))
+    }
+
     /// Returns the leads that an overview shows beside its open `findings`.
     pub fn into_hints(self, findings: &[Finding]) -> Vec<PerformanceHint> {
         self.0.into_iter().filter(|lead| !lead.is_told_by(findings)).map(|lead| lead.hint).collect()

@@ -27,11 +27,10 @@ pub const ENDPOINT_LABELS: [&str; 9] = [
 
 /// A stack filter that keeps only the service's own code (not libraries), and only in stacks that serve a request. It recognises such
 /// stacks by the dispatch functions of common HTTP and gRPC servers.
-pub const OWN_CODE_IN_HANDLERS_FILTER: &str =
-    r"own focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/";
+pub const OWN_CODE_IN_HANDLERS_FILTER: &str = "own focus=role:request";
 /// A stack filter that drops the time in which Node.js waits for events. Node.js runs all requests on one thread, so the rest of its wall
 /// clock is what CPU time is to other runtimes.
-pub const NOT_IDLE_FILTER: &str = "ignore=[(]idle[)]";
+pub const NOT_IDLE_FILTER: &str = "ignore=role:idle";
 
 /// Returns a stack filter that selects the same stacks as `filter`, but does not hide the frames of libraries.
 pub fn keep_library_frames(filter: &str) -> String {

@@ -13,6 +13,7 @@ use super::fleet::{
     ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS,
     WARM_UP_MS, join_spans, name_of,
 };
+use crate::judge::anonymous::{AnonymousFunctions, list_anonymous};
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use crate::judge::kinds::CostHistory;
@@ -143,7 +144,8 @@ fn try_process(
     let sides = [peers.select_profiles_in(hour), own.select_profiles_in(hour)];
     let usage = [peers.average_resource_usage_in(hour), own.average_resource_usage_in(hour)];
     let trees = sides.each_ref().map(stacks);
-    let call_paths = CallPaths::new(MeasuredResource::Cpu.usual_sample(), trees.each_ref());
+    let anonymous = AnonymousFunctions::match_builds(&trees.each_ref().map(list_anonymous));
+    let call_paths = CallPaths::new(MeasuredResource::Cpu.usual_sample(), trees.each_ref(), anonymous);
     let columns = trees.map(|tree| call_paths.map_tree(&tree));
     let judge = |periods: &[&CostColumn]| {
         // The statistical test needs reference profiles, from which it learns the usual mix of requests. Normally those are earlier

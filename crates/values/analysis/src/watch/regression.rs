@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_model::{DAY_MS, Labels};
 use serde::{Deserialize, Serialize};
 
+use super::builds::Build;
 use super::fleet::{ProfileSelection, TimeSpan};
 use super::requests::Requests;
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
@@ -228,6 +229,17 @@ impl Regression {
         })
     }
 
+    fn time_before(&self) -> TimeSpan {
+        TimeSpan::new(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms)
+    }
+
+    /// Returns the versions before and after the start of the regression, each with a time in which it ran.
+    pub(super) fn list_builds(&self) -> [Build; 2] {
+        let [old, new] = self.versions.clone();
+        let first_hour = TimeSpan::new(self.since_ms, self.since_ms + SIDE_MS);
+        [Build { span: self.time_before(), version: old }, Build { span: first_hour, version: new }]
+    }
+
     /// Returns the regressed function's actual and expected cost, counted in samples, for each time slice in `later`. The expected cost is
     /// estimated separately for each call path of the function. An entry is `None` if the paths with an estimate make up less than a third
     /// of the function's cost.
@@ -238,8 +250,8 @@ impl Regression {
         later: &[&Slice],
     ) -> Option<Vec<Option<CostGrowth>>> {
         let Timeline { call_paths, fleet, .. } = timeline;
-        let span = TimeSpan::new(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms);
-        let before = baseline.map_or_else(|| timeline.read_column(&fleet.select_profiles_in(span)), add_up);
+        let before =
+            baseline.map_or_else(|| timeline.read_column(&fleet.select_profiles_in(self.time_before())), add_up);
         if before.total() < SAMPLES_MIN || later.is_empty() {
             return None;
         }
@@ -252,9 +264,9 @@ impl Regression {
         let name = if self.onset.measured_function.is_empty() { &self.function } else { &self.onset.measured_function };
         let collects =
             LanguageRuntimeActivity::from_function_name(name) == Some(LanguageRuntimeActivity::GarbageCollection);
-        let function = call_paths.find(COLLECTOR).filter(|_| collects).or_else(|| call_paths.find(name));
+        let collector = call_paths.find(COLLECTOR).filter(|_| collects);
         let kinds = learn_kinds(call_paths, &history);
-        let paths = function.map_or(&[][..], |found| &found.paths);
+        let paths = &collector.map_or_else(|| call_paths.find_paths(name), |collector| collector.paths.clone());
         let of_slice = |slice: &&Slice| {
             let expectation = ExpectedCost::new(paths, &kinds, [&before, &slice.column], true);
             let is_judged = slice.column.cost_of_paths(&expectation.judged) * 3.0 >= slice.column.cost_of_paths(paths);

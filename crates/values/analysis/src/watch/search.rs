@@ -94,7 +94,8 @@ impl RegressionSearch {
         for (name, fleet) in service.split_by_environment().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
                 self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|due| due.1 == name);
-            let read = is_due.then(|| Timeline::read(self.subject, name, fleet, read_call_tree));
+            let known = self.regressions.iter().flat_map(Regression::list_builds).collect();
+            let read = is_due.then(|| Timeline::read(self.subject, name, fleet, known, read_call_tree));
             let Some(timeline) = &read.flatten() else { continue };
             let requests = Requests::new(&self.requests, &timeline.fleet, service);
             let courses =
@@ -399,7 +400,11 @@ impl<'a> Scan<'a> {
 
     fn describe(&self, judged: DetectedRegression, sides: [&[&Slice]; 2], cause: RegressionCause) -> Regression {
         let stages = [sides[0][sides[0].len() - 1].stage, sides[1][0].stage];
-        let measured_function = if judged.measured == judged.function { String::new() } else { judged.measured };
+        let [function, measured] =
+            [&judged.function, &judged.measured].map(|name| self.timeline.name_in_stage(name, stages[1]));
+        let basis =
+            if judged.measured.is_empty() { judged.basis } else { judged.basis.replace(&judged.measured, &measured) };
+        let measured_function = if measured == function { String::new() } else { measured };
         let rise = judged.growth.rise();
         Regression {
             onset: RegressionOnset {
@@ -409,7 +414,7 @@ impl<'a> Scan<'a> {
                 explanation: judged.explanation,
                 ..RegressionOnset::default()
             },
-            basis: judged.basis,
+            basis,
             courses: vec![RegressionInEnvironment {
                 labels: self.timeline.fleet.labels_common_to_all_processes(),
                 seen_ms: Some(span_of(sides[1]).until_ms),
@@ -417,7 +422,7 @@ impl<'a> Scan<'a> {
                 growth: judged.growth,
                 affected: 0.0,
             }],
-            function: judged.function,
+            function,
             others: judged.others,
             versions: stages.map(|stage| self.timeline.stages[stage].version.clone()),
             sides: [0, 1].map(|side| self.timeline.part(stages[side], sides[side])),
@@ -429,16 +434,14 @@ impl<'a> Scan<'a> {
     /// [`RegressionSearch::regressions`].
     fn add(&mut self, mut new: Regression, baseline: &[&Slice]) -> usize {
         let of_contrast = new.courses.pop();
-        let paths = |regression: &Regression| {
-            self.timeline.call_paths.find(&regression.function).map_or(&[][..], |function| &function.paths)
-        };
+        let paths = |regression: &Regression| self.timeline.call_paths.find_paths(&regression.function);
         // Decide whether `new` is already known. Two regressions from releases are the same if they name the same version. A regression
         // without a release matches a known one in the same code. The known one must have begun at about the same time, or still have been
         // present when `new` began.
         let is_same = |(old, here): (&Regression, &Option<RegressionInEnvironment>)| {
             let lasts = old.courses.iter().chain(here).any(|course| course.seen_ms > Some(new.since_ms));
             let is_near = (old.since_ms - new.since_ms).abs() < SIDE_MS;
-            let is_related = new.function.is_empty() || !intersect(paths(old), paths(&new)).is_empty();
+            let is_related = new.function.is_empty() || !intersect(&paths(old), &paths(&new)).is_empty();
             match (old.onset.cause, new.onset.cause) {
                 (RegressionCause::Release, RegressionCause::Release) => old.versions[1] == new.versions[1],
                 (_, RegressionCause::Release) => false,

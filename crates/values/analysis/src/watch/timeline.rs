@@ -2,12 +2,14 @@
 //! *slices*, whose stacks are read and compared.
 
 use std::cell::LazyCell;
+use std::collections::BTreeMap;
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
-use super::fleet::{
-    ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS, WARM_UP_MS,
-};
+use super::builds::{Build, MatchedBuilds};
+use super::fleet::{ProfileSelection, ReadCallTreeFn, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS};
+use super::release::{Stage, find_predecessor};
+use crate::judge::anonymous::{BuildNames, list_anonymous};
 use crate::judge::call_paths::{CallPaths, CostColumn};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, PERIOD_COUNT};
 use crate::judge::growth::AverageProcessUsage;
@@ -21,60 +23,13 @@ pub(super) const SIDE_MS: i64 = HOUR_MS;
 /// about this many earlier slices to learn how much costs normally vary. For long time ranges, the slices are made longer, so that there
 /// are at most about four times this many.
 const SLICES: usize = 48;
-/// Maximum number of stages (periods in which one version ran) in a timeline. Older stages are not read, which limits the memory use.
-const STAGES_MAX: usize = 200;
 /// Maximum number of processes whose stacks are read individually, for each of the two periods that are compared.
 const PROCESSES_MAX: usize = 4;
 /// How much noise the start of one process adds to a comparison, expressed as running time. While a process warms up, the costs of its
 /// functions are untypical. The comparison assumes that this affects about three minutes' worth of the process's samples.
 const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
 
-/// A period in which one version of a service ran, until another version started. If the version is deployed again later, that is a new
-/// stage.
-#[derive(Debug)]
-pub(super) struct Stage {
-    pub(super) version: String,
-    pub(super) fleet: ServiceUsageHistory,
-    /// The spans in which the version had running processes. Ascending, and never empty. A periodic job has many.
-    pub(super) runs: Vec<TimeSpan>,
-    pub(super) warm_up_ms: i64,
-}
-
 impl Stage {
-    /// Divides the time in which the processes of `fleet` ran into stages, oldest first. A stage is a period in which one version ran.
-    fn list(fleet: &ServiceUsageHistory) -> Vec<Self> {
-        let versions = fleet.versions();
-        let mut runs: Vec<(TimeSpan, &str)> =
-            versions.iter().flat_map(|version| version.runs.iter().map(|run| (*run, &*version.name))).collect();
-        runs.sort_unstable();
-        let stage = |own: &[(TimeSpan, &str)]| {
-            let runs: Vec<TimeSpan> = own.iter().map(|run| run.0).collect();
-            let warm_up_ms = WARM_UP_MS.min(runs.iter().map(|run| run.length_ms()).sum::<i64>() / 3);
-            Self { version: own[0].1.to_owned(), fleet: fleet.filter_by_version(own[0].1), runs, warm_up_ms }
-        };
-        let chunks: Vec<_> = runs.chunk_by(|left, right| left.1 == right.1).collect();
-        chunks[chunks.len().saturating_sub(STAGES_MAX)..].iter().copied().map(stage).collect()
-    }
-
-    pub(super) fn span(&self) -> TimeSpan {
-        self.runs[0].join(self.runs[self.runs.len() - 1])
-    }
-
-    fn running_ms(&self) -> i64 {
-        self.runs.iter().map(|run| run.length_ms()).sum()
-    }
-
-    /// Returns the Unix time at which the stage had been running for `running_ms`, not counting pauses.
-    fn moment(&self, mut running_ms: i64) -> i64 {
-        for run in &self.runs {
-            if running_ms < run.length_ms() {
-                return run.from_ms + running_ms;
-            }
-            running_ms -= run.length_ms();
-        }
-        self.span().until_ms
-    }
-
     /// Divides the time in which this version ran, after its warm-up, into slices of about `slice_ms`.
     ///
     /// The first hour gets at least [`PERIOD_COUNT`] slices, because the regression test needs that many. This minimum does not apply to a
@@ -125,6 +80,8 @@ pub(super) struct Timeline<'a> {
     /// The time slices, sorted by stage (the period in which one version ran) and then by time. Slices without samples are left out.
     pub(super) slices: Vec<Slice>,
     pub(super) call_paths: CallPaths,
+    /// The names of the anonymous functions in each version.
+    anonymous_names: BTreeMap<String, BuildNames>,
     stacks: ReadCallTreeFn<'a>,
 }
 
@@ -133,11 +90,12 @@ impl<'a> Timeline<'a> {
     /// profiles.
     ///
     /// All slices count their samples on the same call paths. Those paths are chosen from the stacks of the whole time range, and from
-    /// those of the newest version's last three hours.
+    /// those of the newest version's last three hours. `known` are the builds with which known regressions are measured.
     pub(super) fn read(
         subject: MeasuredResource,
         name: String,
         fleet: ServiceUsageHistory,
+        known: Vec<Build>,
         stacks: ReadCallTreeFn<'a>,
     ) -> Option<Self> {
         let stages = Stage::list(&fleet);
@@ -145,7 +103,15 @@ impl<'a> Timeline<'a> {
             fleet.select_profiles_in(fleet.span()?),
             stages.last().map(|stage| stage.fleet.select_profiles_in(stage.span().truncate_to_last_ms(3 * SIDE_MS)))?,
         ];
-        let call_paths = CallPaths::new(subject.usual_sample(), parts.each_ref().map(stacks).each_ref());
+        let trees = parts.each_ref().map(stacks);
+        let mut builds = MatchedBuilds::default();
+        if !list_anonymous(&trees[0]).is_empty() {
+            let earlier = known.into_iter().filter(|build| build.span.from_ms < parts[0].span.from_ms);
+            let current = stages.iter().map(|stage| Build { span: stage.span(), version: stage.version.clone() });
+            builds = MatchedBuilds::read(earlier.chain(current).collect(), &fleet, stacks);
+        }
+        let call_paths = CallPaths::new(subject.usual_sample(), trees.each_ref(), builds.functions);
+        drop(trees);
         let even_ms = stages.iter().map(Stage::running_ms).sum::<i64>() / SLICES as i64;
         let slice_ms = (2 * even_ms).clamp(1, SIDE_MS / 2).max(even_ms / 4);
         let mut slices = Vec::new();
@@ -159,7 +125,16 @@ impl<'a> Timeline<'a> {
             slices.extend(stage.cut(slice_ms, at + 1 == stages.len()).into_iter().map(slice));
         }
         slices.retain(|slice| slice.column.total() > 0.0);
-        Some(Self { subject, name, fleet, stages, slices, call_paths, stacks })
+        Some(Self {
+            subject,
+            name,
+            fleet,
+            stages,
+            slices,
+            call_paths,
+            anonymous_names: builds.names_by_version,
+            stacks,
+        })
     }
 
     pub(super) fn read_column(&self, part: &ProfileSelection) -> CostColumn {
@@ -177,18 +152,19 @@ impl<'a> Timeline<'a> {
         self.stages[stage].fleet.select_profiles_in(span_of(&own))
     }
 
-    /// Finds the version that a release replaced. `stage` and the result are indexes into `stages`. The result is the earlier stage with
-    /// the most running processes when `stage` began. If none was running, it is the stage that ended last.
+    /// Finds the version that a release replaced, among those that have samples. `stage` and the result are indexes into `stages`.
     pub(super) fn find_predecessor(&self, stage: usize) -> Option<usize> {
         let since_ms = self.stages[stage].span().from_ms;
-        let earlier = self.slices.iter().filter(|slice| slice.stage < stage && slice.span.from_ms < since_ms);
-        let mut stages: Vec<usize> = earlier.map(|slice| slice.stage).collect();
-        stages.dedup();
-        stages.into_iter().max_by_key(|at| {
-            let own = &self.stages[*at];
-            let moment = TimeSpan::new(since_ms - MINUTE_MS, since_ms);
-            (own.fleet.time_in(moment.intersection(own.span())), own.span().until_ms)
-        })
+        let has_samples =
+            |earlier: usize| self.slices.iter().any(|slice| slice.stage == earlier && slice.span.from_ms < since_ms);
+        find_predecessor(&self.stages, stage, has_samples)
+    }
+
+    /// Returns the name that a function of `call_paths` has in the profiles of a stage. It differs if an anonymous function has moved.
+    pub(super) fn name_in_stage(&self, function: &str, stage: usize) -> String {
+        let names = self.anonymous_names.get(&self.stages[stage].version);
+        let name = names.and_then(|names| self.call_paths.find_name_among(function, names));
+        name.map_or(function, String::as_str).to_owned()
     }
 
     /// Collects the newest time slices up to `until_ms`. A statistical test learns from them how much costs normally vary.

@@ -10,8 +10,15 @@ use crate::selector::compile_search;
 const REGEX_BYTES_MAX: usize = 4096;
 /// Maximum size of a compiled regular expression. It runs on every function of a service, so the limit is lower than for a label matcher.
 const PROGRAM_BYTES_MAX: usize = 256 << 10;
+/// Names for regular expressions. A name is replaced while it is parsed, so the processes of a cluster need not all know it.
+const ROLES: [(&str, &str); 2] = [
+    // The functions with which common HTTP and gRPC servers dispatch a request.
+    ("role:request", "(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/"),
+    // The frame in which Node.js waits for events.
+    ("role:idle", "[(]idle[)]"),
+];
 
-/// A pattern for frames: `name:…`, `package:…`, `file:…`, `origin:…`, or a regular expression.
+/// A pattern for frames: `name:…`, `package:…`, `file:…`, `origin:…`, `role:…`, or a regular expression.
 #[derive(Clone, Debug)]
 pub struct FramePattern {
     text: String,
@@ -45,6 +52,7 @@ impl Hash for FramePattern {
 
 impl FramePattern {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let text = ROLES.iter().find(|(name, _)| text.eq_ignore_ascii_case(name)).map_or(text, |(_, regex)| *regex);
         let (kind, value) = text.split_once(':').unwrap_or_default();
         let test = match kind.to_ascii_lowercase().as_str() {
             _ if text.is_empty() => {

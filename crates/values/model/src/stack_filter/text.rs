@@ -172,6 +172,11 @@ mod tests {
     }
 
     #[test]
+    fn a_role_travels_as_its_regular_expression() {
+        assert_eq!(StackFilter::parse("ignore=Role:Idle").unwrap().to_string(), "ignore=[(]idle[)]");
+    }
+
+    #[test]
     fn a_refusal_names_its_cause() {
         for (text, cause) in [
             ("own focs=a".to_owned(), "\"focs=a\""),

@@ -1,15 +1,15 @@
 //! Numbers the functions of a comparison. Names that differ only in details of the build get the same number.
 
 use std::borrow::Cow;
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use flamelake_model::frame_name::FrameName;
 use flamelake_model::top_k::CallPathInterner;
 use flamelake_model::tree::NameId;
 
-use super::anonymous::{Position, match_positions};
 use super::{IN_BASELINE, IN_BOTH, IN_CANDIDATE};
+use crate::judge::anonymous::{Position, match_positions, split_position};
 use crate::judge::call_paths::CallPaths;
 use crate::judge::names::POSITION_MARK;
 use crate::judge::runtime_work::COLLECTOR;
@@ -129,17 +129,16 @@ fn tell_apart_by_position(variants: &mut [StoredName<'_>]) {
     if variants.len() < 2 {
         return;
     }
-    let mut sides = BTreeMap::<Position, u8>::new();
-    for name in &*variants {
-        if let Some(position) = Position::parse(name.text) {
-            *sides.entry(position).or_default() |= name.sides;
-        }
-    }
-    let matches = match_positions(&sides);
+    let list_positions = |side: u8| {
+        let names = variants.iter().filter(|name| name.sides & side != 0);
+        BTreeSet::from_iter(names.filter_map(|name| Some(split_position(name.text)?.1)))
+    };
+    let matches = match_positions(&[IN_BASELINE, IN_CANDIDATE].map(list_positions));
     for name in &mut *variants {
-        let matched = Position::parse(name.text).and_then(|position| matches.get(&position));
-        if let Some((Position { line, column }, (start, _))) = matched.zip(name.text.split_once(POSITION_MARK)) {
-            name.stable = format!("{start}{POSITION_MARK}{line}:C#{column})").into();
+        if let Some((file, position)) = split_position(name.text)
+            && let Some(Position { line, column }) = matches.get(&position)
+        {
+            name.stable = format!("{file}{POSITION_MARK}{line}:C#{column})").into();
         }
     }
     variants.sort_unstable();

@@ -156,3 +156,19 @@ fn a_function_is_not_given_a_higher_cost_than_the_whole_service() {
     let slower = name_growth(&with_regex(1.0, 0.03), &with_regex(1.0 / 3.0, 0.9)).text;
     assert!(slower.contains("for the same work, now 2.") && slower.contains("as measured"), "{slower}");
 }
+
+#[test]
+fn a_headline_is_one_sentence_with_one_figure() {
+    let with_scan =
+        |cost: f64| serve_java([(format!("{TOMCAT};com/acme/Orders.recent;org/postgresql/Table.scan"), cost)]);
+    let doubled = Costs::from_iter(with_scan(0.1).into_iter().map(|(stack, cost)| (stack, 2.0 * cost)));
+    for (after, start, end) in [
+        (with_scan(0.3), "com/acme/Orders.recent costs 1", "; most of that is in org/postgresql/Table.scan."),
+        (with_scan(0.02), "org/postgresql/Table.scan costs ", " % less for the same work."),
+        (doubled, "Total +", " %, but no function changed beyond the noise for the same work."),
+    ] {
+        let headline = compare_fleets([&run(&with_scan(0.1)), &run(&after)], &OPTIONS).headline;
+        let figures = headline.split(' ').filter(|word| word.contains(|char: char| char.is_ascii_digit())).count();
+        assert!(headline.starts_with(start) && headline.ends_with(end) && figures == 1, "{headline}");
+    }
+}

@@ -199,7 +199,7 @@ fn a_leak_is_a_change_of_a_state() {
     let found = compare_fleets([&heap(0), &heap(40)], &OPTIONS);
     assert_eq!(
         found.summary,
-        "Total +31 % per pod. As measured, 1.1.0 costs 31 % more: log +125 % (+40.0MiB per pod)."
+        "Total +31 % per pod. As measured, 1.1.0 costs 31 % more: log +125 % (+40.0 MiB per pod)."
     );
 }
 

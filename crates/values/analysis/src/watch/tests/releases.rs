@@ -194,3 +194,77 @@ fn a_young_release_fails_only_for_a_large_cost_that_is_not_its_warm_up() {
         assert_eq!(rollout(&storage, RELEASE_CELL + 4).outcome, expected, "case {at}");
     }
 }
+
+#[test]
+fn the_newest_release_is_that_of_each_environment_and_no_rollback() {
+    let mut storage = Storage::default();
+    for (env, version, cells) in [
+        ("prod", "1", 0..10),
+        ("prod", "2", 10..14),
+        ("prod", "1", 14..20),
+        ("test", "0", 0..18),
+        ("test", "3", 18..20),
+        ("both", "a", 0..20),
+        ("both", "b", 0..20),
+    ] {
+        cells.for_each(|cell| storage.push(&[("env", env), ("version", version)], cell, vec![("main".to_owned(), 1)]));
+    }
+    let describe = |it: NewestRelease| {
+        format!("{} {} {} {}", it.environment, it.old, it.new, it.span.from_ms / USAGE_HISTORY_STEP_MS)
+    };
+    let mut found = Vec::from_iter(list_newest_releases(&storage.fleet(600.0)).into_iter().map(describe));
+    found.sort();
+    assert_eq!(found, [r#"{env="prod"} 1 2 10"#, r#"{env="test"} 0 3 18"#]);
+}
+
+/// Simulates a release of a service on Express, whose handlers and their own steps are anonymous. The release moves them by `shift` lines.
+fn simulate_express(seed: u64, shift: usize, edit: Edit) -> Storage {
+    let mut storage = simulate(seed, 3, 30_000.0, edit);
+    for Profile { cell, stacks, .. } in &mut storage.profiles {
+        let shift = if *cell >= RELEASE_CELL { shift } else { 0 };
+        for (stack, _) in stacks {
+            for kind in 0..4 {
+                let name = |line: usize, column: usize| format!("./app.js:(anonymous:L#{line}:C#{column}):{line}");
+                *stack = stack.replace(&format!("shop.handle{kind}"), &name(30 + 10 * kind + shift, 20));
+                *stack = stack.replace(&format!("shop.price{kind}"), &name(34 + 10 * kind + shift, 8));
+            }
+        }
+    }
+    storage
+}
+
+const SLOWER_HANDLER: Edit = |stack, _, _| scale(stack, stack == TARGET, 2.5);
+
+#[test]
+fn an_anonymous_function_is_named_alone_also_if_its_line_has_moved() {
+    for (shift, expected) in [(0, "./app.js:(anonymous:L#44:C#8):44"), (3, "./app.js:(anonymous:L#47:C#8):47")] {
+        let found = search(&simulate_express(1, shift, SLOWER_HANDLER), CELLS, Vec::new()).regressions;
+        assert_eq!(Vec::from_iter(found.iter().map(|it| it.function.as_str())), [expected]);
+        assert!(found[0].is_still_present(), "{found:?}");
+    }
+}
+
+#[test]
+fn anonymous_functions_that_only_moved_raise_no_alarm() {
+    // With ten lines, each function takes the place of the next one.
+    for shift in [3, 10] {
+        let alarms = |seed| {
+            let storage = simulate_express(seed, shift, |stack, _, _| scale(stack, false, 1.0));
+            !search(&storage, CELLS, Vec::new()).regressions.is_empty()
+        };
+        assert_eq!(seeds_where(5, alarms), Vec::<u64>::new(), "moved by {shift} lines");
+    }
+}
+
+#[test]
+fn an_anonymous_function_is_followed_after_the_old_version_has_left_the_history() {
+    let slower = simulate_express(1, 3, SLOWER_HANDLER);
+    let mut known = search(&slower, CELLS, Vec::new());
+    let mut fleet = slower.fleet(600.0);
+    fleet.processes.retain(|process| process.labels.get("version") == Some("2"));
+    known.due.clear();
+    known.regressions[0].courses.clear();
+    known.scan_service(&fleet, &|part| slower.tree(part));
+    let growth = known.regressions[0].estimate_impact(MeasuredResource::Cpu, 1.0).growth;
+    assert!((2.0..3.0).contains(&(growth.actual / growth.expected)), "{:?}", known.regressions);
+}
