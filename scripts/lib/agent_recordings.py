@@ -25,25 +25,26 @@ class Fault:
 
 @dataclasses.dataclass
 class Run:
-    """One service, which ran as version 1.0 and then as the faulty version 1.1."""
+    """One service, which was healthy at first. A shop then ran as the faulty version 1.1, and an order service had an incident."""
     service: str
     release_ms: int
+    """When version 1.1 or the incident began."""
     end_ms: int
     trace: str
     """The id of the request to /checkout, as the tracer gave it."""
     span: str
     """The id of its first span, if the profiler does not send that of the trace."""
     cores: float
-    """The CPU use of version 1.1, as the kernel counted it."""
+    """The CPU use since `release_ms`, as the kernel counted it."""
 
 
 @dataclasses.dataclass
 class Recording:
     runs: list[Run]
-    """With default settings, and then with our advice, if we give any."""
+    """For a shop: with default settings, and then with our advice, if we give any. For an order service: one per incident."""
     faults: dict[str, Fault]
     settings: str
-    """The source of the shop, and the variables that the run with our advice has set."""
+    """The source of the service, and the variables that the run with our advice has set."""
     requests: list[Request]
 
 

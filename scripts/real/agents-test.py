@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Records the shops of scripts/real/agents with their real agents, and then checks the manual's table of agents against the new recordings.
+"""Records the shops and the order services of scripts/real/agents with their real agents, and then checks the new recordings.
 
-It takes 20 minutes. FLAMELAKE_BIN names the server."""
+The shops take 20 minutes, and the order services 15. FLAMELAKE_BIN names the server."""
 import argparse
 import concurrent.futures
+import contextlib
 import dataclasses
 import gzip
 import http.server
@@ -14,8 +15,10 @@ import re
 import shutil
 import subprocess
 import sys
+import tempfile
 import threading
 import time
+from collections.abc import Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import agent_recordings
@@ -42,8 +45,8 @@ class Agent:
     """The variables with which the shop follows our advice. `ADVISED` turns on the lines of its source that do."""
 
 
-def run_java(agent: str) -> list[str]:
-    return [JAVA, "-Xshare:off", "-Xmx512m", "-Duser.home=/srv", f"-javaagent:/srv/{agent}.jar", "-cp", "/srv/classes", "com.example.shop.Shop"]
+def run_java(agent: str, program: tuple[str, ...] = ("-cp", "/srv/classes", "com.example.shop.Shop")) -> list[str]:
+    return [JAVA, "-Xshare:off", "-Xmx512m", "-Duser.home=/srv", f"-javaagent:/srv/{agent}.jar", *program]
 
 
 IN_CODE = {"ADVISED": "1"}
@@ -59,6 +62,18 @@ AGENTS = {
     "datadog-node": Agent(SOURCES / "shop.js", [NODE, "/srv/shop.js"], None),
     "datadog-python": Agent(SOURCES / "shop.py", ["/srv/venv/bin/python", "/srv/shop.py"], None),
 }
+# Under a light load, the JVM's second compiler would work for hours, so it is turned off. Fewer uploads keep the recording small.
+SPRING = ("-XX:TieredStopAtLevel=1", "-Dpyroscope.upload.interval=60s", "-cp", "/srv/spring/classes:/srv/spring/lib/*", "com.example.orders.Orders")
+ORDER_SERVICES = {
+    "orders-spring": Agent(SOURCES / "orders/spring/Orders.java", run_java("agent-2.9.2", SPRING),
+                           {"PYROSCOPE_FORMAT": "jfr", "PYROSCOPE_PROFILER_LOCK": "10ms", "PYROSCOPE_AP_EXTRA_ARGUMENTS": "wall=100ms"}),
+    "orders-express": Agent(SOURCES / "orders/express/orders.js", [NODE, "/srv/express/orders.js"], None),
+    "orders-go": Agent(SOURCES / "orders/go/orders.go", ["/srv/orders-go"], None),
+}
+INCIDENTS = ["export", "debug", "traffic"]
+ORDERS_PER_SECOND = 15
+WARM_UP_REQUESTS = 600
+HEALTHY_SECONDS, INCIDENT_SECONDS = 420, 330
 
 
 def unpack(content: bytes) -> bytes:
@@ -76,7 +91,9 @@ def unpack_request(request: Request) -> Request:
         separator = b"\r\n--" + boundary[1].encode()
         parts = [part.partition(b"\r\n\r\n") for part in body.split(separator)]
         body = separator.join(head + gap + unpack(content) for head, gap, content in parts)
-    return Request(request.path, headers, body)
+    # A JVM names the build of the kernel. The replacement has the same length, so that all offsets stay valid.
+    kernel = os.uname().release.encode()
+    return Request(request.path, headers, body.replace(kernel, b"0" * len(kernel)))
 
 
 def start_recorder(requests: list[Request]) -> str:
@@ -115,8 +132,9 @@ def start_recorder(requests: list[Request]) -> str:
 
 def build_environment(service: str, version: str, server: str) -> dict[str, str]:
     pod = f"shop-{version}"
-    common = {"AGENT": service.split("-")[0], "SERVICE": service, "VERSION": version, "POD": pod, "SERVER": server, "PATH": "/usr/bin:/bin"}
-    if common["AGENT"] == "pyroscope":
+    agent = "datadog" if service.startswith("datadog") else "pyroscope"
+    common = {"AGENT": agent, "SERVICE": service, "VERSION": version, "POD": pod, "SERVER": server, "PATH": "/usr/bin:/bin"}
+    if agent == "pyroscope":
         return common | {"PYROSCOPE_APPLICATION_NAME": service, "PYROSCOPE_SERVER_ADDRESS": server, "PYROSCOPE_LABELS": f"pod={pod},version={version}"}
     return common | {"DD_PROFILING_ENABLED": "true", "DD_SERVICE": service, "DD_VERSION": version, "DD_TAGS": f"pod_name:{pod}", "DD_TRACE_AGENT_URL": server,
                      "DD_INSTRUMENTATION_TELEMETRY_ENABLED": "false", "DD_CRASHTRACKING_ENABLED": "false"}
@@ -136,25 +154,31 @@ def read_cpu_seconds(pid: int) -> float:
     return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
-def run_pod(command: list[str], environment: dict[str, str], seconds: float) -> tuple[str, float]:
-    """Runs a shop under load. Returns the ids of its one slow request, and the cores that it used."""
+@contextlib.contextmanager
+def start_pod(command: list[str], environment: dict[str, str]) -> Iterator[tuple[str, int]]:
+    """Starts a program, and waits until it answers. Yields its address and its process id."""
     port = exercised.free_port()
     url = f"http://127.0.0.1:{port}"
-    began = time.time()
-    with subprocess.Popen(command, env=environment | {"PORT": str(port)}, cwd="/srv", stdout=subprocess.DEVNULL) as shop:
+    with subprocess.Popen(command, env=environment | {"PORT": str(port)}, cwd="/srv", stdout=subprocess.DEVNULL) as pod:
         try:
             while subprocess.call(["curl", "--silent", "--output", os.devnull, url + "/order"]):
-                assert shop.poll() is None, f"{command} has ended"
+                assert pod.poll() is None, f"{command} has ended"
                 time.sleep(1)
-            with concurrent.futures.ThreadPoolExecutor(8) as pool:
-                callers = [pool.submit(keep_calling, url + path, interval, began + seconds) for path, interval, count in LOAD for _ in range(count)]
-                time.sleep(seconds * random.uniform(0.3, 0.5))
-                ids = exercised.ask(url + "/checkout")[1] if environment["VERSION"] == "1.1" else ""
-                for caller in callers:
-                    caller.result()
-            return ids, read_cpu_seconds(shop.pid) / (time.time() - began)
+            yield url, pod.pid
         finally:
-            shop.kill()
+            pod.kill()
+
+
+def run_pod(command: list[str], environment: dict[str, str], seconds: float) -> tuple[str, float]:
+    """Runs a shop under load. Returns the ids of its one slow request, and the cores that it used."""
+    began = time.time()
+    with start_pod(command, environment) as (url, pid), concurrent.futures.ThreadPoolExecutor(8) as pool:
+        callers = [pool.submit(keep_calling, url + path, interval, began + seconds) for path, interval, count in LOAD for _ in range(count)]
+        time.sleep(seconds * random.uniform(0.3, 0.5))
+        ids = exercised.ask(url + "/checkout")[1] if environment["VERSION"] == "1.1" else ""
+        for caller in callers:
+            caller.result()
+        return ids, read_cpu_seconds(pid) / (time.time() - began)
 
 
 def run_service(service: str, agent: Agent, advice: dict[str, str], server: str, minutes: float, delay_seconds: float) -> Run:
@@ -180,7 +204,13 @@ def find_faults(source: str) -> dict[str, Fault]:
     return faults
 
 
-def record(name: str, minutes: float, delay_seconds: float) -> None:
+def save(name: str, agent: Agent, runs: list[Run], requests: list[Request]) -> None:
+    source = agent.source.read_text()
+    settings = "\n".join([source, *(f"{key}={value}" for key, value in (agent.advice or {}).items())])
+    agent_recordings.write(name, Recording(runs, find_faults(source), settings, list(map(unpack_request, requests))))
+
+
+def record_shop(name: str, minutes: float, delay_seconds: float) -> None:
     agent = AGENTS[name]
     requests: list[Request] = []
     server = start_recorder(requests)
@@ -188,23 +218,78 @@ def record(name: str, minutes: float, delay_seconds: float) -> None:
         runs = [pool.submit(run_service, name, agent, {}, server, minutes, delay_seconds)]
         if agent.advice:
             runs.append(pool.submit(run_service, f"{name}-advised", agent, agent.advice, server, minutes, delay_seconds + 5))
-    source = agent.source.read_text()
-    settings = "\n".join([source, *(f"{key}={value}" for key, value in (agent.advice or {}).items())])
-    agent_recordings.write(name, Recording([run.result() for run in runs], find_faults(source), settings, list(map(unpack_request, requests))))
+    save(name, agent, [run.result() for run in runs], requests)
+
+
+def ask_for_orders(url: str) -> None:
+    status, text = exercised.ask(f"{url}/{random.choice(['orders', 'invoice', 'products'])}/{random.randrange(20)}")
+    assert status == 200, text
+
+
+def send_customers(url: str, pid: int, per_second: float, seconds: float) -> float:
+    """Sends requests at random moments, however slowly they are answered. Returns the cores that the service used."""
+    at, began, cpu_seconds = time.time(), time.time(), read_cpu_seconds(pid)
+    with concurrent.futures.ThreadPoolExecutor(50) as pool:
+        answers = []
+        while (at := at + random.expovariate(per_second)) < began + seconds:
+            time.sleep(max(0, at - time.time()))
+            answers.append(pool.submit(ask_for_orders, url))
+    for answer in answers:
+        answer.result()
+    return (read_cpu_seconds(pid) - cpu_seconds) / (time.time() - began)
+
+
+def run_incident(name: str, incident: str, warmed_up: threading.Barrier) -> tuple[Run, list[Request]]:
+    """Runs an order service, which is healthy at first. The incident begins without a restart."""
+    agent, service = ORDER_SERVICES[name], f"{name}-{incident}"
+    requests: list[Request] = []
+    environment = build_environment(service, "1.0", start_recorder(requests)) | (agent.advice or {})
+    with tempfile.TemporaryDirectory() as folder, start_pod(agent.command, environment | {"DATABASE": f"{folder}/orders.db"}) as (url, pid):
+        for _ in range(WARM_UP_REQUESTS):
+            ask_for_orders(url)
+        warmed_up.wait(timeout=600)
+        # The recording is of a service that has run for long. It begins once every agent has sent its last profile of the warm-up.
+        send_customers(url, pid, ORDERS_PER_SECOND, 65)
+        requests.clear()
+        send_customers(url, pid, ORDERS_PER_SECOND, HEALTHY_SECONDS)
+        incident_ms = int(time.time() * 1000)
+        if incident != "traffic":
+            assert exercised.ask(f"{url}/{incident}", "POST")[0] == 200
+        cores = send_customers(url, pid, ORDERS_PER_SECOND * (2 if incident == "traffic" else 1), INCIDENT_SECONDS)
+    return Run(service, incident_ms, int(time.time() * 1000), "", "", cores), requests
+
+
+def record_orders(name: str, warmed_up: threading.Barrier) -> None:
+    with concurrent.futures.ThreadPoolExecutor(len(INCIDENTS)) as pool:
+        results = list(pool.map(lambda incident: run_incident(name, incident, warmed_up), INCIDENTS))
+    save(name, ORDER_SERVICES[name], [run for run, _ in results], [request for _, requests in results for request in requests])
+
+
+def record(shops: list[str], order_services: list[str], minutes: float) -> None:
+    """Records one group after the other, because they would take the cores from each other."""
+    warmed_up = threading.Barrier(max(1, len(order_services) * len(INCIDENTS)))
+    with concurrent.futures.ThreadPoolExecutor(len(AGENTS)) as pool:
+        for recording in [pool.submit(record_shop, name, minutes, 7 * at) for at, name in enumerate(shops)]:
+            recording.result()
+        for recording in [pool.submit(record_orders, name, warmed_up) for name in order_services]:
+            recording.result()
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("agents", nargs="*", default=list(AGENTS), help="the agents to record (default: all)")
-    parser.add_argument("--minutes", type=float, default=8, help="how long each version runs")
+    parser.add_argument("names", nargs="*", default=[*AGENTS, *ORDER_SERVICES], help="the recordings to make (default: all)")
+    parser.add_argument("--minutes", type=float, default=8, help="how long each version of a shop runs")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
+    shops = [name for name in arguments.names if name not in ORDER_SERVICES]
+    order_services = [name for name in arguments.names if name in ORDER_SERVICES]
     if arguments.inside:
-        with concurrent.futures.ThreadPoolExecutor(len(AGENTS)) as pool:
-            for recording in [pool.submit(record, name, arguments.minutes, 7 * at) for at, name in enumerate(arguments.agents)]:
-                recording.result()
+        record(shops, order_services, arguments.minutes)
         return
-    subprocess.run([SOURCES / "install.sh", INSTALLED], check=True)
+    if shops:
+        subprocess.run([SOURCES / "install.sh", INSTALLED], check=True)
+    if order_services:
+        subprocess.run([SOURCES / "orders/install.sh", INSTALLED], check=True)
     root = ["sudo", "--preserve-env"] if os.geteuid() else []
     subprocess.run([*root, *ISOLATE, sys.executable, __file__, "--inside", *sys.argv[1:]], check=True)
     subprocess.run([exercised.ROOT / "scripts/check/agents-check.py"], check=True)
