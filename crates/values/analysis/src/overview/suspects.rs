@@ -175,7 +175,9 @@ impl ProbeSamples {
             ProbeKind::Locks if !has_run[BEFORE_RANGE] => measure_rise(0.0, OTHER_RISE_MIN),
             _ => self.find_usual(has_run).map_or(0.0, |usual| measure_rise(usual, OTHER_RISE_MIN)),
         };
-        of_service.max(self.measure_costliest_pod())
+        // A service that started after the last earlier sample can only be judged by its history. It takes its turn last.
+        let is_young = !has_run.contains(&true) && now >= self.least;
+        of_service.max(self.measure_costliest_pod()).max(f64::from(is_young))
     }
 
     /// Returns the lower median of the earlier samples. A service that ran but has no sample of a rate, such as a wait, had none of it.
@@ -226,5 +228,17 @@ mod tests {
         let suspects = fleet.list_suspects();
         let listed = Vec::from_iter(suspects.iter().map(|it| (it.service.as_str(), it.probes[0])));
         assert_eq!(listed, [("silent", CPU), ("loop", CPU), ("new-wait", WAITS), ("odd-pod", CPU)]);
+    }
+
+    #[test]
+    fn a_service_that_is_younger_than_the_samples_is_the_last_suspect() {
+        let mut fleet = FleetSamples::new(vec![ProbeKind::CpuTime, ProbeKind::Other]);
+        add(&mut fleet, "new", CPU, None, &[1.0]);
+        add(&mut fleet, "new", WAITS, None, &[2.0]);
+        add(&mut fleet, "new-and-idle", CPU, None, &[0.001]);
+        add(&mut fleet, "slower", CPU, Some(1.0), &[1.2]);
+        add(&mut fleet, "slower", WAITS, Some(1.0), &[1.3]);
+        let listed = Vec::from_iter(fleet.list_suspects().into_iter().map(|it| (it.service, it.probes)));
+        assert_eq!(listed, ["slower", "new"].map(|service| (service.to_owned(), vec![CPU, WAITS])));
     }
 }
