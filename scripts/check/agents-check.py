@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Replays what real agents sent (scripts/real/agents/README.md), does what a user does, and compares the outcome with the table in docs/agents.md.
+"""Replays what real agents sent (scripts/real/agents/README.md), and does what a user does.
 
+The outcome for the shops must be the table in docs/agents.md. The start page must name the faults of the order services, and mark nothing else red.
 FLAMELAKE_BIN names the server."""
+import argparse
 import json
 import pathlib
 import re
@@ -20,10 +22,16 @@ ROWS = {
     "Datadog for Go": "datadog-go", "Datadog for Java": "datadog-java", "Datadog for Node.js": "datadog-node", "Datadog for Python": "datadog-python",
     "eBPF profiler": "ebpf",
 }
+# For each order service and each of its faults, a pattern for the cause that the start page must name.
+CAUSES = {
+    "orders-spring": {"export": "com/zaxxer/hikari/", "debug": "ch/qos/logback/|org/jboss/logging/"},
+    "orders-express": {"export": "findOrders", "debug": "node_modules/pino/"},
+    "orders-go": {"export": r"database/sql\.\(\*DB\)", "debug": "log/slog"},
+}
 # The recordings keep their times, and arrive all at once.
 FLAGS = ["--validation.reject-older-than=0", "--retention-period=0", "--findings.enabled=false",
          "--distributor.ingestion-rate-limit-mb=1000", "--distributor.ingestion-burst-size-mb=2000", "--log.flush-interval=1ms"]
-HOUR_MS, RESTART_MS = 3_600_000, 120_000
+MINUTE_MS, HOUR_MS, RESTART_MS = 60_000, 3_600_000, 120_000
 Json = dict[str, Any]
 
 
@@ -114,11 +122,15 @@ def judge_advice(services: list[Service], settings: str) -> str:
     return "ends" if code else "not needed"
 
 
-def judge(url: str, recording: Recording) -> list[str]:
+def replay(url: str, recording: Recording) -> list[Run]:
     for request in recording.requests:
         status, text = exercised.ask(url + request.path, "POST", request.body, request.headers)
         assert status < 300, text
-    services = [Service(url, run) for run in recording.runs]
+    return recording.runs
+
+
+def judge(url: str, recording: Recording) -> list[str]:
+    services = [Service(url, run) for run in replay(url, recording)]
     faults = recording.faults
     return [
         judge_charts(services[0]),
@@ -130,17 +142,70 @@ def judge(url: str, recording: Recording) -> list[str]:
     ]
 
 
-def main() -> None:
+def check_shops(url: str) -> list[str]:
     manual = (exercised.ROOT / "docs/agents.md").read_text()
     wrong = []
-    with exercised.server(*FLAGS) as url:
-        for title, name in ROWS.items():
-            print(f"agents: {name}", flush=True)
-            recording = ebpf_reports.make_recording() if name == "ebpf" else agent_recordings.read(name)
-            row = f"| {' | '.join([title, *judge(url, recording)])} |"
-            wrong += [row] if row not in manual else []
+    for title, name in ROWS.items():
+        print(f"agents: {name}", flush=True)
+        recording = ebpf_reports.make_recording() if name == "ebpf" else agent_recordings.read(name)
+        row = f"| {' | '.join([title, *judge(url, recording)])} |"
+        if row not in manual:
+            wrong.append(f"docs/agents.md lacks this row: {row}")
+    return wrong
+
+
+def replay_order_services(url: str) -> list[Run]:
+    return [run for name in CAUSES for run in replay(url, agent_recordings.read(name))]
+
+
+def read_marks(url: str, until_ms: int) -> dict[str, Json]:
+    """Returns the marks of the start page for the hour before `until_ms`, by service."""
+    status, text = exercised.ask(f"{url}/api/v1/overview/marks?from={until_ms - HOUR_MS}&until={until_ms}", timeout_seconds=300)
+    assert status == 200, text
+    answer = json.loads(text)
+    assert not answer["notes"], answer["notes"]
+    return {mark["service"]: mark for mark in answer["marks"]}
+
+
+def check_order_services(url: str) -> list[str]:
+    """Reads the start page once per minute of the recordings. A fault has until their end to be named."""
+    print("agents: order services", flush=True)
+    runs = replay_order_services(url)
+    causes = {f"{name}-{incident}": cause for name, faults in CAUSES.items() for incident, cause in faults.items()}
+    assert set(causes) < {run.service for run in runs}
+    end_ms = min(run.end_ms for run in runs)
+    pages = {until_ms: read_marks(url, until_ms) for until_ms in range(end_ms, end_ms - 13 * MINUTE_MS, -MINUTE_MS)}
+    wrong = []
+    for run in runs:
+        cause = causes.get(run.service)
+        for until_ms, marks in pages.items():
+            is_healthy = cause is None or until_ms <= run.release_ms
+            if is_healthy and run.service in marks and marks[run.service]["is_fault"]:
+                wrong.append(f"{run.service} is red without a fault, {(end_ms - until_ms) // MINUTE_MS} minutes before the end: {marks[run.service]}")
+        last = pages[end_ms].get(run.service, {"kind": "", "is_fault": False, "text": "no mark"})
+        print(f"  {run.service}: {last['text']}")
+        if cause is None and last["kind"] != "work":
+            wrong.append(f"{run.service} is not marked as more work: {last}")
+        if cause is not None and not (last["is_fault"] and re.search(cause, last["text"])):
+            wrong.append(f"{run.service} lacks a red mark that names {cause}: {last}")
+    return wrong
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("--show", metavar="URL", help="only replay the order services into this server, and print the link to their start page")
+    arguments = parser.parse_args()
+    if arguments.show:
+        end_ms = min(run.end_ms for run in replay_order_services(arguments.show))
+        print(f"{arguments.show}/?from={end_ms - 15 * MINUTE_MS}&until={end_ms}")
+        return
+    wrong = []
+    # Each group has its own server, so that the start page does not show the shops.
+    for check in (check_shops, check_order_services):
+        with exercised.server(*FLAGS) as url:
+            wrong += check(url)
     if wrong:
-        sys.exit("\n".join(["docs/agents.md lacks these rows:", *wrong]))
+        sys.exit("\n".join(wrong))
 
 
 if __name__ == "__main__":
