@@ -73,6 +73,9 @@ const MIX_NOTED: f64 = 0.02;
 /// How much of the cost change between two sets of benchmark runs may be blamed on a faster or slower machine. The unit is the standard
 /// error of the change in total cost: with an error of 2 %, the limit is about 6 %.
 const MACHINE_ERRORS: f64 = 3.0;
+/// With too few profiles for a test, a function is left out of the estimate of the traffic only if it grew by this factor. A logger that
+/// was switched on does so, and its many callees would look like more traffic.
+const OBVIOUS_FACTOR: f64 = 10.0;
 /// The result gets a note if a run of a benchmark has fewer samples than this.
 const SAMPLES_PER_RUN_NOTED: f64 = 10.0;
 
@@ -233,9 +236,11 @@ fn estimate_work<'a>(
     };
     // The change in the number of requests is estimated from the cost of code that did not change. So find the largest regression first,
     // and leave its call paths out of that estimate.
-    let searched = contrast.filter(|_| data.is_testable);
-    let leads = searched.filter(|_| setup.cost.is_some()).and_then(|contrast| contrast.find_leads().ok());
-    let lead_paths = leads.iter().flatten().next().map_or(&[][..], |lead| &lead.measured.function.paths);
+    let leads = contrast.filter(|_| setup.cost.is_some()).and_then(|contrast| contrast.find_leads().ok());
+    let lead = leads.iter().flatten().next().map(|lead| lead.measured);
+    let is_obvious = lead.is_some_and(|lead| lead.growth.actual >= OBVIOUS_FACTOR * lead.growth.expected);
+    let searched = contrast.filter(|_| data.is_testable || is_obvious);
+    let lead_paths = lead.map_or(&[][..], |lead| &lead.function.paths);
     let ratio_of_samples = table.totals[1].max(1e-9) / table.totals[0].max(1e-9);
     let evidence = WorkEvidence {
         kinds,
