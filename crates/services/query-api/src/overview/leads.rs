@@ -161,7 +161,9 @@ impl<'a, 'b> LeadSearch<'a, 'b> {
         if !difference.is_clear && difference.is_lasting && difference.baseline.is_some() {
             let FunctionCourse::Unusual { since_ms, .. } = judgement.course else { return Ok(None) };
             difference.since_ms = Some(since_ms);
-            judgement.culprit.take_if(|culprit| !culprit.is_proven);
+            // An agent that sends once a minute has too few profiles for a test at first. A culprit in the CPU time is then a large one.
+            let is_too_early_for_proof = judgement.comparison.tested == 0 && section.source.is_cpu_time;
+            judgement.culprit.take_if(|culprit| !culprit.is_proven && !is_too_early_for_proof);
         }
         let Some(kind) = self.choose_kind(section, &difference, &judgement) else { return Ok(None) };
 
