@@ -27,7 +27,6 @@ use crate::judge::growth::{AverageProcessUsage, CostGrowth, INDIRECT_GROWTH, SAM
 use crate::judge::handlers::grew_evenly;
 use crate::judge::kinds::CostHistory;
 use crate::judge::lead::{LeadFunction, SuspectFunction};
-use crate::judge::names::POSITION_MARK;
 use crate::judge::noise::ROBUST_COUNT_MIN;
 use crate::judge::objection::RegressionDismissalReason;
 use crate::judge::subject::MeasuredResource;
@@ -197,13 +196,7 @@ impl<'a> Review<'a, '_> {
         let table = self.work.table;
         let function = table.call_paths.find(&table.functions[estimate.function].name)?;
         let growth = CostGrowth { actual: estimate.after, expected: estimate.before };
-        let mut growth = growth.times(estimate.growth * table.totals[0].max(1e-9));
-        // The call tree has one function for all anonymous functions of a file. The others count as unchanged.
-        if table.functions[estimate.function].name.contains(POSITION_MARK) {
-            let others = (table.columns[1].cost_of_paths(&function.paths) - growth.actual).max(0.0);
-            growth = growth.plus(CostGrowth { actual: others, expected: others });
-        }
-        Some(SuspectFunction { function, growth })
+        Some(SuspectFunction { function, growth: growth.times(estimate.growth * table.totals[0].max(1e-9)) })
     }
 
     /// Looks up the estimated change of `function`, including its callees. If several source files have a function with this name, the one

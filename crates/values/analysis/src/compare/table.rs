@@ -19,7 +19,7 @@ use flamelake_model::function_series::SelfOrTotal;
 use flamelake_model::top_k::{CallPathId, CallTreeSet};
 
 use self::function_trie::{FunctionTrie, NumberedPaths};
-use self::functions::FunctionNumbers;
+use self::functions::{FunctionNumbers, match_anonymous};
 pub use self::rows::ComparisonRowScope;
 use self::rows::{Row, TestedFunctions};
 use self::side_values::SideValues;
@@ -134,6 +134,7 @@ impl ComparisonTable {
         sides.iter_mut().for_each(|side| side.sums.resize(paths.stored.count_paths(), 0));
         let sums = sides.each_ref().map(|side| &side.sums[..]);
 
+        paths.set_anonymous(match_anonymous(&paths.stored, sums));
         let call_paths = CallPaths::from_values(typical_value_per_sample, &mut paths, sums);
         let places = call_paths.locate_paths(&paths);
         let totals = sides.each_ref().map(|side| side.total() / call_paths.sample);

@@ -16,13 +16,13 @@ const NOTABLE_SHARE: f64 = 0.01;
 
 /// Where an anonymous function begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Position {
-    pub(crate) line: u32,
-    pub(crate) column: u32,
+struct Position {
+    line: u32,
+    column: u32,
 }
 
 /// Splits the name of an anonymous function into the part that names its file, and its position.
-pub(crate) fn split_position(name: &str) -> Option<(&str, Position)> {
+fn split_position(name: &str) -> Option<(&str, Position)> {
     let (file, rest) = name.split_once(POSITION_MARK)?;
     let (line, column) = rest.split_once(')')?.0.split_once(":C#")?;
     Some((file, Position { line: line.parse().ok()?, column: column.parse().ok()? }))
@@ -30,7 +30,7 @@ pub(crate) fn split_position(name: &str) -> Option<(&str, Position)> {
 
 /// Maps each position of one file to the one that stands for its function. `builds` have the positions of each build, the oldest first.
 /// Positions that cannot be matched are left out.
-pub(crate) fn match_positions(builds: &[BTreeSet<Position>]) -> BTreeMap<Position, Position> {
+fn match_positions(builds: &[BTreeSet<Position>]) -> BTreeMap<Position, Position> {
     let mut matches = BTreeMap::from_iter(builds.iter().flatten().map(|position| (*position, *position)));
     let mut unclear = BTreeSet::new();
     for pair in builds.windows(2) {
@@ -110,7 +110,7 @@ pub(crate) fn list_notable_anonymous(tree: &Tree) -> BuildNames {
 }
 
 /// Gives each anonymous function one name for several builds, which is its name in the newest build that has it.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct AnonymousFunctions(BTreeMap<String, String>);
 
 impl AnonymousFunctions {

@@ -132,7 +132,7 @@ impl CallPaths {
     /// The anonymous functions of a file count as one, apart from those in `anonymous`.
     pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2], anonymous: AnonymousFunctions) -> Self {
         let mut paths = StablePaths::default();
-        paths.anonymous = anonymous;
+        paths.set_anonymous(anonymous);
         let values = trees.map(|tree| paths.stored.intern_tree(tree)).map(|values| {
             let mut by_path = vec![0; paths.stored.count_paths()];
             values.into_iter().for_each(|(path, value)| by_path[path as usize] = value);
@@ -151,7 +151,7 @@ impl CallPaths {
 
         // Names that differ only in details of the build, such as an address, are one function.
         paths.stabilise_names();
-        let anonymous = paths.anonymous.clone();
+        let anonymous = paths.anonymous().clone();
         let (merged, weights, names) = paths.merge_weights(weights);
         Self { anonymous, ..Self::from_weights(sample, merged, names, weights) }
     }

@@ -219,7 +219,7 @@ impl<'a> LeadFinder<'a, '_> {
         };
         let function = responsible.unwrap_or(source.function);
         let tested = suspects.iter().find(|suspect| suspect.function.name == function.name);
-        // Several suspects can share one function of the call tree, as the anonymous functions of a file do.
+        // Several suspects can share one function of the call tree, as namesakes in several files do.
         let measured = tested.copied().filter(|_| function.name != source.function.name).unwrap_or(source);
         let is_own = self.is_own(function);
         let mut explanation = self.explain(function, &measured, &excess);

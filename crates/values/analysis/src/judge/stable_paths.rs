@@ -18,8 +18,8 @@ const NAME_BYTES: usize = 2 * size_of::<NameId>() + 1;
 #[derive(Debug, Default)]
 pub struct StablePaths {
     pub(crate) stored: CallPathInterner,
-    /// The anonymous functions that keep separate names. It must not change once there are stable names.
-    pub(super) anonymous: AnonymousFunctions,
+    /// The anonymous functions that keep separate names.
+    anonymous: AnonymousFunctions,
     /// Has all stable names. It gets paths only if several stored names have the same stable name.
     stable: CallPathInterner,
     /// The id in `stable` of each stored name.
@@ -35,6 +35,18 @@ pub struct StablePaths {
 }
 
 impl StablePaths {
+    /// Sets the anonymous functions that keep separate names. If these have changed, all stable names must be found again.
+    pub(crate) fn set_anonymous(&mut self, anonymous: AnonymousFunctions) {
+        if anonymous != self.anonymous {
+            let stored = std::mem::take(&mut self.stored);
+            *self = Self { stored, anonymous, first_calls: self.first_calls, ..Self::default() };
+        }
+    }
+
+    pub(super) fn anonymous(&self) -> &AnonymousFunctions {
+        &self.anonymous
+    }
+
     /// Finds the stable form of the names that `stored` has got since the last call.
     pub(crate) fn stabilise_names(&mut self) {
         let names = self.stored.names();

@@ -1,7 +1,6 @@
 //! Numbers the functions of a comparison. Names that differ only in details of the build get the same number.
 
 use std::borrow::Cow;
-use std::collections::BTreeSet;
 use std::ops::Range;
 
 use flamelake_model::frame_name::FrameName;
@@ -9,7 +8,7 @@ use flamelake_model::top_k::CallPathInterner;
 use flamelake_model::tree::NameId;
 
 use super::{IN_BASELINE, IN_BOTH, IN_CANDIDATE};
-use crate::judge::anonymous::{Position, match_positions, split_position};
+use crate::judge::anonymous::{AnonymousFunctions, BuildNames};
 use crate::judge::call_paths::CallPaths;
 use crate::judge::names::POSITION_MARK;
 use crate::judge::runtime_work::COLLECTOR;
@@ -59,7 +58,6 @@ impl FunctionNumbers {
             variants.clear();
             variants.extend(ids.iter().map(describe));
             tell_apart_by_file(&mut variants);
-            tell_apart_by_position(&mut variants);
             for same in variants.chunk_by(|left, right| left.stable == right.stable) {
                 let is_shared = same.iter().fold(0, |sides, name| sides | name.sides) == IN_BOTH;
                 same.iter().for_each(|name| by_name[name.id as usize] = Some((names.len() as u32, is_shared)));
@@ -124,24 +122,19 @@ fn tell_apart_by_file(variants: &mut [StoredName<'_>]) {
     variants.sort_unstable();
 }
 
-/// Distinguishes the anonymous functions of a JavaScript file, such as the handlers of Express. Keeps `variants` sorted.
-fn tell_apart_by_position(variants: &mut [StoredName<'_>]) {
-    if variants.len() < 2 {
-        return;
+/// Matches the anonymous functions of the two sides. `sums` has the self value of each path on each side.
+pub(super) fn match_anonymous(paths: &CallPathInterner, sums: [&[i64]; 2]) -> AnonymousFunctions {
+    let names = paths.names();
+    let anonymous = Vec::from_iter((0..names.len() as NameId).filter(|id| names.get(*id).contains(POSITION_MARK)));
+    if anonymous.is_empty() {
+        return AnonymousFunctions::default();
     }
-    let list_positions = |side: u8| {
-        let names = variants.iter().filter(|name| name.sides & side != 0);
-        BTreeSet::from_iter(names.filter_map(|name| Some(split_position(name.text)?.1)))
+    let sides = list_sides(paths, sums);
+    let list_names = |side: u8| {
+        let of_side = anonymous.iter().filter(|id| sides[**id as usize] & side != 0);
+        of_side.map(|id| names.get(*id).to_owned()).collect::<BuildNames>()
     };
-    let matches = match_positions(&[IN_BASELINE, IN_CANDIDATE].map(list_positions));
-    for name in &mut *variants {
-        if let Some((file, position)) = split_position(name.text)
-            && let Some(Position { line, column }) = matches.get(&position)
-        {
-            name.stable = format!("{file}{POSITION_MARK}{line}:C#{column})").into();
-        }
-    }
-    variants.sort_unstable();
+    AnonymousFunctions::match_builds(&[IN_BASELINE, IN_CANDIDATE].map(list_names))
 }
 
 /// `variants` are the sorted names of one function.
