@@ -166,6 +166,10 @@ impl<'a, 'b> LeadSearch<'a, 'b> {
             judgement.culprit.take_if(|culprit| !culprit.is_proven && !is_too_early_for_proof);
         }
         let Some(kind) = self.choose_kind(section, &difference, &judgement) else { return Ok(None) };
+        // The chart's steps and the comparison cover slightly different profiles. The culprit must not cost more than the whole.
+        if judgement.culprit.is_some() && !section.history.is_state {
+            difference.value = difference.value.max(judgement.comparison.candidate.reading.value);
+        }
 
         let mut hint = judgement.to_lead(&section.describe(&difference), self.allocations, self.detail).await?;
         let mut sentences = Vec::new();

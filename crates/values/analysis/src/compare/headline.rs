@@ -4,6 +4,7 @@ use super::result::{Comparison, RegressionVerdict, SuspectedRegression};
 use super::summary::WORK_NOTED;
 use crate::amount::format_aggregated_value;
 use crate::finding::ReleaseVerdict;
+use crate::judge::explanation::CostGrowthExplanation;
 use crate::judge::growth::describe_doubt;
 use crate::percent::{format_percent, format_percent_change};
 
@@ -32,7 +33,7 @@ impl Comparison {
         let is_certain = self.total_changed || self.total_change.is_none();
         let caveat = if is_certain { "" } else { ", which is not a proven regression," };
         let condition = if self.work_change.is_some() { self.name_condition() } else { "as measured" };
-        let cause = explanation.describe_without_place(function);
+        let cause = describe_cause(explanation, function);
         format!("The largest growth{caveat} is in {function}, {text} {condition}{cause}.")
     }
 
@@ -79,5 +80,10 @@ fn describe_regression(RegressionVerdict { function, detail, explanation, .. }: 
         Some((factor, _)) if factor.contains(|char: char| char.is_ascii_digit()) => factor,
         _ => detail,
     };
-    format!("{function} {figure}{}.", explanation.describe_without_place(function))
+    format!("{function} {figure}{}.", describe_cause(explanation, function))
+}
+
+/// Leaves the callers of a shared library to the summary, because their names would fill several lines.
+fn describe_cause(explanation: &CostGrowthExplanation, function: &str) -> String {
+    CostGrowthExplanation { callers: Vec::new(), ..explanation.clone() }.describe_without_place(function)
 }
