@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use flamelake_api::push::v1::PushRequest;
 use tokio::task::JoinHandle;
 
 use crate::answers::{TimeRange, query_cpu_sum, query_cpu_tree, tree_total};
@@ -26,6 +27,8 @@ const FULL_SPEED_AROUND_FAULT: Duration = Duration::from_millis(150);
 #[derive(Debug)]
 pub struct PushLedger {
     range: TimeRange,
+    /// Each request has one profile per entry. An empty entry stands for a profile without the label `namespace`.
+    namespaces: &'static [&'static str],
     sent: Mutex<HashSet<String>>,
     acknowledged: Mutex<HashSet<String>>,
     stop: AtomicBool,
@@ -48,7 +51,14 @@ impl BackgroundPushers {
 
     /// Like [`start`](Self::start), but spreads the clients round-robin over several servers.
     pub fn start_on(servers: &[Client], retrying: usize) -> Self {
+        Self::start_for_namespaces(servers, retrying, &[""])
+    }
+
+    /// Like [`start_on`](Self::start_on), but each request has one profile for each value of the label `namespace`. The name of a
+    /// profile's function ends with that value.
+    pub fn start_for_namespaces(servers: &[Client], retrying: usize, namespaces: &'static [&'static str]) -> Self {
         let ledger = Arc::new(PushLedger {
+            namespaces,
             range: TimeRange::around_now(),
             sent: Mutex::default(),
             acknowledged: Mutex::default(),
@@ -102,16 +112,23 @@ impl PushLedger {
             if self.stop.load(Ordering::Relaxed) {
                 return;
             }
-            let name = format!("c{number}_{k:06}");
+            let names = Vec::from_iter(self.namespaces.iter().map(|namespace| format!("c{number}_{k:06}{namespace}")));
             let time_ns = start_ns + (k % 500) * 1_000_000_000 + number as i64 * 1_000_000 + k;
             let service = format!("svc{}", number % 3);
             let pod = format!("p{number}");
-            let labels = [("__name__", "process_cpu"), ("pod", pod.as_str()), ("service_name", service.as_str())];
-            let request = push_request(&labels, vec![(cpu_profile(&format!("main;{name} 1"), time_ns), "")]);
-            lock(&self.sent).insert(name.clone());
+            let mut request = PushRequest::default();
+            for (name, namespace) in names.iter().zip(self.namespaces) {
+                let mut labels =
+                    vec![("__name__", "process_cpu"), ("pod", pod.as_str()), ("service_name", service.as_str())];
+                labels.extend((!namespace.is_empty()).then_some(("namespace", *namespace)));
+                request
+                    .series
+                    .extend(push_request(&labels, vec![(cpu_profile(&format!("main;{name} 1"), time_ns), "")]).series);
+            }
+            lock(&self.sent).extend(names.iter().cloned());
             loop {
                 if matches!(push(&client, &request).await, Ok(Ok(()))) {
-                    lock(&self.acknowledged).insert(name);
+                    lock(&self.acknowledged).extend(names);
                     break;
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;

@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use flamelake_api::METHODS;
+use flamelake_api::push::v1::PushRequest;
 use flamelake_integration_tests::answers::{CPU, TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, now_ns, push_request};
@@ -30,24 +31,46 @@ const ROUTES: [&str; 17] = [
     "/querier.v1.QuerierService/ProfileTypes?message=%7B%7D&encoding=json",
 ];
 
-async fn push_word(client: &Client, word: &str, number: usize) -> anyhow::Result<()> {
+fn request_with_word(namespace: &str, word: &str, number: usize) -> PushRequest {
     let service = format!("{word}-service");
     let pod = format!("{word}-pod");
-    let labels = [("__name__", "process_cpu"), ("service_name", service.as_str()), ("pod", pod.as_str())];
+    let labels = [
+        ("__name__", "process_cpu"),
+        ("service_name", service.as_str()),
+        ("pod", pod.as_str()),
+        ("namespace", namespace),
+    ];
     let folded = format!("{word}_main;{word}_work{number} 7");
-    push(client, &push_request(&labels, vec![(cpu_profile(&folded, now_ns()), "")])).await??;
-    Ok(())
+    push_request(&labels, vec![(cpu_profile(&folded, now_ns()), "")])
 }
 
 #[tokio::test]
 async fn no_method_and_no_route_tells_of_another_tenant() -> anyhow::Result<()> {
-    let server = Server::start(ServerOptions::new().multitenant()).await?;
+    check_isolation(false).await
+}
+
+#[tokio::test]
+async fn split_pushes_tell_no_tenant_of_another() -> anyhow::Result<()> {
+    check_isolation(true).await
+}
+
+/// If `is_split`, one agent sends the profiles of both tenants in the same requests.
+async fn check_isolation(is_split: bool) -> anyhow::Result<()> {
+    let flags = ["distributor.tenant-from-label=namespace", "distributor.tenant-prefix=team-"];
+    let server =
+        Server::start(ServerOptions::new().multitenant().flags(flags.into_iter().filter(|_| is_split))).await?;
     let a = server.tenant("team-a");
     let b = server.tenant("team-b");
     // Put half of the data in blocks and half in heads.
     for number in 0..2 {
-        push_word(&a, "alpha", number).await?;
-        push_word(&b, SECRET, number).await?;
+        let [mut of_a, of_b] = [request_with_word("a", "alpha", number), request_with_word("b", SECRET, number)];
+        if is_split {
+            of_a.series.extend(of_b.series);
+            push(&server.tenant("agent"), &of_a).await??;
+        } else {
+            push(&a, &of_a).await??;
+            push(&b, &of_b).await??;
+        }
         if number == 0 {
             server.flush().await?;
         }

@@ -84,6 +84,7 @@ mod stack_filters;
 mod stores;
 mod sums;
 mod supervision;
+mod teams;
 mod tls;
 mod traces;
 mod vcs;

@@ -57,7 +57,7 @@ fn export_at(service: &str, time_ns: i64) -> Export {
     Export { resource_profiles: vec![resource], dictionary }
 }
 
-fn export_json(service: &str) -> Value {
+pub(crate) fn export_json(service: &str) -> Value {
     json!({
         "resourceProfiles": [{
             "resource": { "attributes": [{ "key": "service.name", "value": { "stringValue": service } }] },

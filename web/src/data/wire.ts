@@ -1062,6 +1062,8 @@ export interface components {
             directory_version: number | null;
             /** @description Whether the member can distinguish a tenant from a removed tenant of the same name. Members of release 0.2.0 cannot. */
             knows_lives: boolean;
+            /** @description Whether the member supports patterns of tenants and the limit `tenant_from_label`. Members up to release 0.5.0 do not. */
+            knows_patterns: boolean;
             /** @description A description of the member's problem. Empty if the member is healthy. */
             problem: string;
             runbook: string;
@@ -1202,6 +1204,8 @@ export interface components {
          */
         LeadKind: "spike" | "rise" | "growth" | "waiting" | "release" | "silence" | "fall" | "work" | "warm_up";
         Limit: {
+            /** @description If the source is `file`, the tenant name or the pattern of the line that sets the value. */
+            line?: string | null;
             name: string;
             /** @description Where the value comes from: `api`, `file` or `default`. */
             source: string;
@@ -1262,6 +1266,8 @@ export interface components {
             kind: string;
             /** @description The value of `service_name`. */
             service: string;
+            /** @description The service's tenant, if the request is for several tenants. */
+            tenant?: string | null;
             /** @description The first sentences of the lead, with the figures and the cause, as plain text. */
             text: string;
         };

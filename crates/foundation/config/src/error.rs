@@ -114,7 +114,7 @@ pub enum ConfigError {
         origin: String,
         /// Why the tenant id is invalid.
         #[source]
-        source: flamelake_model::TenantIdError,
+        source: flamelake_model::TenantSelectorError,
     },
     /// A value that parses but is not allowed, alone or in combination with others.
     #[error("{0}")]

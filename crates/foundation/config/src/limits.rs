@@ -10,7 +10,7 @@ use flamelake_model::recording_rule::ConfiguredRecordingRules;
 use flamelake_model::relabel::RelabelRules;
 use flamelake_model::usage_group::{UsageGroupSamplingRules, UsageGroups};
 
-use crate::{BuiltInRelabelRulesPosition, ByteSize, Secret};
+use crate::{BuiltInRelabelRulesPosition, ByteSize, Secret, TenantPrefix};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -34,6 +34,15 @@ crate::section! {
         "distributor.ingestion-body-limit-mb" => pub ingestion_body_limit_mb: f64 = 256.0,
         /// Maximum number of profiles of one push that are processed at the same time. 0 = no limit.
         "distributor.push.max-concurrency" => pub push_max_concurrency: usize = 256,
+        /// Label that chooses the tenant of each profile that this tenant sends, such as `namespace`. The profile goes to the tenant
+        /// whose name is `distributor.tenant-prefix` followed by the label's value. Profiles without the label stay with this tenant.
+        /// Empty: all profiles stay. Requires `auth.multitenancy-enabled`.
+        "distributor.tenant-from-label" => pub tenant_from_label: String = String::new(),
+        /// Beginning of the names of the tenants that `distributor.tenant-from-label` chooses, such as `ns-`.
+        "distributor.tenant-prefix" => pub tenant_prefix: TenantPrefix = TenantPrefix::default(),
+        /// Maximum number of tenants that have profiles and whose names begin with `distributor.tenant-prefix`. At the limit,
+        /// `distributor.tenant-from-label` creates no further tenants, and their profiles are refused. 0 = no limit.
+        "distributor.max-tenants-from-label" => pub max_tenants_from_label: usize = 1000,
         /// Maximum length of a label name in bytes. Profiles with longer names are refused.
         "validation.max-length-label-name" => pub max_label_name_length: usize = 1024,
         /// Maximum length of a label value in bytes. Profiles with longer values are refused.
@@ -198,10 +207,14 @@ impl Limits {
 pub trait LimitsSource: Debug + Send + Sync {
     /// The current limits of a tenant.
     fn for_tenant(&self, tenant: &TenantId) -> Arc<Limits>;
-    /// The tenants that have overrides.
+    /// The tenants that have overrides under their own name.
     fn tenants_with_overrides(&self) -> Vec<TenantId>;
     /// The limits of all tenants without overrides.
     fn default_limits(&self) -> Arc<Limits>;
+    /// The limits that can apply to tenants which [`Self::tenants_with_overrides`] does not list: the defaults, and those of each pattern.
+    fn limits_of_unlisted_tenants(&self) -> Vec<Arc<Limits>> {
+        vec![self.default_limits()]
+    }
     /// Returns the table that distinguishes tenants that had the same name at different times. Removing a tenant and creating it again
     /// under that name begins a new "life" of the name.
     fn lives(&self) -> flamelake_model::TenantLives {

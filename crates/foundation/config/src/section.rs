@@ -19,6 +19,9 @@ pub trait ConfigSection: Sized {
 
     /// The value of each key as text, in the order of [`ConfigSection::keys`]. Secrets are masked.
     fn texts(&self) -> Vec<String>;
+
+    /// Takes the value of the struct field `field` from `other`. Fields of nested sections are ignored.
+    fn copy_field(&mut self, other: &Self, field: &str);
 }
 
 /// Joins the lines of a doc comment into one string.
@@ -136,6 +139,11 @@ macro_rules! section {
                     ::std::vec![$( $crate::ConfigValueType::to_text(&self.$field), )*];
                 $($( texts.extend($crate::ConfigSection::texts(&self.$nested)); )*)?
                 texts
+            }
+
+            #[allow(unused_variables, reason = "a section may consist of other sections only")]
+            fn copy_field(&mut self, other: &Self, field: &str) {
+                $( if field == ::core::stringify!($field) { ::core::clone::Clone::clone_from(&mut self.$field, &other.$field); } )*
             }
         }
     };

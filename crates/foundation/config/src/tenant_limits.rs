@@ -5,13 +5,11 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
-use flamelake_model::{TenantId, TenantLives};
+use flamelake_model::{TenantId, TenantLives, TenantSelector};
 
-use crate::document::{Document, Node};
+use crate::limits_file::LimitsFile;
 use crate::yaml::Entry;
-use crate::{
-    ConfigError, ConfigKeySpec, ConfigSection, ConfiguredValues, EnvVariableSource, Limits, LimitsSource, read_text,
-};
+use crate::{ConfigError, ConfigKeySpec, ConfigSection, ConfiguredValues, Limits, LimitsSource, read_text};
 
 /// The limits of all tenants.
 #[derive(Debug)]
@@ -31,34 +29,34 @@ pub struct EffectiveLimit {
     pub value: String,
     /// The layer that sets the value: `api`, `file` or `default`.
     pub source: &'static str,
+    /// If the source is `file`, the name or pattern of the line that sets the value.
+    pub line: Option<String>,
 }
 
 #[derive(Debug, Default)]
 struct State {
     /// The file content that the overrides were parsed from.
     content: Option<String>,
-    of_file: BTreeMap<TenantId, FileLimits>,
+    of_file: LimitsFile,
     stored: BTreeMap<TenantId, BTreeMap<String, String>>,
-    /// The effective limits of each tenant that has overrides in the file or from the admin API.
+    /// The effective limits of each tenant that has its own line in the file, or overrides from the admin API.
     overrides: Arc<BTreeMap<TenantId, Arc<Limits>>>,
 }
 
-/// A tenant's limits after applying the runtime configuration file. The list names the limits that the file sets for this tenant.
-type FileLimits = (Arc<Limits>, Vec<&'static str>);
+pub(crate) const HOURLY_RETENTION: &str = "hourly_retention_period";
 
-const HOURLY_RETENTION: &str = "hourly_retention_period";
-
-static NO_VALUES: LazyLock<ConfiguredValues> =
+pub(crate) static NO_VALUES: LazyLock<ConfiguredValues> =
     LazyLock::new(|| ConfiguredValues::new(Limits::keys().into_iter().map(by_field).collect()));
 
 impl State {
-    fn combine(&mut self, tenant: &TenantId, defaults: &Limits) {
-        let of_file = self.of_file.get(tenant).map(|(limits, _)| Arc::clone(limits));
-        let stored =
-            self.stored.get(tenant).map(|texts| Arc::new(with_stored(of_file.as_deref().unwrap_or(defaults), texts)));
+    fn combine(&mut self, tenant: &TenantId) {
+        let of_file = self.of_file.limits_for(tenant);
         let overrides = Arc::make_mut(&mut self.overrides);
-        overrides.remove(tenant);
-        overrides.extend(stored.or(of_file).map(|limits| (tenant.clone(), limits)));
+        match self.stored.get(tenant) {
+            Some(texts) => overrides.insert(tenant.clone(), Arc::new(with_stored(&of_file, texts))),
+            None if self.of_file.has_line_for(tenant) => overrides.insert(tenant.clone(), of_file),
+            None => overrides.remove(tenant),
+        };
     }
 }
 
@@ -91,12 +89,9 @@ impl TenantLimits {
     /// does not start with it.
     pub fn open(defaults: Limits, overrides_file: Option<PathBuf>) -> Result<Self, ConfigError> {
         defaults.validate_hourly_retention("the configuration")?;
-        let limits = Self {
-            defaults: Arc::new(defaults),
-            file: overrides_file,
-            state: RwLock::default(),
-            lives: TenantLives::default(),
-        };
+        let defaults = Arc::new(defaults);
+        let state = RwLock::new(State { of_file: LimitsFile::new(Arc::clone(&defaults)), ..State::default() });
+        let limits = Self { defaults, file: overrides_file, state, lives: TenantLives::default() };
         limits.reload_if_changed()?;
         Ok(limits)
     }
@@ -109,10 +104,9 @@ impl TenantLimits {
         if state.content.as_ref() == Some(&text) {
             return Ok(false);
         }
-        let parsed = parse(&text, &path.display().to_string(), &self.defaults);
-        let before = std::mem::replace(&mut state.of_file, parsed?);
-        for tenant in Vec::from_iter(before.into_keys().chain(state.of_file.keys().cloned())) {
-            state.combine(&tenant, &self.defaults);
+        state.of_file = LimitsFile::parse(&text, &path.display().to_string(), &self.defaults)?;
+        for tenant in Vec::from_iter(state.overrides.keys().chain(state.of_file.list_named_tenants()).cloned()) {
+            state.combine(&tenant);
         }
         state.content = Some(text);
         Ok(true)
@@ -159,8 +153,7 @@ impl TenantLimits {
             return Ok(());
         }
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
-        let below = state.of_file.get(tenant).map_or(&self.defaults, |(limits, _)| limits);
-        with_stored(below, values_by_limit_name)
+        with_stored(&state.of_file.limits_for(tenant), values_by_limit_name)
             .validate_hourly_retention("the request")
             .map_err(|error| error.to_string())
     }
@@ -176,7 +169,7 @@ impl TenantLimits {
             state.stored.insert(tenant.clone(), values_by_limit_name.clone())
         };
         if before.unwrap_or_default() != *values_by_limit_name {
-            state.combine(&tenant, &self.defaults);
+            state.combine(&tenant);
         }
     }
 
@@ -184,13 +177,16 @@ impl TenantLimits {
     pub fn effective_limits(&self, tenant: &TenantId) -> Vec<EffectiveLimit> {
         let texts = self.for_tenant(tenant).texts();
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
-        let source = |name: &'static str| match (state.stored.get(tenant), state.of_file.get(tenant)) {
-            (Some(stored), _) if stored.contains_key(name) => "api",
-            (_, Some((_, given))) if given.contains(&name) => "file",
-            _ => "default",
+        let describe = |(spec, value): (&ConfigKeySpec, String)| {
+            let name = spec.field;
+            let (source, line) = match state.of_file.find_line(tenant, name) {
+                _ if state.stored.get(tenant).is_some_and(|stored| stored.contains_key(name)) => ("api", None),
+                Some(line) => ("file", Some(line.to_owned())),
+                None => ("default", None),
+            };
+            EffectiveLimit { name, value, source, line }
         };
-        let limits = NO_VALUES.key_specs().iter().zip(texts);
-        limits.map(|(spec, value)| EffectiveLimit { name: spec.field, value, source: source(spec.field) }).collect()
+        NO_VALUES.key_specs().iter().zip(texts).map(describe).collect()
     }
 
     /// The limits of a tenant without overrides.
@@ -198,7 +194,21 @@ impl TenantLimits {
         &self.defaults
     }
 
-    /// The limits of each tenant that has overrides.
+    /// Lists each tenant that has overrides and each pattern of the file, with their limits.
+    pub fn list_overrides_and_patterns(&self) -> Vec<(String, Arc<Limits>)> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        let named = state.overrides.iter().map(|(tenant, limits)| (tenant.to_string(), Arc::clone(limits)));
+        named.chain(state.of_file.list_patterns().map(|(pattern, limits)| (pattern.to_string(), limits))).collect()
+    }
+
+    /// Returns a warning for each line of the file whose name was probably meant as a pattern.
+    pub fn list_warnings(&self) -> Vec<String> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        let warnings = state.of_file.list_named_tenants().filter_map(TenantSelector::warn_of_star);
+        warnings.map(|warning| format!("runtime-config.file: {warning}")).collect()
+    }
+
+    /// The limits of each tenant that has overrides under its own name.
     pub fn overrides(&self) -> Arc<BTreeMap<TenantId, Arc<Limits>>> {
         Arc::clone(&self.state.read().unwrap_or_else(PoisonError::into_inner).overrides)
     }
@@ -206,7 +216,8 @@ impl TenantLimits {
 
 impl LimitsSource for TenantLimits {
     fn for_tenant(&self, tenant: &TenantId) -> Arc<Limits> {
-        self.overrides().get(tenant).map_or_else(|| Arc::clone(&self.defaults), Arc::clone)
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.overrides.get(tenant).map_or_else(|| state.of_file.limits_for(tenant), Arc::clone)
     }
 
     fn tenants_with_overrides(&self) -> Vec<TenantId> {
@@ -215,6 +226,11 @@ impl LimitsSource for TenantLimits {
 
     fn default_limits(&self) -> Arc<Limits> {
         Arc::clone(&self.defaults)
+    }
+
+    fn limits_of_unlisted_tenants(&self) -> Vec<Arc<Limits>> {
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
+        state.of_file.list_patterns().map(|(_, limits)| limits).chain([self.default_limits()]).collect()
     }
 
     fn lives(&self) -> TenantLives {
@@ -228,67 +244,6 @@ impl LimitsSource for TenantLimits {
             .get(tenant)
             .is_some_and(|texts| Self::RETENTION_LIMIT_NAMES.iter().any(|name| texts.contains_key(*name)))
     }
-}
-
-fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantId, FileLimits>, ConfigError> {
-    let shape = |path: &str, found: &Node, expected| ConfigError::Shape {
-        path: path.to_owned(),
-        origin: origin.to_owned(),
-        found: found.name(),
-        expected,
-    };
-    let Document { root, merged } = Document::parse(text, origin)?;
-    let top = match &root {
-        Node::Nothing => &[][..],
-        Node::Map(entries) => entries,
-        other => return Err(shape("the document", other, "a block of keys")),
-    };
-    let overrides = top.iter().find(|(key, _)| key == "overrides").map_or(&Node::Nothing, |(_, node)| node);
-    let entries = if let Node::Map(entries) = overrides { &entries[..] } else { &[] };
-    // A top-level key other than `overrides` is normally reported as a typo. But users also define shared sets of limits ("tiers") under
-    // such keys, as YAML anchors. So accept the key if some tenant uses a set from it.
-    let is_used = |node: &Node| merged.contains(node) || entries.iter().any(|(_, limits)| limits == node);
-    let holds_tiers = |node: &Node| match node {
-        Node::Map(tiers) => is_used(node) || tiers.iter().any(|(_, tier)| is_used(tier)),
-        _ => false,
-    };
-    if let Some((key, _)) = top.iter().find(|(key, node)| key != "overrides" && !holds_tiers(node)) {
-        let key = key.clone();
-        let origin = origin.to_owned();
-        let advice = Some(crate::KeyAdvice::Typo("overrides".to_owned()));
-        return Err(ConfigError::UnknownKeys(vec![crate::UnknownKey { key, origin, advice }]));
-    }
-    // An empty or truncated file must not silently reset every tenant's retention.
-    if !matches!(overrides, Node::Map(_)) {
-        return Err(shape("overrides", overrides, "a block of tenants; write `overrides: {}` for an empty one"));
-    }
-    let mut tenants = BTreeMap::new();
-    for (name, limits) in entries {
-        let tenant = TenantId::parse(name).map_err(|source| ConfigError::Tenant {
-            tenant: name.clone(),
-            origin: origin.to_owned(),
-            source,
-        })?;
-        if *limits == Node::Nothing {
-            return Err(shape(&format!("overrides.{name}"), limits, "a block of limits; write `{}` for an empty one"));
-        }
-        tenants.insert(tenant, limits_of(limits, &format!("overrides of {name} in {origin}"), defaults)?);
-    }
-    Ok(tenants)
-}
-
-fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<FileLimits, ConfigError> {
-    let mut values = NO_VALUES.clone();
-    values.add_parsed(value, origin, &EnvVariableSource::Process)?;
-    let given: Vec<_> =
-        values.key_specs().iter().filter(|spec| values.is_explicitly_set(spec.key)).map(|spec| spec.field).collect();
-    let limits = Limits::load_over(defaults.clone(), &mut values)?;
-    // Compare the two retention periods only if this tenant sets `hourly_retention_period` itself. It is valid for a tenant to raise only
-    // `retention_period`, even above the default `hourly_retention_period`.
-    if given.contains(&HOURLY_RETENTION) {
-        limits.validate_hourly_retention(origin)?;
-    }
-    Ok((Arc::new(limits), given))
 }
 
 /// Lets a limit be set by its bare field name, such as `retention_period`. A tenant's overrides are written without the `limits.` prefix.

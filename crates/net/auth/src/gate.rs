@@ -1,9 +1,13 @@
 //! Lets the access check of a request look up the tenants and tokens that are managed through the admin API.
 
 use std::fmt::Debug;
+use std::future::poll_fn;
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::Poll;
 
-use flamelake_model::{ErrorCode, StatusError, TenantId};
+use async_trait::async_trait;
+use flamelake_model::{ErrorCode, NamePattern, StatusError, TenantId};
 
 use crate::{AccessRight, TokenGrant};
 
@@ -71,6 +75,16 @@ pub trait TenantAndTokenDirectory: Debug + Send + Sync {
     fn record_request(&self, record: AccessAttempt<'_>);
 }
 
+/// Knows the tenants that have profiles (docs/design/teams.md#which-tenants-exist).
+#[async_trait]
+pub trait TenantList: Debug + Send + Sync {
+    /// Returns the tenants that match one of the patterns.
+    async fn find_matching(&self, patterns: &[NamePattern]) -> Result<Vec<TenantId>, StatusError>;
+    /// Adds a tenant that is about to get profiles. Returns `false` if it is new, and `max` tenants already begin with `prefix`. A `max` of
+    /// 0 means no limit.
+    async fn add_within_limit(&self, tenant: &TenantId, prefix: &str, max: usize) -> bool;
+}
+
 /// Detects that a tenant was removed while a request was running. A new tenant may be created under the same name, and a slow request must
 /// not reach that tenant's data. So this remembers which tenant each name referred to when the request was admitted.
 #[derive(Debug, Default)]
@@ -86,6 +100,17 @@ impl TenantRemovalDetector {
             (tenant, life)
         };
         Self { gate: Some(Arc::clone(gate)), lives: tenants.into_iter().map(with_life).collect() }
+    }
+
+    /// Runs `work`, and stops it with an error if one of the tenants is removed in the meantime.
+    pub fn run_while_tenants_exist<F: Future>(
+        &self,
+        mut work: Pin<&mut F>,
+    ) -> impl Future<Output = Result<F::Output, StatusError>> {
+        poll_fn(move |context| match self.check_tenants_still_exist() {
+            Ok(()) => work.as_mut().poll(context).map(Ok),
+            Err(error) => Poll::Ready(Err(error)),
+        })
     }
 
     /// Fails if one of the tenants has been removed since the request was admitted.

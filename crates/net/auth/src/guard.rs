@@ -10,13 +10,14 @@ use flamelake_runtime::metrics::Metric as _;
 use http::{HeaderMap, HeaderValue, Request, header};
 use prometheus::{IntCounterVec, Registry};
 
+use crate::query_patterns::QueryPatterns;
 use crate::session::SESSION_PREFIX;
 use crate::tenant::{has_conflicting_tenant_headers, unauthenticated};
 use crate::tokens::{Identity, looks_like_token};
 use crate::{
-    AccessAttempt, AccessRight, ExpiringCookieCipher, StoredToken, TENANT_HEADER, TenancyMode, TenantAndTokenDirectory,
-    TenantRemovalDetector, TenantScope, TokenCreatorKind, TokenGrant, TokensFile, VisibleTenants, credentials,
-    hash_token, possible_tokens_in_tenant_header,
+    AccessAttempt, AccessRight, ExpiringCookieCipher, PushPermit, StoredToken, TENANT_HEADER, TenancyMode,
+    TenantAndTokenDirectory, TenantList, TenantRemovalDetector, TenantScope, TokenCreatorKind, TokensFile,
+    VisibleTenants, credentials, hash_token, possible_tokens_in_tenant_header,
 };
 
 /// The credentials that a path requires.
@@ -61,6 +62,7 @@ pub struct AccessGuard {
     /// Decrypts and checks the sessions of signed-in users. `None` if single sign-on is disabled.
     sign_on: Option<Arc<ExpiringCookieCipher>>,
     gate: Option<Arc<dyn TenantAndTokenDirectory>>,
+    tenant_list: Option<Arc<dyn TenantList>>,
 }
 
 /// Information about a request that only the listening port can provide, such as its route and its origin.
@@ -91,6 +93,10 @@ pub struct AuthorisedAccess {
     pub own_tenants: Option<Vec<TenantId>>,
     /// Detects whether one of the request's tenants is removed while the request runs. The request is then stopped.
     pub lives: TenantRemovalDetector,
+    /// For a push with multi-tenancy, the further tenants that its labels may choose.
+    pub push_permit: Option<PushPermit>,
+    /// The patterns that [`AccessGuard::expand_patterns`] has yet to add to `tenants`.
+    patterns: Option<Box<QueryPatterns>>,
 }
 
 /// The facts about a request that [`AccessGuard::admit`] passes on to the check for suspended or removed tenants.
@@ -109,6 +115,29 @@ struct CallerIdentity {
     tenants: Option<HeaderValue>,
     /// The identity behind the token or session, if the request has a valid one.
     token: Option<Identity>,
+    /// The patterns of a query, whose tenants are not in `tenants`.
+    patterns: Option<Box<QueryPatterns>>,
+}
+
+impl CallerIdentity {
+    /// Leaves the request's tenant header as it is.
+    fn with_own_header(headers: &HeaderMap, token: Option<Identity>) -> Self {
+        Self { tenants: headers.get(TENANT_HEADER).cloned(), token, patterns: None }
+    }
+
+    /// Returns `None` unless the request is a query with patterns. `scope` must allow the tenants that it names besides them.
+    fn with_patterns(
+        required: RequiredAccess,
+        headers: &HeaderMap,
+        scope: &TenantScope,
+    ) -> Result<Option<Self>, StatusError> {
+        if !matches!(required, RequiredAccess::Needs(AccessRight::Query) | RequiredAccess::Account) {
+            return Ok(None);
+        }
+        let Some(patterns) = QueryPatterns::from_request(headers, scope)? else { return Ok(None) };
+        check_scope(scope, &patterns.names)?;
+        Ok(Some(Self { tenants: to_header(&patterns.names)?, token: None, patterns: Some(Box::new(patterns)) }))
+    }
 }
 
 impl AccessGuard {
@@ -140,7 +169,7 @@ impl AccessGuard {
             &["reason"],
         )
         .exported_to(registry);
-        Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None, gate: None }
+        Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None, gate: None, tenant_list: None }
     }
 
     /// Also accepts the sessions of signed-in users, which `session_cipher` decrypts. `None` means that single sign-on is disabled.
@@ -152,6 +181,11 @@ impl AccessGuard {
     /// `directory` provides that data.
     pub fn with_tenant_and_token_directory(self, directory: Arc<dyn TenantAndTokenDirectory>) -> Self {
         Self { gate: Some(directory), ..self }
+    }
+
+    /// Lets queries use patterns of tenants, and lets labels choose the tenants of pushes. Both also require the directory.
+    pub fn with_tenant_list(self, tenant_list: Arc<dyn TenantList>) -> Self {
+        Self { tenant_list: Some(tenant_list), ..self }
     }
 
     /// Adapts the guard to the admin port. Without tokens, every caller there counts as an operator. The metrics there show all tenants.
@@ -183,7 +217,7 @@ impl AccessGuard {
                 "the request has several different X-Scope-OrgID headers: send only one. A query can name several tenants in it, as in a|b",
             )),
             Some(_) => self.admit_by_token(tenancy, required, request.headers()),
-            None => self.admit_without_token(required, request.headers(), transport),
+            None => self.admit_without_token(tenancy, required, request.headers(), transport),
         };
         let admitted = match self.gate.as_deref().filter(|_| required != RequiredAccess::Open) {
             Some(gate) => {
@@ -192,7 +226,7 @@ impl AccessGuard {
             }
             None => admitted,
         };
-        let CallerIdentity { tenants, token } =
+        let CallerIdentity { tenants, token, patterns } =
             admitted.inspect_err(|error| self.refused.with_label_values(&[error.code.name()]).inc())?;
         let visible_tenants = self.visible_tenants(tenancy, transport, token.as_ref());
         let own_tenants = token
@@ -218,8 +252,36 @@ impl AccessGuard {
             }
         };
         let lives = self.gate.as_ref().map(|gate| TenantRemovalDetector::new(gate, served)).unwrap_or_default();
+        let is_push = tenancy == TenancyMode::Multi && required == RequiredAccess::Needs(AccessRight::Push);
+        let push_permit = is_push.then(|| self.permit_push(token.as_ref())).flatten();
         let caller_name = token.map(|token| name_caller(&token, required, tenancy));
-        Ok(AuthorisedAccess { access: required, tenants, caller_name, visible_tenants, own_tenants, lives })
+        Ok(AuthorisedAccess {
+            access: required,
+            tenants,
+            caller_name,
+            visible_tenants,
+            own_tenants,
+            lives,
+            push_permit,
+            patterns,
+        })
+    }
+
+    fn permit_push(&self, token: Option<&Identity>) -> Option<PushPermit> {
+        let scope = token.map_or(TenantScope::All, |identity| identity.grant.tenants.clone());
+        Some(PushPermit { scope, gate: self.gate.clone()?, list: self.tenant_list.clone()? })
+    }
+
+    /// Completes the tenants of an admitted query that has patterns. Other requests pass unchanged.
+    pub async fn expand_patterns(&self, access: &mut AuthorisedAccess) -> Result<(), StatusError> {
+        let Some(patterns) = access.patterns.take() else { return Ok(()) };
+        let (Some(gate), Some(list)) = (&self.gate, &self.tenant_list) else {
+            return Err(StatusError::unimplemented("this port does not support patterns of tenants"));
+        };
+        let tenants = Box::pin(patterns.expand(&**list, &**gate)).await?;
+        access.tenants = to_header(&tenants)?;
+        access.lives = TenantRemovalDetector::new(gate, tenants);
+        Ok(())
     }
 
     /// Returns the access that a request's path requires, and the name of the request's token. The audit log records both for a refused
@@ -377,7 +439,7 @@ impl AccessGuard {
         let identity = self.identify(headers, required);
         if required == RequiredAccess::Open {
             // Credentials are optional here, but a valid token can reveal more, such as the metrics of its tenants.
-            return Ok(CallerIdentity { tenants: headers.get(TENANT_HEADER).cloned(), token: identity.ok() });
+            return Ok(CallerIdentity::with_own_header(headers, identity.ok()));
         }
         let identity = identity?;
         if let RequiredAccess::Needs(right) = required
@@ -385,11 +447,15 @@ impl AccessGuard {
         {
             return Err(denied(format!("this token lacks the right {}, which this request requires", right.name())));
         }
+        let scope = &identity.grant.tenants;
         let tenants = match tenancy {
             TenancyMode::Single => check_single_tenant(&identity, required),
-            TenancyMode::Multi => tenant_header(&identity.grant, headers),
+            TenancyMode::Multi => match CallerIdentity::with_patterns(required, headers, scope)? {
+                Some(caller) => return Ok(CallerIdentity { token: Some(identity), ..caller }),
+                None => tenant_header(scope, headers),
+            },
         };
-        Ok(CallerIdentity { tenants: tenants?, token: Some(identity) })
+        Ok(CallerIdentity { tenants: tenants?, token: Some(identity), patterns: None })
     }
 
     /// Identifies the caller by the `Authorization` header, which holds a token or a session, or else by the session cookie.
@@ -428,6 +494,7 @@ impl AccessGuard {
     /// other requests are admitted.
     fn admit_without_token(
         &self,
+        tenancy: TenancyMode,
         required: RequiredAccess,
         headers: &HeaderMap,
         transport: &impl RequestTransportInfo,
@@ -446,7 +513,11 @@ impl AccessGuard {
                 ))
             })?;
         }
-        Ok(CallerIdentity { tenants: headers.get(TENANT_HEADER).cloned(), token: None })
+        let with_patterns = match tenancy {
+            TenancyMode::Single => None,
+            TenancyMode::Multi => CallerIdentity::with_patterns(required, headers, &TenantScope::All)?,
+        };
+        Ok(with_patterns.unwrap_or_else(|| CallerIdentity::with_own_header(headers, None)))
     }
 
     /// Checks whether the caller is an operator on a port without tokens. The error is the reason why not.
@@ -493,10 +564,14 @@ fn name_caller(identity: &Identity, required: RequiredAccess, tenancy: TenancyMo
 }
 
 /// Returns the tenants to which a token or signed-in user is restricted. Returns `None` if there is no restriction, which includes a token
-/// for `anonymous` on a server without multi-tenancy.
+/// for `anonymous` on a server without multi-tenancy. Patterns are left out, because they never give the right `admin`.
 fn find_own_tenants(identity: &Identity, tenancy: TenancyMode) -> Option<&[TenantId]> {
     match &identity.grant.tenants {
-        TenantScope::Some(own) if tenancy == TenancyMode::Multi || !own.contains(&TenantId::anonymous()) => Some(own),
+        TenantScope::Some { names: own, .. }
+            if tenancy == TenancyMode::Multi || !own.contains(&TenantId::anonymous()) =>
+        {
+            Some(own)
+        }
         _ => None,
     }
 }
@@ -535,20 +610,28 @@ fn check_single_tenant(identity: &Identity, required: RequiredAccess) -> Result<
 
 /// Returns the tenants that the request names, if the token allows them all. If it names no tenant, returns the token's default tenant, if
 /// any.
-fn tenant_header(grant: &TokenGrant, headers: &HeaderMap) -> Result<Option<HeaderValue>, StatusError> {
-    let text = match headers.get(TENANT_HEADER).filter(|value| !value.is_empty()) {
-        None => grant.tenants.single_tenant().map(|tenant| tenant.as_str().to_owned()),
-        Some(_) => {
-            let named = TenancyMode::Multi.tenants(headers)?;
-            if let Some(other) = named.iter().find(|tenant| !grant.tenants.allows(tenant)) {
-                return Err(denied(format!(
-                    "this token does not allow the tenant {other}, which the header X-Scope-OrgID names"
-                )));
-            }
-            Some(named.iter().map(TenantId::as_str).collect::<Vec<_>>().join("|"))
+fn tenant_header(scope: &TenantScope, headers: &HeaderMap) -> Result<Option<HeaderValue>, StatusError> {
+    if headers.get(TENANT_HEADER).is_none_or(HeaderValue::is_empty) {
+        return to_header(scope.single_tenant().map_or(&[], std::slice::from_ref));
+    }
+    let named = TenancyMode::Multi.tenants(headers)?;
+    check_scope(scope, named.as_slice())?;
+    to_header(named.as_slice())
+}
+
+fn check_scope(scope: &TenantScope, named: &[TenantId]) -> Result<(), StatusError> {
+    match named.iter().find(|tenant| !scope.allows(tenant)) {
+        Some(other) => {
+            Err(denied(format!("this token does not allow the tenant {other}, which the header X-Scope-OrgID names")))
         }
-    };
-    let value = text.as_deref().map(HeaderValue::from_str).transpose();
+        None => Ok(()),
+    }
+}
+
+/// Returns the value of a tenant header, or `None` for an empty list.
+fn to_header(tenants: &[TenantId]) -> Result<Option<HeaderValue>, StatusError> {
+    let text = tenants.iter().map(TenantId::as_str).collect::<Vec<_>>().join("|");
+    let value = (!text.is_empty()).then(|| HeaderValue::try_from(text)).transpose();
     value.map_err(|_| StatusError::internal("the tenant id contains characters that are not valid in an HTTP header"))
 }
 

@@ -11,7 +11,10 @@ mod cipher;
 mod session;
 mod credentials;
 mod tokens;
+mod group_patterns;
 mod gate;
+mod query_patterns;
+mod push_permit;
 mod guard;
 mod config;
 mod sign_on;
@@ -20,11 +23,12 @@ pub use cipher::CookieCipher;
 pub use config::SignOnConfig;
 pub use credentials::{find_cookie, normalise_datadog_auth_headers};
 pub use gate::{
-    AccessAttempt, StoredToken, TenantAndTokenDirectory, TenantRemovalDetector, TokenCreatorKind,
+    AccessAttempt, StoredToken, TenantAndTokenDirectory, TenantList, TenantRemovalDetector, TokenCreatorKind,
     possible_tokens_in_tenant_header,
 };
 pub use guard::{AccessGuard, AuthorisedAccess, RequestTransportInfo, RequiredAccess, TokenlessAdminAccess};
 pub use pkce::{pkce_challenge, random_url_safe_text};
+pub use push_permit::PushPermit;
 pub use rights::{AccessRight, AccessRights, TenantScope, TokenGrant};
 pub use session::{ExpiringCookieCipher, SignedInUser};
 pub use sign_on::{CallbackParams, LoginParams, SingleSignOnService};

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use flamelake_model::TenantId;
+use flamelake_model::{NamePattern, TenantId, TenantSelector};
 
 /// Something a token may do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,34 +73,56 @@ impl fmt::Display for AccessRights {
 pub enum TenantScope {
     /// Every tenant, written as `*`.
     All,
-    /// Only the listed tenants.
-    Some(Vec<TenantId>),
+    /// Only some tenants.
+    Some {
+        /// The tenants that are listed by name.
+        names: Vec<TenantId>,
+        /// Patterns for further tenants.
+        patterns: Vec<NamePattern>,
+    },
 }
 
 impl TenantScope {
-    /// Parses `*` or comma-separated tenant IDs. The error is a message for the user.
+    /// Parses `*`, or comma-separated tenant IDs and patterns. The error is a message for the user.
     pub fn parse(text: &str) -> Result<Self, String> {
         if text == "*" {
             return Ok(Self::All);
         }
-        let tenants = text.split(',').map(TenantId::parse).collect::<Result<Vec<_>, _>>();
-        tenants.map(Self::Some).map_err(|error| {
-            format!("invalid tenants {text:?}: {error}; use comma-separated tenant ids, or * for all tenants")
-        })
+        let (names, patterns) = TenantSelector::parse_all(text.split(',')).map_err(|error| {
+            format!(
+                "invalid tenants {text:?}: {error}; use comma-separated tenant ids and patterns, or * for all tenants"
+            )
+        })?;
+        Ok(Self::Some { names, patterns })
     }
 
     /// Whether the scope includes `tenant`.
     pub fn allows(&self, tenant: &TenantId) -> bool {
         match self {
             Self::All => true,
-            Self::Some(tenants) => tenants.contains(tenant),
+            Self::Some { names, patterns } => {
+                names.contains(tenant) || patterns.iter().any(|pattern| pattern.matches(tenant.as_str()))
+            }
         }
     }
 
-    /// Returns the tenant if the scope lists exactly one. It is the default for requests without a tenant header.
+    /// Whether the scope has a pattern.
+    pub(crate) fn has_patterns(&self) -> bool {
+        matches!(self, Self::Some { patterns, .. } if !patterns.is_empty())
+    }
+
+    /// Returns a warning for each name that was probably meant as a pattern.
+    pub fn list_warnings(&self) -> Vec<String> {
+        match self {
+            Self::Some { names, .. } => names.iter().filter_map(TenantSelector::warn_of_star).collect(),
+            Self::All => Vec::new(),
+        }
+    }
+
+    /// Returns the tenant if the scope lists exactly one by name. It is the default for requests without a tenant header.
     pub(crate) fn single_tenant(&self) -> Option<&TenantId> {
         match self {
-            Self::Some(tenants) => tenants.first().filter(|_| tenants.len() == 1),
+            Self::Some { names, .. } => names.first().filter(|_| names.len() == 1),
             Self::All => None,
         }
     }
@@ -108,10 +130,9 @@ impl TenantScope {
 
 impl fmt::Display for TenantScope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::All => f.write_str("*"),
-            Self::Some(tenants) => f.write_str(&tenants.iter().map(TenantId::as_str).collect::<Vec<_>>().join(",")),
-        }
+        let Self::Some { names, patterns } = self else { return f.write_str("*") };
+        let all = names.iter().map(ToString::to_string).chain(patterns.iter().map(ToString::to_string));
+        f.write_str(&all.collect::<Vec<_>>().join(","))
     }
 }
 
@@ -125,14 +146,27 @@ pub struct TokenGrant {
 }
 
 impl TokenGrant {
+    /// Parses the tenants and the rights of a token or a group. The error is a message for the user.
+    pub fn parse(tenants: &str, rights: &str) -> Result<Self, String> {
+        let grant = Self { tenants: TenantScope::parse(tenants)?, rights: AccessRights::parse(rights)? };
+        // An administrator of some tenants may store a number of tokens per tenant, and a pattern has no limit of tenants.
+        if grant.tenants.has_patterns() && grant.rights.has(AccessRight::Admin) {
+            return Err(
+                "the right admin cannot be given for a pattern: name the tenants, or use * for an operator".to_owned()
+            );
+        }
+        Ok(grant)
+    }
+
     /// Returns the union of the tenants and of the rights of both grants.
     pub(crate) fn union(self, other: Self) -> Self {
         let tenants = match (self.tenants, other.tenants) {
-            (TenantScope::Some(mut tenants), TenantScope::Some(more)) => {
-                tenants.extend(more);
-                tenants.sort();
-                tenants.dedup();
-                TenantScope::Some(tenants)
+            (TenantScope::Some { mut names, mut patterns }, TenantScope::Some { names: more, patterns: further }) => {
+                names.extend(more);
+                names.sort();
+                names.dedup();
+                patterns.extend(further);
+                TenantScope::Some { names, patterns }
             }
             _ => TenantScope::All,
         };

@@ -253,7 +253,13 @@ impl SingleSignOnService {
         let claims = self.provider.fetch_claims(code, &sign_in.verifier, &sign_in.nonce).await;
         let claims = claims.context("the sign-in failed at the OpenID Connect provider")?;
         let name = claims.name();
-        let groups = claims.groups(self.provider.groups_claim(), &self.tokens.groups());
+        let claim = self.provider.groups_claim();
+        let mut listed = self.tokens.groups();
+        let has_rights = |group: &&str| self.tokens.find_group_grant(group).is_some();
+        listed.extend(claims.list_sent_groups(claim).into_iter().filter(has_rights).map(str::to_owned));
+        listed.sort_unstable();
+        listed.dedup();
+        let groups = claims.groups(claim, &listed);
         let groups = groups.with_context(|| {
             format!("{name} is signed in at the provider, but has no rights on this Flamelake server")
         })?;

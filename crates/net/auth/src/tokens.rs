@@ -1,9 +1,9 @@
 //! The tokens file. A line `sha256:HASH TENANTS RIGHTS [NAME]` defines a token, and a line `group:NAME TENANTS RIGHTS` defines the rights
-//! of a group of signed-in users.
+//! of a group of signed-in users. A line `groups:PATTERN TENANTS RIGHTS` does so for [many groups](crate::group_patterns).
 //!
 //! Only hashes are stored, and tokens are looked up by hash. The duration of a lookup therefore does not reveal how close a guess was.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -11,9 +11,10 @@ use std::sync::Arc;
 use aws_lc_rs::digest;
 use aws_lc_rs::rand::{SecureRandom as _, SystemRandom};
 use flamelake_config::{Secret, read_text};
-use flamelake_model::{ErrorCode, HasErrorCode};
+use flamelake_model::{ErrorCode, HasErrorCode, NamePattern};
 use parking_lot::RwLock;
 
+use crate::group_patterns::GroupPatterns;
 use crate::{AccessRight, AccessRights, SignedInUser, TenantScope, TokenGrant};
 
 /// Maximum size of the tokens file, which is enough for 100,000 tokens. A larger file is refused without being read.
@@ -30,12 +31,15 @@ type Hash = [u8; 32];
 
 /// The prefix of a line in the tokens file that defines the rights of a group of users.
 const GROUP_PREFIX: &str = "group:";
+/// The prefix of a line for all groups that match a pattern. A group's name can look like a pattern, so the prefix must differ.
+const GROUPS_PREFIX: &str = "groups:";
 
 /// The token or user group to which a line of the tokens file applies.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 enum Holder {
     Token(Hash),
     Group(String),
+    Groups(NamePattern),
 }
 
 /// Why a tokens file is rejected. An error identifies a line by its number and never quotes the token or hash.
@@ -124,6 +128,7 @@ struct State {
     /// The file content from which `grants` was parsed, kept to detect changes.
     text: String,
     grants: Arc<HashMap<Holder, Identity>>,
+    group_patterns: GroupPatterns,
     /// The names of the tokens whose lines were deleted while this process ran.
     deleted: HashMap<Holder, Arc<str>>,
 }
@@ -152,6 +157,11 @@ impl TokensFile {
             return Err(TokensFileError::Empty { path: self.path.clone() });
         }
         let grants = Arc::new(parse(&text)?);
+        let of_pattern = |(holder, identity): (&Holder, &Identity)| match holder {
+            Holder::Groups(pattern) => Some((pattern.clone(), identity.grant.clone())),
+            Holder::Token(_) | Holder::Group(_) => None,
+        };
+        let group_patterns = GroupPatterns::new(grants.iter().filter_map(of_pattern).collect());
         let mut state = self.state.write();
         let gone = state
             .grants
@@ -159,7 +169,7 @@ impl TokensFile {
             .filter(|(holder, _)| !grants.contains_key(holder))
             .map(|(holder, token)| (holder.clone(), Arc::clone(&token.name)));
         let deleted = gone.chain(state.deleted.clone()).take(DELETED_MAX).collect();
-        *state = State { text, grants, deleted };
+        *state = State { text, grants, group_patterns, deleted };
         Ok(true)
     }
 
@@ -182,6 +192,13 @@ impl TokensFile {
         tokens
     }
 
+    /// Returns a warning for each tenant name that was probably meant as a pattern.
+    pub fn list_warnings(&self) -> Vec<String> {
+        let grants = Arc::clone(&self.state.read().grants);
+        let warnings = BTreeSet::from_iter(grants.values().flat_map(|identity| identity.grant.tenants.list_warnings()));
+        warnings.iter().map(|warning| format!("auth.tokens-file: {warning}")).collect()
+    }
+
     /// Whether the tokens file contains a token with this hexadecimal SHA-256.
     pub fn has_token_with_hash(&self, sha256: &str) -> bool {
         let mut hash = [0; 32];
@@ -202,24 +219,29 @@ impl TokensFile {
         let grants = Arc::clone(&self.state.read().grants);
         let name = |holder: &Holder| match holder {
             Holder::Group(name) => Some(name.clone()),
-            Holder::Token(_) => None,
+            Holder::Token(_) | Holder::Groups(_) => None,
         };
         let mut groups: Vec<String> = grants.keys().filter_map(name).collect();
         groups.sort_unstable();
         groups
     }
 
+    /// Returns what a group may do. Its own line wins over a pattern.
+    pub(crate) fn find_group_grant(&self, group: &str) -> Option<TokenGrant> {
+        let state = self.state.read();
+        let own = state.grants.get(&Holder::Group(group.to_owned())).map(|identity| identity.grant.clone());
+        own.or_else(|| state.group_patterns.find_grant(group))
+    }
+
     /// Returns the identity of a signed-in user, with the combined rights and tenants of their groups. If some groups have the `needed`
     /// right, only those groups are combined. For example, a user may delete in tenant A through one group and only read tenant B through
     /// another. Combining both would allow deletes in B.
     pub(crate) fn identify_user(&self, user: &SignedInUser, needed: Option<AccessRight>) -> Option<Identity> {
-        let grants = Arc::clone(&self.state.read().grants);
-        let of_group = |group: &String| grants.get(&Holder::Group(group.clone()));
-        let mut groups: Vec<&Identity> = user.groups.iter().filter_map(of_group).collect();
-        if groups.iter().any(|identity| needed.is_some_and(|right| identity.has(right))) {
-            groups.retain(|identity| needed.is_none_or(|right| identity.has(right)));
+        let mut grants = Vec::from_iter(user.groups.iter().filter_map(|group| self.find_group_grant(group)));
+        if let Some(right) = needed.filter(|right| grants.iter().any(|grant| grant.rights.has(*right))) {
+            grants.retain(|grant| grant.rights.has(right));
         }
-        let all = groups.iter().map(|identity| identity.grant.clone()).reduce(TokenGrant::union)?;
+        let all = grants.into_iter().reduce(TokenGrant::union)?;
         Some(Identity { grant: all, name: user.name.as_str().into(), is_exact: true })
     }
 }
@@ -274,21 +296,28 @@ fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
                 .to_owned(),
         );
     };
-    let identity = |is_exact, words: std::str::SplitAsciiWhitespace<'_>| {
-        let grant = TokenGrant { tenants: TenantScope::parse(tenants)?, rights: AccessRights::parse(rights)? };
-        Ok::<_, String>(Identity { grant, name: words.collect::<Vec<_>>().join(" ").into(), is_exact })
-    };
+    let name: Arc<str> = words.collect::<Vec<_>>().join(" ").into();
     if let Some(group) = digits.strip_prefix(GROUP_PREFIX) {
-        // Decode the group name. A space in it is written as `%20`, because spaces separate the fields of a line.
-        let group = group.replace("%20", " ").replace("%25", "%");
-        return Ok((Holder::Group(group), identity(true, words)?));
+        let grant = TokenGrant::parse(tenants, rights)?;
+        return Ok((Holder::Group(unescape_group(group)), Identity { grant, name, is_exact: true }));
+    }
+    if let Some(groups) = digits.strip_prefix(GROUPS_PREFIX) {
+        let pattern = NamePattern::parse(&unescape_group(groups)).map_err(|error| error.to_string())?;
+        // Each group gets one tenant for each pattern of this line, so every right is allowed.
+        let grant = TokenGrant { tenants: TenantScope::parse(tenants)?, rights: AccessRights::parse(rights)? };
+        return Ok((Holder::Groups(pattern), Identity { grant, name, is_exact: true }));
     }
     let mut hash = [0; 32];
     let exact = digits.strip_prefix(EXACT_PREFIX);
     hex::decode_to_slice(exact.unwrap_or(digits), &mut hash).map_err(|_| {
         "the first word is not a SHA-256 in 64 hexadecimal digits; never put the token itself here".to_owned()
     })?;
-    Ok((Holder::Token(hash), identity(exact.is_some(), words)?))
+    Ok((Holder::Token(hash), Identity { grant: TokenGrant::parse(tenants, rights)?, name, is_exact: exact.is_some() }))
+}
+
+/// Decodes a group name. A space in it is written as `%20`, because spaces separate the fields of a line.
+fn unescape_group(written: &str) -> String {
+    written.replace("%20", " ").replace("%25", "%")
 }
 
 /// Escapes a group name for the tokens file: `%` becomes `%25`, and a space becomes `%20`.
@@ -390,6 +419,35 @@ mod tests {
         assert_eq!(may(&["team a", "ops"], None).unwrap(), "* query,admin");
         assert_eq!(may(&["team a"], Some(AccessRight::Push)).unwrap(), "a query");
         assert_eq!(may(&["x"], None), None);
+    }
+
+    #[test]
+    fn a_pattern_of_groups_gives_each_group_its_own_tenant() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let text = "groups:~team-* ~ns-* query\ngroups:~team-*-leads ~ns-* query,admin\ngroups:~/sso/* ~*,common query\n\
+                    group:team-platform ~ns-* query\ngroup:~old-* old-* query\n";
+        std::fs::write(file.path(), text).unwrap();
+        let tokens = TokensFile::open(file.path()).unwrap();
+        let may =
+            |group: &str| tokens.find_group_grant(group).map(|grant| format!("{} {}", grant.tenants, grant.rights));
+        assert_eq!(may("team-shop").unwrap(), "ns-shop query");
+        assert_eq!(may("team-shop-leads").unwrap(), "ns-shop query,admin");
+        assert_eq!(may("/sso/shop").unwrap(), "common,shop query");
+        assert_eq!(may("team-platform").unwrap(), "~ns-* query");
+        for group in ["shop", "old-shop", "team-a,b", "team-a|b", "/sso/~*", "/sso/", "/sso/.."] {
+            assert_eq!(may(group), None, "{group}");
+        }
+        for group in ["team-*", "/sso/*", "~old-*"] {
+            let tenants = tokens.find_group_grant(group).unwrap().tenants;
+            assert!(
+                ["ns-shop", "old-shop"].iter().all(|name| !tenants.allows(&TenantId::parse(name).unwrap())),
+                "{group}"
+            );
+        }
+        assert!(matches!(&tokens.list_warnings()[..], [only] if only.contains("write \"~old-*\"")));
+        for line in ["group:a ~ns-* admin", &format!("{ABC} a,~* admin")] {
+            assert!(parse(line).unwrap_err().to_string().contains("admin cannot be given for a pattern"));
+        }
     }
 
     #[test]

@@ -3,13 +3,15 @@
 use http::HeaderMap;
 use tokio::time::Instant;
 
-use crate::RequestTenants;
+use crate::{PushPermit, RequestTenants};
 
 /// The metadata of a request.
 #[derive(Clone, Debug)]
 pub struct RequestContext {
     /// The tenants whose data the request is about.
     pub tenants: RequestTenants,
+    /// For a push, the further tenants that its labels may choose.
+    pub push_permit: Option<PushPermit>,
     /// All request headers.
     pub headers: HeaderMap,
     /// When the client stops waiting, at which point the handler's future is dropped. `None` if there is no deadline.

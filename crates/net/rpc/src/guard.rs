@@ -5,10 +5,8 @@
 
 mod audit;
 
-use std::future::poll_fn;
 use std::net::IpAddr;
 use std::pin::pin;
-use std::task::Poll;
 
 use axum::body::Body;
 use axum::extract::MatchedPath;
@@ -79,22 +77,31 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
     if request.uri().path() == "/profiling/v1/input" {
         normalise_datadog_auth_headers(request.headers_mut(), tenancy);
     }
-    let admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
-    let AuthorisedAccess { access, tenants, caller_name, visible_tenants, own_tenants, lives } = match admission {
-        Ok(admission) => admission,
-        Err(error) => {
-            let mut response = error_response(error, request.method(), request.headers());
-            if guard.is_single_sign_on_enabled() {
-                offer_sign_on(&mut response);
+    let mut admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
+    if let Ok(access) = &mut admission
+        && let Err(error) = guard.expand_patterns(access).await
+    {
+        admission = Err(error);
+    }
+    let AuthorisedAccess { access, tenants, caller_name, visible_tenants, own_tenants, lives, push_permit, .. } =
+        match admission {
+            Ok(admission) => admission,
+            Err(error) => {
+                let mut response = error_response(error, request.method(), request.headers());
+                if guard.is_single_sign_on_enabled() {
+                    offer_sign_on(&mut response);
+                }
+                let (access, name) = guard.required_access_and_token_name(&request);
+                if let Some(attempt) = audit::Change::from_refused(access, &request, name.as_deref()) {
+                    attempt.log(&response);
+                }
+                return response;
             }
-            let (access, name) = guard.required_access_and_token_name(&request);
-            if let Some(attempt) = audit::Change::from_refused(access, &request, name.as_deref()) {
-                attempt.log(&response);
-            }
-            return response;
-        }
-    };
+        };
     request.extensions_mut().insert(visible_tenants);
+    if let Some(permit) = push_permit {
+        request.extensions_mut().insert(permit);
+    }
     request.extensions_mut().insert(match access {
         RequiredAccess::Operator | RequiredAccess::Needs(AccessRight::Admin) => Requester::Operator,
         // The tenant header of an open path is not checked.
@@ -139,12 +146,8 @@ async fn run_during<F: Future<Output = Response<Body>>>(
 ) -> Response<Body> {
     let method = request.method().clone();
     let content_type = request.headers().get(header::CONTENT_TYPE).cloned();
-    let mut handler = pin!(next(request));
-    let handled = poll_fn(|context| match lives.check_tenants_still_exist() {
-        Ok(()) => handler.as_mut().poll(context).map(Ok),
-        Err(error) => Poll::Ready(Err(error)),
-    });
-    handled.await.unwrap_or_else(|error| {
+    let handler = pin!(next(request));
+    lives.run_while_tenants_exist(handler).await.unwrap_or_else(|error| {
         error_response(error, &method, &HeaderMap::from_iter(content_type.map(|value| (header::CONTENT_TYPE, value))))
     })
 }

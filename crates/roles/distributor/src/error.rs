@@ -1,7 +1,7 @@
 //! The errors that refuse a profile or a whole push, and the reasons under which the metrics count discarded profiles
 //! (docs/compatibility/ingest.md#refusals).
 
-use flamelake_model::{ErrorCode, HasErrorCode, StatusError};
+use flamelake_model::{ErrorCode, HasErrorCode, StatusError, TenantId};
 use flamelake_pprof::{DecodeError, RejectReason};
 
 /// Why a profile or a part of it was discarded. It is the value of the metric label `reason`.
@@ -59,6 +59,12 @@ pub enum DiscardReason {
     InflightBytes,
     /// The blocks of the tenant are larger than allowed.
     StoredBytesLimit,
+    /// The label that `tenant_from_label` names does not give a valid tenant name.
+    InvalidTenant,
+    /// The token does not allow the tenant that the label chooses, or that tenant is suspended or removed.
+    TenantRefused,
+    /// The label would create a tenant beyond `max_tenants_from_label`.
+    TenantLimit,
 }
 
 impl DiscardReason {
@@ -89,6 +95,9 @@ impl DiscardReason {
             Self::ThreadLabels => "thread_labels",
             Self::StoredBytesLimit => "stored_bytes_limit",
             Self::InflightBytes => "inflight_bytes",
+            Self::InvalidTenant => "invalid_tenant",
+            Self::TenantRefused => "tenant_refused",
+            Self::TenantLimit => "tenant_limit",
         }
     }
 
@@ -120,6 +129,11 @@ impl DiscardReason {
             }
             Self::StoredBytesLimit => "Raise max_stored_bytes, shorten the retention, or delete profiles.",
             Self::ServiceLimit => "Keep ids out of service_name, or raise max_services_per_tenant.",
+            Self::InvalidTenant => "Give the label of tenant_from_label one value that is valid in a tenant's name.",
+            Self::TenantRefused => "Allow the tenant in the sender's token, or resume or create the tenant.",
+            Self::TenantLimit => {
+                "Raise max_tenants_from_label, create the tenant, or shorten the retention of unused tenants."
+            }
             Self::InflightBytes => {
                 "Repeat the push. If this happens often, add distributors or raise distributor.inflight-bytes-max."
             }
@@ -133,6 +147,8 @@ impl DiscardReason {
             | Self::ServiceLimit
             | Self::StoredBytesLimit
             | Self::InflightBytes => ErrorCode::ResourceExhausted,
+            Self::TenantRefused => ErrorCode::PermissionDenied,
+            Self::TenantLimit => ErrorCode::FailedPrecondition,
             _ => ErrorCode::InvalidArgument,
         }
     }
@@ -167,14 +183,35 @@ pub enum PushError {
     /// The ingester refused the push or failed. It is not counted as discarded, because a retry may succeed.
     #[error("{0}")]
     Storage(StatusError),
+    /// One tenant's part of a split request was refused. The code is one that agents do not retry.
+    #[error("{0}")]
+    PartRefused(StatusError),
 }
 
 impl PushError {
+    /// Converts the error of one tenant's part into an error of the split request. A refusal that concerns only this tenant becomes
+    /// final, because a retry would delay the profiles of all other tenants (docs/design/teams.md#what-the-agents-do-with-the-answer).
+    pub(crate) fn for_split_request(self, tenant: &TenantId) -> Self {
+        use ErrorCode::{DataLoss, FailedPrecondition, InvalidArgument, PermissionDenied};
+        let code = self.code();
+        let is_of_server = match &self {
+            Self::Rejected { reason, .. } => *reason == DiscardReason::InflightBytes,
+            Self::Storage(_) => !matches!(code, InvalidArgument | PermissionDenied | DataLoss),
+            Self::NoProfiles | Self::PartRefused(_) => false,
+        };
+        let message = format!("tenant {tenant}: {self}");
+        match code {
+            _ if is_of_server => Self::Storage(StatusError::new(code, message)),
+            InvalidArgument | PermissionDenied => Self::PartRefused(StatusError::new(code, message)),
+            _ => Self::PartRefused(StatusError::new(FailedPrecondition, message)),
+        }
+    }
+
     /// The reason under which the error is counted, or `None` if the profile itself is not the cause.
     pub(crate) fn discard_reason(&self) -> Option<DiscardReason> {
         match self {
             Self::Rejected { reason, .. } => Some(*reason),
-            Self::NoProfiles | Self::Storage(_) => None,
+            Self::NoProfiles | Self::Storage(_) | Self::PartRefused(_) => None,
         }
     }
 
@@ -188,7 +225,7 @@ impl PushError {
             Self::Rejected { reason, .. } => {
                 matches!(reason, DiscardReason::RateLimited | DiscardReason::InflightBytes)
             }
-            Self::NoProfiles => false,
+            Self::NoProfiles | Self::PartRefused(_) => false,
             Self::Storage(error) => {
                 matches!(error.code, ResourceExhausted | Unavailable | DeadlineExceeded | Aborted | Canceled)
             }
@@ -207,7 +244,7 @@ impl HasErrorCode for PushError {
         match self {
             Self::Rejected { reason, .. } => reason.code(),
             Self::NoProfiles => ErrorCode::InvalidArgument,
-            Self::Storage(error) => error.code,
+            Self::Storage(error) | Self::PartRefused(error) => error.code,
         }
     }
 }

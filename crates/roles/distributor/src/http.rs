@@ -4,6 +4,7 @@
 pub(crate) mod query;
 mod datadog;
 
+use std::pin::pin;
 use std::sync::Arc;
 
 use axum::body::Body;
@@ -18,16 +19,18 @@ use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
 use flamelake_rpc::content_encoding::{self, BodyDecompressionError};
 use flamelake_rpc::{HttpError, RpcError, TenancyMode};
 use flamelake_wire::pushes::IngestResponse;
+use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode, header};
 use http_body_util::BodyExt as _;
 
 use crate::Distributor;
-use crate::declarations::{ALL_TYPES, report_cumulative};
+use crate::declarations::ALL_TYPES;
 use crate::error::DiscardReason;
 use crate::file::decode_profile_file;
 use crate::limits::decode_limits;
 use crate::refusals::DiscardReport;
 use crate::report::PushReport;
+use crate::split::{Recipient, Sender};
 
 /// The routes of `/ingest` for the public port.
 pub fn ingest_routes(distributor: Arc<Distributor>, tenancy: TenancyMode) -> Router {
@@ -65,16 +68,32 @@ impl Distributor {
     async fn ingest(&self, tenancy: TenancyMode, request: Request) -> Result<IngestResponse, HttpError> {
         let (parts, body) = request.into_parts();
         let tenants = tenancy.tenants(&parts.headers)?;
-        let tenant = tenants.single_tenant_for_write()?;
+        let sender = Sender { tenant: tenants.single_tenant_for_write()?, permit: parts.extensions.get() };
         if parts.method != Method::POST {
             return Err(HttpError::new(StatusCode::METHOD_NOT_ALLOWED, "send profiles with POST"));
         }
+        // Parse the query string a first time, only to learn the service name and the labels. If the body is refused, the refusal is
+        // reported under that service. Errors in the query string are reported later.
+        let named = query::parse(parts.uri.query().unwrap_or_default(), content_type(&parts.headers), 0);
+        let (service, labels) =
+            named.map(|(source, _)| (source.service_name().to_owned(), source.app.labels)).unwrap_or_default();
+        let Recipient { tenant, lives } = self.choose_for_whole_request(sender, &service, &labels).await?;
+        // Datadog's libraries send their labels in the body. In any other body, labels are part of the profile.
+        let permit = sender.permit.filter(|_| parts.extensions.get::<datadog::TagsInBody>().is_some());
+        let work = pin!(self.ingest_as(Sender { tenant: &tenant, permit }, service, &parts, body));
+        lives.run_while_tenants_exist(work).await?
+    }
+
+    async fn ingest_as(
+        &self,
+        sender: Sender<'_>,
+        service: String,
+        parts: &Parts,
+        body: Body,
+    ) -> Result<IngestResponse, HttpError> {
+        let tenant = sender.tenant;
         let limits = self.limits.for_tenant(tenant);
         let content_type = content_type(&parts.headers);
-        // Parse the query string a first time, only to learn the service name. If the body is refused, the refusal is reported under that
-        // service. Errors in the query string are reported below.
-        let named = query::parse(parts.uri.query().unwrap_or_default(), content_type, 0);
-        let service = named.map(|(source, _)| source.service_name().to_owned()).unwrap_or_default();
         let body = self.receive_body(tenant, &service, body, &parts.headers, &limits).await?;
         let body = self.decompress_body(tenant, &service, body, &parts.headers, &limits).await?;
         let now_ns = self.clock.unix_nanos();
@@ -93,11 +112,13 @@ impl Distributor {
                 )
             })?;
         let bytes = body.len() as u64;
-        let DecodedRequestBody { mut series, mut idle, skipped, mut warnings } =
+        let DecodedRequestBody { series, idle, skipped, mut warnings } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
-        warnings.extend(report_cumulative(&self.metrics, tenant, &series).map(str::to_owned));
+        let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
+        let mut request = self.split(sender, series, idle).await;
+        warnings.extend(self.report_cumulative_parts(&request).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
-        for one in series.iter_mut().chain(&mut idle) {
+        for one in request.series_mut() {
             // The label `__delta__="true"` declares cumulative values, and was needed only to warn the client about them. Remove it, so
             // that it does not count against the limit on labels.
             one.labels.retain(|(name, value)| name != label_name::CONVERT_TO_DELTAS_LABEL || value != "true");
@@ -105,8 +126,7 @@ impl Distributor {
                 one.labels.push((label_name::GAUGE_SAMPLE_TYPES_LABEL.to_owned(), ALL_TYPES.to_owned()));
             }
         }
-        let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
-        let pushed = self.push_decoded(tenant, series, idle).await.and_then(PushReport::into_result);
+        let pushed = self.push_parts(request).await.and_then(PushReport::into_result);
         pushed.map_err(|RpcError { status: error, .. }| match error.code {
             ErrorCode::InvalidArgument if !is_stacks_only(format, content_type) => {
                 HttpError::new(StatusCode::UNPROCESSABLE_ENTITY, error.message)

@@ -13,6 +13,7 @@ mod reports;
 mod cardinality;
 mod file;
 mod batch;
+mod split;
 mod push;
 mod report;
 mod route;

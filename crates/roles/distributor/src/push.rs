@@ -37,6 +37,16 @@ fn service_of(jobs: &[ProfileJob]) -> &str {
     jobs.first().map_or("", |job| refusals::service_name(&job.labels))
 }
 
+/// A push whose profiles are checked and encoded, but not yet sent to an ingester.
+pub(crate) struct PreparedPush {
+    request: Arc<Request>,
+    /// One entry for each profile that the client sent.
+    names: Vec<ProfileRef>,
+    labels: Vec<Arc<labels::LabelPairs>>,
+    prepared: Vec<Result<Option<PreparedProfile>, PushError>>,
+    _inflight: InflightReservation,
+}
+
 impl Distributor {
     /// Stores a batch. `Ok` means that every profile is durable and visible to queries, unless it was empty or dropped by a rule.
     ///
@@ -71,6 +81,17 @@ impl Distributor {
         series: Vec<IncomingSeries>,
         idle: Vec<IncomingSeries>,
     ) -> Result<PushReport, RpcError> {
+        let push = self.prepare_push(tenant, series, idle).await?;
+        Ok(self.store_push(push).await)
+    }
+
+    /// Checks the limits of a request, and prepares each profile.
+    pub(crate) async fn prepare_push(
+        &self,
+        tenant: &TenantId,
+        series: Vec<IncomingSeries>,
+        idle: Vec<IncomingSeries>,
+    ) -> Result<PreparedPush, RpcError> {
         let limits = self.limits.for_tenant(tenant);
         let idle = jobs(idle, &limits);
         let mut jobs = jobs(series, &limits);
@@ -89,7 +110,7 @@ impl Distributor {
         request.rate_bytes =
             (jobs.len() > 1).then(|| jobs.iter().map(|job| request.rate_estimate(&job.content, &job.labels)).sum());
         let request = Arc::new(request);
-        let _inflight = self.reserve(&request, &jobs)?;
+        let inflight = self.reserve(&request, &jobs)?;
         let span = tracing::trace_span!(target: "flamelake::span", "decode", profiles = jobs.len());
         let prepared = self.prepare(&request, jobs, limits.push_max_concurrency).instrument(span).await;
         // The uncompressed size is known only now. Nothing has been sent to an ingester yet, so the whole request can still be refused.
@@ -101,6 +122,13 @@ impl Distributor {
                 .record_discarded(tenant, DiscardReport { reason, profiles, bytes, service: "", message: &message });
             return Err(StatusError::from_error_with_code(&error).into());
         }
+        Ok(PreparedPush { request, names, labels, prepared, _inflight: inflight })
+    }
+
+    /// Sends the prepared profiles to the ingesters, and collects the failures.
+    pub(crate) async fn store_push(&self, push: PreparedPush) -> PushReport {
+        let PreparedPush { request, names, labels, prepared, _inflight } = push;
+        let tenant = &request.tenant;
         let sizes = Vec::from_iter(prepared.iter().map(|result| match result {
             Ok(Some(profile)) => Some(profile.bytes),
             Ok(None) | Err(_) => None,
@@ -120,7 +148,7 @@ impl Distributor {
         let rate_wait = request.rate_decision.get().and_then(|decision| decision.err());
         // Build the report only for the profiles that the client sent. The decoder may have appended empty profiles that represent idle
         // processes. Those have no entry in `names`, so `zip` drops their outcomes.
-        Ok(PushReport::new(names.into_iter().zip(outcomes), rate_wait))
+        PushReport::new(names.into_iter().zip(outcomes), rate_wait)
     }
 
     /// Refuses the request if the tenant stores more than `max_stored_bytes`. While the stored size is unknown, the request passes.

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::time::Duration;
 
-use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError};
+use flamelake_model::{ErrorCode, HasErrorCode as _, StatusError, TenantId};
 use flamelake_rpc::RpcError;
 
 use crate::error::{DiscardReason, PushError};
@@ -38,6 +38,8 @@ impl ProfileRef {
 #[derive(Debug, Default)]
 pub(crate) struct PushReport {
     failed: Vec<(ProfileRef, PushError)>,
+    /// The number of further profiles that failed for the same reason as one in `failed`.
+    failed_alike: usize,
     has_stored: bool,
     /// If the rate limit refused the request, how long the client must wait until it would pass.
     rate_wait: Option<Duration>,
@@ -54,12 +56,29 @@ impl PushReport {
             };
             // The rate limit refuses the whole request, so it is reported once.
             let is_rate_error = error.discard_reason() == Some(DiscardReason::RateLimited);
-            if !(is_rate_error && has_rate_error) {
+            if is_rate_error && has_rate_error {
+                report.failed_alike += 1;
+            } else {
                 report.failed.push((name, error));
             }
             has_rate_error |= is_rate_error;
         }
         report
+    }
+
+    /// Adds the report of one tenant's part of a split request. `positions` has the index of each of its series in the request.
+    pub(crate) fn add_part(&mut self, tenant: &TenantId, positions: &[usize], part: Self) {
+        self.has_stored |= part.has_stored;
+        self.failed_alike += part.failed_alike;
+        for (name, error) in part.failed {
+            self.failed.push((ProfileRef { series: positions[name.series], ..name }, error.for_split_request(tenant)));
+        }
+    }
+
+    /// Adds a part that failed as a whole. `series` is the index of its first series in the request.
+    pub(crate) fn add_failed_part(&mut self, series: usize, profiles: usize, error: PushError) {
+        self.failed.push((ProfileRef { series, id: String::new() }, error));
+        self.failed_alike += profiles.saturating_sub(1);
     }
 
     /// Combines all errors into one. A transient error determines the status code, so that the client retries instead of losing that
@@ -78,10 +97,12 @@ impl PushReport {
     /// If some profiles were stored and all others were refused permanently, it returns the number of refused profiles and the error
     /// message. Otherwise it fails like [`PushReport::into_result`].
     pub(crate) fn into_partial_result(self) -> Result<Option<(usize, String)>, RpcError> {
-        let is_refused =
-            |error: &PushError| error.discard_reason().is_some() || error.code() == ErrorCode::InvalidArgument;
+        let is_refused = |error: &PushError| {
+            matches!(error, PushError::Rejected { .. } | PushError::PartRefused(_))
+                || error.code() == ErrorCode::InvalidArgument
+        };
         let is_partial = self.has_stored && self.errors().all(|error| is_refused(error) && !error.is_transient());
-        let refused = self.failed.len();
+        let refused = self.failed.len() + self.failed_alike;
         match self.into_result() {
             Err(error) if is_partial => Ok(Some((refused, error.status.message))),
             other => other.map(|()| None),

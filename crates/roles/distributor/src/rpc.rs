@@ -9,9 +9,10 @@ use flamelake_model::{ErrorCode, StatusError};
 use flamelake_rpc::{MethodIdempotence, RequestContext, RequestMemoryAccount, RpcError, RpcRouter};
 use prost::Message as _;
 
-use crate::declarations::report_cumulative;
-use crate::error::DiscardReason;
+use crate::error::{DiscardReason, PushError};
 use crate::refusals::DiscardReport;
+use crate::report::PushReport;
+use crate::split::Sender;
 use crate::{Distributor, IncomingSeries, ProfileContent, PushBatch, UnvalidatedProfile, otlp};
 
 const PUSH: &str = "/push.v1.PusherService/Push";
@@ -31,11 +32,20 @@ pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, b
             let distributor = Arc::clone(&push);
             async move {
                 let tenant = context.tenants.single_tenant_for_write()?;
-                let batch = PushBatch::from(request);
+                let PushBatch { series } = PushBatch::from(request);
+                if series.is_empty() {
+                    return Err(StatusError::from_error_with_code(&PushError::NoProfiles));
+                }
+                let sender = Sender { tenant, permit: context.push_permit.as_ref() };
+                let request = distributor.split(sender, series, Vec::new()).await;
                 // Record the services that send cumulative values. Ignore the returned warning for the client, because `PushResponse` has
                 // no field for it, unlike the OTLP response.
-                report_cumulative(&distributor.metrics, tenant, &batch.series);
-                distributor.push(tenant, batch).await?;
+                distributor.report_cumulative_parts(&request);
+                distributor
+                    .push_parts(request)
+                    .await
+                    .and_then(PushReport::into_result)
+                    .map_err(|error| error.status)?;
                 Ok(PushResponse {})
             }
         })
@@ -83,8 +93,9 @@ async fn export(
             .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: "", message });
     })?;
     let DecodedRequestBody { series, idle, .. } = batch;
-    let warning = report_cumulative(&distributor.metrics, tenant, &series);
-    let refused = distributor.push_decoded(tenant, series, idle).await?.into_partial_result()?;
+    let request = distributor.split(Sender { tenant, permit: context.push_permit.as_ref() }, series, idle).await;
+    let warning = distributor.report_cumulative_parts(&request);
+    let refused = distributor.push_parts(request).await?.into_partial_result()?;
     // OTLP expresses a warning as a partial success without rejected profiles.
     let partial_success =
         refused.or(warning.map(|warning| (0, warning.to_owned()))).map(|(profiles, error_message)| {

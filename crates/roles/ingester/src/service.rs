@@ -121,6 +121,12 @@ impl Ingester {
         self.shared.head.forget(tenant)
     }
 
+    /// Lists the tenants that have rows which are not in blocks.
+    pub fn list_unflushed_tenants(&self) -> Vec<TenantId> {
+        let heads = self.shared.head.tenants().into_iter();
+        heads.filter(|head| !head.uncovered_logs().is_empty()).map(|head| head.tenant.clone()).collect()
+    }
+
     /// Whether this ingester has written all its rows into blocks and deleted its logs.
     pub fn is_wal_deleted(&self) -> bool {
         self.has_deleted_logs.load(Ordering::Relaxed)

@@ -33,12 +33,14 @@ mod layout;
 mod timeline;
 mod history;
 mod listing;
+mod patterns;
 mod lease;
 mod backup;
 mod restore;
 
 pub use backup::{BackupReport, BackupRequest};
 pub use listing::{SnapshotSummary, list_snapshots};
+pub use patterns::{find_stored_tenants, find_tenants_of_snapshot};
 pub use place::StorageOrBackup;
 pub use progress::{ProgressCounters, ProgressEvent, ProgressReporter, format_timestamp};
 pub use restore::{ChangesToUndo, RepairCounts, RepairRequest, RestoreRequest, RestoredProfileCounts};

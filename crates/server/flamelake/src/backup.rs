@@ -14,11 +14,12 @@ use std::time::Duration;
 use anyhow::{Context as _, anyhow, ensure};
 use flamelake_backup::{
     BackupRequest, ProgressCounters, ProgressEvent, ProgressReporter, RepairCounts, RepairRequest, RestoreRequest,
-    RestoredProfileCounts, SnapshotSummary, StorageOrBackup, format_timestamp, list_snapshots,
+    RestoredProfileCounts, SnapshotSummary, StorageOrBackup, find_stored_tenants, find_tenants_of_snapshot,
+    format_timestamp, list_snapshots,
 };
 use flamelake_cli::terminal::{print_to_stderr, print_to_stdout};
 use flamelake_journal::{BucketLogStore, FileLogStore, JournalMetrics, LogLocation, LogStore};
-use flamelake_model::TenantId;
+use flamelake_model::{NamePattern, TenantId};
 use flamelake_object_storage::{Bucket, backup_status};
 use flamelake_ring::{ClusterMemberRecord, MemberStoreKeyChange, open_member_store};
 use flamelake_runtime::clock::SystemClock;
@@ -43,7 +44,7 @@ pub(crate) async fn run(
     server: &ServerSettings,
     backup: Option<&ServerSettings>,
 ) -> anyhow::Result<()> {
-    let Command { tenants, action } = command;
+    let Command { mut tenants, patterns, action } = command;
     let require_backup = || backup.context("specify the location of the backup with the --backup.* flags");
     let progress = ProgressCounters::default();
     let bar = ProgressBar::new_spinner();
@@ -57,6 +58,7 @@ pub(crate) async fn run(
                 let place = to_place(open_backup(backup).await?, Vec::new(), backup);
                 let report =
                     ProgressReporter { listener: &|event| print_to_stderr(describe(event).trim_end()), ..report };
+                tenants.extend(find_tenants_of_snapshot(&place, &patterns, None, report).await?);
                 let snapshots = list_snapshots(&place, &Vec::from_iter(tenants), report).await?;
                 print_to_stdout(&if is_json {
                     format!("{:#}\n", serde_json::json!(snapshots))
@@ -66,7 +68,7 @@ pub(crate) async fn run(
                 Ok(None)
             }
             Action::Backup(flags) => {
-                back_up(tenants, flags, server, require_backup()?, report).await?;
+                back_up(tenants, &patterns, flags, server, require_backup()?, report).await?;
                 Ok(Some("backed up".to_owned()))
             }
             Action::Repair { tenant, block, at_ms } => {
@@ -95,6 +97,7 @@ pub(crate) async fn run(
                 // Also open the write-ahead logs of the storage that is being restored. The restore then counts profiles that are not in
                 // blocks yet as already present.
                 let storage = to_place(bucket.clone(), open_logs(server, &bucket).await?, server);
+                tenants.extend(find_tenants_of_snapshot(&source, &patterns, at_ms, report).await?);
                 let restore = RestoreRequest {
                     backup: &source,
                     storage: &storage,
@@ -123,18 +126,22 @@ pub(crate) async fn run(
 
 /// Takes a snapshot, and records the outcome for each tenant in the storage. Fails if any tenant has failed.
 async fn back_up(
-    tenants: BTreeSet<TenantId>,
+    mut tenants: BTreeSet<TenantId>,
+    patterns: &[NamePattern],
     flags: BackupFlags,
     server: &ServerSettings,
     backup: &ServerSettings,
     report: ProgressReporter<'_>,
 ) -> anyhow::Result<()> {
     let BackupFlags { keep, force_replace, verify_all, is_watched } = flags;
-    let job = Job { place: name_storage(backup), tenants: tenants.clone(), is_watched, began_ms: now_ms() };
+    let words = tenants.iter().map(ToString::to_string).chain(patterns.iter().map(ToString::to_string));
+    let mut job = Job { place: name_storage(backup), tenants: words.collect(), is_watched, began_ms: now_ms() };
     let bucket = open_existing_bucket(server, &SystemClock::shared(), &Registry::new())?;
     let take_snapshot = async {
         let target = to_place(reach_backup(open_target(backup), backup).await?, Vec::new(), backup);
         let storage = to_place(bucket.clone(), open_logs(server, &bucket).await?, server);
+        tenants.extend(find_stored_tenants(&storage, patterns, report).await?);
+        job.tenants.extend(tenants.iter().map(ToString::to_string));
         BackupRequest { storage: &storage, backup: &target, tenants, keep, force_replace, verify_all, report }
             .run()
             .await

@@ -17,7 +17,7 @@ use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
 use flamelake_ring::{ClusterRole, EtcdUniqueNameRegistry};
 use flamelake_rpc::tls::ListenerTlsFiles;
-use flamelake_rpc::{AllowedHosts, PathPrefix};
+use flamelake_rpc::{AllowedHosts, PathPrefix, TenancyMode};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
 use prometheus::Registry;
@@ -98,15 +98,22 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
     AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
     PathPrefix::parse(&settings.http_tls.path_prefix).map_err(anyhow::Error::msg)?;
     if !settings.auth_tokens_file.is_empty() {
-        TokensFile::open(Path::new(&settings.auth_tokens_file))?;
+        warnings.extend(TokensFile::open(Path::new(&settings.auth_tokens_file))?.list_warnings());
     }
     let file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
     let limits = TenantLimits::open(settings.limits.clone(), file)?;
     warnings.extend(warn_of_retention("retention-period", limits.defaults()));
-    for (tenant, own) in limits.overrides().iter() {
+    warnings.extend(limits.list_warnings());
+    let lines = limits.list_overrides_and_patterns();
+    for (tenant, own) in &lines {
         if own.retention_period != limits.defaults().retention_period {
             warnings.extend(warn_of_retention(&format!("retention_period of tenant {tenant}"), own));
         }
+    }
+    let mut all = lines.iter().map(|(_, own)| &**own).chain([limits.defaults()]);
+    if settings.tenancy() == TenancyMode::Single && all.any(|own| !own.tenant_from_label.is_empty()) {
+        warnings
+            .push("tenant_from_label has no effect without multi-tenancy: set auth.multitenancy-enabled".to_owned());
     }
     Ok(warnings)
 }

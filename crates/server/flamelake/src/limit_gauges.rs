@@ -26,7 +26,7 @@ pub(crate) fn register(limits: &Arc<TenantLimits>, registry: &Registry) {
         ),
         overrides: GaugeVec::named(
             "flamelake_limits_overrides",
-            "Limits of tenants that differ from the defaults.",
+            "Limits of tenants that differ from the defaults. The tenant can be a pattern, such as `~ns-*`.",
             &["limit_name", "tenant"],
         ),
     };
@@ -57,7 +57,7 @@ impl Collector for LimitGauges {
             self.defaults.with_label_values(&[*name]).set(*number);
         }
         self.overrides.reset();
-        for (tenant, limits) in self.limits.overrides().iter() {
+        for (tenant, limits) in &self.limits.list_overrides_and_patterns() {
             for own in numeric_limits(limits).into_iter().filter(|own| !defaults.contains(own)) {
                 self.overrides.with_label_values(&[own.0, tenant.as_str()]).set(own.1);
             }

@@ -13,7 +13,7 @@ use flamelake_runtime::format_error_chain;
 use flamelake_runtime::metrics::Metric as _;
 use prometheus::{IntGaugeVec, Registry};
 use tokio_util::sync::CancellationToken;
-use tracing::{error, info};
+use tracing::{error, info, warn};
 
 use crate::contribution::Contribution;
 use crate::tls::Tls;
@@ -25,15 +25,28 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 trait Reloadable: Send + Sync {
     /// Returns whether the content has changed. On an error, the previous content stays in use.
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>>;
+
+    /// Describes what is valid in the content, but probably a mistake.
+    fn list_warnings(&self) -> Vec<String> {
+        Vec::new()
+    }
 }
 
 impl Reloadable for TenantLimits {
+    fn list_warnings(&self) -> Vec<String> {
+        Self::list_warnings(self)
+    }
+
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
         Ok(Self::reload_if_changed(self)?)
     }
 }
 
 impl Reloadable for TokensFile {
+    fn list_warnings(&self) -> Vec<String> {
+        Self::list_warnings(self)
+    }
+
     fn reload(&self) -> Result<bool, Box<dyn Error + Send + Sync>> {
         Ok(Self::reload_if_changed(self)?)
     }
@@ -135,6 +148,7 @@ impl Reloader {
                     good.set(1);
                     if changed || !last_error.is_empty() {
                         info!(file = *name, "a changed file was loaded");
+                        file.list_warnings().iter().for_each(|warning| warn!(file = *name, "{warning}"));
                         last_error.clear();
                     }
                 }

@@ -12,7 +12,7 @@ mod admin;
 
 use std::sync::Arc;
 
-use flamelake_admin::TenantDirectory;
+use flamelake_admin::{AdminService, TenantDirectory};
 use flamelake_api::roles::{
     Budget, ClusterMemberClient, IngesterAdminApi, IngesterApi, IngesterDiscoveryForDeletes, IngesterQueryApi,
     QueryIngesterLocator, StandaloneIngester, StoreGatewayApi,
@@ -44,6 +44,7 @@ pub(crate) struct BuiltRoles {
     pub(crate) limits: Arc<TenantLimits>,
     pub(crate) tokens: Option<Arc<TokensFile>>,
     pub(crate) directory: Arc<TenantDirectory>,
+    pub(crate) admin: Arc<AdminService>,
 }
 
 /// Builds the roles of this process. When it returns, the write-ahead logs of earlier runs have been replayed, and the roles can serve
@@ -79,7 +80,7 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let (ingester, ownership) = ingester.map(|built| (built.ingester, built.ownership)).unzip();
     let (admin, operating) =
         admin::build(&deps, &store, &local, ingester.clone(), tokens.clone(), serving.meters.clone()).await;
-    let compacting = compactor::build(&deps, &store, &local, admin).await;
+    let compacting = compactor::build(&deps, &store, &local, Arc::clone(&admin)).await;
     let forgetting = removed_tenants::watch(&deps, serving.caches.clone());
     let contribution = Contribution::from_iter([serving, operating, compacting, forgetting]);
     Ok(BuiltRoles {
@@ -89,6 +90,7 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
         limits,
         tokens,
         directory: store.directory,
+        admin,
     })
 }
 

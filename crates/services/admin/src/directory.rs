@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flamelake_auth::{
-    AccessAttempt, AccessRight, AccessRights, StoredToken, TenantAndTokenDirectory, TenantScope, TokenCreatorKind,
-    TokenGrant, hash_token, possible_tokens_in_tenant_header,
+    AccessAttempt, AccessRight, StoredToken, TenantAndTokenDirectory, TokenCreatorKind, TokenGrant, hash_token,
+    possible_tokens_in_tenant_header,
 };
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
@@ -96,13 +96,7 @@ impl State {
 }
 
 pub(crate) fn parse_grant(tenants: &[String], rights: &[String]) -> Result<TokenGrant, StatusError> {
-    let parse = || {
-        Ok::<_, String>(TokenGrant {
-            tenants: TenantScope::parse(&tenants.join(","))?,
-            rights: AccessRights::parse(&rights.join(","))?,
-        })
-    };
-    parse().map_err(StatusError::invalid_argument)
+    TokenGrant::parse(&tenants.join(","), &rights.join(",")).map_err(StatusError::invalid_argument)
 }
 
 impl TenantDirectory {

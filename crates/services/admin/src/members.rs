@@ -35,6 +35,8 @@ pub(crate) enum MemberRequest {
     /// Makes the receiving process drop an erased tenant's in-memory data and cached catalog. Fails if it still has rows of the tenant that
     /// are not in blocks.
     Forget(String),
+    /// Requests the tenants of which the member has rows that are not in blocks.
+    UnflushedTenants,
 }
 
 #[async_trait]
@@ -64,7 +66,12 @@ impl ClusterBroadcastHandler for AdminService {
                     problem,
                     runbook,
                     knows_lives: true,
+                    knows_patterns: true,
                 })
+            }
+            MemberRequest::UnflushedTenants => {
+                let tenants = (self.deps.list_unflushed_tenants)();
+                encode_cluster_message_as_json(&Vec::from_iter(tenants.iter().map(TenantId::as_str)))
             }
             MemberRequest::Forget(tenant) => {
                 encode_cluster_message_as_json(&self.forget(&TenantId::parse(&tenant).map_err(to_status)?)?)
@@ -158,8 +165,18 @@ impl AdminService {
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
         let outdated = answers.iter().find(|answer| answer.result.as_ref().is_ok_and(|health| !health.knows_lives));
+        let without_patterns =
+            answers.iter().find(|answer| answer.result.as_ref().is_ok_and(|health| !health.knows_patterns));
         let decide_for_all = |state: &State| {
             let records = decide(state)?;
+            if let Some(MemberResponse { member, .. }) =
+                without_patterns.filter(|_| records.adds_pattern_or_split(&state.records))
+            {
+                let why = format!(
+                    "the member {member} runs an earlier release, which supports neither patterns nor tenant_from_label: finish the upgrade"
+                );
+                return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
+            }
             let known = &state.records.tenants;
             let begins_life =
                 records.tenants.iter().any(|(name, new)| known.get(name).is_some_and(|old| old.life < new.life));

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_config::LimitsSource as _;
 use flamelake_model::{StatusError, TenantId, TenantLife};
 use flamelake_runtime::boxed;
 use flamelake_wire::admin::TenantState;
@@ -51,6 +52,7 @@ impl AdminService {
                     self.keep_following(),
                     self.keep_version_marker(),
                     self.keep_sizes(),
+                    self.keep_tenant_list(),
                     self.keep_saving(&mut saved),
                     self.keep_erasing(),
                     self.keep_counting()
@@ -121,7 +123,7 @@ impl AdminService {
     async fn keep_sizes(&self) {
         let limits = &self.deps.directory.limits;
         while !self.deps.meters.is_empty() {
-            if limits.defaults().max_stored_bytes.0 > 0
+            if limits.limits_of_unlisted_tenants().iter().any(|shared| shared.max_stored_bytes.0 > 0)
                 || limits.overrides().values().any(|own| own.max_stored_bytes.0 > 0)
             {
                 let sizes = self.read_stored_bytes(true).await;

@@ -14,6 +14,7 @@ use flamelake_object_storage::Bucket;
 use prometheus::Registry;
 
 use crate::directory::TenantDirectory;
+use crate::tenant_list::KnownTenants;
 
 type TenantPredicate = Box<dyn Fn(&TenantId) -> bool + Send + Sync>;
 /// A cached sum of all usage counters that processes saved for one day. The first field lists the objects that were added up, each with its
@@ -38,6 +39,8 @@ pub struct AdminServiceDeps {
     pub owns: Option<TenantPredicate>,
     /// Drops a tenant from this process's ingester. Returns `false` if it still has rows that are not in blocks.
     pub forget_head: TenantPredicate,
+    /// Lists the tenants of which this process's ingester has rows that are not in blocks.
+    pub list_unflushed_tenants: Box<dyn Fn() -> Vec<TenantId> + Send + Sync>,
     /// The compactor's cleanup interval. It also determines how often the admin service looks for tenants to erase and for usage to count.
     pub cleanup_interval: Duration,
     /// Where metrics are registered.
@@ -63,6 +66,7 @@ pub struct AdminService {
     /// Caches the sum of the saved usage counters of each day. Counting the usage of many tenants would otherwise read them again for each
     /// tenant.
     pub(crate) meter_sums: tokio::sync::Mutex<BTreeMap<i64, MeterSum>>,
+    pub(crate) known_tenants: KnownTenants,
 }
 
 impl AdminService {
@@ -77,6 +81,7 @@ impl AdminService {
             bucket,
             run_id,
             meter_sums: tokio::sync::Mutex::default(),
+            known_tenants: KnownTenants::default(),
         })
     }
 

@@ -133,6 +133,7 @@ impl AdminService {
                 name: limit.name.to_owned(),
                 value: limit.value,
                 source: limit.source.to_owned(),
+                line: limit.line,
             })
             .collect()
     }

@@ -1,7 +1,7 @@
 //! Creates, lists and revokes tokens. The rules are in [`token_rules`](crate::token_rules).
 
 use flamelake_auth::{TokenCreatorKind, TokensFileEntry, generate_token, hash_token};
-use flamelake_model::{ErrorCode, StatusError};
+use flamelake_model::{ErrorCode, NamePattern, StatusError};
 use flamelake_rpc::ManageableTenants;
 use flamelake_wire::admin::{
     AccessTokenDetails, CreateTokenRequest, CreatedToken, ListedToken, TokenLifecycleTimestamps,
@@ -104,7 +104,10 @@ impl AdminService {
         state.check()?;
 
         let is_wanted = |tenants: &[String]| {
-            let acts_for = |wanted: &str| tenants.iter().any(|name| name == wanted || name == ALL_TENANTS);
+            let acts_for = |wanted: &str| {
+                let matches = |name: &str| NamePattern::parse(name).is_ok_and(|pattern| pattern.matches(wanted));
+                tenants.iter().any(|name| name == wanted || name == ALL_TENANTS || matches(name))
+            };
             may_manage(own, tenants) && tenant.is_none_or(acts_for)
         };
         let with_use = |details: AccessTokenDetails, sha256: &str, author: TokenCreatorKind| {

@@ -85,7 +85,7 @@ impl FindingsService {
             agenda.marked = self.store.list_tenants_with_findings().await?.into_iter().collect();
             agenda.marked_ms = Some(now_ms);
         }
-        let mut tenants = if limits.default_limits().findings_enabled {
+        let mut tenants = if limits.limits_of_unlisted_tenants().iter().any(|shared| shared.findings_enabled) {
             self.store.list_tenants().await?
         } else {
             limits.tenants_with_overrides()

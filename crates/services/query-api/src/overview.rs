@@ -8,6 +8,7 @@ mod release;
 mod leads;
 mod waits;
 mod marks;
+mod tenant_marks;
 mod shared_marks;
 mod trace;
 mod missing_ids;

@@ -181,7 +181,7 @@ impl Ruler {
     async fn tenants(&self, listing: &mut TenantListing) -> Result<BTreeSet<TenantId>, StatusError> {
         let mut tenants: BTreeSet<TenantId> = self.store.tenants().await?.into_iter().collect();
         let mut others = self.limits.tenants_with_overrides();
-        if !self.limits.default_limits().recording_rules.is_empty() {
+        if self.limits.limits_of_unlisted_tenants().iter().any(|shared| !shared.recording_rules.is_empty()) {
             if listing.reuses_left == 0 {
                 let tenants = self.store.tenants_with_data().await?;
                 let is_unchanged = !tenants.is_empty() && tenants == listing.tenants;

@@ -237,6 +237,9 @@ pub struct ServiceMarkList {
 pub struct ServiceMark {
     /// The value of `service_name`.
     pub service: String,
+    /// The service's tenant, if the request is for several tenants.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
     /// The kind of the lead, or `pod` for a rise of one pod.
     pub kind: String,
     /// Whether something is wrong. It is false for more work and for a warm-up.

@@ -37,13 +37,15 @@ impl TenantId {
 
     /// Parses the `a|b` list of an `X-Scope-OrgID` header into sorted, distinct ids. Metadata after a `:` is removed from each id.
     pub fn parse_list(header: &str) -> Result<Vec<Self>, TenantIdError> {
-        let mut tenants = header
-            .split('|')
-            .map(|part| Self::parse(part.split(':').next().unwrap_or_default().trim()))
-            .collect::<Result<Vec<_>, _>>()?;
+        let mut tenants = Self::split_list(header).map(Self::parse).collect::<Result<Vec<_>, _>>()?;
         tenants.sort();
         tenants.dedup();
         Ok(tenants)
+    }
+
+    /// Splits an `X-Scope-OrgID` header into its entries, without their metadata and without validating them.
+    pub fn split_list(header: &str) -> impl Iterator<Item = &str> {
+        header.split('|').map(|part| part.split(':').next().unwrap_or_default().trim())
     }
 
     /// The id as text.

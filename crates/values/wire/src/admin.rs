@@ -92,6 +92,9 @@ pub struct TenantLimitWithOrigin {
     pub value: String,
     /// Where the value comes from: `api`, `file` or `default`.
     pub source: String,
+    /// If the source is `file`, the tenant name or the pattern of the line that sets the value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub line: Option<String>,
 }
 
 /// The state of a tenant, ordered from fully working to removed.

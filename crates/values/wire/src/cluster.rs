@@ -67,6 +67,9 @@ pub struct ClusterMemberHealth {
     /// cannot.
     #[serde(default)]
     pub knows_lives: bool,
+    /// Whether the member supports patterns of tenants and the limit `tenant_from_label`. Members up to release 0.5.0 do not.
+    #[serde(default)]
+    pub knows_patterns: bool,
 }
 
 /// The current status of a compactor.

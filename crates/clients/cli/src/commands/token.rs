@@ -3,13 +3,13 @@
 
 use anyhow::Error;
 use clap::Args;
-use flamelake_auth::{AccessRights, TenantScope, TokenGrant, generate_datadog_token, generate_token};
+use flamelake_auth::{TokenGrant, generate_datadog_token, generate_token};
 
-use crate::output::terminal::print_to_stdout;
+use crate::output::terminal::{print_to_stderr, print_to_stdout};
 
 #[derive(Debug, Args)]
 pub(crate) struct Token {
-    /// Tenant that the token gives access to; `*` for all. Can be repeated.
+    /// Tenant that the token gives access to; a pattern such as `~ns-*` for many, or `*` for all. Can be repeated.
     #[arg(long = "for", required = true, value_name = "TENANT")]
     tenants: Vec<String>,
     /// What the token allows: push, query, delete, write-settings, admin. Can be repeated.
@@ -25,10 +25,8 @@ pub(crate) struct Token {
 
 impl Token {
     pub(crate) fn run(self) -> anyhow::Result<()> {
-        let grant = TokenGrant {
-            tenants: TenantScope::parse(&self.tenants.join(",")).map_err(Error::msg)?,
-            rights: AccessRights::parse(&self.rights.join(",")).map_err(Error::msg)?,
-        };
+        let grant = TokenGrant::parse(&self.tenants.join(","), &self.rights.join(",")).map_err(Error::msg)?;
+        grant.tenants.list_warnings().iter().for_each(|warning| print_to_stderr(warning));
         let generate = if self.datadog { generate_datadog_token } else { generate_token };
         let drawn = generate(&grant, &self.name).map_err(Error::msg)?;
         print_to_stdout(&format!("{}\n{}\n", drawn.token.expose(), drawn.line))

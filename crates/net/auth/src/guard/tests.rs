@@ -1,7 +1,7 @@
 //! Tests of which requests the guard admits, and for which tenants.
 
 use super::*;
-use crate::{AccessRights, generate_token};
+use crate::{AccessRights, TokenGrant, generate_token};
 
 fn access(path: &str) -> RequiredAccess {
     match path {

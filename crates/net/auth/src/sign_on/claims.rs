@@ -73,10 +73,15 @@ impl Claims {
         }
     }
 
+    /// Returns all groups that the provider has sent in `claim`, whether or not they count.
+    pub(super) fn list_sent_groups(&self, claim: &str) -> Vec<&str> {
+        find(&self.0, claim).map(texts).unwrap_or_default()
+    }
+
     /// Returns the user's groups that have a line in the tokens file. `claim` is the name of the claim that holds the user's groups, and
     /// `listed` contains the groups of the file. Fails if no group matches.
     pub(super) fn groups(&self, claim: &str, listed: &[String]) -> Result<Vec<String>, NoGroup> {
-        let sent = find(&self.0, claim).map(texts).unwrap_or_default();
+        let sent = self.list_sent_groups(claim);
         if sent.is_empty() {
             return Err(self.explain_absence(claim));
         }

@@ -7,9 +7,14 @@ use axum::{Json, Router};
 use http::Uri;
 use serde_json::json;
 
+/// Marks a request whose labels are the tags in its body. It is stored in the request's extensions.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct TagsInBody;
+
 pub(super) fn routes(ingest: MethodRouter) -> Router {
     let name = async |mut request: Request| {
         *request.uri_mut() = Uri::from_static("/ingest?name=unknown_service&spyName=datadog");
+        request.extensions_mut().insert(TagsInBody);
         request
     };
     // Accept and ignore traces and telemetry, because a library logs an error for each batch that is refused.

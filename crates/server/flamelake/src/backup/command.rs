@@ -8,7 +8,7 @@ use flamelake_backup::ChangesToUndo;
 use flamelake_block::meta::Ulid;
 use flamelake_cli::{ErrorWithExitCode, parse_time};
 use flamelake_config::{CommandLineFlags, parse_duration};
-use flamelake_model::TenantId;
+use flamelake_model::{NamePattern, TenantId, TenantSelector};
 
 use super::now_ms;
 
@@ -16,6 +16,8 @@ use super::now_ms;
 #[derive(Debug)]
 pub(crate) struct Command {
     pub(super) tenants: BTreeSet<TenantId>,
+    /// Patterns for further tenants. If there are neither tenants nor patterns, the command is for all tenants.
+    pub(super) patterns: Vec<NamePattern>,
     pub(super) action: Action,
 }
 
@@ -40,7 +42,11 @@ impl Command {
     /// Parses a backup command, and removes its flags from `flags`. Returns `None` if `words` name a different command.
     pub(crate) fn take(words: &[&str], flags: &mut CommandLineFlags) -> anyhow::Result<Option<Self>> {
         if let ["blocks", "repair", arguments @ ..] = words {
-            return Ok(Some(Self { tenants: BTreeSet::new(), action: take_repair(arguments, flags)? }));
+            return Ok(Some(Self {
+                tenants: BTreeSet::new(),
+                patterns: Vec::new(),
+                action: take_repair(arguments, flags)?,
+            }));
         }
         let action = match words.first() {
             Some(&"backup") => take_backup(flags)?,
@@ -52,13 +58,20 @@ impl Command {
             },
             _ => return Ok(None),
         };
-        let tenants: BTreeSet<_> = words[1..].iter().map(|name| parse_tenant(name)).collect::<Result<_, _>>()?;
-        if matches!(action, Action::Restore { new_name: Some(_), .. }) && tenants.len() != 1 {
+        let (mut tenants, mut patterns) = (BTreeSet::new(), Vec::new());
+        for word in &words[1..] {
+            match TenantSelector::parse(word) {
+                Ok(TenantSelector::Name(tenant)) => _ = tenants.insert(tenant),
+                Ok(TenantSelector::Pattern(pattern)) => patterns.push(pattern),
+                Err(error) => bail!(ErrorWithExitCode::usage_error(format!("tenant {word:?}: {error}"))),
+            }
+        }
+        if matches!(action, Action::Restore { new_name: Some(_), .. }) && (tenants.len() != 1 || !patterns.is_empty()) {
             bail!(ErrorWithExitCode::usage_error(
                 "--as requires exactly one tenant: write flamelake admin restore TENANT --as NAME"
             ));
         }
-        Ok(Some(Self { tenants, action }))
+        Ok(Some(Self { tenants, patterns, action }))
     }
 }
 

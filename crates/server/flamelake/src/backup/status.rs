@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_backup::BackupReport;
-use flamelake_model::TenantId;
 use flamelake_object_storage::backup_status::{ALL_TENANTS_WILDCARD, BackupOutcome, BackupRunResult};
 
 /// The location and the tenants of a backup run.
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) place: String,
-    /// The tenants to back up. An empty set means all tenants.
-    pub(super) tenants: BTreeSet<TenantId>,
+    /// The tenants to back up. A pattern has its own entry too, so that a run which finds no tenant is recorded. An empty set means all
+    /// tenants.
+    pub(super) tenants: BTreeSet<String>,
     pub(super) is_watched: bool,
     pub(super) began_ms: i64,
 }
@@ -24,7 +24,7 @@ impl Job {
             Some(outcomes) if !outcomes.has_shared_fault => BackupOutcome::Succeeded,
             _ => BackupOutcome::Failed,
         };
-        let mut by_tenant = BTreeMap::from_iter(self.tenants.iter().map(|tenant| (tenant.to_string(), common)));
+        let mut by_tenant = BTreeMap::from_iter(self.tenants.iter().map(|tenant| (tenant.clone(), common)));
         if self.tenants.is_empty() {
             by_tenant.insert(ALL_TENANTS_WILDCARD.to_owned(), common);
         }

@@ -27,6 +27,7 @@ pub(super) async fn build(
     let ring = deps.cluster.ring_handle();
     let has_peers = !deps.cluster.is_single_server();
     let owns = move |tenant: &TenantId| !has_peers || members.is_compactor_for(tenant);
+    let own_ingester = ingester.clone();
     let admin = AdminService::new(AdminServiceDeps {
         directory: Arc::clone(&store.directory),
         token_file,
@@ -37,6 +38,9 @@ pub(super) async fn build(
         owns: deps.roles.has(ClusterRole::Compactor).then(|| Box::new(owns) as _),
         forget_head: Box::new(move |tenant| {
             ingester.as_ref().is_none_or(|ingester| ingester.forget_tenant_if_fully_flushed(tenant))
+        }),
+        list_unflushed_tenants: Box::new(move || {
+            own_ingester.as_ref().map(|ingester| ingester.list_unflushed_tenants()).unwrap_or_default()
         }),
         cleanup_interval: deps.settings.compactor.cleanup_interval,
         registry: deps.registry.clone(),

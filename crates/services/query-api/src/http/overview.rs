@@ -82,7 +82,7 @@ async fn marks(
     let api = &routes.api;
     let result = shared_marks.join(api.list_tenant_lives(&caller), &selector, range, api.now().0.0);
     // Only the request that searches takes a turn in the queue.
-    let search = api.run(&caller, "marks", Box::pin(api.list_marks(&caller, &selector, range, findings)));
+    let search = api.run(&caller, "marks", Box::pin(api.list_marks_by_tenant(&caller, &selector, range, findings)));
     let marks = result.get_or_try_init(|| search).await?.clone();
     json(marks.map(|marks| move || Ok(marks))).await
 }

@@ -167,6 +167,7 @@ impl LeadList {
         let kind = if hint.kind == LeadKind::Rise && pod.is_some() { "pod" } else { hint.kind.name() };
         Some(ServiceMark {
             service: hint.to.service,
+            tenant: None,
             kind: kind.to_owned(),
             is_fault: hint.kind.is_fault(),
             text: hint.text,

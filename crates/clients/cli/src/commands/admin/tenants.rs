@@ -138,7 +138,7 @@ impl Tenants {
             .filter(|limit| shows_defaults || limit["source"] != "default");
         let receipt = ["requested_by", "requested_at_ms", "erase_at_ms", "done_at_ms", "objects", "bytes", "kept"];
         for (details, columns) in
-            [(&limits.cloned().collect(), &["name", "source", "value"][..]), (&tenant["removal"], &receipt)]
+            [(&limits.cloned().collect(), &["name", "source", "line", "value"][..]), (&tenant["removal"], &receipt)]
         {
             if self.api.output == CliOutputFormat::Table && ![Value::Null, json!([])].contains(details) {
                 print_to_stdout("\n")?;

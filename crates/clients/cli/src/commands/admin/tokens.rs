@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use anyhow::bail;
 use axum::http::Method;
 use clap::{Args, Subcommand};
-use flamelake_auth::hash_token;
+use flamelake_auth::{TenantScope, hash_token};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::admin::CreateTokenRequest;
 use serde_json::json;
@@ -13,7 +13,7 @@ use serde_json::json;
 use super::api::ApiArgs;
 use crate::exit::ErrorWithExitCode;
 use crate::output::rows::CliOutputFormat;
-use crate::output::terminal::print_to_stdout;
+use crate::output::terminal::{print_to_stderr, print_to_stdout};
 use crate::target::token_or_file;
 use crate::time;
 
@@ -53,7 +53,7 @@ enum Command {
 struct Create {
     /// Name of the token in lists and audit logs. It cannot be used for another token of the same tenants.
     name: String,
-    /// Tenant that the token gives access to; `*` for all. Can be repeated.
+    /// Tenant that the token gives access to; a pattern such as `~ns-*` for many, or `*` for all. Can be repeated.
     #[arg(long = "for", required = true, value_name = "TENANT")]
     tenants: Vec<String>,
     /// What the token allows: push, query, delete, write-settings, admin. Can be repeated.
@@ -83,6 +83,8 @@ impl Tokens {
                 // parameter `keep` tells the server not to update its expiry.
                 let keep = [("keep", create.from_file.is_none().then_some("true"))];
                 let answer = api.call(Method::PUT, &["tokens", &create.name], &keep, Some(create.to_body()?)).await?;
+                let scope = TenantScope::parse(&create.tenants.join(","));
+                scope.iter().flat_map(TenantScope::list_warnings).for_each(|warning| print_to_stderr(&warning));
                 match answer["token"].as_str() {
                     _ if self.api.output == CliOutputFormat::Json || create.from_file.is_some() => answer,
                     Some(token) => return print_to_stdout(&format!("{token}\n")),

@@ -1,0 +1,255 @@
+//! Splits a request among tenants by the label that the sender's limit `tenant_from_label` names (docs/design/teams.md).
+//!
+//! Each part is then an ordinary push of its tenant. Only the labels of a series count, and never those inside a profile.
+
+use std::collections::BTreeMap;
+use std::pin::pin;
+
+use flamelake_config::Limits;
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_rpc::{PushPermit, RpcError, TenantRemovalDetector};
+use futures::future::join_all;
+
+use crate::declarations::report_cumulative;
+use crate::error::{DiscardReason, PushError};
+use crate::push::PreparedPush;
+use crate::refusals::{DiscardReport, service_name};
+use crate::report::PushReport;
+use crate::{Distributor, IncomingSeries};
+
+/// The tenant that a request names, and the further tenants that its credentials allow.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Sender<'a> {
+    pub(crate) tenant: &'a TenantId,
+    /// `None` if the request must not be split.
+    pub(crate) permit: Option<&'a PushPermit>,
+}
+
+/// A tenant that may receive profiles of a request.
+#[derive(Debug)]
+pub(crate) struct Recipient {
+    pub(crate) tenant: TenantId,
+    /// Stops the push if the tenant is erased meanwhile. The access check does that for the sender's own tenant.
+    pub(crate) lives: TenantRemovalDetector,
+}
+
+/// A request whose series are assigned to their tenants.
+#[derive(Debug)]
+pub(crate) struct SplitRequest {
+    parts: Vec<(Recipient, Part)>,
+    /// The failures so far. `None` if no series has the label, so that the only part is the request as it was sent.
+    report: Option<PushReport>,
+}
+
+/// The series of a request that have the same value of the label.
+#[derive(Debug, Default)]
+struct Part {
+    series: Vec<IncomingSeries>,
+    /// The index in the request of each entry of `series`.
+    positions: Vec<usize>,
+    /// See [`Distributor::push_decoded`].
+    idle: Vec<IncomingSeries>,
+}
+
+/// A part after its series have been handed on.
+struct PendingPart {
+    recipient: Recipient,
+    positions: Vec<usize>,
+    profiles: usize,
+}
+
+impl Part {
+    fn count_profiles(&self) -> usize {
+        self.series.iter().map(|series| series.profiles.len()).sum()
+    }
+}
+
+impl SplitRequest {
+    /// All series of all parts, including the idle ones.
+    pub(crate) fn series_mut(&mut self) -> impl Iterator<Item = &mut IncomingSeries> {
+        self.parts.iter_mut().flat_map(|(_, part)| part.series.iter_mut().chain(&mut part.idle))
+    }
+}
+
+impl Sender<'_> {
+    fn to_recipient(self) -> Recipient {
+        Recipient { tenant: self.tenant.clone(), lives: TenantRemovalDetector::default() }
+    }
+}
+
+impl Distributor {
+    /// Assigns the series to their tenants, and counts those whose tenant is refused.
+    pub(crate) async fn split(
+        &self,
+        sender: Sender<'_>,
+        series: Vec<IncomingSeries>,
+        idle: Vec<IncomingSeries>,
+    ) -> SplitRequest {
+        let limits = self.limits.for_tenant(sender.tenant);
+        let label = limits.tenant_from_label.as_str();
+        let has_label = |one: &IncomingSeries| !one.profiles.is_empty() && !list_values(one, label).is_empty();
+        if sender.permit.is_none() || label.is_empty() || !series.iter().chain(&idle).any(has_label) {
+            let whole = Part { series, positions: Vec::new(), idle };
+            return SplitRequest { parts: vec![(sender.to_recipient(), whole)], report: None };
+        }
+        let groups = group_by_label(series, idle, label);
+        let choices = Vec::from_iter(groups.keys().map(|values| choose_tenant(sender, &limits, values)));
+        let choices = join_all(choices).await;
+        let mut parts = Vec::new();
+        let mut report = PushReport::default();
+        for (part, choice) in groups.into_values().zip(choices) {
+            match choice {
+                Ok(recipient) => parts.push((recipient, part)),
+                Err(error) => self.refuse_part(sender.tenant, &part, error, &mut report),
+            }
+        }
+        SplitRequest { parts, report: Some(report) }
+    }
+
+    /// Chooses the tenant of a request that has one set of labels, before its body is read. `labels` are those of its parameter `name`.
+    pub(crate) async fn choose_for_whole_request(
+        &self,
+        sender: Sender<'_>,
+        service: &str,
+        labels: &BTreeMap<String, String>,
+    ) -> Result<Recipient, StatusError> {
+        let limits = self.limits.for_tenant(sender.tenant);
+        let value = labels.get(&limits.tenant_from_label).filter(|value| !value.is_empty());
+        let value = value.filter(|_| !limits.tenant_from_label.is_empty());
+        choose_tenant(sender, &limits, value.map_or(&[], std::slice::from_ref)).await.map_err(|error| {
+            self.record_refused_tenant(sender.tenant, &error, service, 1, 0);
+            StatusError::from_error_with_code(&error)
+        })
+    }
+
+    fn refuse_part(&self, sender: &TenantId, part: &Part, error: PushError, report: &mut PushReport) {
+        // A part that has only idle series loses nothing that the client sent.
+        let Some((first, position)) = part.series.first().zip(part.positions.first()) else { return };
+        let bytes = part.series.iter().flat_map(|series| &series.profiles).map(|profile| profile.content.size_bytes());
+        let profiles = part.count_profiles();
+        self.record_refused_tenant(sender, &error, service_name(&first.labels), profiles as u64, bytes.sum());
+        report.add_failed_part(*position, profiles, error);
+    }
+
+    /// Counts the refusal for the sender, because the chosen tenant may not exist.
+    fn record_refused_tenant(&self, sender: &TenantId, error: &PushError, service: &str, profiles: u64, bytes: u64) {
+        if let PushError::Rejected { reason, message } = error {
+            self.metrics.record_discarded(sender, DiscardReport { reason: *reason, profiles, bytes, service, message });
+        }
+    }
+
+    /// Calls [`report_cumulative`] for each part.
+    pub(crate) fn report_cumulative_parts(&self, request: &SplitRequest) -> Option<&'static str> {
+        let mut warning = None;
+        for (recipient, part) in &request.parts {
+            warning = report_cumulative(&self.metrics, &recipient.tenant, &part.series).or(warning);
+        }
+        warning
+    }
+
+    /// Stores all parts. Every part is prepared before any is sent, so that they share one write to the ingester's log.
+    pub(crate) async fn push_parts(&self, request: SplitRequest) -> Result<PushReport, RpcError> {
+        let SplitRequest { mut parts, report } = request;
+        let Some(mut report) = report else {
+            let (recipient, whole) = parts.swap_remove(0);
+            return self.push_decoded(&recipient.tenant, whole.series, whole.idle).await;
+        };
+        let preparing = Vec::from_iter(parts.into_iter().map(|(recipient, part)| self.prepare_part(recipient, part)));
+        let prepared = join_all(preparing).await;
+        let storing = Vec::from_iter(prepared.into_iter().map(|(part, push)| self.store_part(part, push)));
+        for (PendingPart { recipient, positions, profiles }, outcome) in join_all(storing).await {
+            match (outcome, positions.first()) {
+                (Ok(own), _) => report.add_part(&recipient.tenant, &positions, own),
+                (Err(error), Some(first)) => {
+                    report.add_failed_part(*first, profiles, error.for_split_request(&recipient.tenant))
+                }
+                (Err(_), None) => {}
+            }
+        }
+        Ok(report)
+    }
+
+    async fn prepare_part(&self, recipient: Recipient, part: Part) -> (PendingPart, Result<PreparedPush, PushError>) {
+        let profiles = part.count_profiles();
+        let Part { series, positions, idle } = part;
+        let push = {
+            let work = pin!(self.prepare_push(&recipient.tenant, series, idle));
+            recipient.lives.run_while_tenants_exist(work).await
+        };
+        let push = match push {
+            Ok(Ok(push)) => Ok(push),
+            // Only a busy server asks for a retry at this step.
+            Ok(Err(RpcError { status, retry_after: Some(_) })) => Err(PushError::Storage(status)),
+            Ok(Err(RpcError { status, .. })) | Err(status) => Err(PushError::PartRefused(status)),
+        };
+        (PendingPart { recipient, positions, profiles }, push)
+    }
+
+    async fn store_part(
+        &self,
+        part: PendingPart,
+        push: Result<PreparedPush, PushError>,
+    ) -> (PendingPart, Result<PushReport, PushError>) {
+        let outcome = match push {
+            Ok(push) => {
+                let work = pin!(self.store_push(push));
+                part.recipient.lives.run_while_tenants_exist(work).await.map_err(PushError::PartRefused)
+            }
+            Err(error) => Err(error),
+        };
+        (part, outcome)
+    }
+}
+
+/// Returns the different values that a series has for `label`. As for any label, an empty value removes it.
+fn list_values(series: &IncomingSeries, label: &str) -> Vec<String> {
+    let mut values =
+        Vec::from_iter(series.labels.iter().filter(|(name, _)| name == label).map(|(_, value)| value.clone()));
+    values.sort_unstable();
+    values.dedup();
+    if values.iter().any(String::is_empty) { Vec::new() } else { values }
+}
+
+fn group_by_label(series: Vec<IncomingSeries>, idle: Vec<IncomingSeries>, label: &str) -> BTreeMap<Vec<String>, Part> {
+    let mut groups = BTreeMap::<_, Part>::new();
+    for (position, one) in series.into_iter().enumerate().filter(|(_, one)| !one.profiles.is_empty()) {
+        let part = groups.entry(list_values(&one, label)).or_default();
+        part.series.push(one);
+        part.positions.push(position);
+    }
+    for one in idle {
+        groups.entry(list_values(&one, label)).or_default().idle.push(one);
+    }
+    groups
+}
+
+/// Returns the tenant for the `values` of the label, if the sender may push to it. `limits` are the sender's.
+async fn choose_tenant(sender: Sender<'_>, limits: &Limits, values: &[String]) -> Result<Recipient, PushError> {
+    let (Some(permit), [value, others @ ..]) = (sender.permit, values) else { return Ok(sender.to_recipient()) };
+    let label = &limits.tenant_from_label;
+    let prefix = limits.tenant_prefix.as_str();
+    let refuse = |reason, why: String| {
+        let value = &value[..value.floor_char_boundary(TenantId::BYTES_MAX)];
+        PushError::Rejected {
+            reason,
+            message: format!("the label {label}={value:?} cannot choose a tenant (tenant_from_label): {why}"),
+        }
+    };
+    if !others.is_empty() {
+        return Err(refuse(DiscardReason::InvalidTenant, "the series has several values for this label".to_owned()));
+    }
+    let tenant = TenantId::parse(&format!("{prefix}{value}"))
+        .map_err(|error| refuse(DiscardReason::InvalidTenant, error.to_string()))?;
+    let lives = permit.check(&tenant).map_err(|error| match error.code {
+        ErrorCode::PermissionDenied => refuse(DiscardReason::TenantRefused, error.message),
+        _ => PushError::Storage(error),
+    })?;
+    let max = limits.max_tenants_from_label;
+    if tenant != *sender.tenant && !permit.add_within_limit(&tenant, prefix, max).await {
+        let why = format!(
+            "the tenant {tenant} would be new, and the limit of {max} tenants is reached (max_tenants_from_label)"
+        );
+        return Err(refuse(DiscardReason::TenantLimit, why));
+    }
+    Ok(Recipient { tenant, lives })
+}

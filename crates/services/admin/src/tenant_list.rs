@@ -1,0 +1,218 @@
+//! Finds the tenants that have profiles, for patterns and for `max_tenants_from_label` (docs/design/teams.md#which-tenants-exist).
+//!
+//! The list is refreshed only on demand, so it costs nothing in an installation that uses neither. A background task refreshes it, so that
+//! a request can stop waiting without cancelling the work.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
+use flamelake_auth::TenantList;
+use flamelake_model::{NamePattern, StatusError, TenantId, TenantLife};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::changes::to_status;
+use crate::members::MemberRequest;
+use crate::service::AdminService;
+
+/// How long the list is used before it is refreshed.
+const LIST_AGE_MAX: Duration = Duration::from_secs(10);
+/// How often the empty tenants are determined, which costs more than a listing.
+const EMPTY_AGE_MAX: Duration = Duration::from_secs(300);
+/// How long a tenant that this process has added stays in the list if none of its profiles is stored.
+const ADDED_AGE_MAX: Duration = Duration::from_secs(60);
+/// How long a push and a query wait for a refresh. After that, they use the older list.
+const PUSH_WAIT: Duration = Duration::from_secs(2);
+const QUERY_WAIT: Duration = Duration::from_secs(20);
+
+/// This process's list, and the signals between requests and the task that refreshes it.
+#[derive(Debug, Default)]
+pub(crate) struct KnownTenants {
+    list: Mutex<List>,
+    wanted: Notify,
+    refreshed: Notify,
+}
+
+/// Times are those of the monotonic clock.
+#[derive(Debug, Default)]
+struct List {
+    tenants: BTreeSet<TenantId>,
+    /// When this process added each tenant that a refresh may not find yet.
+    added: BTreeMap<TenantId, Duration>,
+    /// When the last refresh ended, even if it failed.
+    refreshed_at: Option<Duration>,
+    /// Whether the bucket has ever been listed.
+    has_folders: bool,
+}
+
+/// The tenants that have a folder, but no profiles.
+#[derive(Debug, Default)]
+struct EmptyTenants {
+    tenants: BTreeSet<TenantId>,
+    found_at: Option<Duration>,
+}
+
+impl List {
+    fn is_fresh(&self, now: Duration) -> bool {
+        self.refreshed_at.is_some_and(|at| now.saturating_sub(at) < LIST_AGE_MAX)
+    }
+
+    fn add_within_limit(&mut self, tenant: &TenantId, prefix: &str, max: usize, now: Duration) -> bool {
+        if self.tenants.contains(tenant) {
+            return true;
+        }
+        let siblings = self.tenants.iter().filter(|known| known.as_str().starts_with(prefix));
+        if max > 0 && siblings.count() >= max {
+            return false;
+        }
+        self.added.retain(|_, at| now.saturating_sub(*at) < ADDED_AGE_MAX);
+        self.added.insert(tenant.clone(), now);
+        self.tenants.insert(tenant.clone())
+    }
+
+    /// Takes over the result of a refresh. If that is not complete, the known tenants stay, unless they are empty.
+    fn replace(&mut self, mut found: BTreeSet<TenantId>, is_complete: bool, empty: &BTreeSet<TenantId>, now: Duration) {
+        if !is_complete {
+            found.append(&mut self.tenants);
+        }
+        found.retain(|tenant| !empty.contains(tenant));
+        self.added.retain(|_, at| now.saturating_sub(*at) < ADDED_AGE_MAX);
+        found.extend(self.added.keys().cloned());
+        self.tenants = found;
+        self.refreshed_at = Some(now);
+    }
+}
+
+#[async_trait]
+impl TenantList for AdminService {
+    async fn find_matching(&self, patterns: &[NamePattern]) -> Result<Vec<TenantId>, StatusError> {
+        self.await_fresh_list(QUERY_WAIT).await;
+        let list = self.known_tenants.list.lock();
+        if !list.has_folders {
+            let why = "cannot find the tenants of a pattern, because the bucket cannot be listed: try again, or name the tenants";
+            return Err(StatusError::unavailable(why));
+        }
+        let matches = |tenant: &&TenantId| patterns.iter().any(|pattern| pattern.matches(tenant.as_str()));
+        Ok(list.tenants.iter().filter(matches).cloned().collect())
+    }
+
+    async fn add_within_limit(&self, tenant: &TenantId, prefix: &str, max: usize) -> bool {
+        if self.known_tenants.list.lock().tenants.contains(tenant) {
+            return true;
+        }
+        // The limit does not apply to a tenant that an operator has created.
+        let max = if self.deps.directory.find_tenant(tenant).is_some() { 0 } else { max };
+        if max > 0 {
+            self.await_fresh_list(PUSH_WAIT).await;
+        }
+        self.known_tenants.list.lock().add_within_limit(tenant, prefix, max, self.monotonic())
+    }
+}
+
+impl AdminService {
+    fn monotonic(&self) -> Duration {
+        self.deps.directory.clock.monotonic()
+    }
+
+    fn is_list_fresh(&self) -> bool {
+        self.known_tenants.list.lock().is_fresh(self.monotonic())
+    }
+
+    async fn await_fresh_list(&self, wait_max: Duration) {
+        let refreshed = self.known_tenants.refreshed.notified();
+        if self.is_list_fresh() {
+            return;
+        }
+        self.known_tenants.wanted.notify_one();
+        tokio::select! {
+            () = refreshed => {}
+            () = self.deps.directory.clock.sleep(wait_max) => {}
+        }
+    }
+
+    /// Refreshes the list whenever a request finds it too old.
+    pub(crate) async fn keep_tenant_list(&self) {
+        let mut empty = EmptyTenants::default();
+        loop {
+            self.known_tenants.wanted.notified().await;
+            if !self.is_list_fresh() {
+                Box::pin(self.refresh_tenant_list(&mut empty)).await;
+            }
+            self.known_tenants.refreshed.notify_waiters();
+        }
+    }
+
+    async fn refresh_tenant_list(&self, empty: &mut EmptyTenants) {
+        if empty.found_at.is_none_or(|at| self.monotonic().saturating_sub(at) >= EMPTY_AGE_MAX) {
+            // If they cannot be determined, no tenant counts as empty.
+            let found = self.find_empty_tenants().await.unwrap_or_default();
+            *empty = EmptyTenants { tenants: found, found_at: Some(self.monotonic()) };
+        }
+        let request = MemberRequest::UnflushedTenants;
+        let answers = self.deps.members.broadcast::<Vec<String>>(ClusterBroadcastTopic::Admin, &request).await;
+        let have_all_answered = answers.iter().all(|answer| answer.result.is_ok());
+        let names = answers.into_iter().flat_map(|answer| answer.result.unwrap_or_default());
+        let mut found = BTreeSet::from_iter(names.flat_map(|name| TenantId::parse(&name)));
+        empty.tenants.retain(|tenant| !found.contains(tenant));
+
+        let folders = self.deps.catalog.tenants().await.map_err(to_status);
+        let is_listed = self.record_outcome("tenants", folders.map(|folders| found.extend(folders)));
+        let mut list = self.known_tenants.list.lock();
+        list.has_folders |= is_listed;
+        list.replace(found, is_listed && have_all_answered, &empty.tenants, self.monotonic());
+    }
+
+    /// Returns the tenants without blocks. Compactors learn of a first block late, so tenants with recent pushes do not count.
+    async fn find_empty_tenants(&self) -> Result<BTreeSet<TenantId>, StatusError> {
+        let sizes = self.read_stored_bytes(false).await;
+        let without_blocks = sizes.iter().filter(|(_, bytes)| **bytes == 0);
+        let mut empty = BTreeSet::from_iter(without_blocks.flat_map(|(name, _)| TenantId::parse(name)));
+        if empty.is_empty() {
+            return Ok(empty);
+        }
+        let today = self.today();
+        let meters = self.read_meters(today - 1..=today, None).await?;
+        for (key, services) in meters.values().flat_map(|day| &day.0) {
+            if let Some(life) = TenantLife::parse(key).filter(|_| services.values().any(|work| work.profiles > 0)) {
+                empty.remove(&life.tenant);
+            }
+        }
+        Ok(empty)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn tenants(names: &str) -> BTreeSet<TenantId> {
+        names.split_whitespace().map(|name| TenantId::parse(name).unwrap()).collect()
+    }
+
+    fn add(list: &mut List, name: &str, now: Duration) -> bool {
+        list.add_within_limit(&TenantId::parse(name).unwrap(), "ns-", 2, now)
+    }
+
+    #[test]
+    fn an_empty_tenant_makes_room_for_a_new_one() {
+        let mut list = List::default();
+        list.replace(tenants("ns-a ns-b other"), true, &tenants(""), Duration::ZERO);
+        assert!(add(&mut list, "ns-a", Duration::ZERO) && !add(&mut list, "ns-c", Duration::ZERO));
+        list.replace(tenants("ns-a ns-b other"), true, &tenants("ns-b"), Duration::ZERO);
+        assert!(add(&mut list, "ns-c", Duration::ZERO) && !add(&mut list, "ns-b", Duration::ZERO));
+    }
+
+    #[test]
+    fn a_tenant_leaves_only_if_a_complete_refresh_lacks_it() {
+        let mut list = List::default();
+        assert!(add(&mut list, "ns-a", Duration::ZERO));
+        list.replace(tenants("ns-b"), true, &tenants(""), LIST_AGE_MAX);
+        assert_eq!(list.tenants, tenants("ns-a ns-b"), "the first push may still be on its way");
+        list.replace(tenants(""), false, &tenants(""), ADDED_AGE_MAX);
+        assert_eq!(list.tenants, tenants("ns-a ns-b"));
+        list.replace(tenants("ns-b"), true, &tenants(""), ADDED_AGE_MAX);
+        assert_eq!(list.tenants, tenants("ns-b"));
+    }
+}
