@@ -15,7 +15,7 @@ export const SPECS_BY_PROJECT = {
   findings: ['findings', 'stories'],
   operators: ['admin', 'cardinality', 'refusals'],
   tasks: ['tasks', 'numbers'],
-  fleet: ['fleet', 'rhythms', 'marks'],
+  fleet: ['fleet', 'rhythms', 'marks', 'teams'],
   'cross-site': ['cross-site'],
   'cross-site-password': ['cross-site'],
   'sign-on': ['sign-on'],

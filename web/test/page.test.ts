@@ -199,6 +199,8 @@ describe('tenants', () => {
     ['', true],
     ['team-a', true],
     ["a|b.c_d!(e)*'", true],
+    ['a|~ns-*', true],
+    ['ns~', false],
     ['a|', false],
     ['a b', false],
     ['..', false],

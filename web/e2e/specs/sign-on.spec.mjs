@@ -11,7 +11,7 @@ import { drawn, state } from '../page.mjs';
 import { freePort, generateToken, startServer } from '../server.mjs';
 import { createCertificates, expectCommandLineSignIn, pushGuardedProfile, startSignIn, statusOf } from '../sign-on.mjs';
 
-const GROUPS = { ann: ['team a', 'choir'], bob: ['choir'] };
+const GROUPS = { ann: ['team a', 'choir'], bob: ['choir'], cem: ['dev-a'], dan: ['dev-b'] };
 const CLIENT_SECRET = 'a secret: of 100%';
 
 const test = base.extend({
@@ -90,7 +90,7 @@ function startServerOf(provider, port, tokenLine, flags) {
   return startServer({
     port,
     files: {
-      tokens: `${tokenLine}\ngroup:team%20a team-a query people of team a\n`,
+      tokens: `${tokenLine}\ngroup:team%20a team-a query people of team a\ngroups:~dev-* ~team-* query\n`,
       'client-secret': CLIENT_SECRET,
       'session-secret': 's'.repeat(40),
     },
@@ -133,6 +133,16 @@ test('a person signs in, and may do what the group may', async ({ context, serve
   expect(await statusOf(page, '/push.v1.PusherService/Push')).toBe(403);
   await page.getByRole('button', { name: 'Sign out' }).click();
   await page.getByText('Sign in to see profiles').first().waitFor();
+});
+
+test('a pattern of groups gives a person only the tenant of the same name', async ({ context, server }) => {
+  const settings = '/settings.v1.SettingsService/Get';
+  const cem = await signIn(context, server, 'cem');
+  await drawn(cem);
+  expect(await statusOf(cem, settings, 'team-b')).toBe(403);
+  await context.clearCookies();
+  const dan = await signIn(context, server, 'dan');
+  expect([await statusOf(dan, settings, 'team-a'), await statusOf(dan, settings, 'team-b')]).toEqual([403, 200]);
 });
 
 test('the command line signs in by the browser', async ({ context, server }) => {

@@ -196,7 +196,7 @@ export async function labelValues(name: string, matchers: string[], range: Insta
 /** Lists the names of the labels by which a user can filter. */
 export async function labelNames(matchers: string[], range: Instants, call: Call): Promise<string[]> {
   const answer = await querier<wire.TypesV1LabelNamesResponse>('LabelNames', { matchers, ...range }, call);
-  return (answer.names ?? []).filter((name) => name === '__tenant_id__' || !name.startsWith('__'));
+  return (answer.names ?? []).filter((name) => name === TENANT_LABEL || !name.startsWith('__'));
 }
 
 /** Lists the ids of the profile types that a selection has. */
@@ -251,14 +251,32 @@ export async function series(query: Query, options: SeriesOptions, call: Call): 
   }));
 }
 
-/** Lists the profile types of each service. */
-export async function inventory(range: Instants, call: Call): Promise<Map<string, string[]>> {
-  const body = { matchers: ['{}'], labelNames: ['service_name', '__profile_type__'], ...range };
+export const TENANT_LABEL = '__tenant_id__';
+
+export const namesSeveralTenants = (tenant: string): boolean => /[|~]/.test(tenant);
+
+export interface KnownService {
+  name: string;
+  /** Set only if several tenants are read. */
+  tenant?: string;
+  types: string[];
+}
+
+/** Tells apart services of the same name in different tenants. */
+export const serviceKey = (name: string, tenant = ''): string => `${tenant}|${name}`;
+
+/** Lists the services with their profile types, by `serviceKey`. */
+export async function inventory(range: Instants, call: Call): Promise<Map<string, KnownService>> {
+  const body = { matchers: ['{}'], labelNames: ['service_name', '__profile_type__', TENANT_LABEL], ...range };
   const answer = await querier<wire.QuerierV1SeriesResponse>('Series', body, call);
-  const found = new Map<string, string[]>();
-  for (const { labels } of answer.labelsSet ?? []) {
-    const { service_name: service = '', __profile_type__: type = '' } = labelMap(labels);
-    if (service && type) found.set(service, [...(found.get(service) ?? []), type]);
+  const sets = (answer.labelsSet ?? []).map(({ labels }) => labelMap(labels));
+  // A token with a pattern reads several tenants even if the request names none.
+  const isShared = namesSeveralTenants(call.tenant) || sets.some((set) => set[TENANT_LABEL] !== sets[0][TENANT_LABEL]);
+  const found = new Map<string, KnownService>();
+  for (const { service_name: name = '', __profile_type__: type = '', [TENANT_LABEL]: owner } of sets) {
+    const tenant = isShared ? owner : undefined;
+    const key = serviceKey(name, tenant);
+    if (name && type) found.set(key, { name, tenant, types: [...(found.get(key)?.types ?? []), type] });
   }
   return found;
 }

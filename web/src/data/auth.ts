@@ -93,7 +93,9 @@ export function rememberTenant(tenant: string): void {
 
 /** Says why a text is not a valid tenant id by the server's rule, or returns null if it is valid. */
 export function tenantProblem(tenant: string): string | null {
-  for (const id of tenant ? tenant.split('|') : []) {
+  for (const entry of tenant ? tenant.split('|') : []) {
+    // The server checks the rest of a pattern's syntax.
+    const id = entry.replace(/^~(?=.)/, '');
     if (!id) return 'A tenant between | is empty.';
     if (id.length > 150) return 'A tenant has at most 150 characters.';
     if (!/^[a-zA-Z0-9!_.*'()-]+$/.test(id) || id === '.' || id === '..')

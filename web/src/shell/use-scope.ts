@@ -117,7 +117,8 @@ export function useDefaultChoices(state: State, update: Update, scope: Scope): v
     findings.error !== null || findings.cancelled || (!findings.stale && findings.data?.total === 0);
   const onlyService = known.data?.length === 1 && !known.stale ? known.data[0] : undefined;
   // The start page is skipped if it would list a single service and no findings.
-  const skipsList = !state.service && !pasted && state.view === 'explore' && hasNoFindings;
+  const skipsList =
+    !state.service && !pasted && state.view === 'explore' && hasNoFindings && !state.tenant.includes('~');
   useEffect(() => {
     if (skipsList && onlyService !== undefined) update({ service: onlyService }, 'replace');
   }, [skipsList, onlyService, update]);

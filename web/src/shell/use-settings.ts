@@ -1,13 +1,13 @@
 // The tenant's settings that change the whole page.
 
 import { useMemo } from 'react';
-import { rpc } from '../data/api';
+import { namesSeveralTenants, rpc } from '../data/api';
 import { TRACE_URL_SETTING } from '../data/requests';
 import { useQuery } from '../data/use-query';
 
 export function useTenantSettings(tenant: string) {
   // A query of several tenants has no settings.
-  const settings = useQuery('', tenant.includes('|') ? null : `settings|${tenant}`, async (signal) => {
+  const settings = useQuery('', namesSeveralTenants(tenant) ? null : `settings|${tenant}`, async (signal) => {
     const { settings: all = [] } = await rpc<{ settings?: { name: string; value?: string }[] }>(
       'settings.v1.SettingsService/Get',
       {},

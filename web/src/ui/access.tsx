@@ -132,7 +132,7 @@ function TenantField({ value, problem, change }: TenantFieldProps) {
           {problem}
         </p>
       ) : (
-        <p className="hint">Sent as X-Scope-OrgID. a|b queries both tenants.</p>
+        <p className="hint">Sent as X-Scope-OrgID. a|b queries both tenants, ~ns-* all that match.</p>
       )}
     </>
   );

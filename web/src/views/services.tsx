@@ -73,7 +73,7 @@ export function Services() {
   const patchOf = (row: ServiceRow): Partial<State> => {
     const view = isStartPage(state.view) ? 'overview' : state.view;
     const type = kind?.types.find((id) => row.types.includes(id)) ?? preferredType(row.types);
-    return { ...OF_SERVICE, view, service: row.name, type, find: '' };
+    return { ...OF_SERVICE, view, tenant: row.tenant ?? state.tenant, service: row.name, type, find: '' };
   };
   return (
     <section className={costs.stale ? 'card services stale' : 'card services'} aria-label="Services">

@@ -51,7 +51,7 @@ function limitText({ name, value }: Limit): string {
 const LIMITS: Column<Limit>[] = [
   { title: 'Limit', value: (limit) => limit.name },
   { title: 'Value', value: (limit) => limit.value, show: limitText },
-  { title: 'Set by', value: (limit) => SOURCES[limit.source] },
+  { title: 'Set by', value: ({ source, line }) => SOURCES[source] + (line?.startsWith('~') ? `, ${line}` : '') },
 ];
 
 /** This month and the twelve before it, in UTC. */

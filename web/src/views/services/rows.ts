@@ -1,14 +1,13 @@
 // Builds, filters and sorts the rows of the list of services.
 
+import { serviceKey, TENANT_LABEL, type KnownService } from '../../data/api';
 import { filterNames } from '../../data/filter';
 import { stepsOf, unfinished, type Steps } from '../../data/lines';
 import type { Mark } from '../../data/overview';
 import type { GroupRow, Report } from '../../data/readings';
 import type { State } from '../../data/url';
 
-export interface ServiceRow {
-  name: string;
-  types: string[];
+export interface ServiceRow extends KnownService {
   /** The server's value; null where there are no profiles of the kind. */
   cost: number | null;
   /** The cost in the same range a day earlier. */
@@ -42,9 +41,8 @@ interface CostReports {
   wall: Report | undefined;
 }
 
-const emptyRow = (name: string, types: string[]): ServiceRow => ({
-  name,
-  types,
+const emptyRow = (service: KnownService): ServiceRow => ({
+  ...service,
   cost: null,
   before: null,
   times: [],
@@ -52,25 +50,25 @@ const emptyRow = (name: string, types: string[]): ServiceRow => ({
 });
 
 const byService = (report: Report | undefined) =>
-  new Map(report?.groups.map((group) => [group.labels.service_name, group]));
+  new Map(report?.groups.map((group) => [serviceKey(group.labels.service_name, group.labels[TENANT_LABEL]), group]));
 
 /** Builds one row for each service. `inventory` has the profile types of each service. */
 export function buildRows(
-  inventory: Map<string, string[]> | undefined,
+  inventory: Map<string, KnownService> | undefined,
   { current, dayBefore, wall }: CostReports,
   now: number,
 ): ServiceRow[] {
   const currentGroups = byService(current);
   const earlierGroups = byService(dayBefore);
   const wallGroups = byService(wall);
-  return [...(inventory ?? [])].map(([name, types]) => {
-    const row = emptyRow(name, types);
-    const group = currentGroups.get(name);
+  return [...(inventory ?? [])].map(([key, service]) => {
+    const row = emptyRow(service);
+    const group = currentGroups.get(key);
     if (!current || !group) {
-      const wallGroup = wallGroups.get(name);
+      const wallGroup = wallGroups.get(key);
       return wall && wallGroup ? { ...row, wall: wallGroup, ...sparkOf(wall, wallGroup, now) } : row;
     }
-    const earlier = earlierGroups.get(name);
+    const earlier = earlierGroups.get(key);
     // A sum grows with the number of profiles, so it does not compare with another day.
     const isComparable = earlier !== undefined && earlier.measure === group.measure && group.measure !== 'sum';
     return {
@@ -85,12 +83,14 @@ export function buildRows(
 
 /** Gives the rows their marks. A service that is silent in the whole range has a mark, but no row yet. */
 export function addMarks(rows: ServiceRow[], marks: readonly Mark[] = []): ServiceRow[] {
-  const byName = new Map(rows.map((row) => [row.name, row]));
+  const byKey = new Map(rows.map((row) => [serviceKey(row.name, row.tenant), row]));
   for (const mark of marks) {
-    const row = byName.get(mark.service) ?? emptyRow(mark.service, []);
-    byName.set(mark.service, { ...row, mark });
+    // The rows have no tenant if only one of several tenants has profiles.
+    const tenant = byKey.has(serviceKey(mark.service)) ? undefined : (mark.tenant ?? undefined);
+    const key = serviceKey(mark.service, tenant);
+    byKey.set(key, { ...(byKey.get(key) ?? emptyRow({ name: mark.service, tenant, types: [] })), mark });
   }
-  return [...byName.values()];
+  return [...byKey.values()];
 }
 
 /** Returns the change since the day before as a fraction, or null if the two days cannot be compared. */
@@ -102,7 +102,7 @@ export function filterServices(rows: ServiceRow[], search: string): ServiceRow[]
   if (!search) return rows;
   const names = rows.map(({ name }) => name);
   const found = new Set(filterNames(names, search));
-  return rows.filter(({ name }) => found.has(name));
+  return rows.filter(({ name, tenant }) => found.has(name) || tenant?.includes(search));
 }
 
 export function sortServices(rows: readonly ServiceRow[], order: State['order'], ascending: boolean): ServiceRow[] {

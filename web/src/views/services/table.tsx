@@ -1,6 +1,7 @@
 // The table of services. Only its visible rows are rendered.
 
 import { useMemo, useRef, type KeyboardEvent } from 'react';
+import { serviceKey } from '../../data/api';
 import { kindLabel, NO_KINDS } from '../../data/kinds';
 import type { Mark } from '../../data/overview';
 import type { Reading } from '../../data/readings';
@@ -62,10 +63,15 @@ export function ServiceTable({ rows, total, label, range, patchOf }: Props) {
         <div style={{ transform: `translateY(${top}px)` }} role="presentation">
           {lines.slice(first, last).map(({ row, lead }, i) =>
             lead ? (
-              <LeadLine key={`lead of\n${row.name}`} lead={lead} index={first + i + 2} open={() => open(row)} />
+              <LeadLine
+                key={`lead of\n${serviceKey(row.name, row.tenant)}`}
+                lead={lead}
+                index={first + i + 2}
+                open={() => open(row)}
+              />
             ) : (
               <div
-                key={row.name}
+                key={serviceKey(row.name, row.tenant)}
                 role="row"
                 aria-rowindex={first + i + 2}
                 className="service-row"
@@ -175,13 +181,14 @@ interface CellProps {
   total: Reading | undefined;
 }
 
-function NameCell({ row: { name, group, mark }, total, patch }: CellProps & { patch: Partial<State> }) {
+function NameCell({ row: { name, tenant, group, mark }, total, patch }: CellProps & { patch: Partial<State> }) {
   const partTime = group && total && partTimeText(group, total);
   return (
     <div role="cell" className="cell name">
       <PageLink className="link plain" title={name} patch={patch}>
         {name}
       </PageLink>
+      {tenant && <span className="owner">{tenant}</span>}
       {mark && <span className={mark.is_fault ? 'mark fault' : 'mark'}>{LEADS[mark.kind] ?? mark.kind}</span>}
       {partTime && !mark && (
         <span className="part-time" title="The rate is spread over the time of all services, so that the rows add up">

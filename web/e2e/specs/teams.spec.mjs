@@ -1,0 +1,52 @@
+// The start page of a platform team, for all tenants that match a pattern.
+
+import { expect, PER_WORKER, provideServer, test as base } from '../fixtures.mjs';
+import { expectAccessible, state } from '../page.mjs';
+import { pprof, push } from '../seed.mjs';
+
+const MINUTE = 60_000;
+const FLAGS = [
+  '--auth.multitenancy-enabled=true',
+  '--distributor.tenant-from-label=namespace',
+  '--distributor.tenant-prefix=ns-',
+];
+
+function profileOf(namespace, service, pod, timeMs, coresByFunction) {
+  const samples = Object.entries(coresByFunction).map(([name, cores]) => ({ stack: [name], values: [cores * 60e9] }));
+  return {
+    labels: { __name__: 'process_cpu', service_name: service, namespace, pod },
+    profile: pprof({ types: [['cpu', 'nanoseconds']], samples, timeMs, duration: 60e9 }),
+  };
+}
+
+/** Two teams have a service `web`. That of the bank is small, and began to loop ten minutes ago. */
+async function pushTeams(url, now) {
+  for (let ago = 50; ago > 0; ago--) {
+    const timeMs = now - ago * MINUTE;
+    const profiles = ['a', 'b'].flatMap((pod) => [
+      profileOf('shop', 'web', pod, timeMs, { 'main.serve': 4 }),
+      profileOf('shop', 'cart', pod, timeMs, { 'main.serve': 1 }),
+      profileOf('bank', 'web', pod, timeMs, { 'main.serve': 0.25, 'main.retryLoop': ago <= 10 ? 1 : 0 }),
+    ]);
+    await push(url, 'pods', profiles);
+  }
+}
+
+const test = base.extend({ server: [({}, use) => provideServer(pushTeams, use, FLAGS), PER_WORKER] });
+
+test('each service has its tenant, its own cost and its own mark', async ({ open }) => {
+  const page = await open('tenant=~ns-*');
+  const rows = page.locator('.service-row');
+  await expect(rows.locator('.name')).toHaveText(['webns-bankRise', 'webns-shop', 'cartns-shop']);
+  await expect(rows.locator('.cost .value')).toHaveText([/^0\.9/, /^8\.0/, /^2\.0/]);
+  await expect(page.getByRole('status').filter({ hasText: 'together' })).toContainText('10.9');
+  await expectAccessible(page, 'teams');
+  await page.locator('.service-lead').click();
+  await expect(page.getByRole('region', { name: 'What stands out' })).toContainText('retryLoop');
+  expect(state(page).get('tenant')).toBe('ns-bank');
+});
+
+test('one tenant is not named in its rows', async ({ open }) => {
+  const page = await open('tenant=ns-shop');
+  await expect(page.locator('.service-row .name')).toHaveText(['web', 'cart']);
+});
