@@ -45,7 +45,7 @@ flamelake:
   # Configuration of the server, which overrides what the chart derives. Keys: docs/configuration.md, with - or _. The chart refuses secrets here.
   # A pod restarts if a key of its own role or of all roles changes.
   structuredConfig: {}
-  # Limits of single tenants, for example {team-a: {ingestion_rate_mb: 20, retention_period: 90d}}. Changes need no restart.
+  # Limits of single tenants, for example {team-a: {ingestion_rate_mb: 20, retention_period: 90d}}, or of patterns such as ~team-*. Changes need no restart.
   tenantOverrides: {}
   # If true, every request must name its tenant in the header X-Scope-OrgID. Use tokens, or a proxy that sets this header.
   multitenancyEnabled: false
@@ -410,7 +410,7 @@ canary:
 profiler:
   enabled: false
   image: docker.io/otel/opentelemetry-collector-ebpf-profiler:0.165.0
-  # With multi-tenancy, all profiles belong to this tenant.
+  # With multi-tenancy, all profiles belong to this tenant. With tenantPerNamespace, only those of processes outside of pods do.
   tenant: pods
   # The same as for tests. The token needs the right `push`.
   token: {existingSecret: {name: "", key: token}}
@@ -448,6 +448,12 @@ alloy:
   podAnnotations: {}
   podLabels: {}
 
+# If enabled, the profiles of both agents go to one tenant for each namespace, such as `ns-shop` (docs/operations/teams.md). It requires
+# flamelake.multitenancyEnabled. The agents' token must allow their own tenant and the pattern of the prefix, as in `pods,~ns-*`.
+tenantPerNamespace:
+  enabled: false
+  prefix: ns-
+
 # Runs `flamelake admin backup` on a schedule, and installs the Job for restores (docs/runbooks/backup.md).
 backup:
   enabled: false
@@ -467,7 +473,7 @@ backup:
   to: {}
   # A configuration file with further keys of `storage` for that place, such as its credentials.
   existingSecret: {name: "", key: backup.yaml}
-  # Empty: all tenants.
+  # Names, and patterns such as ~ns-*. Empty: all tenants.
   tenants: []
   resources: {requests: {cpu: 100m, memory: 256Mi}, limits: {memory: 1Gi}}
   # For a backup to a volume.

@@ -91,7 +91,7 @@ SIZE = {"type": "string", "pattern": r"^[0-9]+(\.[0-9]+)?(Ki|Mi|Gi|Ti)?$"}
 RESOURCES = obj({"requests": ANY, "limits": ANY, "claims": LIST})
 PROBE = {"type": "object", "properties": {name: COUNT for name in ("periodSeconds", "failureThreshold", "timeoutSeconds")}}
 DISK = {"enabled": BOOL, "size": SIZE, "storageClassName": TEXT}
-TENANT = r"^[A-Za-z0-9!_.*'()-]{1,150}$"
+TENANT_OR_PATTERN = r"^~?[A-Za-z0-9!_.*'()-]{1,150}$"
 IMAGE = obj({"registry": TEXT, "repository": TEXT, "tag": TEXT, "digest": {"type": "string", "pattern": "^(sha256:[0-9a-f]{64})?$"},
              "pullPolicy": enum("Always", "IfNotPresent", "Never")})
 SERVICE_ACCOUNT = obj({"create": BOOL, "name": TEXT, "annotations": TEXT_MAP, "labels": TEXT_MAP})
@@ -144,7 +144,7 @@ def schema() -> dict[str, Any]:
     return {"$schema": "http://json-schema.org/draft-07/schema#", "title": "Values of the chart flamelake",
             "definitions": {"workload": component, "limits": limits(), "flamelake": obj(workload() | {
                 "structuredConfig": server_keys(),
-                "tenantOverrides": {"type": "object", "propertyNames": {"pattern": TENANT}, "additionalProperties": {"$ref": "#/definitions/limits"}},
+                "tenantOverrides": {"type": "object", "propertyNames": {"pattern": TENANT_OR_PATTERN}, "additionalProperties": {"$ref": "#/definitions/limits"}},
                 "multitenancyEnabled": BOOL,
                 "log": obj({"level": TEXT, "format": enum("logfmt", "json")}),
                 "components": obj({name: {"$ref": "#/definitions/workload"} for name in names}),
@@ -185,6 +185,7 @@ def schema() -> dict[str, Any]:
         "route": obj({"enabled": BOOL, "annotations": TEXT_MAP, "labels": TEXT_MAP, "parentRefs": OBJECTS, "hostnames": TEXTS, "grpc": BOOL,
                       "timeouts": BOOL, "exposeAll": BOOL}),
         "gateway": obj({"enabled": BOOL, "image": TEXT, "replicaCount": COUNT, "resources": RESOURCES}),
+        "tenantPerNamespace": obj({"enabled": BOOL, "prefix": {"type": "string", "pattern": r"^[A-Za-z0-9!_.'()-]*$"}}),
         "clusterChecks": obj({"enabled": BOOL}),
         "authProxy": obj({"enabled": BOOL, "image": TEXT, "replicaCount": COUNT, "existingSecret": secret("key"),
                           "bodySizeMax": TEXT, "resources": RESOURCES}),

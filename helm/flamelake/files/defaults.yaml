@@ -318,6 +318,9 @@ alloy:
   priorityClassName: ""
   podAnnotations: {}
   podLabels: {}
+tenantPerNamespace:
+  enabled: false
+  prefix: ns-
 backup:
   enabled: false
   schedule: "0 3 * * *"

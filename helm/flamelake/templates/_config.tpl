@@ -109,3 +109,19 @@
 {{- end -}}
 {{- toYaml $config }}{{ $timeout -}}
 {{- end }}
+
+{{/* The limits file: what tenantPerNamespace needs for the agents' tenants, and over it flamelake.tenantOverrides. */}}
+{{- define "flamelake.overrides" -}}
+{{- $overrides := deepCopy (default dict .Values.flamelake.tenantOverrides) -}}
+{{- if .Values.tenantPerNamespace.enabled -}}
+{{- if not (include "flamelake.isMulti" .) }}{{ fail "tenantPerNamespace.enabled requires tenants: set flamelake.multitenancyEnabled=true" }}{{ end -}}
+{{- range $tenant := list .Values.profiler.tenant .Values.alloy.tenant -}}
+{{- $own := default dict (get $overrides (toString $tenant)) -}}
+{{- range $limit, $value := dict "tenant_from_label" "namespace" "tenant_prefix" $.Values.tenantPerNamespace.prefix -}}
+{{- if not (or (hasKey $own $limit) (hasKey $own (replace "_" "-" $limit))) }}{{ $_ := set $own $limit $value }}{{ end -}}
+{{- end -}}
+{{- $_ := set $overrides (toString $tenant) $own -}}
+{{- end -}}
+{{- end -}}
+{{- dict "overrides" $overrides | toYaml -}}
+{{- end }}

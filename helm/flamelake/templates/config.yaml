@@ -19,4 +19,4 @@ metadata:
   labels: {{- include "flamelake.labels" . | nindent 4 }}
 data:
   overrides.yaml: |
-    {{- dict "overrides" .Values.flamelake.tenantOverrides | toYaml | nindent 4 }}
+    {{- include "flamelake.overrides" . | nindent 4 }}

@@ -11,7 +11,17 @@
 {{- $config := .Files.Get "files/profiler.yaml" | fromYaml }}
 {{- $endpoint := printf "%s://%s:%v" (ternary "http" "https" $tls.insecure) (include "flamelake.pushService" .) .Values.flamelake.service.port }}
 {{- $_ := set $config "exporters" (dict "otlp_http" (dict "endpoint" $endpoint "headers" $headers "tls" $tls)) }}
+{{- $config = mergeOverwrite $config (deepCopy $own.config) }}
+{{- /* This comes after the user's configuration, whose lists would otherwise replace these steps. */}}
+{{- if .Values.tenantPerNamespace.enabled }}
+{{- $added := .Files.Get "files/profiler-namespace.yaml" | fromYaml }}
+{{- $extract := $config.processors.k8s_attributes.extract }}
+{{- $_ := set $extract "labels" (append (default list $extract.labels) $added.namespaceLabel) }}
+{{- $_ := mergeOverwrite $config.processors $added.processors }}
+{{- $pipeline := $config.service.pipelines.profiles }}
+{{- $_ := set $pipeline "processors" (concat (list "resource/distrust") (default list $pipeline.processors) (list "resource/namespace")) }}
+{{- end }}
 {{- include "flamelake.agent" (dict "root" . "agent" "profiler" "values" $own "image" $own.image "usesEbpf" true
-  "file" "collector.yaml" "config" (toYaml (mergeOverwrite $config (deepCopy $own.config)))
+  "file" "collector.yaml" "config" (toYaml $config)
   "args" (list "--config=/etc/agent/collector.yaml" "--feature-gates=service.profilesSupport")) }}
 {{- end }}
