@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the chart on a real Kubernetes node (scripts/lib/kube-node.sh), and runs the scenarios of kubernetes/installations.py.
-# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler.
+# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler, teams.
 # FLAMELAKE_BIN: the server, which goes into the image. FLAMELAKE_PREVIOUS: the server of the last release, which is otherwise built.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -12,12 +12,20 @@ if ! reason="$($node check)"; then
 fi
 # The commit of the last release, and the image tag that its manual uses.
 previous_commit=25c27124 previous_tag=v0.4.0
-scripts/lib/install-tools.sh s3
+# Whether the arguments select one of these scenarios.
+selected=" $* "
+is_selected() {
+  local name
+  for name in "$@"; do [[ $selected = "  " || $selected = *" $name "* ]] && return; done
+}
 scripts/lib/install-tools.sh prometheus
 scripts/lib/install-tools.sh gateway
 tools="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
 versitygw="$tools/versitygw"
-[ -x "$versitygw" ] || exec python3 scripts/lib/skips.py report tool kubernetes-test "versitygw is missing, and building it requires Go"
+if is_selected manual upgrade trial cluster; then
+  scripts/lib/install-tools.sh s3
+  [ -x "$versitygw" ] || exec python3 scripts/lib/skips.py report tool kubernetes-test "versitygw is missing, and building it requires Go"
+fi
 server="$(PYTHONPATH=scripts/lib python3 -c 'import exercised; print(exercised.binary())')"
 if $node run true 2>/dev/null; then
   echo "kubernetes-test: a node is already running: stop it with \`$node down\`" >&2
@@ -38,7 +46,7 @@ import_server() {
 import_server old "$named/flamelake"
 import_server new "$named/flamelake"
 previous="$named/previous"
-if [ $# = 0 ] || [[ " $* " = *" upgrade "* ]]; then
+if is_selected upgrade; then
   mkdir "$previous"
   git archive $previous_commit helm docs | tar -x -C "$previous"
   built="${FLAMELAKE_PREVIOUS:-$(PYTHONPATH=scripts/lib python3 -c "import releases; print(releases.build_release('$previous_commit'))")}"
@@ -55,10 +63,10 @@ for image in $others; do
     */busybox:*) $node image "$image" '"Cmd": ["sh"]' busybox ;;
     */nginx-unprivileged:*) $node image "$image" '"Cmd": ["nginx"], "StopSignal": "SIGQUIT"' "$tools/../conda/nginx/sbin/nginx" busybox ;;
     */kubectl:*) $node image "$image" '"Entrypoint": ["kubectl"]' kubectl ;;
-    */versitygw:*) $node image "$image" '"Entrypoint": ["versitygw"]' "$versitygw" busybox ;;
+    */versitygw:*) [ ! -x "$versitygw" ] || $node image "$image" '"Entrypoint": ["versitygw"]' "$versitygw" busybox ;;
   esac
 done
-if [ $# = 0 ] || [[ " $* " = *" profiler "* ]]; then
+if is_selected profiler teams; then
   scripts/lib/install-tools.sh collector
   $node image "$registry/otel/opentelemetry-collector-ebpf-profiler:0.165.0" '"Entrypoint": ["otelcol"]' "$tools/otelcol"
   $node image "$registry/acme/shop:1.4.2" '"User": "65532:65532", "Entrypoint": ["sleep", "3600"]' busybox

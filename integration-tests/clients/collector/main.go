@@ -6,6 +6,7 @@ import (
 	"log"
 
 	"github.com/open-telemetry/opentelemetry-collector-contrib/processor/k8sattributesprocessor"
+	"github.com/open-telemetry/opentelemetry-collector-contrib/processor/resourceprocessor"
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/confmap"
 	"go.opentelemetry.io/collector/confmap/provider/envprovider"
@@ -20,7 +21,7 @@ import (
 
 func factories() (otelcol.Factories, error) {
 	receivers, receiversErr := otelcol.MakeFactoryMap(otlpreceiver.NewFactory(), profiler.NewFactory())
-	processors, processorsErr := otelcol.MakeFactoryMap(k8sattributesprocessor.NewFactory())
+	processors, processorsErr := otelcol.MakeFactoryMap(k8sattributesprocessor.NewFactory(), resourceprocessor.NewFactory())
 	exporters, exportersErr := otelcol.MakeFactoryMap(otlpexporter.NewFactory(), otlphttpexporter.NewFactory())
 	all := otelcol.Factories{Receivers: receivers, Processors: processors, Exporters: exporters, Telemetry: otelconftelemetry.NewFactory()}
 	return all, errors.Join(receiversErr, processorsErr, exportersErr)

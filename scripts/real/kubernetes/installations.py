@@ -14,6 +14,7 @@ from manual_stories import manual, upgrade
 from profiler import profiler
 from push_ledger import Ledger
 from surroundings import ETCD, STORAGE_AND_ETCD, create_bucket, create_etcd_certificate
+from teams import teams
 
 import exercised
 
@@ -146,7 +147,7 @@ def lose_etcd_volumes(release: Release, ledger: Ledger) -> None:
 
 
 def main() -> int:
-    scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in (manual, upgrade, single, trial, cluster, profiler)}
+    scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in (manual, upgrade, single, trial, cluster, profiler, teams)}
     names = sys.argv[1:] or list(scenarios)
     if unknown := set(names) - set(scenarios):
         sys.exit(f"unknown scenarios {sorted(unknown)}: use {', '.join(scenarios)}")
