@@ -121,6 +121,11 @@ impl QueryApi {
         }
     }
 
+    /// Begins the part of a request that concerns one of its tenants. It runs in that request's turn, and shares its notices.
+    pub(crate) fn begin_part_of_request(&self, caller: &Caller, tenant: &TenantId) -> Caller {
+        self.begin_request(std::slice::from_ref(tenant), caller.utf8_label_names, caller.notices.clone())
+    }
+
     /// Runs a part of a request within the memory budget. `attempt` gets the request with an account for its memory. It is called again
     /// if it had to release that memory for other queries.
     pub(crate) async fn in_budget<T, F: Future<Output = Result<T, StatusError>>>(

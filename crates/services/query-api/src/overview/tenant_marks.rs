@@ -61,9 +61,7 @@ impl QueryApi {
         range: (i64, i64),
         findings: &ServiceFindingsCallback,
     ) -> Result<ServiceMarkList, StatusError> {
-        let own = Caller::new(std::slice::from_ref(tenant), caller.utf8_label_names);
-        let marks = Box::pin(self.list_marks(&own, selector, range, findings)).await?;
-        caller.excluded.lock().extend(own.list_excluded());
-        Ok(marks)
+        let own = self.begin_part_of_request(caller, tenant);
+        Box::pin(self.list_marks(&own, selector, range, findings)).await
     }
 }

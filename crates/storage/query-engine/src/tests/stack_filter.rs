@@ -65,11 +65,11 @@ fn own_code_leaves_out_a_library_that_only_its_stack_reveals() {
         let functions = FunctionSelector::All;
         let table = ask(
             &fleet,
-            &PartialQuery::FunctionSums { selection, filter, functions, is_by_service: false, may_defer: false },
+            &Query::new(selection, kind::Table { functions, is_by_service: false }).with_filter(filter),
         );
-        let PartialResult::Tree(tree) = graph.result else { panic!("expected a tree") };
+        let tree = Tree::try_from(graph.result).unwrap();
         let expected = DataSourceCallTree::from(&tree).function_sums(&FunctionSelector::All);
-        assert_eq!(table.result.into_function_sums().map(|sums| sums.unpack()), Some(expected), "{text}");
+        assert_eq!(FunctionTable::try_from(table.result).unwrap(), PackedFunctionSums::from(&expected).into(), "{text}");
     }
 }
 
