@@ -8,7 +8,7 @@ mod table;
 mod table_of_0_5;
 mod function_index;
 mod coverage;
-mod local_top_k;
+mod treetop;
 mod whole_trees;
 mod kind;
 mod query;

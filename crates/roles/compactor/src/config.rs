@@ -34,7 +34,7 @@ flamelake_config::section! {
         "compactor.window-grace" => pub window_grace: Duration = Duration::from_secs(30 * 60),
         /// Memory budget of one merge. One eighth buffers rows; the rest holds the profile index and the symbols of a service. Blocks whose
         /// combined size exceeds a quarter of this budget are not merged. The budget also limits the partitions that one merge reads, to
-        /// one per 4 KiB. A partition is the data of one service in one block.
+        /// one per 4 KiB.
         "compactor.memory-bytes-max" => pub memory_bytes_max: ByteSize = ByteSize(1 << 30),
         /// Maximum number of services in a merged block. If a merge window has more, its services are divided among several blocks
         /// (shards), each with about a quarter of this number. A window that is too large for one merge is divided too.

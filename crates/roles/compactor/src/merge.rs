@@ -1,5 +1,5 @@
 //! Merges blocks into one block, or divides their rows among several blocks, by service or by time. All source blocks belong to one shard
-//! (a subset of the tenant's services). The merge processes one partition (the data of one service) at a time.
+//! (a subset of the tenant's services). The merge processes one partition at a time.
 //!
 //! At any moment, memory holds:
 //!

@@ -20,11 +20,10 @@ pub(crate) use self::shards::next_change_ns;
 pub use self::shards::plan_sharded_merges;
 use crate::CompactorConfig;
 
-/// A merge may read one partition (the data of one service in one block) per this many bytes of its size limit. For example, a limit of 256
-/// MiB allows 262,144 partitions, unless a lower cap applies. The number is limited because even a tiny partition keeps its metadata in
-/// memory during the whole merge.
+/// A merge may read one partition per this many bytes of its size limit. For example, a limit of 256 MiB allows 262,144 partitions, unless
+/// a lower cap applies. The number is limited because even a tiny partition keeps its metadata in memory during the whole merge.
 const PARTITION_BYTES: u64 = 1024;
-/// A merge may always read at least this many partitions (the data of one service in one block), however small the memory budget is.
+/// A merge may always read at least this many partitions, however small the memory budget is.
 const PARTITIONS_MIN: u64 = 1024;
 /// A merged block that covers a day counts as large if it exceeds `1 / RESTING_SHARE` of the size limit of a merge. A large block is not
 /// merged again until `compactor.first-window` has passed since it was written.

@@ -1,5 +1,4 @@
-//! Converts one pushed profile from its raw bytes into profile frames (the internal encoding that ingesters receive), in a sequence of
-//! steps.
+//! Converts one pushed profile from its raw bytes into profile frames, in a sequence of steps.
 //!
 //! `Pipeline::admit` and `Pipeline::convert` list the steps in the order of docs/compatibility/ingest.md#order-of-the-steps. The order
 //! decides which error the client gets if a profile has several faults. Each step is one function, which returns what later steps need, or

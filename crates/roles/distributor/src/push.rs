@@ -207,8 +207,7 @@ impl Distributor {
             .await
     }
 
-    /// Sends all frames (the encoded profiles, one per service) to the ingester in one call, and returns one outcome per profile. A profile
-    /// without frames or samples succeeds.
+    /// Sends all frames to the ingester in one call, and returns one outcome per profile. A profile without frames or samples succeeds.
     async fn store(
         &self,
         tenant: &TenantId,

@@ -1,4 +1,4 @@
-//! Adds the rows of durable write-ahead log segments to the head (the recent rows in memory), which makes them visible to queries.
+//! Adds the rows of durable write-ahead log segments to the head, which makes them visible to queries.
 
 use std::borrow::Borrow;
 use std::collections::BTreeSet;

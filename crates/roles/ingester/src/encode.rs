@@ -1,4 +1,4 @@
-//! Encodes rows of the head (the ingester's in-memory store) as blocks.
+//! Encodes rows of the head as blocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -69,7 +69,7 @@ fn partitions<'a>(generations: &'a [Arc<Generation>], state: &CatalogState) -> V
     by_service.into_values().flat_map(|heads| group_by_symbols(&heads)).collect()
 }
 
-/// Groups rows by symbol table. Each group becomes one partition (a section of a block), whose stack ids must all refer to the same table.
+/// Groups rows by symbol table. Each group becomes one partition, whose stack ids must all refer to the same table.
 fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a>>> {
     let mut groups: Vec<Vec<UncoveredRows<'a>>> = Vec::new();
     for rows in heads {

@@ -1,4 +1,4 @@
-//! Writes a tenant's head (the recent rows in memory) into a block, or into several if it has very many services.
+//! Writes a tenant's head into a block, or into several if it has very many services.
 //!
 //! One catalog commit adds the blocks and advances the *watermarks*: for each log, the last segment that is stored in blocks. A query
 //! therefore finds each row either in the head or in a block, never in both or in neither (promise P2 in ARCHITECTURE.md).

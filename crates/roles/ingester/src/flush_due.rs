@@ -1,7 +1,7 @@
 //! Decides which tenants are flushed now, and flushes them (docs/design/log.md#when-rows-are-flushed).
 //!
-//! This module decides only when rows move into blocks. Until then the rows are in the log and in the head (the recent rows in memory), so
-//! durability and query results do not depend on the choice.
+//! This module decides only when rows move into blocks. Until then the rows are in the log and in the head, so durability and query results
+//! do not depend on the choice.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -3,19 +3,16 @@
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
-use flamelake_query_engine::{ProfileSourceError, QueryContext, execute_query_with_cache};
+use flamelake_query_engine::{ProfileSourceError, QueryContext, execute_query_in_context};
 
 use crate::error::IngesterError;
 use crate::head::Head;
 use crate::head::snapshot::{HeadSnapshot, watermark_lookup};
 use crate::shared::IngesterState;
 
-pub(crate) async fn query(
-    shared: &IngesterState,
-    request: IngesterQuery,
-) -> Result<PartialResultWithStats, StatusError> {
+pub(crate) async fn query(shared: &IngesterState, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
     answer(shared, &shared.head, request).await
 }
 
@@ -25,7 +22,7 @@ pub(crate) async fn answer(
     shared: &IngesterState,
     head: &Head,
     request: IngesterQuery,
-) -> Result<PartialResultWithStats, StatusError> {
+) -> Result<PartialAnswer, StatusError> {
     let source = snapshot(head, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
     let head_start = source.start;
     let names = PerQuerySymbolTableLookup::new(&request.tenant, shared.symboliser.as_ref());
@@ -35,7 +32,7 @@ pub(crate) async fn answer(
     let attempt = async |memory| {
         let context = QueryContext { cache: results.clone(), memory };
         let answer =
-            shared.budget.compute(&request.tenant, execute_query_with_cache(&source, &request.query, &context)).await;
+            shared.budget.compute(&request.tenant, execute_query_in_context(&source, &request.query, &context)).await;
         answer.map_err(|error| match error {
             ProfileSourceError::Status(status) => status,
             damaged @ ProfileSourceError::Damaged { .. } => StatusError::internal(damaged.to_string()),

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
 use flamelake_journal::{JournalConfig, LogId, LogPosition, ReplayableLogHandle};
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::{SupervisorError, boxed};
 use tracing::{info, warn};
@@ -231,11 +231,11 @@ impl IngesterAppendApi for Ingester {
 
 #[async_trait]
 impl IngesterQueryApi for Ingester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         query::query(&self.shared, request).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         if self.is_log_on_local_disk() {
             let error = IngesterError::LogUnreachable { ingester: missing.to_owned() };
             return Err(StatusError::from_error_with_code(&error));

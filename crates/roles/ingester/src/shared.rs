@@ -1,5 +1,5 @@
-//! The state that the tasks and requests of one ingester share. It includes the head (the rows that are still in memory), the current
-//! write-ahead log, and what is known about older logs.
+//! The state that the tasks and requests of one ingester share. It includes the head, the current write-ahead log, and what is known about
+//! older logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -219,8 +219,8 @@ impl IngesterState {
         self.damaged_logs.lock().iter().map(|log| format!("log {log}: damaged")).collect()
     }
 
-    /// Returns the tenant's head (its rows in memory). On first use it loads the tenant's catalog, so that queries planned with an older
-    /// catalog version can be refused.
+    /// Returns the tenant's head. On first use it loads the tenant's catalog, so that queries planned with an older catalog version can be
+    /// refused.
     pub(crate) async fn open_tenant(&self, tenant: &TenantId) -> Result<Arc<TenantHead>, IngesterError> {
         if let Some(known) = self.head.tenant(tenant) {
             return Ok(known);

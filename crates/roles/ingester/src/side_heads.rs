@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_journal::{JournalError, LogStore, ReplayableLogHandle, open_replayable_logs};
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use futures::StreamExt;
 use parking_lot::Mutex;
@@ -118,7 +118,7 @@ impl SideHeads {
         missing: &str,
         request: IngesterQuery,
         open: impl FnOnce() -> Arc<IngesterState>,
-    ) -> Result<PartialResultWithStats, StatusError> {
+    ) -> Result<PartialAnswer, StatusError> {
         let to_status = |error: IngesterError| StatusError::from_error_with_code(&error);
         let side = self.get_or_create(missing, own.clock.monotonic(), open).map_err(to_status)?;
         if !self.catch_up(&side, logs, missing).await.map_err(to_status)? {

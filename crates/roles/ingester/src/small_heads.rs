@@ -1,5 +1,5 @@
-//! Postpones the flush of small heads beyond `ingester.flush-interval`. A head is a tenant's rows in memory. Writing a block costs nine
-//! requests to the bucket, however few rows it has.
+//! Postpones the flush of small heads beyond `ingester.flush-interval`. Writing a block costs nine requests to the bucket, however few rows
+//! it has.
 //!
 //! While a head waits, no segment of the write-ahead log from its first row onwards can be deleted. Those segments must be replayed after a
 //! restart, and by any ingester that answers queries for this one. The wait therefore ends when the log is too long, in bytes or in
@@ -13,7 +13,7 @@ use flamelake_journal::Journal;
 use crate::config::IngesterConfig;
 use crate::head::TenantHead;
 
-/// A tenant's head (its rows in memory) counts as small if it takes fewer bytes than this. The flush of a small head can be postponed.
+/// A tenant's head counts as small if it takes fewer bytes than this. The flush of a small head can be postponed.
 const SMALL_BYTES: u64 = 4 << 20;
 /// How long the flush of a tenant with few rows in memory may be postponed if `ingester.small-flush-interval` is 0.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(4 * 3600);

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::{ClusterMemberClient, IngesterQuery, IngesterQueryApi, QueryIngesterLocator};
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SharedClock;
@@ -58,7 +58,7 @@ impl FailoverDeadline {
         &self,
         member: &ClusterMemberClient<dyn IngesterQueryApi>,
         request: &IngesterQuery,
-    ) -> Result<PartialResultWithStats, StatusError> {
+    ) -> Result<PartialAnswer, StatusError> {
         tokio::select! {
             biased;
             answer = self.retry_until_deadline(member, request) => answer,
@@ -76,7 +76,7 @@ impl FailoverDeadline {
         &self,
         member: &ClusterMemberClient<dyn IngesterQueryApi>,
         request: &IngesterQuery,
-    ) -> Result<PartialResultWithStats, StatusError> {
+    ) -> Result<PartialAnswer, StatusError> {
         let mut backoff = Backoff::new(PAUSE, PAUSE_MAX);
         loop {
             let is_recoverable = self.ring.is_recoverable(&member.name);
@@ -103,7 +103,7 @@ impl FailoverDeadline {
         &self,
         member: &ClusterMemberClient<dyn IngesterQueryApi>,
         request: &IngesterQuery,
-    ) -> Result<PartialResultWithStats, StatusError> {
+    ) -> Result<PartialAnswer, StatusError> {
         let is_unavailable = |answer: &Result<_, StatusError>| {
             answer.as_ref().is_err_and(|error: &StatusError| error.code == ErrorCode::Unavailable)
         };
@@ -149,7 +149,7 @@ impl FailoverDeadline {
         &self,
         member: &ClusterMemberClient<dyn IngesterQueryApi>,
         request: &IngesterQuery,
-    ) -> Option<Result<PartialResultWithStats, StatusError>> {
+    ) -> Option<Result<PartialAnswer, StatusError>> {
         for stand_in in self.ring.stand_ins(&member.name) {
             match stand_in.api.query_for(&member.name, request.clone()).await {
                 // The other ingester is unreachable too, runs a release without this method, or has no memory to load the log.
@@ -184,7 +184,7 @@ fn cannot_stand_in(code: ErrorCode) -> bool {
 pub(crate) async fn query_with_retry(
     member: &ClusterMemberClient<dyn IngesterQueryApi>,
     request: &IngesterQuery,
-) -> Result<PartialResultWithStats, StatusError> {
+) -> Result<PartialAnswer, StatusError> {
     match member.api.query(request.clone()).await {
         Err(error) if error.code == ErrorCode::Unavailable => member
             .api

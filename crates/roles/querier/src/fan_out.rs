@@ -10,7 +10,7 @@ use flamelake_api::roles::{
 };
 use flamelake_catalog::{CatalogState, WriteAheadLogRange};
 use flamelake_model::merge::ResultSizeLimits;
-use flamelake_model::query::{PartialResultWithStats, Query};
+use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use futures::FutureExt as _;
@@ -82,7 +82,7 @@ impl FanOut {
         query: &Query,
         corrections: &CorrectionsByTenant,
         allowance: &Allowance,
-    ) -> Result<PartialResultWithStats, StatusError> {
+    ) -> Result<PartialAnswer, StatusError> {
         let tenants = &request.tenants;
         let mut parts = Vec::with_capacity(tenants.len());
         for batch in tenants.chunks(TENANTS_CONCURRENT_MAX) {
@@ -114,7 +114,7 @@ impl FanOut {
         request: &RequestState,
         own: &TenantQuery<'_>,
         allowance: &Allowance,
-    ) -> Result<PartialResultWithStats, StatusError> {
+    ) -> Result<PartialAnswer, StatusError> {
         let mut answer = self.query_tenant(&request.view, own.tenant, &own.query, allowance).await?;
         own.add_tenant_label(&mut answer.result);
         if let Some(meter) = &request.meter {
@@ -130,7 +130,7 @@ impl FanOut {
         tenant: &TenantId,
         query: &Query,
         allowance: &Allowance,
-    ) -> Result<PartialResultWithStats, StatusError> {
+    ) -> Result<PartialAnswer, StatusError> {
         let mut replans = 0;
         // The catalog version at which an earlier attempt of this query found a block's file missing. `None` if that has not happened.
         let mut missed = None;
@@ -210,7 +210,7 @@ impl FanOut {
         ring_epoch: u64,
         ingesters: &AllIngesters,
         plan: impl Fn(&CatalogState) -> BoxFuture<'a, Result<Plan, StatusError>>,
-    ) -> Result<(Arc<CatalogState>, Result<PartialResultWithStats, StatusError>), StatusError> {
+    ) -> Result<(Arc<CatalogState>, Result<PartialAnswer, StatusError>), StatusError> {
         let newest = pin!(view.load(&*self.catalog, tenant, ring_epoch).instrument(span!("plan", %tenant)));
         let newest = if let Some(known) = self.catalog.cached_state(tenant) {
             let early = pin!(self.run_plan(view, ingesters, plan(&known)));
@@ -241,7 +241,7 @@ impl FanOut {
         view: &RequestView,
         ingesters: &AllIngesters,
         plan: BoxFuture<'_, Result<Plan, StatusError>>,
-    ) -> Result<PartialResultWithStats, StatusError> {
+    ) -> Result<PartialAnswer, StatusError> {
         let plan = plan.await?;
         let IngesterQuery { query, memory, .. } = &plan.ingesters;
         let recent = ingesters.query(&plan.ingesters, &plan.marked, view).instrument(span!("ask ingesters"));
@@ -266,7 +266,7 @@ impl FanOut {
 
 /// Reports lost data in the answer. Each range of write-ahead log segments that the catalog records as lost is added to the answer's list
 /// of excluded data.
-fn with_lost_rows(mut answer: PartialResultWithStats, state: &CatalogState) -> PartialResultWithStats {
+fn with_lost_rows(mut answer: PartialAnswer, state: &CatalogState) -> PartialAnswer {
     let note = |WriteAheadLogRange { log, from, to, .. }: &WriteAheadLogRange| {
         format!("segments {} to {to} of log {log}: lost", from + 1)
     };

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{ClusterMemberClient, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
-use flamelake_model::query::{PartialResultWithStats, Query};
+use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
@@ -79,7 +79,7 @@ impl Attempts {
 /// `unanswered`.
 #[derive(Default)]
 struct Answers {
-    parts: Vec<(PartialResultWithStats, MemoryReservation)>,
+    parts: Vec<(PartialAnswer, MemoryReservation)>,
     /// One note for each set of blocks that no store-gateway has served.
     unanswered: Vec<String>,
 }
@@ -257,7 +257,7 @@ impl std::fmt::Debug for ShardedStoreGatewayClient {
 
 #[async_trait]
 impl StoreGatewayApi for ShardedStoreGatewayClient {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         let StoreGatewayQuery { tenant, mut blocks, query, exclude_missing, memory } = request;
         // With partial results, the query does not wait for store-gateways to join the ring.
         if !self.partial {

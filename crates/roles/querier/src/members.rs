@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_api::roles::{ClusterMemberClient, IngesterQuery, IngesterQueryApi};
-use flamelake_model::query::{PartialResultWithStats, Query, QueryStats};
+use flamelake_model::query::{PartialAnswer, Query, QueryStats};
 use flamelake_model::{ErrorCode, StatusError};
 
 use crate::failover::{FailoverDeadline, query_with_retry};
@@ -30,7 +30,7 @@ impl AllIngesters {
         request: &IngesterQuery,
         marked: &MarkedIngesters,
         view: &RequestView,
-    ) -> Result<PartialResultWithStats, StatusError> {
+    ) -> Result<PartialAnswer, StatusError> {
         if self.members.is_empty() {
             return Err(StatusError::unavailable(
                 "the query cannot read recent profiles, because no ingester is registered: check that the ingesters are running",
@@ -41,7 +41,7 @@ impl AllIngesters {
         let is_needed = |name: &str| may_have_rows(name) && !view.ends_before_head(name, request);
         let asked: Vec<_> = self.members.iter().filter(|member| is_needed(&member.name)).collect();
         if asked.is_empty() {
-            return Ok(PartialResultWithStats { result: request.query.empty_result(), stats: QueryStats::default() });
+            return Ok(PartialAnswer { result: request.query.empty_result(), stats: QueryStats::default() });
         }
         let mut shared = request.clone();
         // Ingesters may send back complete call trees up to a total size in bytes that the query sets. Give each ingester an equal share of
@@ -77,9 +77,9 @@ impl AllIngesters {
 }
 
 /// Builds an empty result in place of data that could not be read. `note` tells the user which data is missing.
-pub(crate) fn excluded_answer(query: &Query, note: String) -> PartialResultWithStats {
+pub(crate) fn excluded_answer(query: &Query, note: String) -> PartialAnswer {
     let stats = QueryStats { excluded: vec![note], ..QueryStats::default() };
-    PartialResultWithStats { result: query.empty_result(), stats }
+    PartialAnswer { result: query.empty_result(), stats }
 }
 
 #[cfg(test)]

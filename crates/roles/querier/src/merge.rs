@@ -2,7 +2,7 @@
 
 use flamelake_model::StatusError;
 use flamelake_model::merge::QueryResultMerger;
-use flamelake_model::query::{PartialResultWithStats, Query};
+use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_pprof::PprofMerger;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
@@ -11,9 +11,9 @@ use crate::error::QuerierError;
 /// Merges partial answers into one answer over all their rows.
 pub(crate) async fn merge(
     query: &Query,
-    mut parts: Vec<PartialResultWithStats>,
+    mut parts: Vec<PartialAnswer>,
     memory: &QueryMemoryAccount,
-) -> Result<PartialResultWithStats, StatusError> {
+) -> Result<PartialAnswer, StatusError> {
     if parts.len() == 1 {
         return Ok(parts.remove(0));
     }
@@ -30,10 +30,10 @@ pub(crate) async fn merge(
 }
 
 /// Runs the calls concurrently. Each result is charged to the memory budget while it waits for the others.
-pub(crate) async fn gather<F: Future<Output = Result<PartialResultWithStats, StatusError>>>(
+pub(crate) async fn gather<F: Future<Output = Result<PartialAnswer, StatusError>>>(
     calls: impl IntoIterator<Item = F>,
     memory: &QueryMemoryAccount,
-) -> Result<Vec<PartialResultWithStats>, StatusError> {
+) -> Result<Vec<PartialAnswer>, StatusError> {
     let charged =
         futures::future::try_join_all(Vec::from_iter(calls.into_iter().map(|call| await_and_charge(call, memory))))
             .await?;
@@ -42,9 +42,9 @@ pub(crate) async fn gather<F: Future<Output = Result<PartialResultWithStats, Sta
 
 /// Awaits a call and charges the size of its result to the memory budget.
 pub(crate) async fn await_and_charge(
-    call: impl Future<Output = Result<PartialResultWithStats, StatusError>>,
+    call: impl Future<Output = Result<PartialAnswer, StatusError>>,
     memory: &QueryMemoryAccount,
-) -> Result<(PartialResultWithStats, MemoryReservation), StatusError> {
+) -> Result<(PartialAnswer, MemoryReservation), StatusError> {
     let part = call.await?;
     let charge = memory.reserve(part.result.memory_bytes()).await;
     Ok((part, charge))

@@ -11,9 +11,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, PartitionList, ServiceNamesInSelector, Ulid};
 use flamelake_model::hourly::HourlySumsBlock as _;
-use flamelake_model::query::{
-    Kind, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query, QueryStats, Reads, TimeSpan,
-};
+use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats, Reads, Selection, TimeSpan};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
@@ -36,8 +34,8 @@ pub(crate) trait Catalog: Send + Sync {
     /// Returns the cached state, which may be outdated. If it is still the newest, [`load`](Self::load) returns the same `Arc`.
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>>;
 
-    /// Reads the list of a block's partitions, each of which holds data of one service. This is needed if the catalog has only a summary of
-    /// the block. Returns `None` if the list cannot be read. A store-gateway then reads the block and reports any damage.
+    /// Reads the list of a block's partitions. This is needed if the catalog has only a summary of the block. Returns `None` if the list
+    /// cannot be read. A store-gateway then reads the block and reports any damage.
     async fn partition_list(&self, _tenant: &TenantId, _block: Ulid) -> Option<PartitionList> {
         None
     }
@@ -75,7 +73,7 @@ pub(crate) struct Plan {
     /// selector uses. This request therefore selects only the series that still have these labels.
     pub(crate) narrowed: Option<StoreGatewayQuery>,
     /// The part of the answer that comes from the catalog alone, without reading any block.
-    pub(crate) catalog_answer: Option<PartialResultWithStats>,
+    pub(crate) catalog_answer: Option<PartialAnswer>,
     /// An estimate of the rows that the query reads from blocks. Rows in ingesters are not counted, because the ingesters' memory already
     /// limits their number.
     rows: u64,
@@ -112,7 +110,7 @@ impl Plan {
                 Some(TimeSpan { min: TimestampNs(block.min_time_ns), max: TimestampNs(block.max_time_ns) })
             });
             let result = PartialResult::TimeSpan(spans.fold(None, TimeSpan::covering_both));
-            catalog_answer = Some(PartialResultWithStats { result, stats: QueryStats::default() });
+            catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
         } else {
             for (ulid, block) in may_match {
                 // When old profiles are summed per hour, some labels are dropped. The matcher `pod!="a"` would match a sum without the
@@ -224,7 +222,7 @@ struct BlockFilter<'a> {
     from: TimestampNs,
     to: TimestampNs,
     type_id: Option<String>,
-    selection: &'a ProfileSelectionCriteria,
+    selection: &'a Selection,
     services: ServiceNamesInSelector<'a>,
     work: Work,
 }
@@ -304,7 +302,7 @@ mod tests {
     use super::*;
 
     /// Plans a query on one block of 100 s, in which the services `a` and `b` have 1,000 samples in 10 profiles each.
-    fn plan(selector: &str, until_s: i64, query: fn(ProfileSelectionCriteria) -> Query) -> Plan {
+    fn plan(selector: &str, until_s: i64, query: fn(Selection) -> Query) -> Plan {
         let partition = |part, service| {
             serde_json::json!({"part": part, "service_name": service, "profile_types": ["x:y:z:p:q"], "min_time_ns": 0,
                 "max_time_ns": 100_000_000_000_i64, "series": 1, "profiles": 10, "samples": 1000})
@@ -316,16 +314,15 @@ mod tests {
         let mut state = CatalogState::default();
         state.blocks.insert(ulid.parse().unwrap(), Arc::new(serde_json::from_str(&block.to_string()).unwrap()));
         let range = TimeRange::new(TimestampMs(0), TimestampMs(until_s * 1000)).unwrap();
-        let selection =
-            ProfileSelectionCriteria { profile_type: None, selector: Selector::parse(selector).unwrap(), range };
+        let selection = Selection { profile_type: None, selector: Selector::parse(selector).unwrap(), range };
         Plan::new(&TenantId::anonymous(), &state, &query(selection), false, &QueryMemoryAccount::default())
     }
 
-    fn tree(selection: ProfileSelectionCriteria) -> Query {
+    fn tree(selection: Selection) -> Query {
         Query::new(selection, kind::CallTree::default())
     }
 
-    fn totals(selection: ProfileSelectionCriteria) -> Query {
+    fn totals(selection: Selection) -> Query {
         let filter = SampleFilter::default();
         let exemplars = ExemplarKind::None;
         Query::new(selection, kind::TimeSeries { group_by: Vec::new(), step_ms: 1000, exemplars }).with_filter(filter)

@@ -1,7 +1,7 @@
 //! A cheap check for whether a tenant has no profiles in a time range. If so, its recording rules need not be evaluated.
 
 use flamelake_api::roles::{IngesterMembershipSnapshot, ProfileAbsenceQuery};
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{PartialResult, Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TimeRange, TimestampMs, TimestampNs};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
@@ -25,10 +25,7 @@ pub(crate) async fn is_silent(fan_out: &FanOut, query: &ProfileAbsenceQuery) -> 
     if state.blocks.values().any(|meta| range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))) {
         return Ok(false);
     }
-    let span = Query::new(
-        ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range },
-        kind::TimeSpan,
-    );
+    let span = Query::new(Selection { profile_type: None, selector: Selector::default(), range }, kind::TimeSpan);
     let plan = Plan::new(&query.tenant, &state, &span, false, &QueryMemoryAccount::default());
     // The catalog says which ingesters hold rows of the tenant, but a cached catalog may miss some. Unless the catalog is known to be
     // current, query all ingesters. That is cheaper than reloading it from the bucket.

@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{CallTreeSet, CallTrie, CallTrieHash, CallTriesKnownToQuerier};
+use flamelake_model::top_k::{CallTrie, CallTrieHash, KnownTries, SumSet};
 use flamelake_model::{TenantId, TenantLives};
 use flamelake_runtime::cache::{Cache, CacheValue, Evicts};
 use parking_lot::Mutex;
@@ -32,16 +32,14 @@ impl TrieCache {
         Self(Mutex::new(Cache::new(bytes_max)))
     }
 
-    pub(crate) fn known_tries(&self, tenants: &[TenantId]) -> CallTriesKnownToQuerier {
+    pub(crate) fn known_tries(&self, tenants: &[TenantId]) -> KnownTries {
         let key = |byte| (Arc::from(tenants), CallTrieHash([byte; 16]));
         let cache = self.0.lock();
-        CallTriesKnownToQuerier::from_tries(
-            cache.peek_range(key(0)..=key(u8::MAX)).map(|(_, received)| Arc::clone(&received.trie)),
-        )
+        KnownTries::from_tries(cache.peek_range(key(0)..=key(u8::MAX)).map(|(_, received)| Arc::clone(&received.trie)))
     }
 
     /// Caches the tries of `sums` that came from other processes.
-    pub(crate) fn insert_from(&self, tenants: &[TenantId], sums: &CallTreeSet) {
+    pub(crate) fn insert_from(&self, tenants: &[TenantId], sums: &SumSet) {
         let tenants = Arc::<[TenantId]>::from(tenants);
         let received = sums.call_tries().filter(|trie| trie.is_received_from_peer());
         let mut cache = self.0.lock();
@@ -89,22 +87,18 @@ impl Drop for RemovalWatch<'_> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::top_k::DataSourceCallTree;
+    use flamelake_model::top_k::TrieSum;
     use flamelake_model::tree::Tree;
 
     use super::*;
 
-    fn answer(name: &str, is_received: bool) -> CallTreeSet {
+    fn answer(name: &str, is_received: bool) -> SumSet {
         let mut tree = Tree::new();
-        let mut trees = CallTreeSet::default();
+        let mut trees = SumSet::default();
         tree.add(std::iter::repeat_n(name, 2000), 1);
-        let own = DataSourceCallTree::from(&tree);
+        let own = TrieSum::from(&tree);
         let received = Arc::new(CallTrie::decode(&own.trie().encode()).unwrap());
-        trees.add(if is_received {
-            DataSourceCallTree::from_self_values(received, own.node_values().collect())
-        } else {
-            own
-        });
+        trees.add(if is_received { TrieSum::from_self_values(received, own.node_values().collect()) } else { own });
         trees
     }
 
@@ -115,10 +109,10 @@ mod tests {
         let kept = TrieCache::new(2 * trie("a").bytes_charged_if_cacheable().unwrap());
         ["a", "b", "a", "c"].into_iter().for_each(|name| kept.insert_from(&shop, &answer(name, true)));
         kept.insert_from(&shop, &answer("d", false));
-        assert_eq!(kept.known_tries(&shop), CallTriesKnownToQuerier::from_tries([trie("a"), trie("c")]));
-        assert_eq!(kept.known_tries(&bank), CallTriesKnownToQuerier::default());
+        assert_eq!(kept.known_tries(&shop), KnownTries::from_tries([trie("a"), trie("c")]));
+        assert_eq!(kept.known_tries(&bank), KnownTries::default());
         kept.forget(&shop[0]);
-        assert_eq!(kept.known_tries(&shop), CallTriesKnownToQuerier::default());
+        assert_eq!(kept.known_tries(&shop), KnownTries::default());
     }
 
     #[test]
@@ -132,7 +126,7 @@ mod tests {
             lives.set_life_number(&shop[0], u64::from(is_removed));
             kept.insert_from(&shop, &answer("a", true));
             drop(request);
-            assert_eq!(kept.known_tries(&shop) == CallTriesKnownToQuerier::default(), is_removed);
+            assert_eq!(kept.known_tries(&shop) == KnownTries::default(), is_removed);
         }
     }
 }

@@ -12,14 +12,12 @@ use std::sync::{Arc, Weak};
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_debuginfo::PerQuerySymbolTableLookup;
-use flamelake_model::query::{
-    CachedBlocks, Kind, PartialResult, PartialResultWithStats, Query, Reads, SumDetail, kind,
-};
+use flamelake_model::query::{CachedBlocks, Kind, PartialAnswer, PartialResult, Query, Reads, SumDetail, kind};
 use flamelake_model::top_k::CallTrie;
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    BlocksKey, CacheKey, CacheableQueryResult, Keyed, MergedProfile, MergedProfileBuilder, ProfileMergeOutcome,
-    QueryCacheHandle, query_needs_symbols,
+    BlocksKey, BuiltServiceSum, CacheKey, CacheableQueryResult, Keyed, QueryCacheHandle, ServiceSum, ServiceSumBuilder,
+    query_needs_symbols,
 };
 use foldhash::HashMap;
 use parking_lot::Mutex;
@@ -83,11 +81,11 @@ impl CacheableQueryResult for BlockOutline {
     }
 }
 
-struct CachedAnswer(PartialResultWithStats);
+struct CachedAnswer(PartialAnswer);
 
 impl CachedAnswer {
-    fn new(mut answer: PartialResultWithStats) -> Self {
-        // Copy the call trees, so that the cached answer does not keep a reference to the query's `HeaviestNodesRequest`. That request can
+    fn new(mut answer: PartialAnswer) -> Self {
+        // Copy the call trees, so that the cached answer does not keep a reference to the query's `Demand`. That request can
         // refer to all call paths in the querier's cache, which could then not be freed.
         if let PartialResult::Sums(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
@@ -170,7 +168,7 @@ impl Subquery {
     }
 
     /// Returns the key of the service sum that `builder` makes of these blocks.
-    fn sum_key(&self, builder: &MergedProfileBuilder) -> BlocksKey {
+    fn sum_key(&self, builder: &ServiceSumBuilder) -> BlocksKey {
         BlocksKey { blocks: self.key.blocks, query: Query::clone(builder.sample_selection_query()) }
     }
 }
@@ -276,7 +274,7 @@ impl AnswerCache {
         }
     }
 
-    pub(crate) fn get(cache: &QueryCacheHandle, subquery: &Subquery, query: &Query) -> Option<PartialResultWithStats> {
+    pub(crate) fn get(cache: &QueryCacheHandle, subquery: &Subquery, query: &Query) -> Option<PartialAnswer> {
         let kept = cache.get::<CachedAnswer>(&subquery.key)?;
         let mut result = if let (PartialResult::Sums(sums), Kind::CallTree(tree)) = (&kept.0.result, &query.kind) {
             let keeper: Arc<dyn Any + Send + Sync> = Arc::<CachedAnswer>::clone(&kept);
@@ -289,14 +287,14 @@ impl AnswerCache {
             series.functions.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
             series.totals.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
         }
-        Some(PartialResultWithStats { result, stats: kept.0.stats.clone() })
+        Some(PartialAnswer { result, stats: kept.0.stats.clone() })
     }
 
     /// Returns a builder that sums one service's samples by stack over the blocks of `subquery`. The query can then be answered from that
     /// sum, which is cached. Returns `None` if the sum cannot answer the query or is not worth building.
-    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &Query) -> Option<MergedProfileBuilder> {
+    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &Query) -> Option<ServiceSumBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= kind::MERGED_BLOCKS_MIN;
-        MergedProfileBuilder::for_query_if_cacheable(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
+        ServiceSumBuilder::for_query_if_cacheable(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max)
             .filter(|_| is_worth)
     }
 
@@ -308,15 +306,15 @@ impl AnswerCache {
         &self,
         cache: &QueryCacheHandle,
         subquery: &Subquery,
-        builder: &MergedProfileBuilder,
-        build: impl Future<Output = Result<ProfileMergeOutcome, StatusError>>,
-    ) -> Result<Arc<MergedProfile>, StatusError> {
+        builder: &ServiceSumBuilder,
+        build: impl Future<Output = Result<BuiltServiceSum, StatusError>>,
+    ) -> Result<Arc<ServiceSum>, StatusError> {
         let key = &subquery.sum_key(builder);
         let _only_builder = self.find_lock(CacheKey::from_inputs(key)).lock_owned().await;
-        if let Some(sum) = cache.get::<MergedProfile>(key) {
+        if let Some(sum) = cache.get::<ServiceSum>(key) {
             return Ok(sum);
         }
-        let ProfileMergeOutcome { sum, is_complete } = build.await?;
+        let BuiltServiceSum { sum, is_complete } = build.await?;
         let sum = Arc::new(sum);
         if is_complete && sum.memory_bytes() <= self.sum_bytes_max {
             cache.try_insert_long_lived(key, &sum);
@@ -328,7 +326,7 @@ impl AnswerCache {
     /// evicted while queries are served from cached answers. Rebuilding the sum would require reading the block of every day.
     pub(crate) fn touch_sum(&self, cache: &QueryCacheHandle, subquery: &Subquery, query: &Query) {
         if let Some(builder) = self.plan_sum(subquery, query) {
-            cache.get::<MergedProfile>(&subquery.sum_key(&builder));
+            cache.get::<ServiceSum>(&subquery.sum_key(&builder));
         }
     }
 
@@ -346,8 +344,8 @@ impl AnswerCache {
         &self,
         cache: &QueryCacheHandle,
         subquery: &Subquery,
-        mut answer: PartialResultWithStats,
-    ) -> Result<PartialResultWithStats, StatusError> {
+        mut answer: PartialAnswer,
+    ) -> Result<PartialAnswer, StatusError> {
         if !answer.stats.excluded.is_empty() || cache.get::<OversizedTreeMarker>(&subquery.key).is_some() {
             return Ok(answer);
         }

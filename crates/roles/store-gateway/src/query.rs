@@ -7,11 +7,11 @@ use flamelake_api::roles::{CoreUser, StoreGatewayQuery};
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
 use flamelake_block::reader::{BlockReader, READ_AHEAD_BYTES_MAX};
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
-use flamelake_model::query::{PartialResultWithStats, Query, Reads};
+use flamelake_model::query::{PartialAnswer, Query, Reads};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
-    BlockReadPlan, MergedProfileBuilder, PartitionSubsetView, ProfileMergeOutcome, ProfileSourceError, QueryContext,
-    execute_query, execute_query_with_cache, partitions_with_cached_call_trees,
+    BlockReadPlan, BuiltServiceSum, PartitionSubsetView, ProfileSourceError, QueryContext, ServiceSumBuilder,
+    execute_query, execute_query_in_context, partitions_with_cached_call_trees,
 };
 use flamelake_runtime::fair::{JobId, PermitGatedFuture};
 use futures::FutureExt as _;
@@ -40,7 +40,7 @@ enum BlockAnswer {
 pub(crate) async fn query(
     shared: &Arc<GatewayState>,
     request: StoreGatewayQuery,
-) -> Result<PartialResultWithStats, StatusError> {
+) -> Result<PartialAnswer, StatusError> {
     let blocks = parse(shared, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
     let StoreGatewayQuery { tenant, query, exclude_missing, memory, .. } = request;
     let read = BlockRead {
@@ -82,7 +82,7 @@ struct BlockRead {
     job: JobId,
     /// If set, this builder adds up the samples of all blocks by stack, so that later queries of the same service can reuse the totals.
     /// Reading a block then returns a partial answer only for the rows that the builder could not take.
-    sum: Option<Arc<MergedProfileBuilder>>,
+    sum: Option<Arc<ServiceSumBuilder>>,
 }
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
@@ -125,8 +125,8 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
     let build = async {
         total = read_concurrently(&BlockRead { sum: Some(Arc::clone(&builder)), ..read.clone() }, subquery.blocks())
             .await?;
-        let ProfileMergeOutcome { sum, is_complete } = builder.finish();
-        Ok(ProfileMergeOutcome { sum, is_complete: is_complete && total.is_complete() })
+        let BuiltServiceSum { sum, is_complete } = builder.finish();
+        Ok(BuiltServiceSum { sum, is_complete: is_complete && total.is_complete() })
     };
     let sum = shared.answers.get_or_build_sum(&read.context.cache, subquery, &builder, Box::pin(build)).await?;
     let _charge = read.context.memory.reserve(sum.memory_bytes()).await;
@@ -258,8 +258,8 @@ impl BlockRead {
     }
 }
 
-/// Runs the query on the range of the block's partitions that `select` returns. A partition holds data of one service. Returns the partial
-/// answers, and the index of the next partition if the block has more.
+/// Runs the query on the range of the block's partitions that `select` returns. Returns the partial answers, and the index of the next
+/// partition if the block has more.
 async fn execute_block(
     read: &BlockRead,
     block: Ulid,
@@ -333,7 +333,7 @@ async fn answer_from_sums(
         let some = PartitionSubsetView::new(reader, &summed);
         parts
             .push(
-                execute_query_with_cache(&SymbolisedProfileSource::new(&some, names, &context.cache), query, context)
+                execute_query_in_context(&SymbolisedProfileSource::new(&some, names, &context.cache), query, context)
                     .await?,
                 &read.context.memory,
             )
@@ -401,8 +401,7 @@ async fn execute_plan(
     Ok(answers)
 }
 
-/// Runs the query on the partitions `parts` of one block. A partition holds data of one service. The samples are fetched in batches, and
-/// each batch gives one partial answer.
+/// Runs the query on the partitions `parts` of one block. The samples are fetched in batches, and each batch gives one partial answer.
 async fn execute_partitions(
     read: BlockRead,
     reader: Arc<BlockReader>,
@@ -423,7 +422,7 @@ async fn execute_partitions(
             match &read.sum {
                 None => {
                     answers
-                        .push(execute_query_with_cache(&source, &query, &read.context).await?, &read.context.memory)
+                        .push(execute_query_in_context(&source, &query, &read.context).await?, &read.context.memory)
                         .await
                 }
                 Some(sum) => {

@@ -13,7 +13,7 @@ use flamelake_api::flamelake::storegateway::v1::store_gateway_service_server::{
 use flamelake_api::roles::{StoreGatewayApi, StoreGatewayQuery};
 use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
 use flamelake_model::StatusError;
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_rpc::code::to_grpc_status;
 use flamelake_rpc::large_answers;
 use flamelake_rpc::peer::{self, PeerChannels};
@@ -76,7 +76,7 @@ impl RemoteStoreGateway {
 
 #[async_trait]
 impl StoreGatewayApi for RemoteStoreGateway {
-    async fn query(&self, mut request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, mut request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         let config = self.peers.config();
         let bytes_max = config.message_bytes_max.as_usize();
         let mut client =

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{Budget, StoreGatewayApi, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_debuginfo::Symboliser;
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_query_engine::SharedQueryResultCache;
@@ -106,7 +106,7 @@ impl StoreGateway {
 
 #[async_trait]
 impl StoreGatewayApi for StoreGateway {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         let started = self.shared.clock.monotonic();
         let answer = query::query(&self.shared, request).await;
         let took = self.shared.clock.monotonic().saturating_sub(started);

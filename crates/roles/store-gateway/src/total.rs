@@ -1,7 +1,7 @@
 //! Merges the partial answers of one query, and counts the growing result against the query's memory budget.
 
 use flamelake_model::StatusError;
-use flamelake_model::query::{PartialResultWithStats, Query};
+use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_query_engine::PartialAnswerMerger;
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
@@ -10,12 +10,12 @@ use crate::error::StoreGatewayError;
 /// Partial answers that are waiting to be merged, with their reservations in the query's memory budget.
 #[derive(Debug, Default)]
 pub(crate) struct PartialAnswers {
-    answers: Vec<PartialResultWithStats>,
+    answers: Vec<PartialAnswer>,
     charges: Vec<MemoryReservation>,
 }
 
 impl PartialAnswers {
-    pub(crate) async fn push(&mut self, answer: PartialResultWithStats, memory: &QueryMemoryAccount) {
+    pub(crate) async fn push(&mut self, answer: PartialAnswer, memory: &QueryMemoryAccount) {
         self.charges.push(memory.reserve(answer.result.memory_bytes()).await);
         self.answers.push(answer);
     }
@@ -73,7 +73,7 @@ impl MergedAnswer {
 
     /// Returns the merged answer. Encoding it as a profile or for another process needs 50% more memory, so this function reserves that
     /// memory first.
-    pub(crate) async fn finish(mut self) -> Result<PartialResultWithStats, StatusError> {
+    pub(crate) async fn finish(mut self) -> Result<PartialAnswer, StatusError> {
         self.charge.resize_to_bytes(self.merger.memory_bytes() / 2 * 3).await;
         self.merger.finish()
     }

@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_ring::RingHandle;
 
@@ -76,11 +76,11 @@ impl IngesterAppendApi for AdmittingSingleIngester {
 
 #[async_trait]
 impl IngesterQueryApi for AdmittingSingleIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.inner.query(request).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.inner.query_for(missing, request).await
     }
 }
@@ -114,13 +114,13 @@ impl IngesterAppendApi for AdmittingIngester {
 
 #[async_trait]
 impl IngesterQueryApi for AdmittingIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let mut answer = self.inner.query(request).await?;
         answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.member_list_version());
         Ok(answer)
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let mut answer = self.inner.query_for(missing, request).await?;
         answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.member_list_version());
         Ok(answer)
@@ -141,7 +141,7 @@ impl IngesterAdminApi for AdmittingIngester {
 #[cfg(test)]
 mod tests {
     use flamelake_model::query::kind;
-    use flamelake_model::query::{ProfileSelectionCriteria, Query, QueryStats};
+    use flamelake_model::query::{Query, QueryStats, Selection};
     use flamelake_model::selector::Selector;
     use flamelake_model::{TimeRange, TimestampMs};
     use flamelake_ring::{InMemoryMemberStore, Ring, RingConfig, RingDeps};
@@ -162,15 +162,11 @@ mod tests {
 
     #[async_trait]
     impl IngesterQueryApi for AcceptingIngester {
-        async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
-            Ok(PartialResultWithStats { result: request.query.empty_result(), stats: QueryStats::default() })
+        async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+            Ok(PartialAnswer { result: request.query.empty_result(), stats: QueryStats::default() })
         }
 
-        async fn query_for(
-            &self,
-            _missing: &str,
-            request: IngesterQuery,
-        ) -> Result<PartialResultWithStats, StatusError> {
+        async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
             IngesterQueryApi::query(self, request).await
         }
     }
@@ -219,7 +215,7 @@ mod tests {
         assert_eq!(append().await.unwrap().len(), 1);
         admission.close();
         assert_eq!(append().await.unwrap_err().code, ErrorCode::FailedPrecondition);
-        let selection = ProfileSelectionCriteria {
+        let selection = Selection {
             profile_type: None,
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap(),

@@ -24,8 +24,7 @@ pub struct SymbolisedProfileSource<'a> {
     source: &'a dyn ProfileSource,
     names: &'a PerQuerySymbolTableLookup,
     cache: &'a QueryCacheHandle,
-    /// The partitions with native addresses that have no function names yet, by partition number. A partition holds the data of one
-    /// service.
+    /// The partitions with native addresses that have no function names yet, by partition number.
     native: OnceLock<HashMap<u32, PartitionInfo>>,
 }
 

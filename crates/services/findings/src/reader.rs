@@ -16,7 +16,7 @@ use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_config::Limits;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::query::{FunctionSeriesQuery, PartialResult, ProfileSelectionCriteria, Query, SampleFilter, kind};
+use flamelake_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
 use flamelake_model::tree::{InputTreeNode, Tree};
@@ -104,16 +104,11 @@ impl ProfileReader {
 
     /// Builds a profile selection for `span`, shortened to fit the retention and the maximum look-back. Returns `None` if nothing of the
     /// time range remains.
-    fn select(
-        &self,
-        profile_type: Option<&ProfileType>,
-        selector: &Selector,
-        span: TimeSpan,
-    ) -> Option<ProfileSelectionCriteria> {
+    fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: TimeSpan) -> Option<Selection> {
         let ages = [self.limits.retention_period, self.limits.max_query_lookback];
         let from_ms = ages.map(|age| oldest_ms(self.now_ms, age)).into_iter().fold(span.from_ms, i64::max);
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(span.until_ms - 1)).ok()?;
-        Some(ProfileSelectionCriteria { profile_type: profile_type.cloned(), selector: selector.clone(), range })
+        Some(Selection { profile_type: profile_type.cloned(), selector: selector.clone(), range })
     }
 
     async fn read(&self, query: Query) -> Result<PartialResult, StatusError> {

@@ -15,9 +15,9 @@ use flamelake_api::roles::{
     QueryPriority, SeriesGroupAggregate,
 };
 use flamelake_config::{Limits, Secret};
-use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query};
+use flamelake_model::query::{PartialResult, Query, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
@@ -63,11 +63,11 @@ impl ProfileQueryRunner for EmptyQuerier {
     async fn read_pushes(
         &self,
         _: &TenantId,
-        _: ProfileSelectionCriteria,
+        _: Selection,
         cell_ms: i64,
         _: QueryPriority,
-    ) -> Result<(ProfilingActivity, SampleLabelNamesByService), StatusError> {
-        Ok((ProfilingActivity::new(cell_ms), SampleLabelNamesByService::default()))
+    ) -> Result<(Coverage, SampleLabelNamesByService), StatusError> {
+        Ok((Coverage::new(cell_ms), SampleLabelNamesByService::default()))
     }
 }
 

@@ -9,7 +9,7 @@ mod functions;
 
 use flamelake_config::FlameGraphNodeLimit;
 use flamelake_model::query::kind::GoPgoOptions;
-use flamelake_model::query::{ExemplarKind, ProfileSelectionCriteria, SampleFilter, TimeSeriesQuery, kind};
+use flamelake_model::query::{ExemplarKind, SampleFilter, Selection, TimeSeriesQuery, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TimeRange, TimestampMs};
 
@@ -70,7 +70,7 @@ pub(crate) struct SeriesInput {
 /// A validated request for a flame graph or a tree.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedTree {
-    pub(crate) selection: ProfileSelectionCriteria,
+    pub(crate) selection: Selection,
     pub(crate) filter: SampleFilter,
     pub(crate) max_nodes: FlameGraphNodeLimit,
 }
@@ -78,7 +78,7 @@ pub(crate) struct CheckedTree {
 /// A validated request for a merged pprof profile.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedPprof {
-    pub(crate) selection: ProfileSelectionCriteria,
+    pub(crate) selection: Selection,
     pub(crate) profile_type: ProfileType,
     pub(crate) filter: SampleFilter,
     pub(crate) go_pgo: Option<GoPgoOptions>,
@@ -106,7 +106,7 @@ impl Checker<'_> {
         end: i64,
         matchers: &[String],
         before_matchers: impl FnOnce() -> Result<(), StatusError>,
-    ) -> Result<Option<ProfileSelectionCriteria>, StatusError> {
+    ) -> Result<Option<Selection>, StatusError> {
         let Some(range) = self.range(start, end)? else { return Ok(None) };
         before_matchers()?;
         if matchers.len() > MATCHERS_MAX {
@@ -119,11 +119,11 @@ impl Checker<'_> {
             let parsed = parse_selector("failed to parse label selector", text)?;
             Ok::<_, StatusError>(all.and(parsed))
         })?;
-        Ok(Some(ProfileSelectionCriteria { profile_type: None, selector, range }))
+        Ok(Some(Selection { profile_type: None, selector, range }))
     }
 
     /// Validates a request for profile types. The range defaults to the last hour.
-    pub(crate) fn profile_types(&self, start: i64, end: i64) -> Result<Option<ProfileSelectionCriteria>, StatusError> {
+    pub(crate) fn profile_types(&self, start: i64, end: i64) -> Result<Option<Selection>, StatusError> {
         let (start, end) = if (start, end) == (0, 0) { self.now.last_hour() } else { (start, end) };
         self.labels(start, end, &[], || Ok(()))
     }
@@ -196,13 +196,9 @@ fn parse_type(id: &str) -> Result<ProfileType, StatusError> {
     ProfileType::parse(id).map_err(|error| StatusError::from_error_with_code(&error))
 }
 
-fn select(
-    profile_type: ProfileType,
-    selector: &str,
-    range: TimeRange,
-) -> Result<ProfileSelectionCriteria, StatusError> {
+fn select(profile_type: ProfileType, selector: &str, range: TimeRange) -> Result<Selection, StatusError> {
     let selector = parse_selector("parsing label selector", selector)?;
-    Ok(ProfileSelectionCriteria { profile_type: Some(profile_type), selector, range })
+    Ok(Selection { profile_type: Some(profile_type), selector, range })
 }
 
 fn parse_selector(what: &str, text: &str) -> Result<Selector, StatusError> {

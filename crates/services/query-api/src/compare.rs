@@ -33,7 +33,7 @@ use crate::blocking::run_blocking;
 use crate::budget::hold_until_sent;
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::selection::missing_data_notes;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The estimated memory, in bytes, of one row of the result, including its JSON.
 const ROW_BYTES: usize = 1024;
@@ -46,13 +46,13 @@ impl QueryApi {
     /// may the candidate's. The profile type can be a short name such as `cpu`.
     pub(crate) async fn compare(
         &self,
-        caller: &Caller,
+        request: &Request,
         sides: [&[FunctionSeriesInput]; 2],
         options: ProfileComparisonOptions,
     ) -> Result<Comparison, StatusError> {
-        let [before, after] = &Box::pin(self.fit_to_sums(caller, sides)).await?;
-        self.in_budget(caller, |caller| {
-            Box::pin(async move { self.read_and_compare(&caller, [before, after], options).await })
+        let [before, after] = &Box::pin(self.fit_to_sums(request, sides)).await?;
+        self.in_budget(request, |request| {
+            Box::pin(async move { self.read_and_compare(&request, [before, after], options).await })
         })
         .await
     }
@@ -61,11 +61,11 @@ impl QueryApi {
     /// range to whole hours there, so two ranges could otherwise count the same hour.
     async fn fit_to_sums(
         &self,
-        caller: &Caller,
+        request: &Request,
         sides: [&[FunctionSeriesInput]; 2],
     ) -> Result<[Vec<FunctionSeriesInput>; 2], StatusError> {
         let start = sides.iter().filter_map(|ranges| Some(ranges.first()?.start)).min().unwrap_or_default();
-        let sums = self.hourly_sums(caller, start).await?;
+        let sums = self.hourly_sums(request, start).await?;
         let [mut before, mut after] = sides.map(|ranges| {
             let mut ranges = ranges.to_vec();
             let mut next = i64::MIN;
@@ -89,15 +89,15 @@ impl QueryApi {
 
     async fn read_and_compare(
         &self,
-        caller: &Caller,
+        request: &Request,
         inputs: [&[FunctionSeriesInput]; 2],
         options: ProfileComparisonOptions,
     ) -> Result<Comparison, StatusError> {
         let (mut before, mut after) =
-            read_both(caller, inputs.map(|ranges| Box::pin(SideReader::read_coverage(self, caller, ranges)))).await?;
+            read_both(request, inputs.map(|ranges| Box::pin(SideReader::read_coverage(self, request, ranges)))).await?;
         let unit = common_unit(&before, &after)?;
         let ((mut baseline, old), (mut candidate, new)) =
-            read_both(caller, [before.read_whole(), after.read_whole()]).await?;
+            read_both(request, [before.read_whole(), after.read_whole()]).await?;
         baseline.name = name(&before.selector, &after.selector);
         candidate.name = name(&after.selector, &before.selector);
         let has_two_selections = !baseline.name.is_empty() || !candidate.name.is_empty();
@@ -109,14 +109,14 @@ impl QueryApi {
         let mut setup = ComparisonParameters { unit, has_two_selections, cost, ..ComparisonParameters::default() };
         setup.is_waiting = after.reading.as_ref().is_some_and(|reading| reading.value_unit == "seconds/s");
         if setup.is_waiting && !options.same_load {
-            setup.cpu_time = Box::pin(self.read_cpu_time(caller, inputs)).await;
+            setup.cpu_time = Box::pin(self.read_cpu_time(request, inputs)).await;
         }
         let sides = [baseline, candidate];
         let parameters = setup.clone();
-        let subject = Subject::new(&caller.tenants, self.list_tenant_lives(caller), inputs);
+        let subject = Subject::new(&request.tenants, self.list_tenant_lives(request), inputs);
         let paths = self.kept_paths().take(&subject).unwrap_or_default();
         let mut table = run_blocking(move || ComparisonTable::with_paths(paths, [&old, &new], &parameters)).await?;
-        let _table_memory = caller.memory.reserve(table.memory_bytes()).await;
+        let _table_memory = request.memory.reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
             table = reader.read_slices(table, ComparisonRowScope::Slice(side)).await?;
             table = reader
@@ -130,7 +130,7 @@ impl QueryApi {
         // Decide whether to read the baseline's earlier profiles too. When two versions of a service are compared, the earlier profiles
         // show how much the cost varies with load alone. They are not needed if the caller states that both versions had the same load.
         let is_release =
-            cost.is_some() && !options.same_load && self.are_versions(caller, &before.selector, &after.selector);
+            cost.is_some() && !options.same_load && self.are_versions(request, &before.selector, &after.selector);
         if let Some(first) = inputs[0].first().filter(|_| is_release) {
             setup.history_seconds = Some(0.0);
             let history = [FunctionSeriesInput {
@@ -139,7 +139,7 @@ impl QueryApi {
                 ..first.clone()
             }];
             if (1..history[0].end).contains(&history[0].start) {
-                match Box::pin(SideReader::read_coverage(self, caller, &history)).await {
+                match Box::pin(SideReader::read_coverage(self, request, &history)).await {
                     Ok(mut earlier) => {
                         setup.history_seconds = Some(earlier.reading.as_ref().map_or(0.0, |reading| reading.seconds));
                         table = earlier.read_slices(table, ComparisonRowScope::History).await?;
@@ -166,7 +166,7 @@ impl QueryApi {
             table.set_application_functions(own_code);
             (found, table) = compare(table).await?;
         }
-        self.keep_paths(caller, &subject, table);
+        self.keep_paths(request, &subject, table);
         // The source line is only an extra detail in the comparison's summary, so a failure to read it is ignored.
         if let Some(RegressionCulprit { name: function, explanation }) = found.regression_culprit_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.stack_filter_for_costly_callee())).await
@@ -175,25 +175,25 @@ impl QueryApi {
             found.summary = found.summarise(str::to_owned);
         }
         found.notes.splice(0..0, notes_of_sides(&before.notes, &after.notes));
-        found.notes.splice(0..0, missing_data_notes(None, &caller.list_excluded()));
+        found.notes.splice(0..0, missing_data_notes(None, &request.list_excluded()));
         let rows = found.changed.len() + found.unjudged.len() + found.functions.len();
-        hold_until_sent(caller.memory.reserve(rows * ROW_BYTES).await);
+        hold_until_sent(request.memory.reserve(rows * ROW_BYTES).await);
         Ok(found)
     }
 
-    fn keep_paths(&self, caller: &Caller, subject: &Subject, table: ComparisonTable) {
+    fn keep_paths(&self, request: &Request, subject: &Subject, table: ComparisonTable) {
         let Some(paths) = table.into_paths() else { return };
         self.kept_paths().keep(subject, paths);
         // A tenant may have been removed, and cleared from the caches, while its comparison ran.
-        if self.list_tenant_lives(caller) != subject.lives {
-            caller.tenants.iter().for_each(|tenant| self.evict_tenant_caches(tenant));
+        if self.list_tenant_lives(request) != subject.lives {
+            request.tenants.iter().for_each(|tenant| self.evict_tenant_caches(tenant));
         }
     }
 
     /// Reads the CPU time of the baseline and of the candidate, if both have it. It only refines a comparison, so a failure is ignored.
     async fn read_cpu_time(
         &self,
-        caller: &Caller,
+        request: &Request,
         inputs: [&[FunctionSeriesInput]; 2],
     ) -> Option<[AggregatedProfileValue; 2]> {
         let to_cpu_time = |range: &FunctionSeriesInput| FunctionSeriesInput {
@@ -202,16 +202,16 @@ impl QueryApi {
             ..range.clone()
         };
         let ranges = inputs.map(|ranges| Vec::from_iter(ranges.iter().map(to_cpu_time)));
-        let reads = ranges.each_ref().map(|ranges| SideReader::read_coverage(self, caller, ranges));
-        let (before, after) = read_both(caller, reads).await.ok()?;
+        let reads = ranges.each_ref().map(|ranges| SideReader::read_coverage(self, request, ranges));
+        let (before, after) = read_both(request, reads).await.ok()?;
         Some([before.reading?, after.reading?])
     }
 
     /// Whether two selectors differ only in the value of a version label.
-    fn are_versions(&self, caller: &Caller, before: &Selector, after: &Selector) -> bool {
+    fn are_versions(&self, request: &Request, before: &Selector, after: &Selector) -> bool {
         let [before, after]: [Vec<&Matcher>; 2] =
             [differences(before, after).collect(), differences(after, before).collect()];
-        let ([before], [after], [tenant]) = (&before[..], &after[..], &caller.tenants[..]) else { return false };
+        let ([before], [after], [tenant]) = (&before[..], &after[..], &request.tenants[..]) else { return false };
         [before.op(), after.op()] == [MatchOp::Equal; 2]
             && before.name() == after.name()
             && self.tenant_limits(tenant).findings_version_labels.iter().any(|name| name == after.name())
@@ -221,11 +221,11 @@ impl QueryApi {
 /// Reads the baseline and the candidate concurrently. If the query was restarted for lack of memory, it reads them one after the other
 /// instead.
 async fn read_both<T>(
-    caller: &Caller,
+    request: &Request,
     sides: [impl Future<Output = Result<T, StatusError>>; 2],
 ) -> Result<(T, T), StatusError> {
     let [before, after] = sides.map(Box::pin);
-    if caller.memory.should_minimise_memory_use() {
+    if request.memory.should_minimise_memory_use() {
         Ok((before.await?, after.await?))
     } else {
         futures::try_join!(before, after)

@@ -2,15 +2,15 @@
 //! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
 
 use flamelake_analysis::reading::{ProfileAggregationParams, ProfileAggregator, TimeSteps};
-use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{ProfileSelectionCriteria, Query, SampleFilter, kind};
+use flamelake_model::query::{Query, SampleFilter, Selection, kind};
 use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
 
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::hourly_sums::reads_hourly_sums;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The maximum number of rounds of coverage queries. Each round can discover more sample labels, which are labels that differ between the
 /// samples of one push. Two or three rounds usually find all of them.
@@ -22,7 +22,7 @@ const COARSER: i64 = 8;
 #[derive(Clone, Debug)]
 pub(crate) struct CoverageInput {
     /// One selection per stored profile type, all with the same range. Never empty.
-    pub(crate) selections: Vec<ProfileSelectionCriteria>,
+    pub(crate) selections: Vec<Selection>,
     pub(crate) profile_ids: Vec<ProfileId>,
     pub(crate) group_by: Vec<String>,
     /// The time between two points of the resulting series, in milliseconds. With `None`, it is chosen from the length of the range.
@@ -34,7 +34,7 @@ pub(crate) struct CoverageInput {
 impl CoverageInput {
     /// Builds the input for one selection, such that the answer lists each process separately. Processes are neither grouped by labels nor
     /// added up.
-    pub(crate) fn per_process(selection: ProfileSelectionCriteria, step_ms: Option<i64>) -> Self {
+    pub(crate) fn per_process(selection: Selection, step_ms: Option<i64>) -> Self {
         Self { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms, may_pool: false }
     }
 }
@@ -43,21 +43,21 @@ impl QueryApi {
     /// Computes the rates or averages of a selection. It reads the time, duration and total of each profile, but no samples.
     pub(crate) async fn read_coverage(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &CoverageInput,
     ) -> Result<ProfileAggregator, StatusError> {
         let first = input.selections.first().and_then(|first| Some((first.range, first.profile_type.clone()?)));
         let (range, profile_type) =
             first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type: specify one"))?;
         let mut steps = TimeSteps::new(range, input.step_ms);
-        let step_ms = self.cached_hourly_sums(caller).step_ms(range.start().0, range.end().0, steps.step_ms());
+        let step_ms = self.cached_hourly_sums(request).step_ms(range.start().0, range.end().0, steps.step_ms());
         if step_ms != steps.step_ms() && reads_hourly_sums(&input.selections[0].selector) {
             steps = TimeSteps::new(range, Some(step_ms));
         }
         let mut cell_ms = steps.push_summary_resolution_ms();
         let mut sample_labels = SampleLabelNamesByService::default();
         let parts = loop {
-            match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
+            match self.fetch_coverage(request, input, cell_ms, &mut sample_labels).await {
                 Ok(parts) => break parts,
                 Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
                 // The answer was too large. The query asked for time buckets that are shorter than one step of the chart. Retry with one
@@ -81,11 +81,11 @@ impl QueryApi {
     /// to `sample_labels`, and all queries are repeated.
     pub(crate) async fn fetch_coverage(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &CoverageInput,
         cell_ms: i64,
         sample_labels: &mut SampleLabelNamesByService,
-    ) -> Result<Vec<ProfilingActivity>, StatusError> {
+    ) -> Result<Vec<Coverage>, StatusError> {
         for _ in 0..ROUNDS_MAX {
             let mut all = Vec::new();
             let mut new_labels = SampleLabelNamesByService::default();
@@ -100,7 +100,7 @@ impl QueryApi {
                 };
                 let filter = SampleFilter { profile_ids: input.profile_ids.clone(), ..SampleFilter::default() };
                 let query = Query::new(selection.clone(), kind).with_filter(filter);
-                let mut answer: ProfilingActivity = self.execute(caller, query).await?;
+                let mut answer: Coverage = self.execute(request, query).await?;
                 new_labels.merge(std::mem::take(&mut answer.new_sample_labels));
                 all.push(answer);
             }

@@ -8,7 +8,7 @@ use flamelake_api::roles::{
 };
 use flamelake_config::Limits;
 use flamelake_model::hourly::HourlySumsBlock;
-use flamelake_model::query::{PartialResult, PartialResultWithStats, Query, QueryStats};
+use flamelake_model::query::{PartialAnswer, PartialResult, Query, QueryStats};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::clock::SystemClock;
 use prometheus::Registry;
@@ -52,9 +52,9 @@ impl QuerierRequest for FixedResults {
         work.await
     }
 
-    async fn execute(&self, query: &Query, _: &Allowance) -> Result<PartialResultWithStats, StatusError> {
+    async fn execute(&self, query: &Query, _: &Allowance) -> Result<PartialAnswer, StatusError> {
         let stats = QueryStats { excluded: vec!["block X: cut".to_owned()], ..QueryStats::default() };
-        Ok(PartialResultWithStats { result: self.0(query), stats })
+        Ok(PartialAnswer { result: self.0(query), stats })
     }
 
     async fn load_hourly_sums(&self, _: i64) -> Result<Vec<Arc<dyn HourlySumsBlock>>, StatusError> {

@@ -13,25 +13,25 @@ pub(crate) use self::top::TopFunctions;
 use crate::QueryApi;
 use crate::check::FunctionSeriesInput;
 use crate::selection::SelfValueOwner;
-use crate::service::Caller;
+use crate::service::Request;
 
 impl QueryApi {
     /// Returns the exact time series of functions. Empty if the range is older than the look-back limit.
     pub(crate) async fn function_series(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &FunctionSeriesInput,
     ) -> Result<FunctionSeriesResult, StatusError> {
-        let Some(query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
-        self.read_unweighted_series(caller, query, SelfValueOwner::Innermost).await
+        let Some(query) = self.check_functions(request, input).await? else { return Ok(Default::default()) };
+        self.read_unweighted_series(request, query, SelfValueOwner::Innermost).await
     }
 
     /// Validates the request. Returns `None` if its range is older than the look-back limit.
     pub(crate) async fn check_functions(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &FunctionSeriesInput,
     ) -> Result<Option<FunctionSeriesQuery>, StatusError> {
-        self.check(caller, input.start, |checker| checker.function_series(input)).await
+        self.check(request, input.start, |checker| checker.function_series(input)).await
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use flamelake_model::hourly::{HourlySumsBlock, start_of_hour};
-use flamelake_model::query::ProfileSelectionCriteria;
+use flamelake_model::query::Selection;
 use flamelake_model::selector::Selector;
 use flamelake_model::{HOUR_MS, StatusError, TimeRange, TimestampMs, label_name};
 
@@ -68,7 +68,7 @@ impl HourlySums {
     }
 
     /// Changes a selection so that it skips hourly sums. This is for queries that need single profiles.
-    pub(crate) fn exclude(&self, selection: &mut ProfileSelectionCriteria) {
+    pub(crate) fn exclude(&self, selection: &mut Selection) {
         if self.overlap(selection.range.start().0, selection.range.end().0) {
             selection.selector = without_hourly_sums(&selection.selector);
         }

@@ -40,7 +40,7 @@ use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QueryApiError;
 use crate::notices::RequestHead;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::{Caller, PossiblyIncompleteAnswer};
+use crate::service::{PossiblyIncompleteAnswer, Request};
 use crate::{QueryApi, about};
 
 /// The maximum number of `groupBy` parameters that are read. Validation then rejects a query that groups by too many labels.
@@ -84,7 +84,7 @@ impl QueryApi {
 }
 
 impl Routes {
-    fn caller(&self, head: &RequestHead) -> Result<Caller, StatusError> {
+    fn request(&self, head: &RequestHead) -> Result<Request, StatusError> {
         // Pass `false` to hide UTF-8 label names. These HTTP routes are older than such names, so their clients may not support them.
         Ok(self.api.begin_request(self.tenancy.tenants(&head.headers)?.as_slice(), false, head.notices.clone()))
     }
@@ -189,7 +189,7 @@ async fn render(
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let query = TypedSelector::parse("query", params.get("query"))?;
@@ -198,17 +198,17 @@ async fn render(
     let as_text = |body: Body| ([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], body).into_response();
     match params.format(&["json", "dot", "collapsed", "pprof"])? {
         "dot" => {
-            let text = api.run(&caller, "render", api.dot(&caller, &stacktraces)).await?;
+            let text = api.run(&request, "render", api.dot(&request, &stacktraces)).await?;
             return Ok(answer(text, |text| as_text(text.into())));
         }
         "collapsed" => {
-            let tree = api.run(&caller, "render", collapsed::read_tree(api, &caller, &stacktraces)).await?;
+            let tree = api.run(&request, "render", collapsed::read_tree(api, &request, &stacktraces)).await?;
             return Ok(answer(tree, |tree| as_text(collapsed::write_lines(&tree))));
         }
-        "pprof" => return pprof::respond(api, &caller, &stacktraces).await,
+        "pprof" => return pprof::respond(api, &request, &stacktraces).await,
         _ => {}
     }
-    let sums = api.hourly_sums(&caller, from.0).await?;
+    let sums = api.hourly_sums(&request, from.0).await?;
     let step = sums.step_ms(from.0, until.0, 1000 * step_seconds(from, until, BARS)) / 1000;
     let axis = Axis::new(from, until, step);
     let series = SeriesInput {
@@ -228,13 +228,13 @@ async fn render(
         if !series.average || series.group_by.is_empty() {
             return Ok(None);
         }
-        api.series(&caller, &SeriesInput { group_by: Vec::new(), ..series.clone() }).await.map(Some)
+        api.series(&request, &SeriesInput { group_by: Vec::new(), ..series.clone() }).await.map(Some)
     };
     let all = async {
-        futures::try_join!(api.flamegraph(&caller, &stacktraces), api.series(&caller, &series), Box::pin(ungrouped))
+        futures::try_join!(api.flamegraph(&request, &stacktraces), api.series(&request, &series), Box::pin(ungrouped))
     };
     let PossiblyIncompleteAnswer { value: (graph, points, ungrouped), excluded } =
-        Box::pin(api.run(&caller, "render", all)).await?;
+        Box::pin(api.run(&request, "render", all)).await?;
     let document = move || {
         let groups = series.group_by.first().map(|label| axis.groups(label, &points)).transpose()?;
         Ok(FlamebearerDocument::from_flame_graph(
@@ -252,7 +252,7 @@ async fn render_diff(
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     params.format(&["json"])?;
@@ -265,7 +265,7 @@ async fn render_diff(
     let now = api.now().0;
     let left_input = stacktraces(&left, params.range(["leftFrom", "leftUntil"], HOUR_MS, now)?, &params);
     let right_input = stacktraces(&right, params.range(["rightFrom", "rightUntil"], HOUR_MS, now)?, &params);
-    let graph = Box::pin(api.run(&caller, "render-diff", api.diff(&caller, &left_input, &right_input))).await?;
+    let graph = Box::pin(api.run(&request, "render-diff", api.diff(&request, &left_input, &right_input))).await?;
     json(graph.map(|graph| move || Ok(FlamebearerDocument::from_diff(graph, &left.profile_type)))).await
 }
 
@@ -275,7 +275,7 @@ async fn label_values(
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let name = match params.get("label") {
@@ -284,8 +284,8 @@ async fn label_values(
         name => name.to_owned(),
     };
     let (start, end, matchers) = label_query_params(&params, api)?;
-    let request = types::LabelValuesRequest { name, start, end, matchers };
-    let values = api.run(&caller, "label-values", api.label_values(&caller, request)).await?;
+    let message = types::LabelValuesRequest { name, start, end, matchers };
+    let values = api.run(&request, "label-values", api.label_values(&request, message)).await?;
     json(values.map(|values| move || Ok(values))).await
 }
 
@@ -295,12 +295,12 @@ async fn label_names(
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let (start, end, matchers) = label_query_params(&params, api)?;
-    let request = types::LabelNamesRequest { start, end, matchers };
-    let names = api.run(&caller, "label-names", api.label_names(&caller, request)).await?;
+    let message = types::LabelNamesRequest { start, end, matchers };
+    let names = api.run(&request, "label-names", api.label_names(&request, message)).await?;
     json(names.map(|names| move || Ok(names))).await
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use axum::extract::{FromRequestParts, Request};
+use axum::extract::{FromRequestParts, Request as HttpRequest};
 use axum::middleware::Next;
 use axum::response::Response;
 use flamelake_model::StatusError;
@@ -71,7 +71,7 @@ impl Notices {
 }
 
 /// A middleware that gives a plain HTTP request its notices, and adds their header to the response, also to an error.
-pub(crate) async fn add_header(mut request: Request, next: Next) -> Response {
+pub(crate) async fn add_header(mut request: HttpRequest, next: Next) -> Response {
     let notices = Notices::default();
     request.extensions_mut().insert(notices.clone());
     let mut response = next.run(request).await;

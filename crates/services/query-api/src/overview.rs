@@ -7,9 +7,9 @@ mod spread;
 mod release;
 mod leads;
 mod waits;
-mod marks;
-mod tenant_marks;
-mod shared_marks;
+mod first_leads;
+mod first_leads_by_tenant;
+mod shared_first_leads;
 mod trace;
 mod missing_ids;
 mod empty;
@@ -30,18 +30,18 @@ use flamelake_analysis::overview::{
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::GroupByResultRow;
-use flamelake_model::query::ProfileSelectionCriteria;
+use flamelake_model::query::Selection;
 use flamelake_model::{DAY_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use futures::future::{BoxFuture, try_join_all};
 
 use self::judgement::{LeadDetail, Sides};
 use self::leads::LeadSearch;
-pub(crate) use self::shared_marks::SharedMarks;
+pub(crate) use self::shared_first_leads::SharedFirstLeads;
 use self::source::{KindProfiles, Measurement, service_of};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::selection::{join_first_names, missing_data_notes};
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The maximum number of kinds of measurement, such as CPU or memory, in an overview. `KINDS_AT_ONCE` of them are read concurrently.
 const KINDS_MAX: usize = 9;
@@ -86,23 +86,23 @@ impl QueryApi {
     /// Returns the overview of the one service that a selector names.
     pub(crate) async fn overview(
         &self,
-        caller: &Caller,
+        request: &Request,
         selector: &str,
         start: i64,
         end: i64,
         findings: &ServiceFindingsCallback,
     ) -> Result<ServiceOverviewResponse, StatusError> {
-        let selection = self.check_selection(caller, selector, start, end).await?;
+        let selection = self.check_selection(request, selector, start, end).await?;
         let mut overview =
             ServiceOverviewResponse { from_ms: start, until_ms: end, ..ServiceOverviewResponse::default() };
-        overview.notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &[]);
+        overview.notes = missing_data_notes(self.range_cut(request, (start, end), selector, &[]), &[]);
         let Some(selection) = selection else { return Ok(overview) };
         overview.service = service_of(&selection.selector).ok_or_else(|| {
             StatusError::invalid_argument(
                 "an overview requires exactly one service: select it with service_name=\"NAME\"",
             )
         })?;
-        match findings(caller.tenants.to_vec(), overview.service.clone()).await {
+        match findings(request.tenants.to_vec(), overview.service.clone()).await {
             Ok(found) => {
                 overview.findings = found.open_findings;
                 overview.releases = found.newest_releases;
@@ -113,7 +113,7 @@ impl QueryApi {
             }
         }
 
-        let sources = Box::pin(self.list_overview_sources(caller, &selection)).await?;
+        let sources = Box::pin(self.list_overview_sources(request, &selection)).await?;
         overview.notes.extend(sources.note);
         overview.missing = sources.missing;
         let sections = Box::pin(read_sections(&sources.kinds)).await?;
@@ -143,19 +143,19 @@ impl QueryApi {
         overview.leads = leads.into_hints(&overview.findings);
         overview.endpoints = rank_values(endpoints.iter());
         overview.pods = rank_values(pods.iter());
-        overview.notes.extend(missing_data_notes(None, &caller.list_excluded()));
+        overview.notes.extend(missing_data_notes(None, &request.list_excluded()));
         Ok(overview)
     }
 
     async fn list_overview_sources<'a>(
         &'a self,
-        caller: &'a Caller,
-        selection: &ProfileSelectionCriteria,
+        request: &'a Request,
+        selection: &Selection,
     ) -> Result<OverviewSources<'a>, StatusError> {
-        let (mut kinds, missing) = self.list_sources(caller, selection).await?;
+        let (mut kinds, missing) = self.list_sources(request, selection).await?;
         let is_silent = kinds.is_empty();
         if is_silent {
-            let (former, _) = self.list_sources(caller, &self.extend_to_day_before(caller, selection)).await?;
+            let (former, _) = self.list_sources(request, &self.extend_to_day_before(request, selection)).await?;
             kinds.extend(former.first().map(|main| main.within(selection.range.start().0, selection.range.end().0)));
         }
         let note = limit_kinds(&mut kinds, |source| source.title());
@@ -163,11 +163,11 @@ impl QueryApi {
     }
 
     /// Lets a selection begin a day earlier, as far as the look-back limit allows.
-    fn extend_to_day_before(&self, caller: &Caller, selection: &ProfileSelectionCriteria) -> ProfileSelectionCriteria {
-        let oldest = self.now().retained_range(self.limits(caller).lookback).start();
+    fn extend_to_day_before(&self, request: &Request, selection: &Selection) -> Selection {
+        let oldest = self.now().retained_range(self.limits(request).lookback).start();
         let start = TimestampMs(selection.range.start().0 - DAY_MS).max(oldest);
         let range = TimeRange::new(start, selection.range.end()).unwrap_or(selection.range);
-        ProfileSelectionCriteria { range, ..selection.clone() }
+        Selection { range, ..selection.clone() }
     }
 }
 

@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
-use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query};
+use flamelake_model::query::{PartialResult, Query, Selection};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::QueryApi;
 use crate::coverage::CoverageInput;
-use crate::service::{Caller, PossiblyIncompleteAnswer};
+use crate::service::{PossiblyIncompleteAnswer, Request};
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
@@ -28,40 +28,40 @@ impl ProfileQueryRunner for QueryApi {
         mut query: Query,
         urgency: QueryPriority,
     ) -> Result<PartialResult, StatusError> {
-        let caller = self.begin_own_request(tenant);
-        self.exclude_sums(&caller, &mut query.selection).await?;
-        Box::pin(self.run_complete(&caller, urgency, self.execute(&caller, query))).await
+        let request = self.begin_own_request(tenant);
+        self.exclude_sums(&request, &mut query.selection).await?;
+        Box::pin(self.run_complete(&request, urgency, self.execute(&request, query))).await
     }
 
     async fn read_pushes(
         &self,
         tenant: &TenantId,
-        mut selection: ProfileSelectionCriteria,
+        mut selection: Selection,
         cell_ms: i64,
         urgency: QueryPriority,
-    ) -> Result<(ProfilingActivity, SampleLabelNamesByService), StatusError> {
-        let caller = self.begin_own_request(tenant);
-        self.exclude_sums(&caller, &mut selection).await?;
+    ) -> Result<(Coverage, SampleLabelNamesByService), StatusError> {
+        let request = self.begin_own_request(tenant);
+        self.exclude_sums(&request, &mut selection).await?;
         let input = CoverageInput::per_process(selection, None);
         let mut sample_labels = SampleLabelNamesByService::default();
-        let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
-        let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;
-        Ok((parts.pop().unwrap_or_else(|| ProfilingActivity::new(cell_ms)), sample_labels))
+        let fetch = self.fetch_coverage(&request, &input, cell_ms, &mut sample_labels);
+        let mut parts = Box::pin(self.run_complete(&request, urgency, fetch)).await?;
+        Ok((parts.pop().unwrap_or_else(|| Coverage::new(cell_ms)), sample_labels))
     }
 }
 
 impl QueryApi {
     /// Makes a selection skip old data that is stored as one sum per hour. The search for regressions and leaks needs values per process
     /// and per minute, which these sums do not have.
-    async fn exclude_sums(&self, caller: &Caller, selection: &mut ProfileSelectionCriteria) -> Result<(), StatusError> {
-        Box::pin(self.hourly_sums(caller, selection.range.start().0)).await?.exclude(selection);
+    async fn exclude_sums(&self, request: &Request, selection: &mut Selection) -> Result<(), StatusError> {
+        Box::pin(self.hourly_sums(request, selection.range.start().0)).await?.exclude(selection);
         Ok(())
     }
 
     /// Runs a query, and fails if its answer is incomplete. Missing data would otherwise look like a change in the profiled code.
     async fn run_complete<T: Send>(
         &self,
-        caller: &Caller,
+        request: &Request,
         urgency: QueryPriority,
         call: impl Future<Output = Result<T, StatusError>> + Send,
     ) -> Result<T, StatusError> {
@@ -71,7 +71,7 @@ impl QueryApi {
             }
             self.sleep(YIELD_PAUSE).await;
         }
-        let PossiblyIncompleteAnswer { value, excluded } = self.run(caller, "Findings", call).await?;
+        let PossiblyIncompleteAnswer { value, excluded } = self.run(request, "Findings", call).await?;
         match excluded.first() {
             None => Ok(value),
             Some(what) => Err(StatusError::new(ErrorCode::DataLoss, format!("some data could not be read: {what}"))),

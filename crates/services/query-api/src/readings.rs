@@ -20,7 +20,7 @@ use crate::budget::hold_until_sent;
 use crate::check::{FunctionSeriesInput, FunctionsInput};
 use crate::functions::{check_points, check_values};
 use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data_notes, presumed_type};
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The estimated memory, in bytes, of one row of a report and of one value in a series, including their JSON.
 const ROW_BYTES: usize = 1024;
@@ -89,44 +89,44 @@ impl QueryApi {
     /// Builds the report of a selection: its rate or average, and the requested parts, such as groups, functions or the flame graph.
     pub(crate) async fn readings(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &ReadingsInput,
     ) -> Result<AggregatedProfileReport, StatusError> {
         let focus = input.focus()?;
-        let max_nodes = self.limits(caller).max_nodes(input.max_nodes)?.0;
+        let max_nodes = self.limits(request).max_nodes(input.max_nodes)?.0;
         let untyped = FunctionSeriesInput { profile_type: ANY_TYPE.to_owned(), ..input.query.clone() };
-        let mut report = match self.check_functions(caller, &untyped).await? {
+        let mut report = match self.check_functions(request, &untyped).await? {
             Some(query) => {
                 let checked = CheckedReadings { input, query, focus, max_nodes };
                 let checked = &checked;
-                self.in_budget(caller, |caller| Box::pin(async move { self.report(&caller, checked).await })).await?
+                self.in_budget(request, |request| Box::pin(async move { self.report(&request, checked).await })).await?
             }
             None => too_old(input)?,
         };
-        let cut = self.range_cut(caller, (untyped.start, untyped.end), &untyped.label_selector, &untyped.group_by);
-        report.notes.splice(0..0, missing_data_notes(cut, &caller.list_excluded()));
+        let cut = self.range_cut(request, (untyped.start, untyped.end), &untyped.label_selector, &untyped.group_by);
+        report.notes.splice(0..0, missing_data_notes(cut, &request.list_excluded()));
         report.stacks = untyped.filter.stacks;
         Ok(report)
     }
 
     /// Returns the prices of CPU and memory for the caller's tenants. Returns `None` if their prices differ, and the report then shows no
     /// costs in money.
-    fn prices(&self, caller: &Caller) -> Option<Prices> {
-        let limits = caller.tenants.iter().map(|tenant| self.tenant_limits(tenant));
+    fn prices(&self, request: &Request) -> Option<Prices> {
+        let limits = request.tenants.iter().map(|tenant| self.tenant_limits(tenant));
         let mut all = limits.map(|of| Prices::new(of.price_per_core_hour, of.price_per_gib_hour, &of.price_currency));
         all.next().filter(|first| all.all(|other| other == *first))
     }
 
     async fn report(
         &self,
-        caller: &Caller,
+        request: &Request,
         checked: &CheckedReadings<'_>,
     ) -> Result<AggregatedProfileReport, StatusError> {
         let CheckedReadings { input, query, .. } = checked;
         let step_ms = (input.has_steps() && input.is_step_given).then_some(query.kind.step_ms);
         check_points(TimeSteps::new(query.selection.range, step_ms).count() as i128)?;
         let StoredSelections { selections, is_stored, notes } =
-            self.resolve_types(caller, &input.query.profile_type, &query.selection).await?;
+            self.resolve_types(request, &input.query.profile_type, &query.selection).await?;
         let types: Vec<ProfileType> = selections.iter().filter_map(|one| one.profile_type.clone()).collect();
         let ids = types.iter().map(ToString::to_string).collect::<Vec<_>>();
         let unit = types[0].sample_unit.clone();
@@ -137,8 +137,8 @@ impl QueryApi {
                 .any(|part| !matches!(part, ProfileReportSection::Series | ProfileReportSection::Sums));
         let detail = if reads_samples { Detail::Samples } else { Detail::Totals };
         let (weighted, readings) =
-            ResolvedSelection::resolve(self, caller, &selections, query, step_ms, detail).await?;
-        let unweighted = ResolvedSelection::unweighted(self, caller, &selections, &query.filter);
+            ResolvedSelection::resolve(self, request, &selections, query, step_ms, detail).await?;
+        let unweighted = ResolvedSelection::unweighted(self, request, &selections, &query.filter);
         let mut tables =
             TableReader::new(checked, weighted, unweighted, input.has_steps().then(|| readings.time_steps()));
         let (samples, _charges) = tables.read_kept_samples(&unit).await?;
@@ -164,10 +164,10 @@ impl QueryApi {
         tables.add_calls(&mut report).await?;
         tables.add_graphs_of_all_stacks(&mut report).await?;
         tables.add_lines(&mut report).await?;
-        if let Some(prices) = self.prices(caller) {
+        if let Some(prices) = self.prices(request) {
             report.apply_prices(&prices);
         }
-        hold_until_sent(caller.memory.reserve(response_bytes(&report)).await);
+        hold_until_sent(request.memory.reserve(response_bytes(&report)).await);
         Ok(report)
     }
 }

@@ -10,7 +10,7 @@ use crate::notices::Notices;
 
 /// One request, which may run any number of queries. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Caller {
+pub(crate) struct Request {
     pub(crate) tenants: Arc<[TenantId]>,
     /// Whether the client understands label names with any characters.
     pub(crate) utf8_label_names: bool,
@@ -21,7 +21,7 @@ pub(crate) struct Caller {
     pub(crate) memory: QueryMemoryAccount,
 }
 
-impl Caller {
+impl Request {
     /// See [`Notices::list_excluded`].
     pub(crate) fn list_excluded(&self) -> Vec<String> {
         self.notices.list_excluded()

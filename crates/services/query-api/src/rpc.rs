@@ -16,7 +16,7 @@ use http::{HeaderName, HeaderValue};
 use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::notices::Notices;
 use crate::render::ProfileConsumer;
-use crate::service::{Caller, PossiblyIncompleteAnswer};
+use crate::service::{PossiblyIncompleteAnswer, Request};
 use crate::{QueryApi, about};
 
 /// The response header that lists the data that an answer had to exclude.
@@ -29,12 +29,12 @@ const PARTIAL_HEADER_BYTES_MAX: usize = 2048;
 macro_rules! in_turn {
     ($api:expr, $name:literal, $handler:expr) => {{
         let api = $api.clone();
-        move |context: RequestContext, request| {
+        move |context: RequestContext, message| {
             let api = api.clone();
             async move {
-                let caller = begin_request(&api, &context);
-                let call = Box::pin(api.run(&caller, $name, $handler(&api, &caller, request)));
-                call.await.map(|answer| reply(&caller, answer))
+                let request = begin_request(&api, &context);
+                let call = Box::pin(api.run(&request, $name, $handler(&api, &request, message)));
+                call.await.map(|answer| reply(&request, answer))
             }
         }
     }};
@@ -84,17 +84,17 @@ fn stacktraces(router: RpcRouter, api: QueryApi, answers: Arc<dyn StacktraceMerg
     router.with_unary_method_returning_headers(
         "/querier.v1.QuerierService/SelectMergeStacktraces",
         MethodIdempotence::Yes,
-        move |context, request: v1::SelectMergeStacktracesRequest| {
+        move |context, message: v1::SelectMergeStacktracesRequest| {
             let api = api.clone();
             let answers = Arc::clone(&answers);
             async move {
-                let caller = begin_request(&api, &context);
-                let range = (request.start, request.end);
-                let selector = request.label_selector.clone();
-                let answer = answers.merge_stacktraces(context.tenants.as_slice(), request).await?;
+                let request = begin_request(&api, &context);
+                let range = (message.start, message.end);
+                let selector = message.label_selector.clone();
+                let answer = answers.merge_stacktraces(context.tenants.as_slice(), message).await?;
                 // The query is a request of its own, because it may run in another task. So the notices of this one are made here.
-                api.range_cut(&caller, range, &selector, &[]);
-                Ok(reply(&caller, answer.map(FastEncodingStacktracesResponse)))
+                api.range_cut(&request, range, &selector, &[]);
+                Ok(reply(&request, answer.map(FastEncodingStacktracesResponse)))
             }
         },
     )
@@ -105,26 +105,26 @@ impl StacktraceMerger for QueryApi {
     async fn merge_stacktraces(
         &self,
         tenants: &[TenantId],
-        request: v1::SelectMergeStacktracesRequest,
+        message: v1::SelectMergeStacktracesRequest,
     ) -> Result<PossiblyIncompleteAnswer<v1::SelectMergeStacktracesResponse>, StatusError> {
-        if request.r#async.as_ref().is_some_and(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32) {
+        if message.r#async.as_ref().is_some_and(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32) {
             return Err(StatusError::unimplemented(
                 "asynchronous queries are disabled: send the request without the field async, or set query-frontend.async-queries-enabled",
             ));
         }
         // Support for UTF-8 label names does not matter here, because the response contains no label names.
-        let caller = self.begin_request(tenants, false, Notices::default());
-        let call = merge_stacktraces(self, &caller, request);
-        Box::pin(self.run(&caller, "SelectMergeStacktraces", call)).await
+        let request = self.begin_request(tenants, false, Notices::default());
+        let call = merge_stacktraces(self, &request, message);
+        Box::pin(self.run(&request, "SelectMergeStacktraces", call)).await
     }
 }
 
-fn begin_request(api: &QueryApi, context: &RequestContext) -> Caller {
+fn begin_request(api: &QueryApi, context: &RequestContext) -> Request {
     api.begin_request(context.tenants.as_slice(), context.utf8_label_names, Notices::default())
 }
 
-fn reply<T>(caller: &Caller, answer: PossiblyIncompleteAnswer<T>) -> ResponseWithHeaders<T> {
-    let mut headers = caller.notices.to_headers();
+fn reply<T>(request: &Request, answer: PossiblyIncompleteAnswer<T>) -> ResponseWithHeaders<T> {
+    let mut headers = request.notices.to_headers();
     if let Some(value) = partial_header(&answer.excluded) {
         headers.insert(PARTIAL_HEADER, value);
     }
@@ -143,55 +143,55 @@ pub(crate) fn partial_header(excluded: &[String]) -> Option<HeaderValue> {
 
 async fn profile_types(
     api: &QueryApi,
-    caller: &Caller,
-    request: v1::ProfileTypesRequest,
+    request: &Request,
+    message: v1::ProfileTypesRequest,
 ) -> Result<v1::ProfileTypesResponse, StatusError> {
-    let found = api.profile_types(caller, request.start, request.end).await?;
+    let found = api.profile_types(request, message.start, message.end).await?;
     Ok(v1::ProfileTypesResponse { profile_types: found.iter().map(Into::into).collect() })
 }
 
 async fn label_names(
     api: &QueryApi,
-    caller: &Caller,
-    request: types::LabelNamesRequest,
+    request: &Request,
+    message: types::LabelNamesRequest,
 ) -> Result<types::LabelNamesResponse, StatusError> {
-    Ok(types::LabelNamesResponse { names: api.label_names(caller, request).await? })
+    Ok(types::LabelNamesResponse { names: api.label_names(request, message).await? })
 }
 
 async fn label_values(
     api: &QueryApi,
-    caller: &Caller,
-    request: types::LabelValuesRequest,
+    request: &Request,
+    message: types::LabelValuesRequest,
 ) -> Result<types::LabelValuesResponse, StatusError> {
-    Ok(types::LabelValuesResponse { names: api.label_values(caller, request).await? })
+    Ok(types::LabelValuesResponse { names: api.label_values(request, message).await? })
 }
 
 async fn series_labels(
     api: &QueryApi,
-    caller: &Caller,
-    request: v1::SeriesRequest,
+    request: &Request,
+    message: v1::SeriesRequest,
 ) -> Result<v1::SeriesResponse, StatusError> {
-    let labels_set = api.series_labels(caller, request).await?;
+    let labels_set = api.series_labels(request, message).await?;
     Ok(v1::SeriesResponse { labels_set })
 }
 
 async fn merge_stacktraces(
     api: &QueryApi,
-    caller: &Caller,
-    request: v1::SelectMergeStacktracesRequest,
+    request: &Request,
+    message: v1::SelectMergeStacktracesRequest,
 ) -> Result<v1::SelectMergeStacktracesResponse, StatusError> {
     use v1::ProfileFormat;
-    let format = ProfileFormat::try_from(request.format).unwrap_or(ProfileFormat::Flamegraph);
-    let input = stacktraces_input(request)?;
+    let format = ProfileFormat::try_from(message.format).unwrap_or(ProfileFormat::Flamegraph);
+    let input = stacktraces_input(message)?;
     let mut response = v1::SelectMergeStacktracesResponse::default();
     match format {
         ProfileFormat::Unspecified | ProfileFormat::Flamegraph => {
-            response.flamegraph = Some(api.flamegraph(caller, &input).await?)
+            response.flamegraph = Some(api.flamegraph(request, &input).await?)
         }
-        ProfileFormat::Tree => response.tree = api.tree_bytes(caller, &input).await?.into(),
-        ProfileFormat::Dot => response.dot = api.dot(caller, &input).await?,
+        ProfileFormat::Tree => response.tree = api.tree_bytes(request, &input).await?.into(),
+        ProfileFormat::Dot => response.dot = api.dot(request, &input).await?,
         ProfileFormat::Pprof => {
-            response.pprof = Some(v1::PprofProfile { profile: Some(api.pprof(caller, &input).await?) })
+            response.pprof = Some(v1::PprofProfile { profile: Some(api.pprof(request, &input).await?) })
         }
     }
     Ok(response)
@@ -199,90 +199,90 @@ async fn merge_stacktraces(
 
 async fn merge_span_profile(
     api: &QueryApi,
-    caller: &Caller,
-    request: v1::SelectMergeSpanProfileRequest,
+    request: &Request,
+    message: v1::SelectMergeSpanProfileRequest,
 ) -> Result<v1::SelectMergeSpanProfileResponse, StatusError> {
-    let wants_tree = request.format == v1::ProfileFormat::Tree as i32;
+    let wants_tree = message.format == v1::ProfileFormat::Tree as i32;
     let input = StacktracesInput {
-        profile_type: request.profile_type_id,
-        label_selector: request.label_selector,
-        start: request.start,
-        end: request.end,
-        max_nodes: request.max_nodes.unwrap_or_default(),
-        filter: SampleFilterInput { span_ids: request.span_selector, ..SampleFilterInput::default() },
+        profile_type: message.profile_type_id,
+        label_selector: message.label_selector,
+        start: message.start,
+        end: message.end,
+        max_nodes: message.max_nodes.unwrap_or_default(),
+        filter: SampleFilterInput { span_ids: message.span_selector, ..SampleFilterInput::default() },
     };
     let empty = v1::SelectMergeSpanProfileResponse::default;
     if wants_tree {
-        let tree = api.tree_bytes(caller, &input).await?;
+        let tree = api.tree_bytes(request, &input).await?;
         return Ok(v1::SelectMergeSpanProfileResponse { tree: tree.into(), ..empty() });
     }
-    let graph = api.flamegraph(caller, &input).await?;
+    let graph = api.flamegraph(request, &input).await?;
     Ok(v1::SelectMergeSpanProfileResponse { flamegraph: Some(graph), ..empty() })
 }
 
 async fn merge_profile(
     api: &QueryApi,
-    caller: &Caller,
-    request: v1::SelectMergeProfileRequest,
+    request: &Request,
+    message: v1::SelectMergeProfileRequest,
 ) -> Result<Vec<u8>, StatusError> {
     let filter = SampleFilterInput {
-        profile_ids: request.profile_id_selector,
-        trace_ids: request.trace_id_selector,
-        ..stack_trace_selector(request.stack_trace_selector)?
+        profile_ids: message.profile_id_selector,
+        trace_ids: message.trace_id_selector,
+        ..stack_trace_selector(message.stack_trace_selector)?
     };
     let input = StacktracesInput {
-        profile_type: request.profile_type_id,
-        label_selector: request.label_selector,
-        start: request.start,
-        end: request.end,
-        max_nodes: request.max_nodes.unwrap_or_default(),
+        profile_type: message.profile_type_id,
+        label_selector: message.label_selector,
+        start: message.start,
+        end: message.end,
+        max_nodes: message.max_nodes.unwrap_or_default(),
         filter,
     };
-    api.encoded_pprof(caller, &input, ProfileConsumer::Program).await
+    api.encoded_pprof(request, &input, ProfileConsumer::Program).await
 }
 
 async fn select_series(
     api: &QueryApi,
-    caller: &Caller,
-    request: v1::SelectSeriesRequest,
+    request: &Request,
+    message: v1::SelectSeriesRequest,
 ) -> Result<v1::SelectSeriesResponse, StatusError> {
     let input = SeriesInput {
-        profile_type: request.profile_type_id,
-        label_selector: request.label_selector,
-        start: request.start,
-        end: request.end,
-        group_by: request.group_by,
-        step: request.step,
-        average: request.aggregation == Some(types::TimeSeriesAggregationType::Average as i32),
-        filter: stack_trace_selector(request.stack_trace_selector)?,
-        limit: request.limit.unwrap_or_default(),
-        exemplar_type: request.exemplar_type,
+        profile_type: message.profile_type_id,
+        label_selector: message.label_selector,
+        start: message.start,
+        end: message.end,
+        group_by: message.group_by,
+        step: message.step,
+        average: message.aggregation == Some(types::TimeSeriesAggregationType::Average as i32),
+        filter: stack_trace_selector(message.stack_trace_selector)?,
+        limit: message.limit.unwrap_or_default(),
+        exemplar_type: message.exemplar_type,
     };
-    Ok(v1::SelectSeriesResponse { series: api.series(caller, &input).await? })
+    Ok(v1::SelectSeriesResponse { series: api.series(request, &input).await? })
 }
 
 async fn select_heatmap(
     api: &QueryApi,
-    caller: &Caller,
-    request: v1::SelectHeatmapRequest,
+    request: &Request,
+    message: v1::SelectHeatmapRequest,
 ) -> Result<v1::SelectHeatmapResponse, StatusError> {
     let input = HeatmapInput {
-        profile_type: request.profile_type_id,
-        label_selector: request.label_selector,
-        start: request.start,
-        end: request.end,
-        step: request.step,
-        group_by: request.group_by,
-        query_type: request.query_type,
-        exemplar_type: request.exemplar_type,
-        limit: request.limit.unwrap_or_default(),
+        profile_type: message.profile_type_id,
+        label_selector: message.label_selector,
+        start: message.start,
+        end: message.end,
+        step: message.step,
+        group_by: message.group_by,
+        query_type: message.query_type,
+        exemplar_type: message.exemplar_type,
+        limit: message.limit.unwrap_or_default(),
     };
-    Ok(v1::SelectHeatmapResponse { series: api.heatmap(caller, &input).await? })
+    Ok(v1::SelectHeatmapResponse { series: api.heatmap(request, &input).await? })
 }
 
 async fn profile_stats(
     api: &QueryApi,
-    caller: &Caller,
+    request: &Request,
     _request: types::GetProfileStatsRequest,
 ) -> Result<types::GetProfileStatsResponse, StatusError> {
     let stats = |span: TimeSpan| types::GetProfileStatsResponse {
@@ -290,14 +290,14 @@ async fn profile_stats(
         oldest_profile_time: span.min.to_ms().0,
         newest_profile_time: span.max.to_ms().0,
     };
-    Ok(api.time_span(caller).await?.map(stats).unwrap_or_default())
+    Ok(api.time_span(request).await?.map(stats).unwrap_or_default())
 }
 
 /// Always returns an empty response. The method `AnalyzeQuery` compares storage tiers, and clients expect an empty response from a server
 /// that has only one.
 async fn analyze_query(
     _api: &QueryApi,
-    _caller: &Caller,
+    _caller: &Request,
     _request: v1::AnalyzeQueryRequest,
 ) -> Result<v1::AnalyzeQueryResponse, StatusError> {
     Ok(Default::default())
@@ -305,28 +305,28 @@ async fn analyze_query(
 
 async fn diff(
     api: &QueryApi,
-    caller: &Caller,
-    request: v1::DiffRequest,
+    request: &Request,
+    message: v1::DiffRequest,
 ) -> Result<FastEncodingDiffResponse, StatusError> {
-    let left = stacktraces_input(request.left.unwrap_or_default())?;
-    let right = stacktraces_input(request.right.unwrap_or_default())?;
-    let graph = api.diff(caller, &left, &right).await?;
+    let left = stacktraces_input(message.left.unwrap_or_default())?;
+    let right = stacktraces_input(message.right.unwrap_or_default())?;
+    let graph = api.diff(request, &left, &right).await?;
     Ok(FastEncodingDiffResponse(v1::DiffResponse { flamegraph: Some(graph) }))
 }
 
-fn stacktraces_input(request: v1::SelectMergeStacktracesRequest) -> Result<StacktracesInput, StatusError> {
+fn stacktraces_input(message: v1::SelectMergeStacktracesRequest) -> Result<StacktracesInput, StatusError> {
     let filter = SampleFilterInput {
-        profile_ids: request.profile_id_selector,
-        span_ids: request.span_selector,
-        trace_ids: request.trace_id_selector,
-        ..stack_trace_selector(request.stack_trace_selector)?
+        profile_ids: message.profile_id_selector,
+        span_ids: message.span_selector,
+        trace_ids: message.trace_id_selector,
+        ..stack_trace_selector(message.stack_trace_selector)?
     };
     Ok(StacktracesInput {
-        profile_type: request.profile_type_id,
-        label_selector: request.label_selector,
-        start: request.start,
-        end: request.end,
-        max_nodes: request.max_nodes.unwrap_or_default(),
+        profile_type: message.profile_type_id,
+        label_selector: message.label_selector,
+        start: message.start,
+        end: message.end,
+        max_nodes: message.max_nodes.unwrap_or_default(),
         filter,
     })
 }

@@ -23,10 +23,10 @@ use flamelake_analysis::weighted_tree::{
 };
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesResult};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
-use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, Query, SampleFilter, kind};
+use flamelake_model::query::{FunctionSeriesQuery, Query, SampleFilter, Selection, kind};
 use flamelake_model::selector::MatchOp;
 use flamelake_model::table::FunctionTable;
-use flamelake_model::top_k::{CallTreeSet, HeaviestCallTreeNodes, HeaviestNodesRequest};
+use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, SumSet};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
@@ -34,7 +34,7 @@ pub(crate) use self::types::{ANY_TYPE, StoredSelections, join_first_names, missi
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::coverage::CoverageInput;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// How much detail a caller needs from a selection. With less detail, similar processes may be read as one *pool*, which is cheaper than
 /// reading each process.
@@ -62,20 +62,20 @@ impl QueryApi {
     /// Reads the exact sums of functions in the time buckets of `query`. Every profile counts once, whatever its duration.
     pub(crate) async fn read_unweighted_series(
         &self,
-        caller: &Caller,
+        request: &Request,
         mut query: FunctionSeriesQuery,
         owner: SelfValueOwner,
     ) -> Result<FunctionSeriesResult, StatusError> {
         if owner == SelfValueOwner::OutsideRuntime {
             query.filter.leaf_skips = runtime_leaf_skips(&query.selection);
         }
-        self.execute(caller, Query::from(query)).await
+        self.execute(request, Query::from(query)).await
     }
 }
 
 /// Returns patterns for the runtime functions that are skipped when looking for the innermost function of a stack. For example, goroutine
 /// profiles skip Go's runtime. The result depends on the profile type of `selection`.
-fn runtime_leaf_skips(selection: &ProfileSelectionCriteria) -> Vec<FunctionRegex> {
+fn runtime_leaf_skips(selection: &Selection) -> Vec<FunctionRegex> {
     selection.profile_type.as_ref().map(|id| runtime_frames_to_trim(&id.to_string())).unwrap_or_default()
 }
 
@@ -83,7 +83,7 @@ fn runtime_leaf_skips(selection: &ProfileSelectionCriteria) -> Vec<FunctionRegex
 /// multiplied by the set's `factor`, and the products are added.
 #[derive(Clone, Debug)]
 struct WeightGroup {
-    selection: ProfileSelectionCriteria,
+    selection: Selection,
     filter: SampleFilter,
     factor: f64,
     sample_labels: SampleLabelNamesByService,
@@ -94,7 +94,7 @@ struct WeightGroup {
 #[derive(Clone, Debug)]
 pub(crate) struct ResolvedSelection<'a> {
     api: &'a QueryApi,
-    caller: &'a Caller,
+    request: &'a Request,
     groups: Vec<WeightGroup>,
 }
 
@@ -104,8 +104,8 @@ impl<'a> ResolvedSelection<'a> {
     /// be empty.
     pub(crate) async fn resolve(
         api: &'a QueryApi,
-        caller: &'a Caller,
-        selections: &[ProfileSelectionCriteria],
+        request: &'a Request,
+        selections: &[Selection],
         query: &FunctionSeriesQuery,
         step_ms: Option<i64>,
         detail: Detail,
@@ -115,7 +115,7 @@ impl<'a> ResolvedSelection<'a> {
         let may_pool = detail != Detail::Processes;
         let mut input = CoverageInput { selections: selections.to_vec(), profile_ids, group_by, step_ms, may_pool };
         loop {
-            let readings = Box::pin(api.read_coverage(caller, &input)).await?;
+            let readings = Box::pin(api.read_coverage(request, &input)).await?;
             let (weights, readings) = run_blocking(move || (readings.group_profiles_by_weight(), readings)).await?;
             // To save work, the query may have summed similar processes instead of listing each one. If so, repeat it per process in two
             // cases:
@@ -139,7 +139,7 @@ impl<'a> ResolvedSelection<'a> {
                 let sample_labels = labels.clone();
                 WeightGroup { selection, filter, factor: group.factor, sample_labels }
             });
-            return Ok((Self { api, caller, groups: groups.collect() }, readings));
+            return Ok((Self { api, request, groups: groups.collect() }, readings));
         }
     }
 
@@ -147,11 +147,11 @@ impl<'a> ResolvedSelection<'a> {
     /// profile type.
     pub(crate) fn unweighted(
         api: &'a QueryApi,
-        caller: &'a Caller,
-        selections: &[ProfileSelectionCriteria],
+        request: &'a Request,
+        selections: &[Selection],
         filter: &SampleFilter,
     ) -> Self {
-        let group = |selection: &ProfileSelectionCriteria| {
+        let group = |selection: &Selection| {
             let filter = SampleFilter { leaf_skips: runtime_leaf_skips(selection), ..filter.clone() };
             WeightGroup {
                 selection: selection.clone(),
@@ -160,12 +160,12 @@ impl<'a> ResolvedSelection<'a> {
                 sample_labels: SampleLabelNamesByService::default(),
             }
         };
-        Self { api, caller, groups: selections.iter().map(group).collect() }
+        Self { api, request, groups: selections.iter().map(group).collect() }
     }
 
     /// Returns the account to which results of this selection are charged.
     pub(crate) fn memory(&self) -> &'a QueryMemoryAccount {
-        &self.caller.memory
+        &self.request.memory
     }
 
     /// Adds the profiles of another selection with their weights, such as those of a further time range of the same query.
@@ -234,7 +234,7 @@ impl<'a> ResolvedSelection<'a> {
         let mut services = BTreeSet::new();
         for WeightGroup { selection, .. } in self.groups.clone() {
             let query = Query::new(selection, kind::LabelValues { name: label_name::SERVICE_NAME.to_owned() });
-            services.append(&mut self.api.execute(self.caller, query).await?);
+            services.append(&mut self.api.execute(self.request, query).await?);
         }
         Ok(services.into_iter().collect())
     }
@@ -263,7 +263,7 @@ impl<'a> ResolvedSelection<'a> {
                 || query.with_one_step_covering_range(),
                 |steps| query.with_aligned_buckets(steps.step_ms()),
             );
-            let part = self.api.execute(self.caller, Query::from(query)).await?;
+            let part = self.api.execute(self.request, Query::from(query)).await?;
             sum = add_charged(sum, &mut charge, move |sum| add(sum, part, factor)).await?;
         }
         Ok((sum, charge))
@@ -352,7 +352,9 @@ impl<'a> ResolvedSelection<'a> {
         is_by_service: bool,
     ) -> Result<FunctionTable, StatusError> {
         let kind = kind::Table { functions: functions.clone(), is_by_service };
-        self.api.execute(self.caller, Query::new(group.selection.clone(), kind).with_filter(group.filter.clone())).await
+        self.api
+            .execute(self.request, Query::new(group.selection.clone(), kind).with_filter(group.filter.clone()))
+            .await
     }
 
     /// Reads only the `max_nodes` nodes of the call tree with the largest values, which is all that a flame graph shows. `sum` is the plain
@@ -378,7 +380,7 @@ impl<'a> ResolvedSelection<'a> {
             let drawn = tree_view_to_flame_graph(&top_k.view(), if top_k.node_count() == 0 { 1.0 } else { scale });
             if is_weighted { fit_to_js_safe_integers(drawn) } else { drawn }
         };
-        self.api.top_k(self.caller, [side.collect()], max_nodes, draw).await
+        self.api.top_k(self.request, [side.collect()], max_nodes, draw).await
     }
 
     /// Reads the complete call tree, with each profile multiplied by its weight. Also returns the reservation for the tree's memory.
@@ -386,7 +388,7 @@ impl<'a> ResolvedSelection<'a> {
         let mut tree = WeightedCallTree::default();
         let mut charge = self.memory().reserve_nothing();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            let trees = self.api.tree_set(self.caller, selection, filter, HeaviestNodesRequest::default()).await?;
+            let trees = self.api.sum_set(self.request, selection, filter, Demand::default()).await?;
             charge.resize_to_bytes(tree.memory_bytes() + trees.memory_bytes()).await;
             let part = run_blocking(move || trees.into_merged_tree()).await?;
             charge.resize_to_bytes(tree.memory_bytes() + 2 * part.memory_bytes()).await;
@@ -399,18 +401,18 @@ impl<'a> ResolvedSelection<'a> {
         Ok((tree, charge))
     }
 
-    /// Returns the weight of each group of equally weighted profiles, in the same order as the result of [`Self::tree_sets`].
+    /// Returns the weight of each group of equally weighted profiles, in the same order as the result of [`Self::sum_sets`].
     pub(crate) fn list_weights(&self) -> impl Iterator<Item = f64> {
         self.groups.iter().map(|group| group.factor)
     }
 
     /// Reads the complete call trees of each group of equally weighted profiles. The weights are not applied.
-    pub(crate) async fn tree_sets(&self) -> Result<(Vec<CallTreeSet>, MemoryReservation), StatusError> {
+    pub(crate) async fn sum_sets(&self) -> Result<(Vec<SumSet>, MemoryReservation), StatusError> {
         let mut parts = Vec::new();
         let mut charge = self.memory().reserve_nothing();
         for WeightGroup { selection, filter, .. } in self.groups.clone() {
-            parts.push(self.api.tree_set(self.caller, selection, filter, HeaviestNodesRequest::default()).await?);
-            charge.resize_to_bytes(parts.iter().map(CallTreeSet::current_memory_bytes).sum::<usize>()).await;
+            parts.push(self.api.sum_set(self.request, selection, filter, Demand::default()).await?);
+            charge.resize_to_bytes(parts.iter().map(SumSet::current_memory_bytes).sum::<usize>()).await;
         }
         Ok((parts, charge))
     }

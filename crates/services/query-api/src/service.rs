@@ -19,7 +19,7 @@ use std::time::Duration;
 use flamelake_api::roles::{Allowance, Budget, QueryExecutor, RequestOrigin};
 use flamelake_config::{Limits, LimitsSource};
 pub(crate) use flamelake_model::PossiblyIncompleteAnswer;
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query, Reads};
+use flamelake_model::query::{PartialResult, Query, Reads, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, TenantLife, TimeRange, TimestampNs};
 use flamelake_runtime::boxed;
@@ -36,7 +36,7 @@ use crate::limits::QueryLimits;
 use crate::metrics::Metrics;
 use crate::notices::Notices;
 use crate::range_cut::{self, RangeCut};
-pub(crate) use crate::request::Caller;
+pub(crate) use crate::request::Request;
 
 /// The dependencies of a [`QueryApi`].
 pub struct QueryApiDeps {
@@ -103,16 +103,16 @@ impl QueryApi {
     }
 
     /// Begins the request of a client.
-    pub(crate) fn begin_request(&self, tenants: &[TenantId], utf8_label_names: bool, notices: Notices) -> Caller {
+    pub(crate) fn begin_request(&self, tenants: &[TenantId], utf8_label_names: bool, notices: Notices) -> Request {
         let querier = self.executor().begin_request(tenants, RequestOrigin::Client);
-        Caller { tenants: tenants.into(), utf8_label_names, notices, querier, memory: QueryMemoryAccount::default() }
+        Request { tenants: tenants.into(), utf8_label_names, notices, querier, memory: QueryMemoryAccount::default() }
     }
 
     /// Begins a request of the server itself, which does not count towards the tenant's usage.
-    pub(crate) fn begin_own_request(&self, tenant: &TenantId) -> Caller {
+    pub(crate) fn begin_own_request(&self, tenant: &TenantId) -> Request {
         let tenants = std::slice::from_ref(tenant);
         let querier = self.executor().begin_request(tenants, RequestOrigin::Server);
-        Caller {
+        Request {
             tenants: tenants.into(),
             utf8_label_names: true,
             notices: Notices::default(),
@@ -122,18 +122,18 @@ impl QueryApi {
     }
 
     /// Begins the part of a request that concerns one of its tenants. It runs in that request's turn, and shares its notices.
-    pub(crate) fn begin_part_of_request(&self, caller: &Caller, tenant: &TenantId) -> Caller {
-        self.begin_request(std::slice::from_ref(tenant), caller.utf8_label_names, caller.notices.clone())
+    pub(crate) fn begin_part_of_request(&self, request: &Request, tenant: &TenantId) -> Request {
+        self.begin_request(std::slice::from_ref(tenant), request.utf8_label_names, request.notices.clone())
     }
 
     /// Runs a part of a request within the memory budget. `attempt` gets the request with an account for its memory. It is called again
     /// if it had to release that memory for other queries.
     pub(crate) async fn in_budget<T, F: Future<Output = Result<T, StatusError>>>(
         &self,
-        caller: &Caller,
-        attempt: impl Fn(Caller) -> F,
+        request: &Request,
+        attempt: impl Fn(Request) -> F,
     ) -> Result<T, StatusError> {
-        self.shared.budget.run_query(&caller.memory, |memory| attempt(Caller { memory, ..caller.clone() })).await
+        self.shared.budget.run_query(&request.memory, |memory| attempt(Request { memory, ..request.clone() })).await
     }
 
     /// Gives direct access to the querier. It is for cheap checks that should not wait in the query queue.
@@ -147,25 +147,25 @@ impl QueryApi {
     }
 
     /// Identifies the tenants of a request, so that a later tenant with the same name is a different one.
-    pub(crate) fn list_tenant_lives(&self, caller: &Caller) -> Vec<TenantLife> {
+    pub(crate) fn list_tenant_lives(&self, request: &Request) -> Vec<TenantLife> {
         let lives = self.shared.limits.lives();
-        caller.tenants.iter().map(|tenant| lives.current(tenant)).collect()
+        request.tenants.iter().map(|tenant| lives.current(tenant)).collect()
     }
 
     /// Queues a call and runs it within `querier.timeout`. Records its duration by method and outcome. Dropping the future cancels the
     /// call.
     pub(crate) async fn run<T: Send>(
         &self,
-        caller: &Caller,
+        request: &Request,
         method: &'static str,
         call: impl Future<Output = Result<T, StatusError>> + Send,
     ) -> Result<PossiblyIncompleteAnswer<T>, StatusError> {
         let mut answer = None;
         let work = Box::pin(call.map_ok(|value| answer = Some(value)));
-        caller.querier.run_in_turn(method, self.limits(caller).concurrency, work).await?;
+        request.querier.run_in_turn(method, self.limits(request).concurrency, work).await?;
         Ok(PossiblyIncompleteAnswer {
             value: answer.expect("a call that succeeds stores its answer"),
-            excluded: caller.list_excluded(),
+            excluded: request.list_excluded(),
         })
     }
 
@@ -173,92 +173,92 @@ impl QueryApi {
     /// sums are stored. `start` is the start of the requested range. This is step 1 in the module documentation.
     pub(crate) async fn check<T>(
         &self,
-        caller: &Caller,
+        request: &Request,
         start: i64,
         check: impl FnOnce(&Checker<'_>) -> Result<T, StatusError>,
     ) -> Result<T, StatusError> {
-        let sums = &self.hourly_sums(caller, start).await?;
-        check(&Checker { limits: &self.limits(caller), now: self.now(), sums, notices: &caller.notices })
+        let sums = &self.hourly_sums(request, start).await?;
+        check(&Checker { limits: &self.limits(request), now: self.now(), sums, notices: &request.notices })
     }
 
     /// Returns the hours that are stored as sums, for a range that begins at `start`.
-    pub(crate) async fn hourly_sums(&self, caller: &Caller, start: i64) -> Result<HourlySums, StatusError> {
-        caller.querier.load_hourly_sums(start).await.map(HourlySums::new)
+    pub(crate) async fn hourly_sums(&self, request: &Request, start: i64) -> Result<HourlySums, StatusError> {
+        request.querier.load_hourly_sums(start).await.map(HourlySums::new)
     }
 
     /// Like [`Self::hourly_sums`], but from the cached catalogs. They are up to date after a query, or after that method.
-    pub(crate) fn cached_hourly_sums(&self, caller: &Caller) -> HourlySums {
-        HourlySums::new(caller.querier.cached_hourly_sums())
+    pub(crate) fn cached_hourly_sums(&self, request: &Request) -> HourlySums {
+        HourlySums::new(request.querier.cached_hourly_sums())
     }
 
     /// Has the querier run a query. This is step 2 in the module documentation. Data that cannot be read is left out of the answer and
-    /// recorded in `caller`.
+    /// recorded in `request`.
     pub(crate) async fn execute<T: TryFrom<PartialResult>>(
         &self,
-        caller: &Caller,
+        request: &Request,
         query: Query,
     ) -> Result<T, StatusError> {
-        let result = self.execute_any_kind(caller, query).await?;
+        let result = self.execute_any_kind(request, query).await?;
         T::try_from(result).map_err(|_| StatusError::from_error_with_code(&QueryApiError::Mismatch))
     }
 
     /// The body of [`Self::execute`]. It has no type parameters, so it is compiled once instead of once per kind of result.
     #[boxed]
-    async fn execute_any_kind(&self, caller: &Caller, query: Query) -> Result<PartialResult, StatusError> {
-        let samples_max = self.limits(caller).samples;
-        let attempt = async |memory| caller.querier.execute(&query, &Allowance { samples_max, memory }).await;
-        let answer = self.shared.budget.run_query(&caller.memory, attempt).await?;
-        self.report_sums(caller, &query);
+    async fn execute_any_kind(&self, request: &Request, query: Query) -> Result<PartialResult, StatusError> {
+        let samples_max = self.limits(request).samples;
+        let attempt = async |memory| request.querier.execute(&query, &Allowance { samples_max, memory }).await;
+        let answer = self.shared.budget.run_query(&request.memory, attempt).await?;
+        self.report_sums(request, &query);
         if answer.stats.profiles == 0 {
             check_selected_ids(&query)?;
         }
-        caller.notices.record_excluded(answer.stats.excluded);
+        request.notices.record_excluded(answer.stats.excluded);
         Ok(answer.result)
     }
 
     /// Records a notice for the user if part of the query's range is stored as one sum per hour instead of single profiles. Call it after
     /// the query has run. It reads the cached catalogs, which the query has then brought up to date.
-    fn report_sums(&self, caller: &Caller, query: &Query) {
+    fn report_sums(&self, request: &Request, query: &Query) {
         if matches!(query.reads(), Reads::Metadata) {
             return;
         }
         let group_by = query.kind.group_by();
-        let ProfileSelectionCriteria { range, selector, .. } = &query.selection;
-        let text = self.cached_hourly_sums(caller).describe(range.start().0, range.end().0, selector, group_by);
-        caller.notices.record_hourly_sums(text.as_deref());
+        let Selection { range, selector, .. } = &query.selection;
+        let text = self.cached_hourly_sums(request).describe(range.start().0, range.end().0, selector, group_by);
+        request.notices.record_hourly_sums(text.as_deref());
     }
 
     /// Returns the combined limits of all tenants of a request.
-    pub(crate) fn limits(&self, caller: &Caller) -> QueryLimits {
+    pub(crate) fn limits(&self, request: &Request) -> QueryLimits {
         let of = |tenant| QueryLimits::from_limits(&self.shared.limits.for_tenant(tenant));
-        caller.tenants.iter().map(of).fold(QueryLimits::unlimited(), QueryLimits::stricter)
+        request.tenants.iter().map(of).fold(QueryLimits::unlimited(), QueryLimits::stricter)
     }
 
     /// Validates the range of a label query. Returns `None` if it is older than the look-back limit.
     pub(crate) async fn checked_range(
         &self,
-        caller: &Caller,
+        request: &Request,
         start: i64,
         end: i64,
     ) -> Result<Option<TimeRange>, StatusError> {
-        self.check(caller, start, |checker| checker.range(start, end)).await
+        self.check(request, start, |checker| checker.range(start, end)).await
     }
 
     /// Returns a notice for the user if the look-back limit, the retention or hourly sums noticeably change the result for a range. The
     /// notice is also recorded for a response header.
     pub(crate) fn range_cut(
         &self,
-        caller: &Caller,
+        request: &Request,
         range: (i64, i64),
         selector: &str,
         group_by: &[String],
     ) -> Option<String> {
-        let sums = Some(self.cached_hourly_sums(caller)).filter(|sums| sums.overlap(range.0, range.1));
+        let sums = Some(self.cached_hourly_sums(request)).filter(|sums| sums.overlap(range.0, range.1));
         let sums = sums
             .and_then(|sums| sums.describe(range.0, range.1, &Selector::parse(selector).unwrap_or_default(), group_by));
-        caller.notices.record_hourly_sums(sums.as_deref());
-        let cut = RangeCut::check(range.0, range.1, self.now().0, &self.limits(caller));
-        caller.notices.record_cut(cut);
+        request.notices.record_hourly_sums(sums.as_deref());
+        let cut = RangeCut::check(range.0, range.1, self.now().0, &self.limits(request));
+        request.notices.record_cut(cut);
         range_cut::join(cut, sums)
     }
 

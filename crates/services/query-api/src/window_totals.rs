@@ -10,7 +10,7 @@ use flamelake_model::recording_rule::RecordingRuleAggregation;
 
 use crate::QueryApi;
 use crate::check::{FunctionSeriesInput, FunctionsInput, SeriesInput};
-use crate::service::{Caller, PossiblyIncompleteAnswer};
+use crate::service::{PossiblyIncompleteAnswer, Request};
 
 #[async_trait]
 impl ProfileTotalsReader for QueryApi {
@@ -18,15 +18,15 @@ impl ProfileTotalsReader for QueryApi {
         &self,
         query: ProfileTotalsQuery,
     ) -> Result<PossiblyIncompleteAnswer<Vec<SeriesGroupAggregate>>, StatusError> {
-        let caller = self.begin_own_request(&query.tenant);
+        let request = self.begin_own_request(&query.tenant);
         let asked = async {
             match query.function.clone() {
-                _ if query.value != RecordingRuleAggregation::Sum => Box::pin(self.averages(&caller, &query)).await,
-                None => Box::pin(self.totals(&caller, &query)).await,
-                Some(function) => Box::pin(self.totals_of(function, &caller, &query)).await,
+                _ if query.value != RecordingRuleAggregation::Sum => Box::pin(self.averages(&request, &query)).await,
+                None => Box::pin(self.totals(&request, &query)).await,
+                Some(function) => Box::pin(self.totals_of(function, &request, &query)).await,
             }
         };
-        Box::pin(self.run(&caller, "RecordingRule", asked)).await
+        Box::pin(self.run(&request, "RecordingRule", asked)).await
     }
 
     async fn is_silent(&self, query: ProfileAbsenceQuery) -> bool {
@@ -39,7 +39,7 @@ impl ProfileTotalsReader for QueryApi {
 impl QueryApi {
     async fn totals(
         &self,
-        caller: &Caller,
+        request: &Request,
         query: &ProfileTotalsQuery,
     ) -> Result<Vec<SeriesGroupAggregate>, StatusError> {
         let input = SeriesInput {
@@ -51,7 +51,7 @@ impl QueryApi {
             group_by: query.group_by.clone(),
             ..SeriesInput::default()
         };
-        let parts = self.series_sums(caller, &input).await?;
+        let parts = self.series_sums(request, &input).await?;
         let total = |part: PartialTimeSeries| {
             let point = part.points.iter().find(|point| point.timestamp.0 == query.end_ms)?;
             Some(SeriesGroupAggregate { group: part.group, total: point.sum })
@@ -62,7 +62,7 @@ impl QueryApi {
     async fn totals_of(
         &self,
         function: String,
-        caller: &Caller,
+        request: &Request,
         query: &ProfileTotalsQuery,
     ) -> Result<Vec<SeriesGroupAggregate>, StatusError> {
         let input = FunctionSeriesInput {
@@ -75,7 +75,7 @@ impl QueryApi {
             functions: FunctionsInput::Names(vec![function]),
             ..FunctionSeriesInput::default()
         };
-        let series = self.function_series(caller, &input).await?;
+        let series = self.function_series(request, &input).await?;
         let total = |part: FunctionTimeSeries| {
             let point = part.points.iter().find(|point| point.timestamp.0 == query.end_ms)?;
             Some(SeriesGroupAggregate { group: part.group, total: point.total })

@@ -58,7 +58,7 @@ pub struct RowRange {
     pub count: u64,
 }
 
-/// For each table of a block, the range of rows that belong to one partition (the data of one service).
+/// For each table of a block, the range of rows that belong to one partition.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[expect(missing_docs, reason = "names are those of the tables")]
 pub struct PartitionRowRanges {

@@ -11,7 +11,7 @@
 
 use std::ops::RangeInclusive;
 
-use flamelake_model::coverage::ConsecutivePushesSummary;
+use flamelake_model::coverage::PushSummary;
 use flamelake_model::{HOUR_MS, MINUTE_MS, TimestampMs, TimestampNs};
 
 use crate::meta::PartitionMeta;
@@ -84,7 +84,7 @@ pub struct ProfileTotalsRow {
     /// same profile type. It must count only once, so the first of those series is used.
     pub owner: u32,
     /// The number, times and durations of the summarised profiles.
-    pub summary: ConsecutivePushesSummary,
+    pub summary: PushSummary,
     /// The sum of the profiles' totals. It wraps on overflow.
     pub total: i64,
 }

@@ -10,9 +10,8 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 
 use crate::ranges::is_non_final_block_of_flush;
 
-/// Maximum number of partitions that a block's catalog entry lists one by one. A partition holds the data of one service. With this list,
-/// queries of small tenants can be planned without reading `block.json`. If the tenant's data is split into blocks by service, the entries
-/// list no partitions at all.
+/// Maximum number of partitions that a block's catalog entry lists one by one. With this list, queries of small tenants can be planned
+/// without reading `block.json`. If the tenant's data is split into blocks by service, the entries list no partitions at all.
 const LISTED_PARTITIONS_MAX: usize = 16;
 
 /// Returns the catalog entry for a block: its metadata without the list of files, and without a long list of partitions. Metadata that is

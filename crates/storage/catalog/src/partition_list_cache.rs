@@ -20,7 +20,7 @@ const OVERHEAD_BYTES: usize = 128;
 /// before its next use.
 const KEPT_FOR: Duration = Duration::from_secs(15 * 60);
 
-/// The partitions of a block. A partition is the part of a block that holds the data of one service.
+/// The partitions of a block.
 pub type PartitionList = Arc<[PartitionSummary]>;
 
 /// The metadata of one partition that is needed to plan a query.

@@ -51,8 +51,7 @@ pub struct LogPosition {
 /// log.
 pub type DecodedEntryPayload = Box<dyn std::any::Any + Send + Sync>;
 
-/// Receives log entries once they are durable. The ingester implements it to add the profiles to its head (the rows that it keeps in
-/// memory).
+/// Receives log entries once they are durable. The ingester implements it to add the profiles to its head.
 pub trait CommittedEntryListener: Send + Sync + 'static {
     /// Called when a new write-ahead log named `<ingester>/<epoch>` begins. Later calls of `apply` belong to that log, and their segment
     /// numbers start again.

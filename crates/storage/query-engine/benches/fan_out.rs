@@ -13,7 +13,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
-use flamelake_model::query::{PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{PartialAnswer, PartialResult, Query, Selection, kind};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
@@ -88,7 +88,7 @@ fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> ProfilesOfOneSerie
 fn main() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let query = Query::new(
-        ProfileSelectionCriteria {
+        Selection {
             profile_type: Some(ProfileType::parse(CPU).expect("a literal")),
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(0), TimestampMs(15_000 * PROFILES as i64)).expect("a literal"),
@@ -117,10 +117,10 @@ fn main() {
 /// Runs the query once. Returns the time for reading, for encoding and decoding, and for merging.
 fn run_once(runtime: &tokio::runtime::Runtime, query: &Query, blocks: &[BlockReader]) -> [Duration; 3] {
     let started = Instant::now();
-    let answers: Vec<PartialResultWithStats> =
+    let answers: Vec<PartialAnswer> =
         blocks.iter().map(|block| runtime.block_on(execute_query(block, query)).expect("an answer")).collect();
     let read = Instant::now();
-    let travelled: Vec<PartialResultWithStats> = answers.into_iter().map(round_trip).collect();
+    let travelled: Vec<PartialAnswer> = answers.into_iter().map(round_trip).collect();
     let arrived = Instant::now();
     let mut merger = PartialAnswerMerger::new(query, u64::MAX);
     travelled.into_iter().for_each(|answer| merger.add(answer).expect("within bounds"));
@@ -128,9 +128,9 @@ fn run_once(runtime: &tokio::runtime::Runtime, query: &Query, blocks: &[BlockRea
     [read - started, arrived - read, arrived.elapsed()]
 }
 
-fn round_trip(answer: PartialResultWithStats) -> PartialResultWithStats {
+fn round_trip(answer: PartialAnswer) -> PartialAnswer {
     let PartialResult::Sums(sums) = answer.result else { return answer };
     let tree = sums.into_merged_tree();
     let tree = Tree::decode(&tree.encode()).expect("the tree was just encoded");
-    PartialResultWithStats { result: PartialResult::from(tree), ..answer }
+    PartialAnswer { result: PartialResult::from(tree), ..answer }
 }

@@ -10,7 +10,7 @@ use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, block_folder, write_block};
-use flamelake_model::query::{ExemplarKind, FunctionSelector, ProfileSelectionCriteria, Query, SampleFilter, kind};
+use flamelake_model::query::{ExemplarKind, FunctionSelector, Query, SampleFilter, Selection, kind};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
@@ -77,8 +77,8 @@ fn series(pod: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> P
     rows
 }
 
-fn selection() -> ProfileSelectionCriteria {
-    ProfileSelectionCriteria {
+fn selection() -> Selection {
+    Selection {
         profile_type: Some(ProfileType::parse(CPU).expect("a literal")),
         selector: Selector::all(),
         range: TimeRange::new(TimestampMs(0), TimestampMs(15_000 * 2 * PROFILES as i64)).expect("a literal"),

@@ -1,5 +1,5 @@
 //! Plans which parts of a block a query needs, before any of them is read. With the plan, a block in a remote store can be fetched in a few
-//! round trips. The block's partitions, which each hold one service, can also be processed in parallel.
+//! round trips. The block's partitions can also be processed in parallel.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -41,7 +41,7 @@ pub struct PrefetchedData {
     pub sample_plan: SampleFetchPlan,
 }
 
-/// Lists which tables and partitions of a block one query reads. A partition holds the data of one service.
+/// Lists which tables and partitions of a block one query reads.
 #[derive(Debug)]
 pub struct BlockReadPlan {
     /// The numbers of the partitions that may contain matching rows, in ascending order.

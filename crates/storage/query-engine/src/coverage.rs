@@ -15,8 +15,8 @@ use flamelake_block::sums::{
     ProfileTotalsSectionId,
 };
 use flamelake_model::coverage::{
-    GroupByValues, POOLED_PROCESSES_WEIGHT_LABEL, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup,
-    append_or_merge_push, index_of_summary_containing, merge_adjacent_summaries,
+    Coverage, GroupByValues, GroupTotals, POOLED_PROCESSES_WEIGHT_LABEL, ProcessCoverage, append_or_merge_push,
+    index_of_summary_containing, merge_adjacent_summaries,
 };
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{Query, QueryStats, SampleFilter, kind};
@@ -45,11 +45,11 @@ pub(crate) async fn query_coverage(
     kind: &kind::Coverage,
     memory: &QueryMemoryAccount,
     stats: &mut QueryStats,
-) -> Result<ProfilingActivity, ProfileSourceError> {
+) -> Result<Coverage, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
     let rows =
         RowFilter::new(&SampleFilter { profile_ids: query.filter.profile_ids.clone(), ..SampleFilter::default() });
-    let mut found = ProfilingActivity::new(kind.cell_ms);
+    let mut found = Coverage::new(kind.cell_ms);
     let mut points = 0;
     let mut parts = Vec::new();
     let mut charge = memory.reserve_nothing();
@@ -64,7 +64,7 @@ pub(crate) async fn query_coverage(
             let part = scan.sum().await?;
             points += part.count_points();
             check_points(points)?;
-            charge.resize_to_bytes(points * ProfilingActivity::BYTES_PER_DATA_POINT).await;
+            charge.resize_to_bytes(points * Coverage::BYTES_PER_DATA_POINT).await;
             parts.push(part);
         }
     }
@@ -75,8 +75,8 @@ pub(crate) async fn query_coverage(
     Ok(found)
 }
 
-/// The state of one scan that finds when processes pushed profiles to a partition (one service's data). Each partition gets two scans. One
-/// reads the block's precomputed totals for *pools*, which are groups of similar processes. The other reads the series that are in no pool.
+/// The state of one scan that finds when processes pushed profiles to a partition. Each partition gets two scans. One reads the block's
+/// precomputed totals for *pools*, which are groups of similar processes. The other reads the series that are in no pool.
 #[derive(Clone)]
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
@@ -91,7 +91,7 @@ struct Scan<'a> {
     others: Vec<u32>,
     /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
-    processes: Vec<ProcessProfilingActivity>,
+    processes: Vec<ProcessCoverage>,
     /// The precomputed summaries of pushes that the query uses, grouped by series and `owner`. Each row summarises consecutive pushes.
     ///
     /// One push can be split into several series, for example one per `handler` label. To count it only once, it is counted under just one
@@ -156,7 +156,7 @@ impl<'a> Scan<'a> {
     }
 
     fn add_process(&mut self, labels: Labels) -> usize {
-        self.processes.push(ProcessProfilingActivity { labels, summaries: Vec::new(), groups: Vec::new() });
+        self.processes.push(ProcessCoverage { labels, summaries: Vec::new(), groups: Vec::new() });
         self.processes.len() - 1
     }
 
@@ -309,7 +309,7 @@ impl<'a> Scan<'a> {
     ///
     /// A matcher such as `handler="/login"` selects only part of a push, so the search for pushes ignores it. The totals must respect it,
     /// so this step applies the whole selector.
-    async fn sum(mut self) -> Result<ProfilingActivity, ProfileSourceError> {
+    async fn sum(mut self) -> Result<Coverage, ProfileSourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
         self.selected
@@ -342,11 +342,11 @@ impl<'a> Scan<'a> {
         }
         for ((process, group), sums) in totals.sums.into_iter().filter(|(_, sums)| !sums.is_empty()) {
             let group: GroupByValues = group.into_iter().map(|value| value.map(str::to_owned)).collect();
-            self.processes[process].groups.push(SampleSumsOfLabelGroup { group, sums });
+            self.processes[process].groups.push(GroupTotals { group, sums });
         }
         self.processes.retain(|process| !process.summaries.is_empty());
         self.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
-        Ok(ProfilingActivity { has_states, processes: self.processes, ..ProfilingActivity::new(query.cell_ms) })
+        Ok(Coverage { has_states, processes: self.processes, ..Coverage::new(query.cell_ms) })
     }
 }
 
@@ -354,7 +354,7 @@ impl<'a> Scan<'a> {
 type Key<'a> = (usize, Vec<Option<&'a str>>);
 
 /// Adds up the totals of profiles, separately for each process and each combination of `group_by` label values (see
-/// [`SampleSumsOfLabelGroup`]).
+/// [`GroupTotals`]).
 #[derive(Default)]
 struct Totals<'a> {
     sums: BTreeMap<Key<'a>, Vec<(u32, i64)>>,
@@ -365,7 +365,7 @@ impl<'a> Totals<'a> {
     /// Adds the totals of some profiles, given as `(time in milliseconds, total)`, to the sums of one process. The process has one sum per
     /// time interval of consecutive pushes, and each total goes to the interval that contains its time. Neighbouring profiles usually share
     /// an interval, so the last lookup is reused.
-    fn add(&mut self, processes: &[ProcessProfilingActivity], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
+    fn add(&mut self, processes: &[ProcessCoverage], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
         let summaries = &processes[key.0].summaries;
         let sums = self.sums.entry(key).or_default();
         let known = sums.len();
@@ -383,7 +383,7 @@ impl<'a> Totals<'a> {
             sums[at].1 = sums[at].1.wrapping_add(total);
         }
         if sums.len() > known {
-            SampleSumsOfLabelGroup::sort_and_sum_duplicates(sums);
+            GroupTotals::sort_and_sum_duplicates(sums);
         }
         self.points += sums.len() - known;
     }

@@ -2,7 +2,7 @@
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
-use flamelake_model::query::{Kind, PartialResultWithStats, Query, QueryStats, TimeSpan};
+use flamelake_model::query::{Kind, PartialAnswer, Query, QueryStats, TimeSpan};
 use flamelake_runtime::boxed;
 
 use crate::id_filter::IdFilteredSource;
@@ -19,20 +19,17 @@ use crate::{
 /// Fails with [`ProfileSourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a
 /// limit.
 #[boxed]
-pub async fn execute_query(
-    source: &dyn ProfileSource,
-    query: &Query,
-) -> Result<PartialResultWithStats, ProfileSourceError> {
-    execute_query_with_cache(source, query, &QueryContext::default()).await
+pub async fn execute_query(source: &dyn ProfileSource, query: &Query) -> Result<PartialAnswer, ProfileSourceError> {
+    execute_query_in_context(source, query, &QueryContext::default()).await
 }
 
 /// Like [`execute_query`], but with the cache and the memory of `context`.
 #[boxed]
-pub async fn execute_query_with_cache(
+pub async fn execute_query_in_context(
     source: &dyn ProfileSource,
     query: &Query,
     context: &QueryContext,
-) -> Result<PartialResultWithStats, ProfileSourceError> {
+) -> Result<PartialAnswer, ProfileSourceError> {
     // Apply the query's filters on span, trace and profile ids, and on processes, by wrapping `source` in views that hide non-matching
     // rows. The code for each kind of query then need not apply these filters.
     let of_ids = IdFilteredSource::new(source, query);
@@ -60,7 +57,7 @@ pub async fn execute_query_with_cache(
         }
         Kind::Pprof(kind) => pprof::export_pprof(source, query, kind, &context.memory, &mut stats).await?.into(),
     };
-    Ok(PartialResultWithStats { result, stats })
+    Ok(PartialAnswer { result, stats })
 }
 
 /// Computes the time span from the partitions' metadata, without reading any series.

@@ -99,8 +99,8 @@ pub(crate) async fn query_function_series(
     cells.finish()
 }
 
-/// Computes per-function values from each partition's summed call trees, which can be cached between queries. A partition holds one
-/// service's data. This works only if the query has a single time bucket, and groups by no label other than the service.
+/// Computes per-function values from each partition's summed call trees, which can be cached between queries. This works only if the query
+/// has a single time bucket, and groups by no label other than the service.
 async fn from_partition_sums(
     sums: &PartitionSumReader<'_>,
     kind: &kind::FunctionSeries,
@@ -116,7 +116,7 @@ async fn from_partition_sums(
         let cell = Cell { bucket: 0, group };
         for tree in sums.read_trees(&partition, stats).await? {
             cells.add_total(cell, tree.total_value());
-            cells.add_table(cell, &tree.function_sums(&kind.functions));
+            cells.add_table(cell, &tree.fold_rows(&kind.functions));
         }
         cells.check_size()?;
         charge.resize_to_bytes(cells.memory_bytes()).await;

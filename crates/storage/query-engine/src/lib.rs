@@ -42,13 +42,13 @@ mod bounds;
 pub use block_plan::{BlockReadPlan, PartitionSubsetView, PrefetchedData, query_needs_symbols};
 pub use cache_keys::BlocksKey;
 pub use context::QueryContext;
-pub use execute::{execute_query, execute_query_with_cache};
+pub use execute::{execute_query, execute_query_in_context};
 pub use merge::PartialAnswerMerger;
 pub use partition_sum::partitions_with_cached_call_trees;
 pub use result_cache::{
     CacheKey, CacheLookupCounts, CacheableQueryResult, Keyed, QueryCacheHandle, SharedQueryResultCache,
 };
-pub use service_sum::{MergedProfile, MergedProfileBuilder, ProfileMergeOutcome};
+pub use service_sum::{BuiltServiceSum, ServiceSum, ServiceSumBuilder};
 pub use source::{
     BlockReader, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError, for_each_function,
 };

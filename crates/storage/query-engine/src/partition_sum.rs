@@ -1,6 +1,5 @@
-//! Adds up the selected samples of a partition (one service's data in a block or an ingester), and caches the sum
-//! (docs/design/fleet.md#a-partition-is-summed-once). The sum is stored as values on the partition's *call trie*, the tree of all its call
-//! paths.
+//! Adds up the selected samples of a partition, and caches the sum (docs/design/fleet.md#a-partition-is-summed-once). The sum is stored as
+//! values on the partition's *call trie*, the tree of all its call paths.
 //!
 //! Flame graphs, tables of functions and totals by service all start from this *partition sum*. Its cache key describes the selected rows,
 //! and not the query that selected them. So the sum is reused by any query that covers the same rows of the partition, even with a shifted
@@ -12,7 +11,7 @@ use std::sync::Arc;
 
 use flamelake_model::query::{Query, QueryStats, Reads, SampleFilter, SumDetail};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
-use flamelake_model::top_k::{CallTrie, DataSourceCallTree};
+use flamelake_model::top_k::{CallTrie, TrieSum};
 use flamelake_model::{TimestampMs, label_name};
 use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolSource;
@@ -22,7 +21,7 @@ use crate::call_site::CallSite;
 use crate::leaves::LeafMap;
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
-use crate::shown_functions::{ShownFunctionSums, as_hiding_filter, list_hidden_functions};
+use crate::shown_functions::{ShownRows, as_hiding_filter, list_hidden_functions};
 use crate::stack_filter::{function_tree, older_stacks_with_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, QueryContext};
@@ -32,7 +31,7 @@ use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, Quer
 struct PartitionSum {
     /// The summed values, usually as one call tree. Data in an ingester's memory can need two. The first reuses the call paths that an
     /// earlier query has built, and the second holds the newer stacks.
-    trees: Vec<DataSourceCallTree>,
+    trees: Vec<TrieSum>,
     /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
 }
@@ -43,7 +42,7 @@ impl Keyed for PartitionSum {
 
 impl CacheableQueryResult for PartitionSum {
     fn own_bytes(&self) -> usize {
-        self.trees.iter().map(|tree| size_of::<DataSourceCallTree>() + tree.memory_bytes_without_trie()).sum()
+        self.trees.iter().map(|tree| size_of::<TrieSum>() + tree.memory_bytes_without_trie()).sum()
     }
 
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
@@ -81,7 +80,7 @@ impl<'a> PartitionSumReader<'a> {
         &self,
         partition: &SelectedPartition,
         stats: &mut QueryStats,
-    ) -> Result<Vec<DataSourceCallTree>, ProfileSourceError> {
+    ) -> Result<Vec<TrieSum>, ProfileSourceError> {
         self.read_trees_with(self.filter, partition, stats).await
     }
 
@@ -90,10 +89,10 @@ impl<'a> PartitionSumReader<'a> {
     pub(crate) async fn read_shown_functions(
         &self,
         partition: &SelectedPartition,
-    ) -> Result<Option<Arc<ShownFunctionSums>>, ProfileSourceError> {
+    ) -> Result<Option<Arc<ShownRows>>, ProfileSourceError> {
         let Some(stacks) = as_hiding_filter(self.filter) else { return Ok(None) };
         let key = self.make_key(self.filter, partition).await?;
-        if let Some(shown) = key.as_ref().and_then(|key| self.context.cache.get::<ShownFunctionSums>(key)) {
+        if let Some(shown) = key.as_ref().and_then(|key| self.context.cache.get::<ShownRows>(key)) {
             self.context.cache.record_sum_lookup(true);
             return Ok(Some(shown));
         }
@@ -107,7 +106,7 @@ impl<'a> PartitionSumReader<'a> {
         let unfiltered = SampleFilter { stacks: None, ..self.filter.clone() };
         let trees = self.read_trees_with(&unfiltered, partition, &mut stats).await?;
         let parts = trees.iter().map(|tree| tree.sum_functions_except(|name| hidden.contains(name))).collect();
-        let shown = Arc::new(ShownFunctionSums { parts, stats });
+        let shown = Arc::new(ShownRows { parts, stats });
         if let Some(key) = &key {
             self.context.cache.try_insert(key, &shown);
         }
@@ -120,7 +119,7 @@ impl<'a> PartitionSumReader<'a> {
         filter: &SampleFilter,
         partition: &SelectedPartition,
         stats: &mut QueryStats,
-    ) -> Result<Vec<DataSourceCallTree>, ProfileSourceError> {
+    ) -> Result<Vec<TrieSum>, ProfileSourceError> {
         let key = self.make_key(filter, partition).await?;
         let kept = key.as_ref().and_then(|key| self.context.cache.get::<PartitionSum>(key));
         self.context.cache.record_sum_lookup(kept.is_some());
@@ -136,7 +135,7 @@ impl<'a> PartitionSumReader<'a> {
         stats.samples += sum.stats.samples;
         // If the sum is in the cache, link each returned tree to its cache entry. The tree's memory is then counted once, against the
         // cache's limit, and not also against the query's memory limit.
-        let hand_out = |tree: DataSourceCallTree| {
+        let hand_out = |tree: TrieSum| {
             if is_kept { tree.with_trie_owned_by_cache(Arc::<PartitionSum>::clone(&sum)) } else { tree }
         };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
@@ -233,7 +232,7 @@ pub async fn partitions_with_cached_call_trees(
     for partition in reader.select_partitions().await? {
         let Some(key) = reader.make_key(reader.filter, &partition).await? else { continue };
         let has_table = matches!(query.reads(), Reads::Sums(SumDetail::Functions))
-            && context.cache.get::<ShownFunctionSums>(&key).is_some();
+            && context.cache.get::<ShownRows>(&key).is_some();
         if has_table || context.cache.get::<PartitionSum>(&key).is_some() {
             summed.push(partition.part);
         }
@@ -275,13 +274,11 @@ fn build_tree(
     site: &CallSite,
     filter: &SampleFilter,
     mut values: Vec<(u32, i64)>,
-) -> DataSourceCallTree {
+) -> TrieSum {
     LeafMap::resolve(symbols, &filter.leaf_skips).replace_stacks(symbols, site, &mut values);
     let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
     match symbols.trie() {
-        Some(trie) => DataSourceCallTree::from_self_values(trie, values),
-        None => {
-            DataSourceCallTree::new(values, symbols.function_node_count() as usize, describe, |name| symbols.name(name))
-        }
+        Some(trie) => TrieSum::from_self_values(trie, values),
+        None => TrieSum::new(values, symbols.function_node_count() as usize, describe, |name| symbols.name(name)),
     }
 }

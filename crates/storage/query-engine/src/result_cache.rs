@@ -26,7 +26,7 @@ const FINAL_RESULT_REPRIEVES: u32 = 32;
 
 /// A value that can be stored in a [`SharedQueryResultCache`].
 pub trait CacheableQueryResult: Any + Send + Sync {
-    /// Returns the memory of the value in bytes. This excludes the call tries (trees of call paths) that it shares with other values, which
+    /// Returns the memory of the value in bytes. This excludes the call tries that it shares with other values, which
     /// [`list_tries`](Self::list_tries) returns.
     fn own_bytes(&self) -> usize;
     /// Returns the trees of call paths (call tries) that the value refers to. Several cached values may share a tree, so the cache counts

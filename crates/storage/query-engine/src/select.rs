@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use flamelake_block::sums::{BucketedTimeRange, PrecomputedSumsKind};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
-use flamelake_model::query::{ProfileSelectionCriteria, Query, Reads, SumDetail, kind};
+use flamelake_model::query::{Query, Reads, Selection, SumDetail, kind};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
 use flamelake_model::sample_ids::{CorrelationIdMatcher, may_have_matching_samples};
 use flamelake_model::selector::Matcher;
@@ -30,7 +30,7 @@ const ROLLUP_STEP_MS: i64 = 600_000;
 
 /// The time range, profile type and label selector of a query, prepared for testing many series.
 pub(crate) struct SeriesFilter<'a> {
-    selection: &'a ProfileSelectionCriteria,
+    selection: &'a Selection,
     /// The profile type as it appears in the label `__profile_type__`.
     type_id: Option<String>,
     /// Whether to include series with the label `__sampled__="true"`, whose stacks were removed at ingestion by a sampling rule. By

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_model::query::{PartialResultWithStats, ProfileSelectionCriteria, Query, QueryStats, SampleFilter, kind};
+use flamelake_model::query::{PartialAnswer, Query, QueryStats, SampleFilter, Selection, kind};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -23,12 +23,12 @@ use crate::select::{SeriesFilter, select_series};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{
     BlocksKey, CacheableQueryResult, Keyed, PartitionInfo, ProfileSource, ProfileSourceError, QueryContext,
-    execute_query_with_cache,
+    execute_query_in_context,
 };
 
 /// The samples that a query selects from one service, added up by stack across many blocks. Only samples with a positive value count.
 #[derive(Debug)]
-pub struct MergedProfile {
+pub struct ServiceSum {
     series: Arc<[SeriesLabelsAndTimeRange]>,
     symbols: SymbolTableSnapshot,
     stacks: Vec<u32>,
@@ -37,19 +37,19 @@ pub struct MergedProfile {
     stats: QueryStats,
 }
 
-/// The result of [`MergedProfileBuilder::finish`].
+/// The result of [`ServiceSumBuilder::finish`].
 #[derive(Debug)]
-pub struct ProfileMergeOutcome {
+pub struct BuiltServiceSum {
     /// The summed samples.
-    pub sum: MergedProfile,
-    /// Whether `sum` includes everything that was added. It is false if [`MergedProfileBuilder::add_samples_and_spill`] reached the memory
+    pub sum: ServiceSum,
+    /// Whether `sum` includes everything that was added. It is false if [`ServiceSumBuilder::add_samples_and_spill`] reached the memory
     /// limit, and has already returned some of the sums.
     pub is_complete: bool,
 }
 
-/// Builds a [`MergedProfile`]. Several tasks may add their blocks at the same time.
+/// Builds a [`ServiceSum`]. Several tasks may add their blocks at the same time.
 #[derive(Debug)]
-pub struct MergedProfileBuilder {
+pub struct ServiceSumBuilder {
     /// A query that selects the rows to sum, and that reads their symbols in full detail.
     query: Arc<Query>,
     series: Arc<[SeriesLabelsAndTimeRange]>,
@@ -68,7 +68,7 @@ struct GrowingSum {
     is_rest: bool,
 }
 
-impl MergedProfileBuilder {
+impl ServiceSumBuilder {
     /// Creates a builder that adds up the samples which `query` selects in `range`, using at most about `memory_bytes_max` bytes.
     /// Returns `None` if the query needs more detail than one total value per stack, or if other queries are unlikely to reuse the
     /// result.
@@ -88,7 +88,7 @@ impl MergedProfileBuilder {
         let series =
             Arc::from([SeriesLabelsAndTimeRange { labels, min_time: range.start_ns(), max_time: range.start_ns() }]);
         let query = Arc::new(
-            Query::new(ProfileSelectionCriteria { range, ..selection.clone() }, kind::Pprof::default())
+            Query::new(Selection { range, ..selection.clone() }, kind::Pprof::default())
                 .with_filter(SampleFilter { processes: filter.processes.clone(), ..SampleFilter::default() }),
         );
         Some(Self { query, series, bytes_max: memory_bytes_max, growing: Mutex::default() })
@@ -117,7 +117,7 @@ impl MergedProfileBuilder {
         &self,
         source: &dyn ProfileSource,
         query: &Query,
-    ) -> Result<Vec<MergedProfile>, ProfileSourceError> {
+    ) -> Result<Vec<ServiceSum>, ProfileSourceError> {
         let subset = query.process_filter().map(|filter| ProcessFilteredSource { source, filter });
         let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
         let series_filter = SeriesFilter::for_values(query);
@@ -139,7 +139,7 @@ impl MergedProfileBuilder {
         symbols: &dyn SymbolSource,
         mut values: Vec<(u32, i64)>,
         read: &QueryStats,
-    ) -> Option<MergedProfile> {
+    ) -> Option<ServiceSum> {
         let mut growing = self.growing.lock();
         growing.symbols.import_stacks_ignoring_build_ids(symbols, &mut values);
         let GrowingSum { symbols, sums, stats, .. } = &mut *growing;
@@ -154,10 +154,10 @@ impl MergedProfileBuilder {
     }
 
     /// Returns the summed samples that [`Self::add_samples_and_spill`] has not already returned.
-    pub fn finish(&self) -> ProfileMergeOutcome {
+    pub fn finish(&self) -> BuiltServiceSum {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_complete = !growing.is_rest;
-        ProfileMergeOutcome { sum: growing.freeze(&self.series), is_complete }
+        BuiltServiceSum { sum: growing.freeze(&self.series), is_complete }
     }
 }
 
@@ -166,7 +166,7 @@ impl GrowingSum {
         self.symbols.memory_bytes() + size_of_val(&self.sums[..])
     }
 
-    fn freeze(self, series: &Arc<[SeriesLabelsAndTimeRange]>) -> MergedProfile {
+    fn freeze(self, series: &Arc<[SeriesLabelsAndTimeRange]>) -> ServiceSum {
         let mut stacks = Vec::new();
         let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
@@ -180,34 +180,21 @@ impl GrowingSum {
         }
         stacks.shrink_to_fit();
         values.shrink_to_fit();
-        MergedProfile {
-            series: Arc::clone(series),
-            symbols: self.symbols.snapshot(),
-            stacks,
-            values,
-            stats: self.stats,
-        }
+        ServiceSum { series: Arc::clone(series), symbols: self.symbols.snapshot(), stacks, values, stats: self.stats }
     }
 }
 
-impl MergedProfile {
+impl ServiceSum {
     /// Runs a query on these summed samples, with the same result as on the original blocks. The query must select the same rows as the one
-    /// that was passed to [`MergedProfileBuilder::for_query_if_cacheable`].
+    /// that was passed to [`ServiceSumBuilder::for_query_if_cacheable`].
     ///
     /// # Errors
     /// Fails like [`execute_query`](crate::execute_query()).
-    pub async fn run_query(
-        &self,
-        query: &Query,
-        context: &QueryContext,
-    ) -> Result<PartialResultWithStats, ProfileSourceError> {
+    pub async fn run_query(&self, query: &Query, context: &QueryContext) -> Result<PartialAnswer, ProfileSourceError> {
         let mut query = query.clone();
         query.selection.selector = Selector::all();
         query.filter.processes = None;
-        Ok(PartialResultWithStats {
-            stats: self.stats.clone(),
-            ..execute_query_with_cache(self, &query, context).await?
-        })
+        Ok(PartialAnswer { stats: self.stats.clone(), ..execute_query_in_context(self, &query, context).await? })
     }
 
     /// Returns the memory use of the sum, in bytes.
@@ -223,11 +210,11 @@ impl MergedProfile {
     }
 }
 
-impl Keyed for MergedProfile {
+impl Keyed for ServiceSum {
     type Key = BlocksKey;
 }
 
-impl CacheableQueryResult for MergedProfile {
+impl CacheableQueryResult for ServiceSum {
     fn own_bytes(&self) -> usize {
         self.memory_bytes()
     }
@@ -236,7 +223,7 @@ impl CacheableQueryResult for MergedProfile {
 /// These methods ignore their time range arguments. The summed samples appear as a single profile, which is in the time range of every
 /// query that runs on them.
 #[async_trait]
-impl ProfileSource for MergedProfile {
+impl ProfileSource for ServiceSum {
     fn name(&self) -> String {
         "the sum of a service".to_owned()
     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use flamelake_model::query::{QueryStats, SampleFilter};
 use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::top_k::{CallTrie, FunctionSumsOfTrie};
+use flamelake_model::top_k::{CallTrie, RowsOfTrie};
 use flamelake_runtime::yield_to_other_tasks;
 use flamelake_symbols::{
     HiddenFunctions, StackFilterLocationMatcher, StackFilterProgress, SymbolDetailLevel, SymbolTableId,
@@ -18,19 +18,19 @@ use crate::select::SelectedPartition;
 use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, QueryCacheHandle};
 
 /// The sums of the functions that a filter shows, with one part for each call tree of a partition sum.
-pub(crate) struct ShownFunctionSums {
-    pub(crate) parts: Vec<FunctionSumsOfTrie>,
+pub(crate) struct ShownRows {
+    pub(crate) parts: Vec<RowsOfTrie>,
     /// The number of profiles and samples that were read to compute the sums.
     pub(crate) stats: QueryStats,
 }
 
-impl Keyed for ShownFunctionSums {
+impl Keyed for ShownRows {
     type Key = PartitionSumKey;
 }
 
-impl CacheableQueryResult for ShownFunctionSums {
+impl CacheableQueryResult for ShownRows {
     fn own_bytes(&self) -> usize {
-        self.parts.iter().map(FunctionSumsOfTrie::memory_bytes_without_trie).sum()
+        self.parts.iter().map(RowsOfTrie::memory_bytes_without_trie).sum()
     }
 
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {

@@ -1,5 +1,5 @@
 //! [`ProfileSource`], the interface through which the engine reads stored profiles. This crate implements it for blocks, and `ingester`
-//! implements it for its head (the rows that are still in memory).
+//! implements it for its head.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub enum PartitionContentId {
     },
 }
 
-/// The metadata of one partition. A partition holds the data of one service in a block or in an ingester's memory.
+/// The metadata of one partition.
 #[derive(Clone, Debug)]
 pub struct PartitionInfo {
     /// The partition's number, which the methods of [`ProfileSource`] take as their `part` argument.
@@ -65,8 +65,8 @@ pub enum ProfileSourceError {
     Status(#[from] StatusError),
 }
 
-/// The rows of one tenant in one block, or in an immutable snapshot of an ingester's head (the rows in its memory). Every `part` argument
-/// is a partition number from [`ProfileSource::partitions`]. The methods mirror those of [`BlockReader`], which describes their results.
+/// The rows of one tenant in one block, or in an immutable snapshot of an ingester's head. Every `part` argument is a partition number from
+/// [`ProfileSource::partitions`]. The methods mirror those of [`BlockReader`], which describes their results.
 #[async_trait]
 pub trait ProfileSource: Send + Sync {
     /// Returns a name for log messages and for reports of excluded blocks. It is the block's ULID, or `head` for the rows in an ingester's

@@ -1,5 +1,5 @@
-//! Builds a partition's function tree with the query's stack filter applied. It also builds the call trie (the tree of all call paths) for
-//! data in an ingester's memory, which does not store one.
+//! Builds a partition's function tree with the query's stack filter applied. It also builds the call trie for data in an ingester's memory,
+//! which does not store one.
 //!
 //! The web UI requests a flame graph, a table and a chart with the same filter, so recent trees are cached. The trees contain no sample
 //! values, so deleting profiles does not invalidate them.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_model::query::{Query, QueryStats, kind};
-use flamelake_model::table::{FunctionSumsBuilder, FunctionTable};
+use flamelake_model::table::{FunctionTable, RowsBuilder};
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::partition_sum::PartitionSumReader;
@@ -19,7 +19,7 @@ pub(crate) async fn query_table(
 ) -> Result<FunctionTable, ProfileSourceError> {
     let sums = PartitionSumReader::new(source, query, context);
     let mut table = FunctionTable::default();
-    let mut rows = FunctionSumsBuilder::default();
+    let mut rows = RowsBuilder::default();
     let mut charge = context.memory.reserve_nothing();
     for partition in sums.select_partitions().await? {
         if let Some(shown) = sums.read_shown_functions(&partition).await? {
@@ -31,7 +31,7 @@ pub(crate) async fn query_table(
         } else {
             for tree in sums.read_trees(&partition, stats).await? {
                 rows.start_run();
-                tree.visit_function_sums(&kind.functions, |name, values| rows.add(name, values));
+                tree.visit_rows(&kind.functions, |name, values| rows.add(name, values));
             }
         }
         if kind.is_by_service {

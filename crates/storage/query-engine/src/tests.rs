@@ -12,8 +12,8 @@ use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
 use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::query::{
-    ExemplarKind, FunctionSeriesQuery, HeatmapQuery, PartialResult, PartialResultWithStats, PartialTimeSeries,
-    ProfileSelectionCriteria, Query, SampleFilter, TimeSeriesQuery, kind,
+    ExemplarKind, FunctionSeriesQuery, HeatmapQuery, PartialAnswer, PartialResult, PartialTimeSeries, Query,
+    SampleFilter, Selection, TimeSeriesQuery, kind,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
@@ -42,24 +42,24 @@ fn profile(number: u8, time_ms: i64, labels: Labels, samples: &[(&str, i64)]) ->
     TestProfile { labels, time_ns: time_ms * 1_000_000, id: id(number), samples }
 }
 
-fn selection(selector: &str, start: i64, end: i64) -> ProfileSelectionCriteria {
-    ProfileSelectionCriteria {
+fn selection(selector: &str, start: i64, end: i64) -> Selection {
+    Selection {
         profile_type: Some(ProfileType::parse(CPU).unwrap()),
         selector: Selector::parse(selector).unwrap(),
         range: TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap(),
     }
 }
 
-fn untyped(selector: &str, start: i64, end: i64) -> ProfileSelectionCriteria {
-    ProfileSelectionCriteria { profile_type: None, ..selection(selector, start, end) }
+fn untyped(selector: &str, start: i64, end: i64) -> Selection {
+    Selection { profile_type: None, ..selection(selector, start, end) }
 }
 
-fn ask(profiles: &[TestProfile], query: &Query) -> PartialResultWithStats {
+fn ask(profiles: &[TestProfile], query: &Query) -> PartialAnswer {
     block_on(execute_query(&MemorySource::new(profiles), query)).unwrap()
 }
 
 /// Renders a tree result as sorted folded stacks, each with its self value.
-fn folded(answer: &PartialResultWithStats) -> Vec<String> {
+fn folded(answer: &PartialAnswer) -> Vec<String> {
     let tree = Tree::try_from(answer.result.clone()).unwrap();
     tree.folded_stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect()
 }
@@ -162,7 +162,7 @@ fn tree_query(selector: &str, filter: SampleFilter) -> Query {
     Query::new(selection(selector, 0, 1_000_000), kind::CallTree::default()).with_filter(filter)
 }
 
-fn strings(answer: PartialResultWithStats) -> Vec<String> {
+fn strings(answer: PartialAnswer) -> Vec<String> {
     match answer.result {
         PartialResult::Strings(found) => found.into_iter().collect(),
         PartialResult::LabelSets(found) => found.iter().map(ToString::to_string).collect(),
@@ -569,7 +569,7 @@ fn any_query() -> impl Strategy<Value = Query> {
 }
 
 /// Renders an answer as canonical text, for comparisons.
-fn meaning(answer: &PartialResultWithStats) -> String {
+fn meaning(answer: &PartialAnswer) -> String {
     match &answer.result {
         PartialResult::Sums(_) => folded(answer).join("\n"),
         PartialResult::Pprof(bytes) => pprof_meaning(bytes).join("\n"),

@@ -7,9 +7,7 @@ mod points;
 
 use std::collections::{HashMap, HashSet};
 
-use flamelake_model::query::{
-    ExemplarKind, PartialTimeSeries, ProfileSelectionCriteria, Query, QueryStats, SampleFilter, kind,
-};
+use flamelake_model::query::{ExemplarKind, PartialTimeSeries, Query, QueryStats, SampleFilter, Selection, kind};
 use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
 use flamelake_model::{Label, ProfileId, hourly, is_gauge_profile_type, is_gauge_series};
 use foldhash::fast::RandomState;
@@ -145,7 +143,7 @@ struct Buckets<'a> {
 }
 
 impl<'a> Buckets<'a> {
-    fn new(selection: &ProfileSelectionCriteria, query: &'a kind::TimeSeries) -> Self {
+    fn new(selection: &Selection, query: &'a kind::TimeSeries) -> Self {
         Self {
             query,
             grid: TimeGrid::new(selection.range, query.step_ms),

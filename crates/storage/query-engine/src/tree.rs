@@ -1,7 +1,7 @@
 //! Collects the partition sums that make up a call tree.
 
 use flamelake_model::query::{Query, QueryStats, kind};
-use flamelake_model::top_k::CallTreeSet;
+use flamelake_model::top_k::SumSet;
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::partition_sum::PartitionSumReader;
@@ -14,11 +14,11 @@ pub(crate) async fn query_call_tree(
     kind: &kind::CallTree,
     context: &QueryContext,
     stats: &mut QueryStats,
-) -> Result<CallTreeSet, ProfileSourceError> {
+) -> Result<SumSet, ProfileSourceError> {
     let sums = PartitionSumReader::new(source, query, context);
     let is_frugal = context.memory.should_minimise_memory_use();
     let bytes_max = if is_frugal { 0 } else { bounds::process_bounds().tree_bytes };
-    let mut all = CallTreeSet::new(kind.demand.clone());
+    let mut all = SumSet::new(kind.demand.clone());
     let mut charge = context.memory.reserve_nothing();
     for partition in sums.select_partitions().await? {
         for tree in sums.read_trees(&partition, stats).await? {

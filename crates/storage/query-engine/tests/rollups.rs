@@ -9,7 +9,7 @@ use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::{BlockProvenance, BlockWriter, block_folder};
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::query::{
-    FunctionSelector, FunctionSeriesResult, PartialResult, ProfileSelectionCriteria, Query, SampleFilter, kind,
+    FunctionSelector, FunctionSeriesResult, PartialResult, Query, SampleFilter, Selection, kind,
 };
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
@@ -91,7 +91,7 @@ async fn reader(rows: InMemoryPartition, with_rollups: bool) -> BlockReader {
 
 fn question(start_ms: i64, minutes: i64, step_ms: i64, filter: SampleFilter) -> Query {
     Query::new(
-        ProfileSelectionCriteria {
+        Selection {
             profile_type: Some(ProfileType::parse(CPU).unwrap()),
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(start_ms), TimestampMs(start_ms + minutes * MINUTE_MS)).unwrap(),
@@ -111,7 +111,7 @@ async fn ask(reader: &BlockReader, query: &Query) -> (FunctionSeriesResult, u64)
 async fn a_block_lists_its_functions_without_reading_samples() {
     let reader = reader(partition(&mut seeded_rng("a_block_lists_its_functions")), false).await;
     let query = Query::new(
-        ProfileSelectionCriteria {
+        Selection {
             profile_type: None,
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + MINUTE_MS)).unwrap(),

@@ -1,4 +1,4 @@
-//! The symbols of one partition (a tenant's service): interned strings, functions, locations, and the two stack trees.
+//! The symbols of one partition: interned strings, functions, locations, and the two stack trees.
 //!
 //! A stack is a node of the location tree, so the id of its leaf identifies the whole stack. Each such node points to a node in the tree of
 //! function names, from which flame graphs are built. The crate has only data structures: no I/O, no async, and no file format.

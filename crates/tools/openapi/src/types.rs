@@ -4,7 +4,7 @@ use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::finding::{FindingList, ReleasesResponse};
 use flamelake_analysis::moment::ParsedRange;
 use flamelake_analysis::overview::request_id::RequestIds;
-use flamelake_analysis::overview::{EmptyResultReason, ServiceMarkList, ServiceOverviewResponse, TraceReport};
+use flamelake_analysis::overview::{EmptyResultReason, FirstLeadList, ServiceOverviewResponse, TraceReport};
 use flamelake_analysis::report::{AggregatedProfileReport, ProfileTypeListResponse};
 use flamelake_wire::{ApiErrorBody, admin, cluster, compare, deletes, functions, parameters, pushes};
 use schemars::Schema;
@@ -31,7 +31,7 @@ pub(crate) fn describe_types() -> Map<String, Value> {
         parameters::FindingsApiParameters, admin::CreateSessionRequest
     );
     schemas.extend(describe!(for_serialize:
-        ApiErrorBody, AggregatedProfileReport, ProfileTypeListResponse, Comparison, FindingList, ReleasesResponse, ServiceOverviewResponse, ServiceMarkList, TraceReport, RequestIds, ParsedRange, EmptyResultReason,
+        ApiErrorBody, AggregatedProfileReport, ProfileTypeListResponse, Comparison, FindingList, ReleasesResponse, ServiceOverviewResponse, FirstLeadList, TraceReport, RequestIds, ParsedRange, EmptyResultReason,
         functions::FunctionSearchResponse, functions::FunctionTimeline,
         pushes::IngestResponse, pushes::RefusalList, pushes::IngestionTotalsByService, pushes::IngestionCardinalityReport, deletes::DeleteRequestList, admin::TenantList,
         admin::TenantDetails, admin::AccessTokenDetails, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::TenantLimitValues, admin::AccessDenialReport,

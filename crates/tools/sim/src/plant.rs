@@ -13,7 +13,7 @@ use flamelake_api::roles::{
 use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit, UnflushedRowsMarker};
 use flamelake_journal::log::{ReplayableLog, SegmentPutError, SegmentStream, WritableLog};
 use flamelake_journal::{JournalError, JournalMetrics, LogId, LogStore};
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
@@ -272,11 +272,11 @@ impl IngesterAppendApi for WatermarkIgnoringIngester {
 
 #[async_trait]
 impl IngesterQueryApi for WatermarkIgnoringIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.0.query(IngesterQuery { watermarks: Vec::new(), ..request }).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.0.query_for(missing, request).await
     }
 }

@@ -9,7 +9,7 @@ use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi, StoreGatewayApi,
 };
 use flamelake_cluster::{KnownIngester, MemberConnector, VersionedIngesterList};
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_ring::ClusterMemberRecord;
 use flamelake_runtime::clock::SharedClock;
@@ -170,11 +170,11 @@ impl IngesterAppendApi for RemoteIngester {
 
 #[async_trait]
 impl IngesterQueryApi for RemoteIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.call("query", |ingester| async move { ingester.query(request).await }).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let world = &self.remote.world;
         if world.is_old_version(&self.remote.name) || world.is_old_version(&self.to) {
             return Err(StatusError::unimplemented(

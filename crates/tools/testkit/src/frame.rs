@@ -1,5 +1,4 @@
-//! Builds valid profile frames (the form in which distributors send a profile to ingesters) from folded stacks, without going through
-//! pprof.
+//! Builds valid profile frames from folded stacks, without going through pprof.
 
 use std::collections::{BTreeMap, HashMap};
 

@@ -197,7 +197,7 @@ fn find_binary(frame: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::top_k::DataSourceCallTree;
+    use flamelake_model::top_k::TrieSum;
     use flamelake_model::tree::Tree;
     use rand::rngs::StdRng;
     use rand::{Rng, SeedableRng};
@@ -246,25 +246,25 @@ mod tests {
 
     const NAMES: [&str; 6] = ["json.Decode", "json.Encode", "main.run", "main.stop", "memcpy", "shop!0x1f"];
 
-    fn draw_tree(random: &mut StdRng) -> (String, DataSourceCallTree) {
+    fn draw_tree(random: &mut StdRng) -> (String, TrieSum) {
         let mut tree = Tree::new();
         for _ in 0..random.random_range(1..4) {
             let stack =
                 Vec::from_iter((0..random.random_range(1..4)).map(|_| NAMES[random.random_range(0..NAMES.len())]));
             tree.add(stack, random.random_range(1..4));
         }
-        (format!("s{}", random.random_range(0..3)), DataSourceCallTree::from(&tree))
+        (format!("s{}", random.random_range(0..3)), TrieSum::from(&tree))
     }
 
     /// Makes one table of each `part_size` trees, and merges those.
-    fn join(trees: &[(String, DataSourceCallTree)], part_size: usize, is_by_service: bool) -> FunctionTable {
+    fn join(trees: &[(String, TrieSum)], part_size: usize, is_by_service: bool) -> FunctionTable {
         let mut table = FunctionTable::default();
         for trees in trees.chunks(part_size) {
             let mut part = FunctionTable::default();
             for (service, tree) in trees {
                 part.add_rows(
                     is_by_service.then(|| service.as_str().into()),
-                    (&tree.function_sums(&FunctionSelector::All)).into(),
+                    (&tree.fold_rows(&FunctionSelector::All)).into(),
                 );
             }
             table.merge(part);

@@ -56,7 +56,7 @@ pub struct ServiceOverviewResponse {
     pub releases: Vec<Release>,
     /// What differs from usual in the range, lasting changes first. A comparison has judged each, but unlike the entries of `findings`,
     /// they raise no alert.
-    pub leads: Vec<PerformanceHint>,
+    pub leads: Vec<Lead>,
     /// A sentence that says what was compared with what, or that nothing could be compared.
     #[serde(default)]
     pub compared: String,
@@ -113,8 +113,7 @@ impl ProfileQueryDescription {
 
 /// A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "Lead")]
-pub struct PerformanceHint {
+pub struct Lead {
     /// What was noticed.
     pub kind: LeadKind,
     /// A few sentences of plain text that describe what was noticed. They contain the function name from `to.function`.
@@ -224,9 +223,9 @@ pub struct ProfilingSetupHint {
 /// The response of `/api/v1/overview/marks`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "MarkList")]
-pub struct ServiceMarkList {
+pub struct FirstLeadList {
     /// The services that have a lead at the end of the range, those with a fault first.
-    pub marks: Vec<ServiceMark>,
+    pub marks: Vec<FirstLead>,
     /// Caveats, such as services that were not examined.
     pub notes: Vec<QueryResultCaveat>,
 }
@@ -234,7 +233,7 @@ pub struct ServiceMarkList {
 /// The first lead of a service's overview that lasts and still goes on. The overview may show a finding in its place.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Mark")]
-pub struct ServiceMark {
+pub struct FirstLead {
     /// The value of `service_name`.
     pub service: String,
     /// The service's tenant, if the request is for several tenants.
@@ -266,7 +265,7 @@ pub struct TraceReport {
     pub parts: Vec<ServiceTraceSummary>,
     /// What the pods that served the request were waiting for during the request. If the request has no samples, this lists what the
     /// services waited for in the whole range.
-    pub waits: Vec<PerformanceHint>,
+    pub waits: Vec<Lead>,
     /// The services among those examined that do not record waiting time.
     pub missing: Vec<ProfilingSetupHint>,
     /// Caveats that help to interpret the result.

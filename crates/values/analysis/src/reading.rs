@@ -22,8 +22,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::coverage::{
-    GroupByValues, POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, ProfilingActivity,
-    SampleSumsOfLabelGroup,
+    Coverage, GroupByValues, GroupTotals, POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL,
 };
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::{Labels, ProfileType, is_gauge_profile_type, label_name};
@@ -138,7 +137,7 @@ pub struct ProcessPushHistory {
     pub periods: Vec<ProfilingPeriod>,
     /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
-    groups: Vec<SampleSumsOfLabelGroup>,
+    groups: Vec<GroupTotals>,
     /// The weight of each profile of this process in the average of a snapshot value, such as memory in use. A process that pushes less
     /// often gets a higher weight.
     snapshot_weight: f64,
@@ -222,7 +221,7 @@ impl ProfileAggregator {
     ///
     /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `push_summaries`
     /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE_LABEL`].
-    pub fn new(push_summaries: Vec<ProfilingActivity>, params: ProfileAggregationParams) -> Self {
+    pub fn new(push_summaries: Vec<Coverage>, params: ProfileAggregationParams) -> Self {
         let ProfileAggregationParams { profile_type, steps, group_by, sample_labels } = params;
         let are_states =
             is_gauge_profile_type(&profile_type.to_string()) || push_summaries.iter().any(|part| part.has_states);

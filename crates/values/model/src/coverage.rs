@@ -28,7 +28,7 @@ pub type GroupByValues = Vec<Option<String>>;
 
 /// A summary of consecutive pushes of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ConsecutivePushesSummary {
+pub struct PushSummary {
     /// When the first of the summarised profiles began, in Unix milliseconds.
     pub first_ms: i64,
     /// When the last of the summarised profiles began, in Unix milliseconds.
@@ -43,7 +43,7 @@ pub struct ConsecutivePushesSummary {
     pub duration_ns: i64,
 }
 
-impl ConsecutivePushesSummary {
+impl PushSummary {
     /// Creates the summary of a single push. A duration of 0 or less is treated as unknown.
     #[inline]
     pub fn from_single_profile(start_ms: i64, duration_ns: i64) -> Self {
@@ -81,7 +81,7 @@ impl ConsecutivePushesSummary {
 
 /// Sorts summaries of pushes by time, and merges neighbours that begin in the same time bucket and are at most two minutes apart. Time
 /// buckets start at multiples of `time_bucket_ms`.
-pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, time_bucket_ms: i64) {
+pub fn merge_adjacent_summaries(summaries: &mut Vec<PushSummary>, time_bucket_ms: i64) {
     summaries.sort_by_key(|summary| summary.first_ms);
     summaries.dedup_by(|next, summary| summary.try_merge_next(next, time_bucket_ms));
 }
@@ -89,11 +89,7 @@ pub fn merge_adjacent_summaries(summaries: &mut Vec<ConsecutivePushesSummary>, t
 /// Appends a push to a list of push summaries. If possible, the push is merged into the last summary, which keeps the list short while
 /// pushes arrive in order.
 #[inline]
-pub fn append_or_merge_push(
-    summaries: &mut Vec<ConsecutivePushesSummary>,
-    single_push: ConsecutivePushesSummary,
-    time_bucket_ms: i64,
-) {
+pub fn append_or_merge_push(summaries: &mut Vec<PushSummary>, single_push: PushSummary, time_bucket_ms: i64) {
     if !summaries
         .last_mut()
         .is_some_and(|last| last.first_ms <= single_push.first_ms && last.try_merge_next(&single_push, time_bucket_ms))
@@ -105,14 +101,14 @@ pub fn append_or_merge_push(
 /// Returns the index of the summary that includes the push at `push_time_ms`. The summaries must already be sorted and merged.
 ///
 /// The result is the last summary that begins at or before that time, or 0 if there is no such summary.
-pub fn index_of_summary_containing(sorted_summaries: &[ConsecutivePushesSummary], push_time_ms: i64) -> usize {
+pub fn index_of_summary_containing(sorted_summaries: &[PushSummary], push_time_ms: i64) -> usize {
     sorted_summaries.partition_point(|summary| summary.first_ms <= push_time_ms).saturating_sub(1)
 }
 
 /// The sums of one process's sample values, for one combination of group-by label values. There is one sum for each run of consecutive
-/// pushes, which a [`ConsecutivePushesSummary`] describes.
+/// pushes, which a [`PushSummary`] describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SampleSumsOfLabelGroup {
+pub struct GroupTotals {
     /// The values of the group-by labels.
     pub group: GroupByValues,
     /// The group's sum of sample values for each run of consecutive pushes, as `(index, sum)` pairs sorted by index. The index refers to
@@ -120,7 +116,7 @@ pub struct SampleSumsOfLabelGroup {
     pub sums: Vec<(u32, i64)>,
 }
 
-impl SampleSumsOfLabelGroup {
+impl GroupTotals {
     /// Sorts `(index of a push summary, sum)` pairs by index, and adds up the sums that have the same index.
     pub fn sort_and_sum_duplicates(indexes_and_sums: &mut Vec<(u32, i64)>) {
         indexes_and_sums.sort_by_key(|(summary, _)| *summary);
@@ -136,16 +132,16 @@ impl SampleSumsOfLabelGroup {
 
 /// When one process pushed profiles, how long they lasted, and the sums of their values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProcessProfilingActivity {
+pub struct ProcessCoverage {
     /// The labels that identify the process, as returned by [`SampleLabelNamesByService::process_labels`].
     pub labels: Labels,
     /// The process's pushes, sorted by time, with consecutive pushes combined into one summary where possible. Never empty.
-    pub summaries: Vec<ConsecutivePushesSummary>,
+    pub summaries: Vec<PushSummary>,
     /// The sums of the process's sample values for each combination of group-by label values, sorted by those label values.
-    pub groups: Vec<SampleSumsOfLabelGroup>,
+    pub groups: Vec<GroupTotals>,
 }
 
-impl ProcessProfilingActivity {
+impl ProcessCoverage {
     fn count_points(&self) -> usize {
         self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
     }
@@ -155,18 +151,18 @@ impl ProcessProfilingActivity {
         merge_adjacent_summaries(&mut summaries, cell_ms);
         self.renumber(&summaries);
         other.renumber(&summaries);
-        let by_group = |left: &SampleSumsOfLabelGroup, right: &SampleSumsOfLabelGroup| left.group.cmp(&right.group);
+        let by_group = |left: &GroupTotals, right: &GroupTotals| left.group.cmp(&right.group);
         self.groups = merge_sorted(std::mem::take(&mut self.groups), other.groups, by_group, |group, other| {
             group.sums.extend(other.sums);
             true
         });
-        self.groups.iter_mut().for_each(|group| SampleSumsOfLabelGroup::sort_and_sum_duplicates(&mut group.sums));
+        self.groups.iter_mut().for_each(|group| GroupTotals::sort_and_sum_duplicates(&mut group.sums));
         self.summaries = summaries;
     }
 
     /// Updates the indexes by which the sums refer to push summaries. `joined` is the new list of summaries, in which neighbours have been
     /// merged.
-    fn renumber(&mut self, joined: &[ConsecutivePushesSummary]) {
+    fn renumber(&mut self, joined: &[PushSummary]) {
         for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
             *summary = index_of_summary_containing(joined, self.summaries[*summary as usize].first_ms) as u32;
         }
@@ -175,7 +171,7 @@ impl ProcessProfilingActivity {
 
 /// The coverage of some or all of the stored profiles: when each process pushed, and the sums of its values.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ProfilingActivity {
+pub struct Coverage {
     /// The width in milliseconds of the time buckets ("cells") by which pushes were summarised. It is copied from the query.
     pub cell_ms: i64,
     /// Newly discovered labels that vary between the samples of one push, such as a thread name. The query did not list them in
@@ -186,12 +182,12 @@ pub struct ProfilingActivity {
     /// snapshots if its profile type implies so, or if the client that pushed it declared so.
     pub has_states: bool,
     /// The pushes of each process, sorted by the process's labels.
-    pub processes: Vec<ProcessProfilingActivity>,
+    pub processes: Vec<ProcessCoverage>,
 }
 
-impl ProfilingActivity {
+impl Coverage {
     /// The bytes of memory for one data point of the result, which consists of one push summary and one sum.
-    pub const BYTES_PER_DATA_POINT: usize = size_of::<ConsecutivePushesSummary>() + size_of::<(u32, i64)>();
+    pub const BYTES_PER_DATA_POINT: usize = size_of::<PushSummary>() + size_of::<(u32, i64)>();
 
     /// Creates an empty result.
     pub fn new(time_bucket_ms: i64) -> Self {
@@ -214,8 +210,7 @@ impl ProfilingActivity {
         self.has_states |= other.has_states;
         let cell_ms = self.cell_ms;
         let processes = std::mem::take(&mut self.processes);
-        let by_labels =
-            |left: &ProcessProfilingActivity, right: &ProcessProfilingActivity| left.labels.cmp(&right.labels);
+        let by_labels = |left: &ProcessCoverage, right: &ProcessCoverage| left.labels.cmp(&right.labels);
         self.processes = merge_sorted(processes, other.processes, by_labels, |process, same_process| {
             process.merge(same_process, cell_ms);
             true
@@ -225,7 +220,7 @@ impl ProfilingActivity {
     /// Counts the data points of the result, to compare them with the size limit of a query result. Each process contributes its number of
     /// push summaries or its number of sums, whichever is larger.
     pub fn count_points(&self) -> usize {
-        self.processes.iter().map(ProcessProfilingActivity::count_points).sum()
+        self.processes.iter().map(ProcessCoverage::count_points).sum()
     }
 }
 
@@ -238,15 +233,15 @@ mod tests {
     const CELL_MS: i64 = 600_000;
 
     /// Builds the coverage of one process from pushes given as `(time in seconds, duration in seconds, group, value)`.
-    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> ProfilingActivity {
-        let mut all = ProfilingActivity::new(CELL_MS);
+    fn coverage(pushes: &[(i64, i64, u8, i64)]) -> Coverage {
+        let mut all = Coverage::new(CELL_MS);
         for &(time, duration, group, value) in pushes {
-            let process = ProcessProfilingActivity {
+            let process = ProcessCoverage {
                 labels: Labels::default(),
-                summaries: vec![ConsecutivePushesSummary::from_single_profile(time * 1000, duration * 1_000_000_000)],
-                groups: vec![SampleSumsOfLabelGroup { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
+                summaries: vec![PushSummary::from_single_profile(time * 1000, duration * 1_000_000_000)],
+                groups: vec![GroupTotals { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
             };
-            all.merge(ProfilingActivity { processes: vec![process], ..ProfilingActivity::new(CELL_MS) });
+            all.merge(Coverage { processes: vec![process], ..Coverage::new(CELL_MS) });
         }
         all
     }
@@ -268,7 +263,7 @@ mod tests {
         ) {
             let mut sorted: Vec<_> = pushes.iter().map(|(push, _)| *push).collect();
             sorted.sort_unstable();
-            let mut merged = ProfilingActivity::new(CELL_MS);
+            let mut merged = Coverage::new(CELL_MS);
             for source in 0..3 {
                 merged.merge(coverage(&pushes.iter().filter(|it| it.1 == source).map(|it| it.0).collect::<Vec<_>>()));
             }

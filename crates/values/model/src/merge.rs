@@ -8,9 +8,9 @@
 //! get. The exception is the search for functions, whose result can shrink. It is checked at the end.
 
 use crate::StatusError;
-use crate::query::{Merging, PartialResult, PartialResultWithStats, Query, QueryStats};
+use crate::query::{Merging, PartialAnswer, PartialResult, Query, QueryStats};
 pub use crate::result_limits::{ResultSizeLimits, estimate_pprof_merge_bytes};
-use crate::top_k::CallTreeSet;
+use crate::top_k::SumSet;
 
 /// Sums encoded profiles. This crate cannot parse pprof, so the caller supplies the implementation.
 pub trait PprofAccumulator: Default {
@@ -47,7 +47,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
 
     /// Merges a partial result. Fails with `internal` if it belongs to another kind of query, and with `resource_exhausted` if the result
     /// exceeds a size limit.
-    pub fn add(&mut self, answer: PartialResultWithStats) -> Result<(), StatusError> {
+    pub fn add(&mut self, answer: PartialAnswer) -> Result<(), StatusError> {
         self.stats.merge(answer.stats);
         let mut add_profile = |first: &mut Vec<u8>, part| {
             add_profile(first, &mut self.profiles, part).map_err(|why| {
@@ -65,7 +65,7 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
 
     /// Estimates the additional memory that merging these partial results needs. It excludes the memory that the merger and the partial
     /// results already use.
-    pub fn estimate_merge_memory_bytes(&self, parts: &[PartialResultWithStats]) -> usize {
+    pub fn estimate_merge_memory_bytes(&self, parts: &[PartialAnswer]) -> usize {
         let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
         let sum = sizes().sum::<usize>();
         let largest = sizes().max().unwrap_or(0);
@@ -79,11 +79,11 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     /// Whether merging these partial results is cheap enough to do on an I/O thread. In general, there must be at most four, and they and
     /// the result so far must all be small. Sets of call trees are an exception: they may be large, as long as their trees can be collected
     /// in one set without being merged.
-    pub fn is_quick_to_merge(&self, parts: &[PartialResultWithStats]) -> bool {
+    pub fn is_quick_to_merge(&self, parts: &[PartialAnswer]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
-        if let Some(tree_sets) = results().map(as_sums).collect::<Option<Vec<_>>>() {
-            return CallTreeSet::is_append_cheap(&tree_sets, self.bounds.tree_bytes);
+        if let Some(sum_sets) = results().map(as_sums).collect::<Option<Vec<_>>>() {
+            return SumSet::is_append_cheap(&sum_sets, self.bounds.tree_bytes);
         }
         parts.len() <= PARTS_MAX && results().all(PartialResult::is_cheap_to_merge)
     }
@@ -94,16 +94,16 @@ impl<P: PprofAccumulator> QueryResultMerger<P> {
     }
 
     /// Returns the merged result. It is either the final result of the query, or a partial result that another merger will receive.
-    pub fn finish(self) -> Result<PartialResultWithStats, StatusError> {
+    pub fn finish(self) -> Result<PartialAnswer, StatusError> {
         let result = match self.profiles {
             Some(profiles) => PartialResult::Pprof(profiles.encode()),
             None => self.result,
         };
-        Ok(PartialResultWithStats { result, stats: self.stats })
+        Ok(PartialAnswer { result, stats: self.stats })
     }
 }
 
-fn as_sums(result: &PartialResult) -> Option<&CallTreeSet> {
+fn as_sums(result: &PartialResult) -> Option<&SumSet> {
     if let PartialResult::Sums(sums) = result { Some(sums) } else { None }
 }
 

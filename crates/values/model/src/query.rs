@@ -13,14 +13,14 @@ use self::kind::QueryKind;
 pub use self::kind::{CachedBlocks, Kind, TenantLabel};
 pub use self::reads::{Reads, SumDetail};
 pub(crate) use self::result::Merging;
-pub use self::result::{PartialResult, PartialResultWithStats, QueryStats, TimeSpan};
+pub use self::result::{PartialAnswer, PartialResult, QueryStats, TimeSpan};
 use crate::TimestampNs;
 pub use crate::function_series::{
     AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries,
 };
 use crate::process::ProcessFilter;
 use crate::result_limits::ResultSizeLimits;
-pub use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+pub use crate::selection::{SampleFilter, Selection};
 use crate::stack_filter::StackFilter;
 pub use crate::time_series::{ExemplarCandidate, ExemplarKind, PartialTimeSeries, PartialTimeSeriesPoint};
 
@@ -28,7 +28,7 @@ pub use crate::time_series::{ExemplarCandidate, ExemplarKind, PartialTimeSeries,
 #[derive(Clone, Debug, Hash)]
 pub struct Query<K = Kind> {
     /// The profiles to read.
-    pub selection: ProfileSelectionCriteria,
+    pub selection: Selection,
     /// The samples to count.
     pub filter: SampleFilter,
     /// What to compute from them.
@@ -50,7 +50,7 @@ impl<K: QueryKind> From<Query<K>> for Query {
 
 impl Query {
     /// Creates a query that counts all samples of the selection.
-    pub fn new(selection: ProfileSelectionCriteria, kind: impl Into<Kind>) -> Self {
+    pub fn new(selection: Selection, kind: impl Into<Kind>) -> Self {
         Self { selection, filter: SampleFilter::default(), kind: kind.into() }
     }
 

@@ -1,5 +1,4 @@
-//! Profiles in columnar form, by series. Both blocks and ingester heads (the data that is still in memory) use this form. Queries, merges
-//! and block writers process it.
+//! Profiles in columnar form, by series. Both blocks and ingester heads use this form. Queries, merges and block writers process it.
 
 use crate::{Labels, ProfileId, TimestampNs};
 

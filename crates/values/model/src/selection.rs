@@ -10,7 +10,7 @@ use crate::{ProfileId, ProfileType, TimeRange, TimestampMs, TimestampNs};
 
 /// Selects profiles by type, labels and time.
 #[derive(Clone, Debug, Hash)]
-pub struct ProfileSelectionCriteria {
+pub struct Selection {
     /// If set, selects only the series of this profile type. Queries that need no profile type, such as label queries, may leave it `None`.
     pub profile_type: Option<ProfileType>,
     /// Restricts series by labels.
@@ -19,7 +19,7 @@ pub struct ProfileSelectionCriteria {
     pub range: TimeRange,
 }
 
-impl ProfileSelectionCriteria {
+impl Selection {
     /// Returns when the first time bucket begins. It ends at the start of the range.
     pub(crate) fn first_bucket_start(&self, step_ms: i64) -> TimestampNs {
         TimestampMs(self.range.start().0.saturating_sub(step_ms)).to_ns()

@@ -1,14 +1,14 @@
 //! Finds the k heaviest nodes of a sum of trees without merging the trees (docs/design/queries.md#a-flame-graph-costs-what-it-shows).
 //! The result is the same as that of [`Tree::truncated_view`]. Between processes, this is the threshold algorithm for distributed top-k (TPUT).
 //!
-//! Each server (*member*) sends a *local top-k*: its own heaviest nodes, and an upper bound for all its other nodes. The *cut* is the
-//! smallest total that the flame graph shows. If the result is uncertain, the querier sends a new request (*demand*) for specific nodes.
+//! Each server (*member*) sends a *treetop*: its own heaviest nodes, and an upper bound for all its other nodes. The *cut* is the smallest
+//! total that the flame graph shows. If the result is uncertain, the querier sends a new request (*demand*) for specific nodes.
 //!
 //! In this example, k = 2. Two members have the following totals below the root, and each first sends two nodes:
 //!
 //! ```text
 //! members have      A: a 50, b 30, c 9, d 2       B: a 40, c 25, b 8, d 1
-//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    CallTreeSet::into_response
+//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    SumSet::into_response
 //! 2. lower bounds   a 90, b 30, c 25, so the cut is at least 30                 Search::take_heaviest
 //! 3. upper bounds   b <= 38 and c <= 34 can reach it; all others <= 17 cannot   Search::take_candidates
 //! 4. certain?       no: b and c are each known from one member only             Search::is_exact
@@ -22,14 +22,14 @@
 mod name_list;
 mod call_trie;
 mod node_set;
-mod source_tree;
+mod trie_sum;
 mod function_fold;
-mod sums_by_name;
+mod rows_of_trie;
 mod common_paths;
 mod whole;
 mod queue;
 mod lazy_merge;
-mod local;
+mod treetop;
 mod shown_nodes;
 mod global;
 
@@ -44,28 +44,28 @@ pub use self::function_fold::{SelfAndTotal, SelfAndTotalByNameId, SelfAndTotalCa
 pub use self::global::{
     HeaviestCallTreeNodes, HeaviestDiffNodes, HeaviestFlameGraphNodes, HeaviestNodesSearch, TopKSearchOutcome,
 };
-pub use self::local::{CallTreeResponse, HeaviestNodesRequest, PrunedCallTree, PrunedCallTreeNode};
-pub use self::source_tree::DataSourceCallTree;
-pub use self::sums_by_name::FunctionSumsOfTrie;
-pub use self::whole::{CallTriesKnownToQuerier, UnprunedResponseOptions};
+pub use self::rows_of_trie::RowsOfTrie;
+pub use self::treetop::{Demand, SentSums, Treetop, TreetopNode};
+pub use self::trie_sum::TrieSum;
+pub use self::whole::{KnownTries, WholeSums};
 
 /// A set of call trees whose sum is the result of a query. They are kept apart, because a flame graph needs only the heaviest nodes and
 /// merging everything is slow.
 #[derive(Clone, Debug, Default)]
-pub struct CallTreeSet {
-    trees: Vec<DataSourceCallTree>,
+pub struct SumSet {
+    trees: Vec<TrieSum>,
     /// The [estimated](Self::weigh) memory of all trees in `trees`, in bytes.
     bytes: usize,
     /// The sum of all trees that are not stored separately in `trees`. A tree is added here if it arrived already merged, or if it would
     /// exceed the memory limit for unmerged trees.
     merged: Tree,
     /// The querier's request, which says which nodes must be included when these trees are sent to another process.
-    demand: HeaviestNodesRequest,
+    demand: Demand,
 }
 
-impl CallTreeSet {
+impl SumSet {
     /// Creates an empty set of call trees. `requested_nodes` says which nodes the querier needs.
-    pub fn new(requested_nodes: HeaviestNodesRequest) -> Self {
+    pub fn new(requested_nodes: Demand) -> Self {
         Self { demand: requested_nodes, ..Self::default() }
     }
 
@@ -77,16 +77,16 @@ impl CallTreeSet {
 
     /// Like [`memory_bytes`](Self::memory_bytes), but without the memory that merging can need.
     pub fn current_memory_bytes(&self) -> usize {
-        self.trees.iter().map(DataSourceCallTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
+        self.trees.iter().map(TrieSum::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
     /// Returns the bytes of memory that the trees use, excluding their [call tries](Self::call_tries), which hold the call paths of the
     /// unmerged trees.
     pub fn memory_bytes_excluding_call_tries(&self) -> usize {
-        self.trees.iter().map(DataSourceCallTree::memory_bytes_without_trie).sum::<usize>() + self.merged.memory_bytes()
+        self.trees.iter().map(TrieSum::memory_bytes_without_trie).sum::<usize>() + self.merged.memory_bytes()
     }
 
-    fn weigh(&self, tree: &DataSourceCallTree) -> usize {
+    fn weigh(&self, tree: &TrieSum) -> usize {
         tree.own_bytes() + self.demand.estimate_merge_bytes(tree)
     }
 
@@ -97,11 +97,11 @@ impl CallTreeSet {
 
     /// Lists the call trie of each unmerged tree. A call trie holds a tree's call paths without their values.
     pub fn call_tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
-        self.trees.iter().map(DataSourceCallTree::trie)
+        self.trees.iter().map(TrieSum::trie)
     }
 
     /// Adds a tree without merging it, such as the tree of one service in one block.
-    pub fn add(&mut self, tree: DataSourceCallTree) {
+    pub fn add(&mut self, tree: TrieSum) {
         if !tree.is_empty() {
             self.bytes += self.weigh(&tree);
             self.trees.push(tree);
@@ -111,7 +111,7 @@ impl CallTreeSet {
     /// Like [`add`](Self::add), but keeps the memory of the unmerged trees within `unmerged_bytes_max`. If the new tree does not fit, it is
     /// merged by function name. That saves memory, because trees repeat the same paths. Trees that were added earlier stay unmerged, so
     /// only the trees beyond the limit cost time to merge.
-    pub fn add_or_merge(&mut self, mut tree: DataSourceCallTree, unmerged_bytes_max: usize) {
+    pub fn add_or_merge(&mut self, mut tree: TrieSum, unmerged_bytes_max: usize) {
         let room = unmerged_bytes_max.saturating_sub(self.bytes);
         // Two kinds of tree stay unmerged even if they exceed the memory limit:
         // - A tree that a server truncated to its heaviest nodes. Merging would lose its upper bound for the omitted nodes.
@@ -129,12 +129,12 @@ impl CallTreeSet {
     }
 
     /// Copies this cached set of trees for a new query. `requested_nodes` says which nodes that query needs. `cache_entry` is the entry
-    /// that holds this set. Each copied tree [keeps a reference](DataSourceCallTree::with_trie_owned_by_cache) to it, so that the cache, and not
+    /// that holds this set. Each copied tree [keeps a reference](TrieSum::with_trie_owned_by_cache) to it, so that the cache, and not
     /// the query, counts the memory of the shared paths.
     #[must_use]
     pub fn clone_referencing_cache_entry(
         &self,
-        requested_nodes: HeaviestNodesRequest,
+        requested_nodes: Demand,
         cache_entry: &Arc<dyn Any + Send + Sync>,
     ) -> Self {
         let mut shared = Self { merged: self.merged.clone(), ..Self::new(requested_nodes) };
@@ -174,9 +174,9 @@ impl CallTreeSet {
     }
 
     /// Whether combining these sets only moves their trees, without merging or copying any nodes.
-    pub(crate) fn is_append_cheap(tree_sets: &[&Self], bytes_max: usize) -> bool {
-        tree_sets.iter().all(|tree_set| tree_set.merged.is_empty())
-            && tree_sets.iter().map(|tree_set| tree_set.bytes).sum::<usize>() <= bytes_max
+    pub(crate) fn is_append_cheap(sum_sets: &[&Self], bytes_max: usize) -> bool {
+        sum_sets.iter().all(|sum_set| sum_set.merged.is_empty())
+            && sum_sets.iter().map(|sum_set| sum_set.bytes).sum::<usize>() <= bytes_max
     }
 
     /// Merges all complete trees by function name, which is slow but needs the least memory. Trees that have only a server's heaviest nodes
@@ -210,21 +210,21 @@ impl CallTreeSet {
 
     /// Estimates the additional bytes of memory that are needed to find the `max_nodes` heaviest nodes of the sum of these trees.
     pub fn estimate_top_k_search_bytes(&self, max_nodes: usize) -> usize {
-        let nodes = self.trees.iter().map(DataSourceCallTree::len).sum::<usize>() + self.merged.len();
-        // The search first converts `self.merged` to a `DataSourceCallTree`, like the other trees. That needs a copy of the tree and
+        let nodes = self.trees.iter().map(TrieSum::len).sum::<usize>() + self.merged.len();
+        // The search first converts `self.merged` to a `TrieSum`, like the other trees. That needs a copy of the tree and
         // temporary arrays.
         2 * self.merged.memory_bytes() + lazy_merge::estimate_bytes(self.trees.len() + 1, nodes, max_nodes)
     }
 
-    fn into_trees(mut self) -> Vec<DataSourceCallTree> {
+    fn into_trees(mut self) -> Vec<TrieSum> {
         if !self.merged.is_empty() {
-            self.trees.push(DataSourceCallTree::from(&self.merged));
+            self.trees.push(TrieSum::from(&self.merged));
         }
         self.trees
     }
 }
 
-impl From<Tree> for CallTreeSet {
+impl From<Tree> for SumSet {
     fn from(merged: Tree) -> Self {
         Self { merged, ..Self::default() }
     }

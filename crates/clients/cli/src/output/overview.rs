@@ -3,7 +3,7 @@
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::overview::topic::profile_kind_title;
 use flamelake_analysis::overview::{
-    EndpointOrPodCosts, FunctionWithHottestLine, PerformanceHint, ProfileTypeOverview, ProfilingSetupHint,
+    EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint,
     ServiceOverviewResponse, TraceReport,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
@@ -72,7 +72,7 @@ fn line(text: &str, screen: &Screen) -> String {
     format!("  {}\n", screen.escape_name(text))
 }
 
-fn draw_lead(lead: &PerformanceHint, zone: Option<Zone>, screen: &Screen) -> String {
+fn draw_lead(lead: &Lead, zone: Option<Zone>, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
     let since =
         zone.zip(lead.since_ms).map(|(zone, ms)| format!(", since {}", zone.show_minute(ms))).unwrap_or_default();

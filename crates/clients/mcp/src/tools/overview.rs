@@ -2,8 +2,7 @@
 
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::overview::{
-    EndpointOrPodCosts, FunctionWithHottestLine, PerformanceHint, ProfileTypeOverview, ProfilingSetupHint,
-    ServiceTraceSummary,
+    EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint, ServiceTraceSummary,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use schemars::JsonSchema;
@@ -136,7 +135,7 @@ fn missing_row(missing: &ProfilingSetupHint) -> Row {
     text_row(format!("not sent by {}: {}", quote(&missing.service), write_advice(&missing.text)))
 }
 
-fn lead_row(lead: &PerformanceHint) -> Row {
+fn lead_row(lead: &Lead) -> Row {
     let place = lead.place.as_ref().map(ToString::to_string);
     let at = place.as_ref().map(|place| format!(" at {}", quote(place))).unwrap_or_default();
     let text = format!("{}: {}{at}\n  {}", lead.kind.name(), quote(&lead.text), write_call(&lead.to));

@@ -9,7 +9,7 @@ use axum::{Json, Router};
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::compare::{Comparison, FunctionCostChange, TrafficAdjustedCostChange};
 use flamelake_analysis::overview::{
-    EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, PerformanceHint, ProfileQueryDescription,
+    EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileQueryDescription,
     ServiceOverviewResponse, ServiceTraceSummary, TraceReport,
 };
 use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
@@ -246,7 +246,7 @@ fn comparison() -> Comparison {
     }
 }
 
-fn lead() -> PerformanceHint {
+fn lead() -> Lead {
     let bad = || BAD.to_owned();
     let to = ProfileQueryDescription {
         service: bad(),
@@ -254,7 +254,7 @@ fn lead() -> PerformanceHint {
         function: bad(),
         ..ProfileQueryDescription::default()
     };
-    PerformanceHint {
+    Lead {
         kind: flamelake_analysis::overview::lead::LeadKind::Spike,
         text: bad(),
         since_ms: None,

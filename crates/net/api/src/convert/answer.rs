@@ -6,10 +6,10 @@
 use bytes::{Buf as _, Bytes};
 use flamelake_model::heatmap::HeatmapDotGroup;
 use flamelake_model::query::{
-    ExemplarCandidate, Kind, PartialResult, PartialResultWithStats, PartialTimeSeries, PartialTimeSeriesPoint, Query,
+    ExemplarCandidate, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint, Query,
     QueryStats, TimeSpan,
 };
-use flamelake_model::top_k::{CallTreeResponse, CallTreeSet, HeaviestNodesRequest, PrunedCallTree};
+use flamelake_model::top_k::{Demand, SentSums, SumSet, Treetop};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
 use prost::Message as _;
@@ -26,7 +26,7 @@ const CHUNK_BYTES: usize = 1 << 20;
 /// Encodes the query result of one process as a sequence of chunks for streaming. The last chunk carries an end marker with the total size
 /// and the query's statistics.
 pub fn encode_answer_as_chunks(
-    answer: PartialResultWithStats,
+    answer: PartialAnswer,
     table_encoding: TableEncoding,
 ) -> impl Iterator<Item = v1::AnswerChunk> {
     let mut rest = Bytes::from(encode_result(answer.result, table_encoding).encode_to_vec());
@@ -83,7 +83,7 @@ impl QueryAnswerChunkAssembler {
     }
 
     /// Decodes the answer. Fails with `unavailable` if it is incomplete.
-    pub fn finish(self) -> Result<PartialResultWithStats, StatusError> {
+    pub fn finish(self) -> Result<PartialAnswer, StatusError> {
         let end = self.end.ok_or_else(|| incomplete_answer("the stream closed before the end marker arrived"))?;
         if end.bytes != self.data.len() as u64 {
             return Err(incomplete_answer("the received size differs from the size in the end marker"));
@@ -91,10 +91,7 @@ impl QueryAnswerChunkAssembler {
         let result = v1::PartialResult::decode(Bytes::from(self.data)).map_err(|error| {
             StatusError::internal(format!("cannot decode the partial query result from another process: {error}"))
         })?;
-        Ok(PartialResultWithStats {
-            result: decode_result(result, self.asked)?,
-            stats: end.stats.unwrap_or_default().into(),
-        })
+        Ok(PartialAnswer { result: decode_result(result, self.asked)?, stats: end.stats.unwrap_or_default().into() })
     }
 }
 
@@ -110,10 +107,10 @@ fn encode_result(result: PartialResult, table_encoding: TableEncoding) -> v1::Pa
         PartialResult::LabelSets(sets) => {
             kind::Result::LabelSets(kind::LabelSets { sets: sets.iter().map(v1::LabelSet::from).collect() })
         }
-        PartialResult::Sums(tree_set) => match tree_set.into_response() {
-            CallTreeResponse::Top(top) => kind::Result::Treetop((&top).into()),
-            CallTreeResponse::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
-            CallTreeResponse::Whole(tree) => kind::Result::Tree(tree.encode().into()),
+        PartialResult::Sums(sum_set) => match sum_set.into_response() {
+            SentSums::Top(top) => kind::Result::Treetop((&top).into()),
+            SentSums::Trees(trees, known) => kind::Result::Trees(encode_trees(&trees, &known)),
+            SentSums::Whole(tree) => kind::Result::Tree(tree.encode().into()),
         },
         PartialResult::Table(table) => match table_encoding {
             TableEncoding::ByService => kind::Result::Table(table.into()),
@@ -151,12 +148,12 @@ fn decode_result(result: v1::PartialResult, asked: Kind) -> Result<PartialResult
             PartialResult::Sums(Box::new(tree.into()))
         }
         kind::Result::Treetop(top) => {
-            let mut sums = CallTreeSet::default();
-            sums.add((&PrunedCallTree::try_from(top)?).into());
+            let mut sums = SumSet::default();
+            sums.add((&Treetop::try_from(top)?).into());
             PartialResult::Sums(Box::new(sums))
         }
         kind::Result::Trees(trees) => {
-            let demand = if let Kind::CallTree(tree) = asked { tree.demand } else { HeaviestNodesRequest::default() };
+            let demand = if let Kind::CallTree(tree) = asked { tree.demand } else { Demand::default() };
             PartialResult::Sums(Box::new(decode_trees(trees, demand)?))
         }
         kind::Result::Table(table) => PartialResult::Table(table.try_into()?),

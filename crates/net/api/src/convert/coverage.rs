@@ -1,9 +1,7 @@
 //! Converts the records of which processes pushed profiles and when ("coverage") to and from the protobuf messages of `flamelake.query.v1`.
 //! It also converts the filters that select profiled processes.
 
-use flamelake_model::coverage::{
-    ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup,
-};
+use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::{Labels, StatusError};
 
@@ -48,8 +46,8 @@ impl From<v1::ProcessFilter> for ProcessFilter {
     }
 }
 
-impl From<ProfilingActivity> for partial_result::Coverage {
-    fn from(coverage: ProfilingActivity) -> Self {
+impl From<Coverage> for partial_result::Coverage {
+    fn from(coverage: Coverage) -> Self {
         Self {
             cell_ms: coverage.cell_ms,
             new_sample_labels: encode_sample_labels(&coverage.new_sample_labels),
@@ -59,7 +57,7 @@ impl From<ProfilingActivity> for partial_result::Coverage {
     }
 }
 
-impl TryFrom<partial_result::Coverage> for ProfilingActivity {
+impl TryFrom<partial_result::Coverage> for Coverage {
     type Error = StatusError;
 
     fn try_from(coverage: partial_result::Coverage) -> Result<Self, StatusError> {
@@ -67,28 +65,23 @@ impl TryFrom<partial_result::Coverage> for ProfilingActivity {
             cell_ms: coverage.cell_ms.max(1),
             new_sample_labels: decode_sample_labels(&coverage.new_sample_labels),
             has_states: coverage.has_states,
-            processes: coverage
-                .processes
-                .into_iter()
-                .map(ProcessProfilingActivity::try_from)
-                .collect::<Result<_, _>>()?,
+            processes: coverage.processes.into_iter().map(ProcessCoverage::try_from).collect::<Result<_, _>>()?,
         })
     }
 }
 
-impl From<ProcessProfilingActivity> for v1::ProcessCoverage {
-    fn from(process: ProcessProfilingActivity) -> Self {
-        let summary = |ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| {
-            process_coverage::Burst {
+impl From<ProcessCoverage> for v1::ProcessCoverage {
+    fn from(process: ProcessCoverage) -> Self {
+        let summary =
+            |PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| process_coverage::Burst {
                 first_ms,
                 to_last_ms: last_ms.wrapping_sub(first_ms),
                 to_end_ms: end_ms.wrapping_sub(first_ms),
                 pushes,
                 timed_pushes,
                 duration_ns,
-            }
-        };
-        let group = |SampleSumsOfLabelGroup { group, sums }| {
+            };
+        let group = |GroupTotals { group, sums }| {
             let (bursts, sums) = sums.into_iter().unzip();
             process_coverage::Sums { group: group.into_iter().map(|value| Value { value }).collect(), bursts, sums }
         };
@@ -100,7 +93,7 @@ impl From<ProcessProfilingActivity> for v1::ProcessCoverage {
     }
 }
 
-impl TryFrom<v1::ProcessCoverage> for ProcessProfilingActivity {
+impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
     type Error = StatusError;
 
     fn try_from(process: v1::ProcessCoverage) -> Result<Self, StatusError> {
@@ -113,7 +106,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessProfilingActivity {
                 "another Flamelake process sent a malformed query result: its list of pushes is empty or does not match its totals. Check that all Flamelake processes run the same release; if they do, report this as a bug",
             ));
         }
-        let summary = |summary: process_coverage::Burst| ConsecutivePushesSummary {
+        let summary = |summary: process_coverage::Burst| PushSummary {
             first_ms: summary.first_ms,
             last_ms: summary.first_ms.wrapping_add(summary.to_last_ms),
             end_ms: summary.first_ms.wrapping_add(summary.to_end_ms),
@@ -121,7 +114,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessProfilingActivity {
             timed_pushes: summary.timed_pushes,
             duration_ns: summary.duration_ns,
         };
-        let group = |sums: process_coverage::Sums| SampleSumsOfLabelGroup {
+        let group = |sums: process_coverage::Sums| GroupTotals {
             group: sums.group.into_iter().map(|value| value.value).collect(),
             sums: sums.bursts.into_iter().zip(sums.sums).collect(),
         };

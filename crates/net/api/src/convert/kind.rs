@@ -7,7 +7,7 @@ use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::kind::{self, GoPgoOptions};
 use flamelake_model::query::{ExemplarKind, Kind, Query};
-use flamelake_model::top_k::{HeaviestNodesRequest, PrunedCallTree};
+use flamelake_model::top_k::{Demand, Treetop};
 
 use super::coverage::{decode_sample_labels, encode_sample_labels};
 use super::function_series::function_match;
@@ -84,8 +84,8 @@ pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
             kind::Coverage { group_by, cell_ms: check_step(cell_ms)?, sample_labels, may_pool }.into()
         }
         Sent::Tree(sent::Tree { demand, whole }) => {
-            let demand = demand.map(HeaviestNodesRequest::try_from).transpose()?.unwrap_or_default();
-            kind::CallTree { demand: HeaviestNodesRequest { whole: whole.map(Into::into), ..demand } }.into()
+            let demand = demand.map(Demand::try_from).transpose()?.unwrap_or_default();
+            kind::CallTree { demand: Demand { whole: whole.map(Into::into), ..demand } }.into()
         }
         Sent::FunctionSeries(series) if table_of_0_5::asks_for_table(&series) => {
             table_of_0_5::decode_query(series)?.into()
@@ -99,7 +99,7 @@ pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
                 keep_locations,
                 aggregate_callees,
             });
-            let shown = shown.map(PrunedCallTree::try_from).transpose()?.map(Into::into);
+            let shown = shown.map(Treetop::try_from).transpose()?.map(Into::into);
             kind::Pprof { go_pgo, shown }.into()
         }
         Sent::Filtered(_) => return Err(invalid("a stack filter is no kind of query")),

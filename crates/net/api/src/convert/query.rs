@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::{self, ProfileSelectionCriteria, Query, SampleFilter};
+use flamelake_model::query::{self, Query, SampleFilter, Selection};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::{ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
@@ -82,8 +82,8 @@ fn missing(what: &str) -> StatusError {
     StatusError::invalid_argument(format!("the query from another process is incomplete: it has no {what}"))
 }
 
-impl From<&ProfileSelectionCriteria> for v1::Selection {
-    fn from(selection: &ProfileSelectionCriteria) -> Self {
+impl From<&Selection> for v1::Selection {
+    fn from(selection: &Selection) -> Self {
         let op = |op: MatchOp| match op {
             MatchOp::Equal => v1::matcher::Op::Equal,
             MatchOp::NotEqual => v1::matcher::Op::NotEqual,
@@ -104,7 +104,7 @@ impl From<&ProfileSelectionCriteria> for v1::Selection {
     }
 }
 
-impl TryFrom<v1::Selection> for ProfileSelectionCriteria {
+impl TryFrom<v1::Selection> for Selection {
     type Error = StatusError;
 
     fn try_from(selection: v1::Selection) -> Result<Self, StatusError> {

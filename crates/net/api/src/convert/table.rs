@@ -3,7 +3,7 @@
 use flamelake_model::StatusError;
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
 use flamelake_model::query::kind;
-use flamelake_model::table::{FunctionTable, PackedFunctionSums};
+use flamelake_model::table::{FunctionTable, PackedRows};
 
 use crate::flamelake::query::v1::partial_query::function_series::Names;
 use crate::flamelake::query::v1::partial_query::table::Functions;
@@ -50,7 +50,7 @@ impl TryFrom<partial_result::Table> for FunctionTable {
     fn try_from(sent: partial_result::Table) -> Result<Self, StatusError> {
         let mut table = Self::default();
         for Rows { service, rows } in sent.services {
-            table.add_rows(service.map(Into::into), PackedFunctionSums::try_from_bytes(rows.into())?);
+            table.add_rows(service.map(Into::into), PackedRows::try_from_bytes(rows.into())?);
         }
         Ok(table)
     }

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use flamelake_model::StatusError;
 use flamelake_model::query::{Query, kind};
-use flamelake_model::table::{FunctionTable, PackedFunctionSums};
+use flamelake_model::table::{FunctionTable, PackedRows};
 
 use super::function_series::{function_match, malformed_columns};
 use crate::flamelake::query::v1;
@@ -65,7 +65,7 @@ pub(super) fn restore_range(query: &mut Query) {
 }
 
 pub(super) fn encode_table(table: FunctionTable) -> Vec<u8> {
-    let mut all = PackedFunctionSums::default();
+    let mut all = PackedRows::default();
     let mut renamed = Vec::new();
     for (service, rows) in table.into_rows() {
         match service {
@@ -80,7 +80,7 @@ pub(super) fn encode_table(table: FunctionTable) -> Vec<u8> {
 }
 
 pub(super) fn decode_table(bytes: Vec<u8>, is_by_service: bool) -> Result<FunctionTable, StatusError> {
-    let rows = PackedFunctionSums::try_from_bytes(bytes)?;
+    let rows = PackedRows::try_from_bytes(bytes)?;
     if !is_by_service {
         return Ok(rows.into());
     }

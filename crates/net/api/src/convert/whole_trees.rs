@@ -5,10 +5,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::top_k::{
-    CallTreeSet, CallTrie, CallTrieHash, CallTriesKnownToQuerier, DataSourceCallTree, HeaviestNodesRequest,
-    UnprunedResponseOptions,
-};
+use flamelake_model::top_k::{CallTrie, CallTrieHash, Demand, KnownTries, SumSet, TrieSum, WholeSums};
 use flamelake_model::varint::{VarintWriter, read_varint, unzigzag};
 use flamelake_model::{FastDivisorForMultiples, StatusError, greatest_common_divisor};
 
@@ -16,27 +13,26 @@ use super::bytes16;
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::{SentTrie, partial_query, partial_result};
 
-impl From<&UnprunedResponseOptions> for partial_query::WholeTrees {
-    fn from(whole: &UnprunedResponseOptions) -> Self {
+impl From<&WholeSums> for partial_query::WholeTrees {
+    fn from(whole: &WholeSums) -> Self {
         Self { bytes_max: whole.bytes_max as u64, known_tries: whole.known.hashes().flat_map(|id| id.0).collect() }
     }
 }
 
-impl From<partial_query::WholeTrees> for UnprunedResponseOptions {
+impl From<partial_query::WholeTrees> for WholeSums {
     fn from(whole: partial_query::WholeTrees) -> Self {
-        let known =
-            CallTriesKnownToQuerier::from_hashes(whole.known_tries.as_chunks().0.iter().copied().map(CallTrieHash));
+        let known = KnownTries::from_hashes(whole.known_tries.as_chunks().0.iter().copied().map(CallTrieHash));
         Self { bytes_max: usize::try_from(whole.bytes_max).unwrap_or(usize::MAX), known: Arc::new(known) }
     }
 }
 
 /// Encodes call trees for a querier. Each tree is sent as its call paths, called a call trie, and a list of costs. If the querier has
 /// cached a trie, only the trie's ID is sent.
-pub(super) fn encode_trees(trees: &[DataSourceCallTree], known: &CallTriesKnownToQuerier) -> partial_result::Trees {
+pub(super) fn encode_trees(trees: &[TrieSum], known: &KnownTries) -> partial_result::Trees {
     partial_result::Trees { trees: trees.iter().map(|tree| encode_tree(tree, known)).collect() }
 }
 
-fn encode_tree(tree: &DataSourceCallTree, known: &CallTriesKnownToQuerier) -> v1::TrieValues {
+fn encode_tree(tree: &TrieSum, known: &KnownTries) -> v1::TrieValues {
     let trie = match known.contains(tree.trie()) {
         true => SentTrie::Known(tree.trie().id().0.to_vec().into()),
         false => SentTrie::Encoded(tree.trie().encode().into()),
@@ -60,19 +56,16 @@ fn encode_tree(tree: &DataSourceCallTree, known: &CallTriesKnownToQuerier) -> v1
 }
 
 /// Decodes the call trees that another server process has sent. `demand` says which tree nodes were requested from that process.
-pub(super) fn decode_trees(
-    sent: partial_result::Trees,
-    demand: HeaviestNodesRequest,
-) -> Result<CallTreeSet, StatusError> {
+pub(super) fn decode_trees(sent: partial_result::Trees, demand: Demand) -> Result<SumSet, StatusError> {
     let known = demand.whole.as_ref().map(|whole| Arc::clone(&whole.known)).unwrap_or_default();
-    let mut trees = CallTreeSet::new(demand);
+    let mut trees = SumSet::new(demand);
     for tree in sent.trees {
         trees.add(decode_tree(tree, &known)?);
     }
     Ok(trees)
 }
 
-fn decode_tree(sent: v1::TrieValues, known: &Arc<CallTriesKnownToQuerier>) -> Result<DataSourceCallTree, StatusError> {
+fn decode_tree(sent: v1::TrieValues, known: &Arc<KnownTries>) -> Result<TrieSum, StatusError> {
     let malformed =
         || StatusError::internal("the query result from another process is malformed: a call tree cannot be decoded");
     let is_known = matches!(sent.trie, Some(SentTrie::Known(_)));
@@ -87,8 +80,8 @@ fn decode_tree(sent: v1::TrieValues, known: &Arc<CallTriesKnownToQuerier>) -> Re
     if nodes.len() != values.len() {
         return Err(malformed());
     }
-    let tree = DataSourceCallTree::from_sorted_nodes(trie, &nodes, &values);
-    Ok(if is_known { tree.with_trie_owned_by_cache(Arc::<CallTriesKnownToQuerier>::clone(known)) } else { tree })
+    let tree = TrieSum::from_sorted_nodes(trie, &nodes, &values);
+    Ok(if is_known { tree.with_trie_owned_by_cache(Arc::<KnownTries>::clone(known)) } else { tree })
 }
 
 /// Decodes delta-encoded node IDs: `[2, 3]` becomes `[2, 5]`. Returns `None` if an ID is 0 (the root), occurs twice, or is not below
@@ -138,10 +131,10 @@ mod tests {
         let mut tree = Tree::new();
         tree.add(["main"], -3);
         tree.add(std::iter::repeat_n("main", 201), 3000);
-        let tree = DataSourceCallTree::from(&tree);
+        let tree = TrieSum::from(&tree);
         let declared =
             Declared { encoded: tree.trie().encode(), node_distances: vec![1, 200], values: vec![-1, 1000], unit: 3 };
-        let known = Arc::<CallTriesKnownToQuerier>::default();
+        let known = Arc::<KnownTries>::default();
         assert_eq!(encode_tree(&tree, &known).encode_to_vec(), declared.encode_to_vec());
         let read = |sent: &Declared| decode_tree(v1::TrieValues::decode(&sent.encode_to_vec()[..]).unwrap(), &known);
         assert!(read(&declared).unwrap().node_values().eq(tree.node_values()));

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_model::query::{PartialResultWithStats, Query};
+use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
@@ -92,12 +92,12 @@ pub trait IngesterQueryApi: Send + Sync {
     /// Answers a query from the rows in memory. Fails with `failed_precondition` if the request is based on an outdated catalog. For
     /// example, needed rows may have moved from memory into blocks that this catalog does not list yet. The caller then retries with a
     /// newer catalog.
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
     /// Answers a query on behalf of the unresponsive ingester named `missing`, by reading that ingester's write-ahead log from the bucket.
     ///
     /// Fails with `failed_precondition` if the request is based on an outdated list of blocks. For example, `request.watermarks` says that
     /// the log is stored in blocks up to position 5, but it is by now stored up to position 7.
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError>;
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError>;
 }
 
 /// Moves an ingester's rows into blocks on request.

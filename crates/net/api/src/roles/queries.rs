@@ -4,9 +4,9 @@
 //! The querier treats them like all other queries. They wait in the same queue, and the limits of their tenants apply.
 
 use async_trait::async_trait;
-use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query};
+use flamelake_model::query::{PartialResult, Query, Selection};
 use flamelake_model::recording_rule::RecordingRuleAggregation;
 use flamelake_model::selector::Selector;
 use flamelake_model::{PossiblyIncompleteAnswer, ProfileType, StatusError, TenantId};
@@ -106,8 +106,8 @@ pub trait ProfileQueryRunner: ProfileTotalsReader {
     async fn read_pushes(
         &self,
         tenant: &TenantId,
-        selection: ProfileSelectionCriteria,
+        selection: Selection,
         cell_ms: i64,
         urgency: QueryPriority,
-    ) -> Result<(ProfilingActivity, SampleLabelNamesByService), StatusError>;
+    ) -> Result<(Coverage, SampleLabelNamesByService), StatusError>;
 }

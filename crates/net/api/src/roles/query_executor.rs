@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_model::hourly::HourlySumsBlock;
-use flamelake_model::query::{PartialResultWithStats, Query};
+use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
@@ -58,7 +58,7 @@ pub trait QuerierRequest: std::fmt::Debug + Send + Sync {
     ) -> Result<(), StatusError>;
 
     /// Returns the merged result over all rows of the tenants. Its statistics list the data that could not be read.
-    async fn execute(&self, query: &Query, allowance: &Allowance) -> Result<PartialResultWithStats, StatusError>;
+    async fn execute(&self, query: &Query, allowance: &Allowance) -> Result<PartialAnswer, StatusError>;
 
     /// Returns the tenants' blocks of hourly sums. The list is current for a range that begins at `start_ms`.
     async fn load_hourly_sums(&self, start_ms: i64) -> Result<Vec<Arc<dyn HourlySumsBlock>>, StatusError>;

@@ -1,7 +1,7 @@
 //! The API of a store-gateway, and the trait through which the querier finds store-gateways.
 
 use async_trait::async_trait;
-use flamelake_model::query::{PartialResultWithStats, Query};
+use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
@@ -31,7 +31,7 @@ pub trait StoreGatewayApi: Send + Sync {
     /// Answers a query from the given blocks. Damaged blocks are excluded and listed in the statistics of the answer. If a file is missing
     /// and `exclude_missing` is false, the query fails with `not_found` and names the block. The caller then chooses the blocks again and
     /// retries.
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError>;
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError>;
 }
 
 /// Finds the store-gateways that can serve a block, using the cluster's current hash ring.

@@ -5,9 +5,7 @@ use std::collections::BTreeSet;
 use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, WalFlushWatermark};
 use flamelake_api::{QueryAnswerChunkAssembler, TableEncoding, encode_answer_as_chunks};
-use flamelake_model::coverage::{
-    ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup,
-};
+use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
 use flamelake_model::function_index::{FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::function_series::{
     AllFunctionsTotalSeries, FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
@@ -17,23 +15,20 @@ use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, Heat
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::kind::GoPgoOptions;
 use flamelake_model::query::{
-    ExemplarCandidate, ExemplarKind, Kind, PartialResult, PartialResultWithStats, PartialTimeSeries,
-    PartialTimeSeriesPoint, ProfileSelectionCriteria, Query, QueryStats, SampleFilter, TimeSpan, kind,
+    ExemplarCandidate, ExemplarKind, Kind, PartialAnswer, PartialResult, PartialTimeSeries, PartialTimeSeriesPoint,
+    Query, QueryStats, SampleFilter, Selection, TimeSpan, kind,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
-use flamelake_model::table::{FunctionTable, PackedFunctionSums};
-use flamelake_model::top_k::{
-    CallTreeSet, CallTrieHash, CallTriesKnownToQuerier, DataSourceCallTree, HeaviestNodesRequest, PrunedCallTree,
-    PrunedCallTreeNode, UnprunedResponseOptions,
-};
+use flamelake_model::table::{FunctionTable, PackedRows};
+use flamelake_model::top_k::{CallTrieHash, Demand, KnownTries, SumSet, Treetop, TreetopNode, TrieSum, WholeSums};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use prost::Message as _;
 
-fn selection() -> ProfileSelectionCriteria {
-    ProfileSelectionCriteria {
+fn selection() -> Selection {
+    Selection {
         profile_type: Some(ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap()),
         selector: Selector::parse(r#"{a="b", c!="d", e=~"f.*", g!~"h|i"}"#).unwrap(),
         range: TimeRange::new(TimestampMs(-5), TimestampMs(7)).unwrap(),
@@ -67,13 +62,12 @@ fn sample_labels() -> SampleLabelNamesByService {
     labels
 }
 
-fn coverage() -> ProfilingActivity {
-    let summary =
-        ConsecutivePushesSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
-    let groups = vec![SampleSumsOfLabelGroup { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
+fn coverage() -> Coverage {
+    let summary = PushSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
+    let groups = vec![GroupTotals { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
     let processes =
-        vec![ProcessProfilingActivity { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
-    ProfilingActivity { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
+        vec![ProcessCoverage { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
+    Coverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
 
 fn functions(functions: FunctionSelector) -> Query {
@@ -81,20 +75,20 @@ fn functions(functions: FunctionSelector) -> Query {
         .with_filter(filter())
 }
 
-fn local_top_k() -> PrunedCallTree {
-    let node = |parent, name, value, rest| PrunedCallTreeNode { parent, name, value, rest };
+fn treetop() -> Treetop {
+    let node = |parent, name, value, rest| TreetopNode { parent, name, value, rest };
     let nodes = vec![node(0, 0, 0, 30), node(0, 1, 60, 0), node(1, 0, 90, 120), node(0, 0, 30, 0)];
-    PrunedCallTree::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
+    Treetop::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
-fn whole_trees() -> UnprunedResponseOptions {
-    UnprunedResponseOptions {
+fn whole_trees() -> WholeSums {
+    WholeSums {
         bytes_max: 1 << 20,
-        known: CallTriesKnownToQuerier::from_hashes([CallTrieHash([1; 16]), CallTrieHash([2; 16])]).into(),
+        known: KnownTries::from_hashes([CallTrieHash([1; 16]), CallTrieHash([2; 16])]).into(),
     }
 }
 
-fn function_sums(is_by_service: bool) -> Query {
+fn table_query(is_by_service: bool) -> Query {
     let filter = SampleFilter { within: None, ..filter() };
     let functions = FunctionSelector::Names(["a".to_owned()].into());
     Query::new(selection(), kind::Table { functions, is_by_service }).with_filter(filter)
@@ -102,38 +96,27 @@ fn function_sums(is_by_service: bool) -> Query {
 
 fn queries() -> Vec<Query> {
     vec![
-        Query::new(ProfileSelectionCriteria { profile_type: None, ..selection() }, kind::LabelNames),
+        Query::new(Selection { profile_type: None, ..selection() }, kind::LabelNames),
         Query::new(selection(), kind::LabelValues { name: "pod".to_owned() }),
         Query::new(selection(), kind::LabelSets { names: vec!["a".to_owned()] }),
         Query::new(selection(), kind::CallTree::default()).with_filter(filter()),
-        Query::new(selection(), kind::CallTree { demand: HeaviestNodesRequest::for_first_round(5) })
+        Query::new(selection(), kind::CallTree { demand: Demand::for_first_round(5) }).with_filter(filter()),
+        Query::new(
+            selection(),
+            kind::CallTree {
+                demand: Demand { heaviest: 3, floor: 9, listed: Some(treetop().into()), whole: Some(whole_trees()) },
+            },
+        )
+        .with_filter(filter()),
+        Query::new(selection(), kind::CallTree { demand: Demand { whole: Some(whole_trees()), ..Demand::default() } })
             .with_filter(filter()),
-        Query::new(
-            selection(),
-            kind::CallTree {
-                demand: HeaviestNodesRequest {
-                    heaviest: 3,
-                    floor: 9,
-                    listed: Some(local_top_k().into()),
-                    whole: Some(whole_trees()),
-                },
-            },
-        )
-        .with_filter(filter()),
-        Query::new(
-            selection(),
-            kind::CallTree {
-                demand: HeaviestNodesRequest { whole: Some(whole_trees()), ..HeaviestNodesRequest::default() },
-            },
-        )
-        .with_filter(filter()),
-        function_sums(false),
-        function_sums(true),
+        table_query(false),
+        table_query(true),
         Query::new(
             selection(),
             kind::Pprof {
                 go_pgo: Some(GoPgoOptions { keep_locations: 5, aggregate_callees: true }),
-                shown: Some(local_top_k().into()),
+                shown: Some(treetop().into()),
             },
         ),
         Query::new(selection(), kind::Pprof::default()).with_filter(filter()),
@@ -147,7 +130,7 @@ fn queries() -> Vec<Query> {
         functions(FunctionSelector::Names(BTreeSet::from(["a.b".to_owned(), "main".to_owned()]))),
         functions(FunctionSelector::Regex(FunctionRegex::new("a|b.*").unwrap())),
         Query::new(
-            ProfileSelectionCriteria { profile_type: None, ..selection() },
+            Selection { profile_type: None, ..selection() },
             kind::FunctionSearch { functions: FunctionRegex::containing("a.b").unwrap(), limit: 7 },
         ),
         Query::new(
@@ -169,7 +152,7 @@ fn queries() -> Vec<Query> {
             },
         )
         .with_filter(SampleFilter { profile_ids: vec![ProfileId([7; 16])], ..SampleFilter::default() }),
-        Query::new(ProfileSelectionCriteria { profile_type: None, ..selection() }, kind::TimeSpan),
+        Query::new(Selection { profile_type: None, ..selection() }, kind::TimeSpan),
     ]
 }
 
@@ -225,7 +208,7 @@ fn results() -> Vec<PartialResult> {
 }
 
 fn function_table() -> PartialResult {
-    let rows = PackedFunctionSums::from_iter([("", [1, 1]), ("größe", [0, -7]), ("grün", [2, 3])]);
+    let rows = PackedRows::from_iter([("", [1, 1]), ("größe", [0, -7]), ("grün", [2, 3])]);
     let mut table = FunctionTable::default();
     for service in ["", "1:ä", "shop"] {
         table.add_rows(Some(service.into()), rows.clone());
@@ -309,8 +292,8 @@ fn columns_of_dots_must_fit_each_other() {
     }
 }
 
-fn answer(result: PartialResult) -> PartialResultWithStats {
-    PartialResultWithStats {
+fn answer(result: PartialResult) -> PartialAnswer {
+    PartialAnswer {
         result,
         stats: QueryStats {
             samples: 1,
@@ -323,7 +306,7 @@ fn answer(result: PartialResult) -> PartialResultWithStats {
 }
 
 /// Formats an answer for comparison. Trees are compared by their encoded nodes.
-fn text(answer: &PartialResultWithStats) -> String {
+fn text(answer: &PartialAnswer) -> String {
     match &answer.result {
         PartialResult::Sums(sums) => {
             format!("{:?} {:?}", sums.clone().into_merged_tree().folded_stacks(), answer.stats)
@@ -336,7 +319,7 @@ fn text(answer: &PartialResultWithStats) -> String {
 fn answers_survive_in_pieces() {
     for result in results() {
         let sent = answer(result);
-        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 16 << 20);
+        let mut assembler = QueryAnswerChunkAssembler::new(&table_query(false), 16 << 20);
         for chunk in encode_answer_as_chunks(sent.clone(), TableEncoding::ByService) {
             assert!(chunk.encoded_len() < 2 << 20);
             assembler.add_chunk(chunk).unwrap();
@@ -347,8 +330,8 @@ fn answers_survive_in_pieces() {
 
 #[test]
 fn a_treetop_survives() {
-    let sent = query::v1::Treetop::from(&local_top_k());
-    assert_eq!(PrunedCallTree::try_from(sent).unwrap(), local_top_k());
+    let sent = query::v1::Treetop::from(&treetop());
+    assert_eq!(Treetop::try_from(sent).unwrap(), treetop());
 }
 
 /// Encodes a query without a stack filter, and drops the field that release 0.5.0 neither sends nor reads.
@@ -360,9 +343,9 @@ fn as_in_0_5(mut asked: Query) -> query::v1::PartialQuery {
 #[test]
 fn a_table_is_sent_in_the_form_that_its_querier_reads() {
     use query::v1::partial_result::Result as Sent;
-    let of_all_services = PartialResult::Table(PackedFunctionSums::from_iter([("1:ab", [1, 2])]).into());
+    let of_all_services = PartialResult::Table(PackedRows::from_iter([("1:ab", [1, 2])]).into());
     for (is_by_service, table) in [(true, function_table()), (false, of_all_services)] {
-        let query = function_sums(is_by_service);
+        let query = table_query(is_by_service);
         let send = |asked: &query::v1::PartialQuery| {
             let encoding = TableEncoding::accepted_by(Some(asked));
             let chunk = encode_answer_as_chunks(answer(table.clone()), encoding).next().unwrap();
@@ -374,7 +357,7 @@ fn a_table_is_sent_in_the_form_that_its_querier_reads() {
         };
         assert!(matches!(send(&(&query).into()), Sent::Table(_)));
         let Sent::PackedFunctionSums(bytes) = send(&as_in_0_5(query.clone())) else { panic!("not the old form") };
-        let rows = PackedFunctionSums::try_from_bytes(bytes.into()).unwrap().unpack();
+        let rows = PackedRows::try_from_bytes(bytes.into()).unwrap().unpack();
         assert_eq!(rows.row(rows.len() - 1).0, if is_by_service { "4:shopgrün" } else { "1:ab" });
     }
 }
@@ -383,18 +366,16 @@ fn a_table_is_sent_in_the_form_that_its_querier_reads() {
 fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let mut tree = Tree::default();
     (0..100).for_each(|at| tree.add(["main", &format!("a_function_with_a_long_name_{at}")], 10 * (at + 1)));
-    let source = DataSourceCallTree::from(&tree);
-    let asking = |known: CallTriesKnownToQuerier| {
-        let demand = HeaviestNodesRequest {
-            whole: Some(UnprunedResponseOptions { known: known.into(), ..whole_trees() }),
-            ..HeaviestNodesRequest::for_first_round(50)
-        };
+    let source = TrieSum::from(&tree);
+    let asking = |known: KnownTries| {
+        let demand =
+            Demand { whole: Some(WholeSums { known: known.into(), ..whole_trees() }), ..Demand::for_first_round(50) };
         Query::new(selection(), kind::CallTree { demand }).with_filter(filter())
     };
     let send = |asked: &Query, assembled_for: &Query| {
         let received = Query::try_from(query::v1::PartialQuery::from(asked)).unwrap();
         let Kind::CallTree(kind::CallTree { demand }) = received.kind else { panic!("{received:?}") };
-        let mut trees = CallTreeSet::new(demand);
+        let mut trees = SumSet::new(demand);
         let mut assembler = QueryAnswerChunkAssembler::new(assembled_for, 1 << 20);
         trees.add(source.clone());
         let chunk = encode_answer_as_chunks(answer(PartialResult::Sums(Box::new(trees))), TableEncoding::ByService)
@@ -402,11 +383,11 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
             .unwrap();
         let bytes = chunk.data.len();
         assembler.add_chunk(chunk).unwrap();
-        (bytes, assembler.finish().map(|answer| *Box::<CallTreeSet>::try_from(answer.result).unwrap()))
+        (bytes, assembler.finish().map(|answer| *Box::<SumSet>::try_from(answer.result).unwrap()))
     };
-    let first = asking(CallTriesKnownToQuerier::default());
+    let first = asking(KnownTries::default());
     let (whole_bytes, trees) = send(&first, &first);
-    let second = asking(CallTriesKnownToQuerier::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
+    let second = asking(KnownTries::from_tries(trees.as_ref().unwrap().call_tries().cloned()));
     let (value_bytes, again) = send(&second, &second);
     assert!(whole_bytes > 3000 && value_bytes < 300, "{whole_bytes} and {value_bytes} bytes");
     assert_eq!([trees, again].map(|trees| trees.unwrap().into_merged_tree()), [tree.clone(), tree]);
@@ -416,7 +397,7 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
 #[test]
 fn release_0_5_reads_a_query_for_a_table_as_the_same_query() {
     for is_by_service in [false, true] {
-        let mut asked = function_sums(is_by_service);
+        let mut asked = table_query(is_by_service);
         let mut sent = as_in_0_5(asked.clone());
         asked.filter.stacks = None;
         // That release sends a range of its own making, and means the one in the filter.
@@ -433,7 +414,7 @@ fn release_0_5_reads_a_query_for_a_table_as_the_same_query() {
 fn a_querier_that_wants_all_nodes_and_no_sums_gets_a_plain_tree() {
     let mut tree = Tree::default();
     tree.add(["main", "work"], 3);
-    let mut sums = CallTreeSet::new(HeaviestNodesRequest::default());
+    let mut sums = SumSet::new(Demand::default());
     sums.add((&tree).into());
     let chunk = encode_answer_as_chunks(answer(Box::new(sums).into()), TableEncoding::ByService).next().unwrap();
     let sent = query::v1::PartialResult::decode(chunk.data).unwrap().result;
@@ -445,13 +426,13 @@ fn an_answer_counts_only_whole() {
     let chunks: Vec<_> = encode_answer_as_chunks(answer(results().remove(3)), TableEncoding::ByService).collect();
     assert_eq!(chunks.len(), 3);
     for missing in 0..3 {
-        let mut assembler = QueryAnswerChunkAssembler::new(&function_sums(false), 16 << 20);
+        let mut assembler = QueryAnswerChunkAssembler::new(&table_query(false), 16 << 20);
         let mut kept = chunks.clone();
         kept.remove(missing);
         kept.into_iter().for_each(|chunk| assembler.add_chunk(chunk).unwrap());
         assert_eq!(assembler.finish().unwrap_err().code, ErrorCode::Unavailable);
     }
-    let mut small = QueryAnswerChunkAssembler::new(&function_sums(false), 2 << 20);
+    let mut small = QueryAnswerChunkAssembler::new(&table_query(false), 2 << 20);
     let error = chunks.into_iter().find_map(|chunk| small.add_chunk(chunk).err()).unwrap();
     assert_eq!(error.code, ErrorCode::ResourceExhausted);
 }

@@ -107,7 +107,7 @@ impl ResultBlocks {
         .await
     }
 
-    /// Ends a partition (the data of one service) that was written in several steps.
+    /// Ends a partition that was written in several steps.
     pub(super) async fn end_partition(&mut self, at: usize) -> Result<Vec<UploadPart>, MergeError> {
         let Some(open) = self.parts[at].open.take() else { return Ok(Vec::new()) };
         self.encode(at, |part| part.writer.end_partition(open)).await

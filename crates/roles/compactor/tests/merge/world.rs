@@ -17,14 +17,10 @@ use flamelake_compactor::{
 };
 use flamelake_config::{ByteSize, Limits, LimitsSource};
 use flamelake_model::query::kind::GoPgoOptions;
-use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, PartialResult, ProfileSelectionCriteria, Query, SampleFilter, kind,
-};
+use flamelake_model::query::{ExemplarKind, FunctionSelector, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{
-    HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch as _, TopKSearchOutcome,
-};
+use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, TopKSearchOutcome};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
 use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
@@ -456,12 +452,12 @@ fn partition(rows: &Rows) -> InMemoryPartition {
 fn queries() -> Vec<Query> {
     // Label queries use the whole time range. They select a series by the times of its first and last profile, so in a narrower range a
     // merge could change their answer.
-    let everything = || ProfileSelectionCriteria {
+    let everything = || Selection {
         profile_type: None,
         selector: Selector::parse("{}").unwrap(),
         range: TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + 60_000)).unwrap(),
     };
-    let selection = |kind: Option<&str>, selector: &str| ProfileSelectionCriteria {
+    let selection = |kind: Option<&str>, selector: &str| Selection {
         profile_type: kind.map(|kind| ProfileType::parse(kind).unwrap()),
         selector: Selector::parse(selector).unwrap(),
         range: TimeRange::new(TimestampMs(START_MS + 5_000), TimestampMs(START_MS + 55_000)).unwrap(),
@@ -481,10 +477,7 @@ fn queries() -> Vec<Query> {
         let selection = || selection(Some(kind), selector);
         for filter in &filters {
             all.push(Query::new(selection(), kind::CallTree::default()).with_filter(filter.clone()));
-            all.push(
-                Query::new(selection(), kind::CallTree { demand: HeaviestNodesRequest::default() })
-                    .with_filter(filter.clone()),
-            );
+            all.push(Query::new(selection(), kind::CallTree { demand: Demand::default() }).with_filter(filter.clone()));
             all.push(
                 Query::new(selection(), kind::Table { is_by_service: false, functions: FunctionSelector::All })
                     .with_filter(filter.clone()),
@@ -526,7 +519,7 @@ fn text(result: PartialResult) -> Vec<String> {
     match result {
         PartialResult::Sums(sums) => {
             let stacks = sums.clone().into_merged_tree().folded_stacks();
-            let verdict = HeaviestCallTreeNodes::search_server_results([*sums], 3, &HeaviestNodesRequest::default());
+            let verdict = HeaviestCallTreeNodes::search_server_results([*sums], 3, &Demand::default());
             let TopKSearchOutcome::Exact(top_k) = verdict else { panic!("{verdict:?}") };
             stacks
                 .into_iter()

@@ -1,4 +1,4 @@
-//! Accounts for the memory of the head (the recent rows in memory) and enforces its limit (promise P5 in `ARCHITECTURE.md`).
+//! Accounts for the memory of the head and enforces its limit (promise P5 in `ARCHITECTURE.md`).
 //!
 //! Memory is *reserved* before rows are written to the write-ahead log, so that durable rows always fit. Once the rows have been added to
 //! the head, their memory counts as *held*.

@@ -6,7 +6,7 @@ use flamelake_api::flamelake::ingester::v1;
 use flamelake_api::flamelake::ingester::v1::ingester_service_client::IngesterServiceClient;
 use flamelake_api::flamelake::query::v1::AnswerChunk;
 use flamelake_api::roles::{AppendRequest, IngesterAdminApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi};
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::code::error_code_from_grpc_number;
 use flamelake_rpc::large_answers;
@@ -40,7 +40,7 @@ impl RemoteIngester {
         request
     }
 
-    async fn assemble(&self, request: &IngesterQuery, answer: Answer) -> Result<PartialResultWithStats, StatusError> {
+    async fn assemble(&self, request: &IngesterQuery, answer: Answer) -> Result<PartialAnswer, StatusError> {
         let mut pieces = answer.map_err(|status| self.error(&status))?.into_inner();
         let mut assembler =
             QueryAnswerChunkAssembler::new(&request.query, self.peers.config().message_bytes_max.as_usize());
@@ -96,13 +96,13 @@ impl IngesterAppendApi for RemoteIngester {
 
 #[async_trait]
 impl IngesterQueryApi for RemoteIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let request = self.limit(request);
         let message = peer::build_peer_request(v1::QueryRequest::from(&request), self.peers.config().query_timeout);
         self.assemble(&request, self.client()?.query(message).await).await
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let request = self.limit(request);
         let message = v1::QueryForRequest { ingester: missing.to_owned(), query: Some((&request).into()) };
         let message = peer::build_peer_request(message, self.peers.config().query_timeout);

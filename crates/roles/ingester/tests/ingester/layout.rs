@@ -16,8 +16,7 @@ use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, JournalError, LogStore, open_log_store};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, PartialResult, ProfileSelectionCriteria,
-    Query, kind,
+    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, PartialResult, Query, Selection, kind,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
@@ -177,8 +176,8 @@ fn expected(frames: &[ProfileFrame]) -> BTreeMap<String, i64> {
     sums
 }
 
-fn selection() -> ProfileSelectionCriteria {
-    ProfileSelectionCriteria {
+fn selection() -> Selection {
+    Selection {
         profile_type: Some(ProfileType::parse(TYPE).unwrap()),
         selector: Selector::parse("{}").unwrap(),
         range: TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + 60_000)).unwrap(),

@@ -15,7 +15,7 @@ use flamelake_ingester::{
     Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar, RemoteIngester, ingester_grpc_service,
 };
 use flamelake_journal::{JournalConfig, open_log_store};
-use flamelake_model::query::{PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{PartialAnswer, PartialResult, Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
@@ -67,7 +67,7 @@ fn tenant() -> TenantId {
 }
 
 fn query_request() -> IngesterQuery {
-    let selection = ProfileSelectionCriteria {
+    let selection = Selection {
         profile_type: Some(ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap()),
         selector: Selector::all(),
         range: TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap(),
@@ -82,7 +82,7 @@ fn query_request() -> IngesterQuery {
     }
 }
 
-fn tree(answer: &PartialResultWithStats) -> Vec<u8> {
+fn tree(answer: &PartialAnswer) -> Vec<u8> {
     match &answer.result {
         PartialResult::Sums(sums) => sums.clone().into_merged_tree().encode(),
         other => panic!("{other:?}"),
@@ -156,13 +156,13 @@ impl IngesterAppendApi for HangingIngester {
 
 #[async_trait]
 impl IngesterQueryApi for HangingIngester {
-    async fn query(&self, _: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.asked.fetch_add(1, Ordering::SeqCst);
         let _guard = Guard(Arc::clone(&self.given_up));
         std::future::pending().await
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }

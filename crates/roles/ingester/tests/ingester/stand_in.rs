@@ -12,7 +12,7 @@ use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{PartialResult, Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{FaultyStore, StorageFault, StorageFaults, StorageOperation};
@@ -76,7 +76,7 @@ impl Process {
     /// Plans a query on the current catalog, as a querier would. It lists the services with rows that are not yet in a block.
     pub(crate) async fn plan(&self) -> IngesterQuery {
         let range = TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap();
-        let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range };
+        let selection = Selection { profile_type: None, selector: Selector::all(), range };
         let query = Query::new(selection, kind::LabelValues { name: "service_name".to_owned() });
         let state = self.catalog.load(&tenant()).await.unwrap();
         let mark = |(log, through): (&String, &u64)| WalFlushWatermark { log: log.clone(), through: *through };

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     ClusterMemberClient, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, QueryIngesterLocator,
 };
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query, QueryStats, kind};
+use flamelake_model::query::{PartialResult, Query, QueryStats, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
 use flamelake_runtime::clock::Clock;
@@ -50,11 +50,11 @@ struct Fake {
 }
 
 impl Fake {
-    async fn act(&self, behaviour: Behaviour, what: String) -> Result<PartialResultWithStats, StatusError> {
+    async fn act(&self, behaviour: Behaviour, what: String) -> Result<PartialAnswer, StatusError> {
         match behaviour {
             Behaviour::Answer => {
                 let result = PartialResult::Strings(std::iter::once(what).collect());
-                Ok(PartialResultWithStats { result, stats: QueryStats::default() })
+                Ok(PartialAnswer { result, stats: QueryStats::default() })
             }
             Behaviour::Refuse(_) => Err(StatusError::unavailable("connection refused")),
             Behaviour::Hang => std::future::pending().await,
@@ -65,7 +65,7 @@ impl Fake {
 
 #[async_trait]
 impl IngesterQueryApi for Fake {
-    async fn query(&self, _: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let behaviour = *self.own.lock();
         if let Behaviour::Refuse(times) = behaviour {
             *self.own.lock() = if times > 1 { Behaviour::Refuse(times - 1) } else { Behaviour::Answer };
@@ -73,7 +73,7 @@ impl IngesterQueryApi for Fake {
         self.act(behaviour, self.name.to_owned()).await
     }
 
-    async fn query_for(&self, missing: &str, _: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, missing: &str, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.act(self.for_others, format!("{} for {missing}", self.name)).await
     }
 }
@@ -131,8 +131,7 @@ async fn ask(own: Behaviour, is_there: bool, stand_ins: &[Behaviour]) -> (String
     let failover =
         FailoverDeadline { ring, epoch: 1, clock: Arc::clone(&clock), until: begun + Duration::from_secs(60) };
     let range = TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap();
-    let query =
-        Query::new(ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range }, kind::LabelNames);
+    let query = Query::new(Selection { profile_type: None, selector: Selector::all(), range }, kind::LabelNames);
     let tenant = TenantId::parse("t").unwrap();
     let request = IngesterQuery {
         tenant,
@@ -142,7 +141,7 @@ async fn ask(own: Behaviour, is_there: bool, stand_ins: &[Behaviour]) -> (String
         memory: QueryMemoryAccount::default(),
     };
     let answer = match failover.query(&member, &request).await {
-        Ok(PartialResultWithStats { result: PartialResult::Strings(found), .. }) => found.into_iter().collect(),
+        Ok(PartialAnswer { result: PartialResult::Strings(found), .. }) => found.into_iter().collect(),
         Ok(other) => panic!("{other:?}"),
         Err(error) => error.code.name().to_owned(),
     };

@@ -11,7 +11,7 @@ use flamelake_api::roles::{
 use flamelake_catalog::{CatalogState, Ulid};
 use flamelake_model::function_index::{FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchResult};
 use flamelake_model::function_series::FunctionRegex;
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, QueryStats, TimeSpan, kind};
+use flamelake_model::query::{PartialResult, QueryStats, Selection, TimeSpan, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 use flamelake_runtime::clock::SystemClock;
@@ -89,7 +89,7 @@ impl FakeSource {
         Self::new(name, 0, ErrorCode::Internal)
     }
 
-    fn answer(&self, asked: String) -> Result<PartialResultWithStats, StatusError> {
+    fn answer(&self, asked: String) -> Result<PartialAnswer, StatusError> {
         self.asked.lock().push(asked);
         let left = self.failures.load(Ordering::Relaxed);
         if left > 0 {
@@ -97,7 +97,7 @@ impl FakeSource {
             return Err(StatusError::new(self.code, format!("{} cannot", self.name)));
         }
         let found = BTreeSet::from([self.name.to_owned()]);
-        Ok(PartialResultWithStats {
+        Ok(PartialAnswer {
             result: PartialResult::Strings(found),
             stats: QueryStats { profiles: 1, ..QueryStats::default() },
         })
@@ -110,19 +110,19 @@ impl FakeSource {
 
 #[async_trait]
 impl IngesterQueryApi for FakeSource {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let marks = request.watermarks.iter().map(|mark| format!("{}={}", mark.log, mark.through)).collect::<Vec<_>>();
         self.answer(format!("{} v{} {}", request.tenant, request.catalog_version, marks.join(",")))
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for FakeSource {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         let mode = if request.exclude_missing { " or excluded" } else { "" };
         self.answer(format!("{} {}{mode}", request.tenant, request.blocks.join(",")))
     }
@@ -130,7 +130,7 @@ impl StoreGatewayApi for FakeSource {
 
 fn query(selector: &str, start: i64, end: i64) -> Query {
     Query::new(
-        ProfileSelectionCriteria {
+        Selection {
             profile_type: None,
             selector: Selector::parse(selector).unwrap(),
             range: TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap(),
@@ -317,13 +317,13 @@ struct EpochReporter(Arc<FakeSource>, u64);
 
 #[async_trait]
 impl IngesterQueryApi for EpochReporter {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let mut answer = IngesterQueryApi::query(&*self.0, request).await?;
         answer.stats.ring_epoch = self.1;
         Ok(answer)
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
@@ -381,13 +381,13 @@ struct Head;
 
 #[async_trait]
 impl IngesterQueryApi for Head {
-    async fn query(&self, _request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, _request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let at = TimestampNs(2_000_000_000);
         let result = PartialResult::TimeSpan(Some(TimeSpan { min: at, max: at }));
-        Ok(PartialResultWithStats { result, stats: QueryStats::default() })
+        Ok(PartialAnswer { result, stats: QueryStats::default() })
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
@@ -409,7 +409,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
     };
     for (since, expected) in [(0, 0), (1, 0), (1_001, 2_000_000_000)] {
         let range = TimeRange::since(TimestampMs(since));
-        let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
+        let selection = Selection { profile_type: None, selector: Selector::default(), range };
         let answer = fan_out
             .query(
                 &RequestState { tenants: TenantId::parse_list("t").unwrap(), ..RequestState::default() },
@@ -429,7 +429,7 @@ async fn the_catalog_knows_how_old_blocks_are() {
 struct Services(std::ops::Range<usize>);
 
 impl Services {
-    fn answer(&self) -> PartialResultWithStats {
+    fn answer(&self) -> PartialAnswer {
         let no_files = BTreeSet::new();
         let at = TimestampNs(0);
         let place = FunctionOccurrence { profile_types: no_files.clone(), files: no_files, first: at, last: at };
@@ -437,24 +437,24 @@ impl Services {
         self.0
             .clone()
             .for_each(|service| index.record_function_in_service("main", &service.to_string(), place.clone()));
-        PartialResultWithStats { result: PartialResult::Functions(index), stats: QueryStats::default() }
+        PartialAnswer { result: PartialResult::Functions(index), stats: QueryStats::default() }
     }
 }
 
 #[async_trait]
 impl IngesterQueryApi for Services {
-    async fn query(&self, _request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, _request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         Ok(self.answer())
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for Services {
-    async fn query(&self, _request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, _request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         Ok(self.answer())
     }
 }

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, QueryStats, kind};
+use flamelake_model::query::{PartialResult, QueryStats, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TimeRange, TimestampMs};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
@@ -31,7 +31,7 @@ struct Fake {
 
 #[async_trait]
 impl StoreGatewayApi for Fake {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         self.blocks_requested.fetch_add(request.blocks.len(), Ordering::Relaxed);
         let (After(ms) | Fails(ms, _) | Paused(ms)) = self.behaviour;
         tokio::time::sleep(Duration::from_millis(ms)).await;
@@ -41,7 +41,7 @@ impl StoreGatewayApi for Fake {
         let found = request.blocks.iter().map(|block| format!("{}:{block}", self.name)).collect();
         let samples = if request.blocks.iter().any(|block| block == "0") { 1_000_000 } else { 0 };
         let stats = QueryStats { profiles: request.blocks.len() as u64, samples, ..QueryStats::default() };
-        Ok(PartialResultWithStats { result: PartialResult::Strings(found), stats })
+        Ok(PartialAnswer { result: PartialResult::Strings(found), stats })
     }
 }
 
@@ -88,16 +88,13 @@ impl World {
         let request = StoreGatewayQuery {
             tenant: TenantId::parse("t").unwrap(),
             blocks: blocks.iter().map(u32::to_string).collect(),
-            query: Query::new(
-                ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range },
-                kind::LabelNames,
-            ),
+            query: Query::new(Selection { profile_type: None, selector: Selector::all(), range }, kind::LabelNames),
             exclude_missing: false,
             memory: QueryMemoryAccount::default(),
         };
         let started = self.gateways.clock.monotonic();
         let outcome = match self.gateways.query(request).await {
-            Ok(PartialResultWithStats { result: PartialResult::Strings(found), stats }) => {
+            Ok(PartialAnswer { result: PartialResult::Strings(found), stats }) => {
                 assert_eq!((found.len(), stats.profiles), (blocks.len(), blocks.len() as u64));
                 assert!(stats.excluded.is_empty());
                 found.into_iter().collect::<Vec<_>>().join(" ")

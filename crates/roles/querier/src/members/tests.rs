@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{
     ClusterMemberClient, IngesterQuery, IngesterQueryApi, StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery,
 };
-use flamelake_model::query::{PartialResult, ProfileSelectionCriteria, Query, QueryStats, kind};
+use flamelake_model::query::{PartialResult, Query, QueryStats, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
 use flamelake_runtime::clock::SystemClock;
@@ -26,10 +26,10 @@ struct Fake {
 }
 
 impl Fake {
-    fn answer(&self, found: impl Iterator<Item = String>) -> Result<PartialResultWithStats, StatusError> {
+    fn answer(&self, found: impl Iterator<Item = String>) -> Result<PartialAnswer, StatusError> {
         match self.failures.lock().pop() {
             Some(code) => Err(StatusError::new(code, "down")),
-            None => Ok(PartialResultWithStats {
+            None => Ok(PartialAnswer {
                 result: PartialResult::Strings(found.collect()),
                 stats: QueryStats {
                     profiles: 1,
@@ -43,18 +43,18 @@ impl Fake {
 
 #[async_trait]
 impl IngesterQueryApi for Fake {
-    async fn query(&self, _: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, _: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.answer(std::iter::once(self.name.to_owned()))
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for Fake {
-    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         self.answer(request.blocks.iter().map(|block| format!("{}:{block}", self.name)))
     }
 }
@@ -94,7 +94,7 @@ fn members<const N: usize>(members: [(&'static str, &[ErrorCode]); N]) -> Arc<Me
 
 fn query() -> Query {
     Query::new(
-        ProfileSelectionCriteria {
+        Selection {
             profile_type: None,
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap(),
@@ -103,7 +103,7 @@ fn query() -> Query {
     )
 }
 
-fn found(answer: PartialResultWithStats) -> (String, u64) {
+fn found(answer: PartialAnswer) -> (String, u64) {
     let PartialResult::Strings(found) = answer.result else { panic!("strings were asked for") };
     (BTreeSet::into_iter(found).collect::<Vec<_>>().join(" "), answer.stats.profiles)
 }

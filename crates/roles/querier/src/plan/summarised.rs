@@ -1,5 +1,5 @@
 //! Completes a query plan for the blocks of which the catalog has only a summary (docs/design/shards.md#queries). A summary does not list
-//! the block's partitions, each of which holds data of one service.
+//! the block's partitions.
 //!
 //! The summary is enough for most queries. The partition lists are read only to list services, or to check whether a query exceeds the
 //! limit on samples.
@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use flamelake_catalog::{ServiceWithProfileTypes, Ulid};
 use flamelake_model::merge::ResultSizeLimits;
-use flamelake_model::query::{Kind, PartialResult, PartialResultWithStats, Query, QueryStats};
+use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query, QueryStats};
 use flamelake_model::service_list::{labels_from_service_and_type, labels_if_query_lists_services};
 use flamelake_model::{Labels, StatusError};
 use futures::stream::{self, StreamExt as _};
@@ -93,7 +93,7 @@ impl Plan {
         let names = names.to_vec();
         let wants_values = matches!(query.kind, Kind::LabelValues(_));
         let result = run_blocking(move || list(&services, &names, wants_values)).await??;
-        self.catalog_answer = Some(PartialResultWithStats { result, stats: QueryStats::default() });
+        self.catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
         self.gateways.iter_mut().for_each(|gateways| gateways.blocks.retain(|block| !answered.contains(block)));
         self.gateways.take_if(|gateways| gateways.blocks.is_empty());
         Ok(())

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_api::roles::{Allowance, QuerierRequest, RequestWork};
 use flamelake_model::hourly::HourlySumsBlock;
-use flamelake_model::query::{Kind, PartialResult, PartialResultWithStats, Query};
-use flamelake_model::top_k::UnprunedResponseOptions;
+use flamelake_model::query::{Kind, PartialAnswer, PartialResult, Query};
+use flamelake_model::top_k::WholeSums;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::admission::QueueFull;
 use tracing::Instrument as _;
@@ -46,7 +46,7 @@ impl QuerierRequest for RunningRequest {
         result
     }
 
-    async fn execute(&self, query: &Query, allowance: &Allowance) -> Result<PartialResultWithStats, StatusError> {
+    async fn execute(&self, query: &Query, allowance: &Allowance) -> Result<PartialAnswer, StatusError> {
         let shared = &*self.querier.shared;
         let corrections = self.querier.prepare_stack_filter(&self.state.tenants, query).await?;
         // A query that is short of memory asks for plain trees, and merges them as they arrive.
@@ -110,7 +110,7 @@ impl RunningRequest {
         let bytes_max = shared.config.cache_bytes_max.as_usize() / 2 / self.state.tenants.len().max(1);
         let known = Arc::new(shared.tries.known_tries(&self.state.tenants));
         let mut tree = tree.clone();
-        tree.demand.whole = Some(UnprunedResponseOptions { bytes_max, known });
+        tree.demand.whole = Some(WholeSums { bytes_max, known });
         Some(Query::new(query.selection.clone(), tree).with_filter(query.filter.clone()))
     }
 }

@@ -9,7 +9,7 @@ use flamelake_api::roles::{
 use flamelake_catalog::CatalogState;
 use flamelake_config::Limits;
 use flamelake_model::TenantId;
-use flamelake_model::query::{PartialResultWithStats, QueryStats};
+use flamelake_model::query::{PartialAnswer, QueryStats};
 use flamelake_runtime::clock::SystemClock;
 use prometheus::Registry;
 
@@ -42,23 +42,23 @@ impl Catalog for Returned {
 
 #[async_trait]
 impl IngesterQueryApi for Returned {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         if request.query.selection.range.start().0 >= 30_000 {
             return Err(StatusError::internal("broken"));
         }
         let at = flamelake_model::TimestampNs(20_000_000_000);
         let result = PartialResult::TimeSpan(Some(flamelake_model::query::TimeSpan { min: at, max: at }));
-        Ok(PartialResultWithStats { result, stats: QueryStats::default() })
+        Ok(PartialAnswer { result, stats: QueryStats::default() })
     }
 
-    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         IngesterQueryApi::query(self, request).await
     }
 }
 
 #[async_trait]
 impl StoreGatewayApi for Returned {
-    async fn query(&self, _request: StoreGatewayQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, _request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         Err(StatusError::unimplemented("the check reads no blocks"))
     }
 }

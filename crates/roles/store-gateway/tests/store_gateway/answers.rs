@@ -12,9 +12,7 @@ use flamelake_block::partition::InMemoryPartition;
 use flamelake_block::writer::{BlockProvenance, FinishedBlock, block_folder, write_block};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::FunctionSelector;
-use flamelake_model::query::{
-    FunctionSeriesQuery, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query, SampleFilter, kind,
-};
+use flamelake_model::query::{FunctionSeriesQuery, PartialAnswer, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
@@ -77,7 +75,7 @@ impl World {
         self.bucket.put(&format!("{}{name}", block_folder(owner, block)), bytes).await.unwrap();
     }
 
-    async fn run_query(&self, owner: &str, blocks: &[u64]) -> Result<PartialResultWithStats, StatusError> {
+    async fn run_query(&self, owner: &str, blocks: &[u64]) -> Result<PartialAnswer, StatusError> {
         self.gateway.query(request(owner, blocks)).await
     }
 
@@ -108,7 +106,7 @@ fn ulid(number: u64) -> Ulid {
 }
 
 fn request(owner: &str, blocks: &[u64]) -> StoreGatewayQuery {
-    let selection = ProfileSelectionCriteria {
+    let selection = Selection {
         profile_type: Some(ProfileType::parse(CPU).unwrap()),
         selector: Selector::all(),
         range: TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap(),
@@ -390,7 +388,7 @@ async fn store_daily_builds(world: &World, value: i64) -> Vec<FinishedBlock> {
 /// Returns the queries for the service's flame graph, function table and total, each with the given stack filter.
 fn readings(stacks: &str) -> [Query; 3] {
     let selector = Selector::parse(r#"{service_name="shop"}"#).unwrap();
-    let selection = ProfileSelectionCriteria { selector, ..request("a", &[]).query.selection.clone() };
+    let selection = Selection { selector, ..request("a", &[]).query.selection.clone() };
     let stacks = (!stacks.is_empty()).then(|| Arc::new(StackFilter::parse(stacks).unwrap()));
     let filter = SampleFilter { stacks, ..SampleFilter::default() };
     let functions = FunctionSelector::Names(Default::default());

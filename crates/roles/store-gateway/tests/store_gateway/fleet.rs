@@ -14,14 +14,13 @@ use flamelake_config::ByteSize;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
-use flamelake_model::query::{FunctionSeriesQuery, PartialResult, ProfileSelectionCriteria, Query, SampleFilter, kind};
+use flamelake_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::table::FunctionTable;
 use flamelake_model::top_k::{
-    CallTreeSet, CallTrie, CallTriesKnownToQuerier, HeaviestCallTreeNodes, HeaviestNodesRequest,
-    HeaviestNodesSearch as _, TopKSearchOutcome, UnprunedResponseOptions,
+    CallTrie, Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, KnownTries, SumSet, TopKSearchOutcome, WholeSums,
 };
 use flamelake_model::tree::Tree;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
@@ -181,16 +180,16 @@ impl World {
     }
 
     /// Queries the flame graph in rounds, as a querier does.
-    async fn check_flame_graph(&mut self, selection: &ProfileSelectionCriteria, filter: &SampleFilter) {
+    async fn check_flame_graph(&mut self, selection: &Selection, filter: &SampleFilter) {
         let whole = Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter.clone());
         let expected = Tree::try_from(self.query_without_cache(&whole).await).unwrap();
-        let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
+        let mut demand = Demand::for_first_round(MAX_NODES);
         for _ in 0..3 {
-            let known = Arc::new(CallTriesKnownToQuerier::from_tries(self.known_tries.clone()));
-            demand.whole = Some(UnprunedResponseOptions { bytes_max: self.fleet.offer_bytes, known });
+            let known = Arc::new(KnownTries::from_tries(self.known_tries.clone()));
+            demand.whole = Some(WholeSums { bytes_max: self.fleet.offer_bytes, known });
             let query =
                 Query::new(selection.clone(), kind::CallTree { demand: demand.clone() }).with_filter(filter.clone());
-            let trees = *Box::<CallTreeSet>::try_from(self.query(&query).await).unwrap();
+            let trees = *Box::<SumSet>::try_from(self.query(&query).await).unwrap();
             self.known_tries.extend(trees.call_tries().filter(|trie| trie.is_received_from_peer()).cloned());
             match HeaviestCallTreeNodes::search_server_results([trees], MAX_NODES, &demand) {
                 TopKSearchOutcome::Exact(top_k) => {
@@ -215,20 +214,16 @@ impl World {
     }
 }
 
-fn select(selector: &str, first_minute: i64, last_minute: i64) -> ProfileSelectionCriteria {
+fn select(selector: &str, first_minute: i64, last_minute: i64) -> Selection {
     let [start, end] = [first_minute, last_minute].map(|minute| TimestampMs(minute * MINUTE_MS + 1));
-    ProfileSelectionCriteria {
+    Selection {
         profile_type: Some(ProfileType::parse(CPU).unwrap()),
         selector: Selector::parse(selector).unwrap(),
         range: TimeRange::new(start, end).unwrap(),
     }
 }
 
-fn by_service(
-    selection: ProfileSelectionCriteria,
-    filter: SampleFilter,
-    functions: FunctionSelector,
-) -> FunctionSeriesQuery {
+fn by_service(selection: Selection, filter: SampleFilter, functions: FunctionSelector) -> FunctionSeriesQuery {
     FunctionSeriesQuery {
         selection,
         filter,

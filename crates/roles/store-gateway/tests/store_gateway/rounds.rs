@@ -15,8 +15,7 @@ use flamelake_config::ByteSize;
 use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::{
-    ExemplarKind, HeatmapQuery, Kind, PartialResult, PartialResultWithStats, ProfileSelectionCriteria, Query,
-    SampleFilter, kind,
+    ExemplarKind, HeatmapQuery, Kind, PartialAnswer, PartialResult, Query, SampleFilter, Selection, kind,
 };
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
@@ -155,7 +154,7 @@ impl World {
     }
 
     #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
-    async fn run_query(&self, gateway: &StoreGateway, query: &Query) -> (PartialResultWithStats, Cost) {
+    async fn run_query(&self, gateway: &StoreGateway, query: &Query) -> (PartialAnswer, Cost) {
         let before = self.gets();
         let started = tokio::time::Instant::now();
         let request = StoreGatewayQuery {
@@ -189,9 +188,9 @@ impl World {
     }
 }
 
-fn selection(selector: &str, minutes: (i64, i64)) -> ProfileSelectionCriteria {
+fn selection(selector: &str, minutes: (i64, i64)) -> Selection {
     let at = |minutes: i64| TimestampMs(START_MS + minutes * 60_000);
-    ProfileSelectionCriteria {
+    Selection {
         profile_type: Some(ProfileType::parse(CPU).unwrap()),
         selector: Selector::parse(selector).unwrap(),
         range: TimeRange::new(at(minutes.0), at(minutes.1)).unwrap(),
@@ -204,7 +203,7 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, Query)> {
     let all = || selection("{}", minutes);
     let filter = SampleFilter::default;
     let names = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
-    let series = |selection: ProfileSelectionCriteria, group_by: &[&str]| {
+    let series = |selection: Selection, group_by: &[&str]| {
         Query::new(
             selection,
             kind::TimeSeries { group_by: names(group_by), step_ms: 15_000, exemplars: ExemplarKind::None },
@@ -215,7 +214,7 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, Query)> {
         one(),
         kind::Heatmap { group_by: Vec::new(), step_ms: 15_000, dots: HeatmapDotKind::Span, labels: false },
     );
-    let anything = ProfileSelectionCriteria { profile_type: None, ..all() };
+    let anything = Selection { profile_type: None, ..all() };
     vec![
         (
             "services and types",
@@ -239,7 +238,7 @@ fn queries(minutes: (i64, i64)) -> Vec<(&'static str, Query)> {
 }
 
 /// The stacks of a flame graph answer; empty for other answers.
-fn stacks(answer: &PartialResultWithStats) -> std::collections::BTreeMap<String, i64> {
+fn stacks(answer: &PartialAnswer) -> std::collections::BTreeMap<String, i64> {
     let Ok(tree) = Tree::try_from(answer.result.clone()) else { return Default::default() };
     tree.folded_stacks()
 }
@@ -297,7 +296,7 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
     let gateway = world.gateway(StoreGatewayConfig::default());
     let some = |first_ms: i64, last_ms: i64| {
         let range = TimeRange::new(TimestampMs(START_MS + first_ms), TimestampMs(START_MS + last_ms)).unwrap();
-        ProfileSelectionCriteria { range, ..selection("{}", (0, 1)) }
+        Selection { range, ..selection("{}", (0, 1)) }
     };
     let run_query = async |first_ms: i64, last_ms: i64| {
         let query = Query::new(some(first_ms, last_ms), kind::CallTree::default());

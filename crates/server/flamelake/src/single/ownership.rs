@@ -14,7 +14,7 @@ use flamelake_api::roles::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
 use flamelake_ingester::RingRegistrar;
-use flamelake_model::query::PartialResultWithStats;
+use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
@@ -136,12 +136,12 @@ impl IngesterAppendApi for OwnershipGuard {
 
 #[async_trait]
 impl IngesterQueryApi for OwnershipGuard {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let (confirmed, answer) = tokio::join!(self.ownership.confirm(), self.ingester.query(request));
         confirmed.and(answer)
     }
 
-    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialResultWithStats, StatusError> {
+    async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let (confirmed, answer) = tokio::join!(self.ownership.confirm(), self.ingester.query_for(missing, request));
         confirmed.and(answer)
     }

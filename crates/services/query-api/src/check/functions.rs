@@ -2,7 +2,7 @@
 
 use flamelake_model::StatusError;
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
-use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, Query, SampleFilter, kind};
+use flamelake_model::query::{FunctionSeriesQuery, Query, SampleFilter, Selection, kind};
 
 use super::{Checker, SampleFilterInput, parse_type, select, step_ms, unique};
 
@@ -92,7 +92,7 @@ impl Checker<'_> {
             NameInput::Containing(text) => FunctionRegex::containing(text)?,
             NameInput::Regex(text) => FunctionRegex::new(text)?,
         };
-        let selection = ProfileSelectionCriteria { profile_type, ..selection };
+        let selection = Selection { profile_type, ..selection };
         Ok(Some(Query {
             selection,
             filter: SampleFilter::default(),

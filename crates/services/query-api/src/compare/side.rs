@@ -18,7 +18,7 @@ use flamelake_model::query::SampleFilter;
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
-use flamelake_model::top_k::CallTreeSet;
+use flamelake_model::top_k::SumSet;
 use flamelake_model::{DAY_MS, StatusError};
 use flamelake_runtime::query_memory::MemoryReservation;
 use futures::future::try_join_all;
@@ -28,7 +28,7 @@ use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::check::FunctionSeriesInput;
 use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data_notes};
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The number of time slices or processes that are read concurrently, so that their bucket requests overlap. A query that is short of
 /// memory reads one at a time.
@@ -37,7 +37,7 @@ const ROWS_AT_ONCE: usize = 6;
 /// Reads the profiles of the baseline or of the candidate in a comparison. It also holds the totals and notes that were collected so far.
 pub(super) struct SideReader<'a> {
     api: &'a QueryApi,
-    caller: &'a Caller,
+    request: &'a Request,
     pub(super) selector: Selector,
     /// The IDs of the profile types in the last time range that was read.
     pub(super) profile_types: Vec<String>,
@@ -69,12 +69,12 @@ impl<'a> SideReader<'a> {
     /// look-back limit is skipped, with a note.
     pub(super) async fn read_coverage(
         api: &'a QueryApi,
-        caller: &'a Caller,
+        request: &'a Request,
         ranges: &[FunctionSeriesInput],
     ) -> Result<Self, StatusError> {
         let mut side = Self {
             api,
-            caller,
+            request,
             selector: ranges
                 .first()
                 .map(|range| Selector::parse(&range.label_selector))
@@ -84,14 +84,14 @@ impl<'a> SideReader<'a> {
             unit: String::new(),
             reading: None,
             notes: Vec::new(),
-            selection: ResolvedSelection::unweighted(api, caller, &[], &SampleFilter::default()),
+            selection: ResolvedSelection::unweighted(api, request, &[], &SampleFilter::default()),
             value: 0.0,
             is_part: false,
             drops_stacks: false,
             processes: BTreeMap::new(),
             process_times: BTreeMap::new(),
             spans: Vec::new(),
-            charge: caller.memory.reserve_nothing(),
+            charge: request.memory.reserve_nothing(),
         };
         let mut pieces = Vec::new();
         for range in ranges {
@@ -111,7 +111,7 @@ impl<'a> SideReader<'a> {
             side.reading = Some(total).filter(|total| total.profiles > 0);
         }
         let whole = ranges.first().zip(ranges.last()).map_or((0, 0), |(first, last)| (first.start, last.end));
-        let cut = api.range_cut(caller, whole, &side.selector.to_string(), &[]);
+        let cut = api.range_cut(request, whole, &side.selector.to_string(), &[]);
         side.notes.splice(0..0, missing_data_notes(cut, &[]));
         Ok(side)
     }
@@ -121,17 +121,17 @@ impl<'a> SideReader<'a> {
         range: &FunctionSeriesInput,
     ) -> Result<Option<AggregatedProfileReport>, StatusError> {
         let api = self.api;
-        let caller = self.caller;
+        let request = self.request;
         let untyped = FunctionSeriesInput { profile_type: ANY_TYPE.to_owned(), ..range.clone() };
-        let Some(query) = api.check_functions(caller, &untyped).await? else { return Ok(None) };
+        let Some(query) = api.check_functions(request, &untyped).await? else { return Ok(None) };
         let StoredSelections { selections, notes, .. } =
-            api.resolve_types(caller, &range.profile_type, &query.selection).await?;
+            api.resolve_types(request, &range.profile_type, &query.selection).await?;
         let Some(profile_type) = selections.first().and_then(|first| first.profile_type.clone()) else {
             return Ok(None);
         };
         self.profile_types = selections.iter().flat_map(|one| &one.profile_type).map(ToString::to_string).collect();
         let (mut selection, readings) =
-            ResolvedSelection::resolve(api, caller, &selections, &query, None, Detail::Processes).await?;
+            ResolvedSelection::resolve(api, request, &selections, &query, None, Detail::Processes).await?;
         let total = readings.total();
         let id = profile_type.to_string();
         // The baseline or the candidate can have several time ranges, whose call trees are added up later. Weight this range by its seconds
@@ -184,11 +184,11 @@ impl<'a> SideReader<'a> {
 
     /// Reads the complete call trees of the baseline or the candidate. Each set of trees comes with a weight: multiply its values by that
     /// weight before adding up the sets. Also returns the total cost and the cost per process, which `read_coverage` has read earlier.
-    pub(super) async fn read_whole(&mut self) -> Result<(ComparisonSideCosts, Vec<(CallTreeSet, f64)>), StatusError> {
+    pub(super) async fn read_whole(&mut self) -> Result<(ComparisonSideCosts, Vec<(SumSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
         let mut side =
             ComparisonSideCosts { reading: self.reading.clone(), processes, ..ComparisonSideCosts::default() };
-        let (trees, charge) = self.selection.tree_sets().await?;
+        let (trees, charge) = self.selection.sum_sets().await?;
         let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
         // The comparison merges the call paths of these trees into one table, which needs as much memory as the trees themselves. Reserve
         // that amount.
@@ -278,8 +278,8 @@ impl<'a> SideReader<'a> {
         rows: &[(ResolvedSelection<'_>, i64)],
     ) -> Result<ComparisonTable, StatusError> {
         self.charge.resize_to_bytes(0).await;
-        for some in rows.chunks(if self.caller.memory.should_minimise_memory_use() { 1 } else { ROWS_AT_ONCE }) {
-            let read = try_join_all(some.iter().map(|(selection, _)| selection.tree_sets())).await?;
+        for some in rows.chunks(if self.request.memory.should_minimise_memory_use() { 1 } else { ROWS_AT_ONCE }) {
+            let read = try_join_all(some.iter().map(|(selection, _)| selection.sum_sets())).await?;
             let times = Vec::from_iter(some.iter().map(|(_, process_ms)| *process_ms));
             table = run_blocking(move || {
                 read.iter().zip(times).for_each(|((parts, _), process_ms)| table.add_row(row, parts, process_ms));

@@ -77,7 +77,7 @@ mod tests {
     use flamelake_model::TimeRange;
     use flamelake_model::function_series::FunctionSelector;
     use flamelake_model::query::kind;
-    use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter};
+    use flamelake_model::query::{SampleFilter, Selection};
     use flamelake_model::selector::Selector;
 
     use super::*;
@@ -85,7 +85,7 @@ mod tests {
     fn grid(start: i64, end: i64, step_ms: i64) -> Result<Grid, StatusError> {
         let range = TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
         Grid::for_query(&FunctionSeriesQuery {
-            selection: ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range },
+            selection: Selection { profile_type: None, selector: Selector::all(), range },
             filter: SampleFilter::default(),
             kind: kind::FunctionSeries { functions: FunctionSelector::All, group_by: Vec::new(), step_ms },
         })

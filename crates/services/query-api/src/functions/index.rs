@@ -6,19 +6,19 @@ use flamelake_model::query::Query;
 
 use crate::QueryApi;
 use crate::check::FunctionIndexInput;
-use crate::service::Caller;
+use crate::service::Request;
 
 impl QueryApi {
     /// Searches for functions by name, and returns the services that run them. Empty if the range is older than the look-back limit.
     pub(crate) async fn function_index(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &FunctionIndexInput,
     ) -> Result<FunctionSearchResult, StatusError> {
-        let query = self.check(caller, input.start, |checker| checker.function_index(input)).await?;
+        let query = self.check(request, input.start, |checker| checker.function_index(input)).await?;
         let Some(query) = query else {
             return Ok(FunctionSearchResult::new(input.limit));
         };
-        self.execute(caller, Query::from(query)).await
+        self.execute(request, Query::from(query)).await
     }
 }

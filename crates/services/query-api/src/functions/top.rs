@@ -17,7 +17,7 @@ use super::Grid;
 use crate::QueryApi;
 use crate::check::FunctionSeriesInput;
 use crate::selection::SelfValueOwner;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The time series of the costliest functions, together with the total cost of all functions.
 #[derive(Clone, Debug)]
@@ -40,17 +40,17 @@ impl QueryApi {
     /// Returns the `limit` costliest functions, or `None` if the range is older than the look-back limit.
     pub(crate) async fn top_functions(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &FunctionSeriesInput,
         by: SelfOrTotal,
         limit: usize,
     ) -> Result<Option<TopFunctions>, StatusError> {
-        let Some(mut query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
-        let shift_ms = self.cached_hourly_sums(caller).align(&mut query.selection.range, &mut query.kind.step_ms);
+        let Some(mut query) = self.check_functions(request, input).await? else { return Ok(Default::default()) };
+        let shift_ms = self.cached_hourly_sums(request).align(&mut query.selection.range, &mut query.kind.step_ms);
         let query = query.clipped_to_time_range();
         let grid = Grid::for_query(&query)?;
         let sums =
-            self.read_unweighted_series(caller, query.with_steps_merged_into_one(), SelfValueOwner::Innermost).await?;
+            self.read_unweighted_series(request, query.with_steps_merged_into_one(), SelfValueOwner::Innermost).await?;
         let found = sums.functions.len();
         let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;
@@ -58,7 +58,7 @@ impl QueryApi {
         let mut over_time = query.clone();
         over_time.kind.functions = FunctionSelector::Names(names);
         let FunctionSeriesResult { functions, totals } =
-            self.read_unweighted_series(caller, over_time, SelfValueOwner::Innermost).await?;
+            self.read_unweighted_series(request, over_time, SelfValueOwner::Innermost).await?;
         let functions = in_order_of(&top, functions);
         Ok(Some(TopFunctions { query, functions, totals, found, shift_ms }))
     }

@@ -1,7 +1,7 @@
 //! Tests how dots are counted into cells. The expected cells are written as compact text.
 
 use flamelake_model::heatmap::HeatmapProfileOrSpanKey;
-use flamelake_model::query::{ProfileSelectionCriteria, SampleFilter, kind};
+use flamelake_model::query::{SampleFilter, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs};
 
@@ -9,7 +9,7 @@ use super::*;
 
 fn checked(start: i64, end: i64, step_ms: i64, limit: Option<usize>) -> CheckedHeatmap {
     let range = TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
-    let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
+    let selection = Selection { profile_type: None, selector: Selector::default(), range };
     let group_by = vec!["pod".to_owned()];
     let query = HeatmapQuery {
         selection,

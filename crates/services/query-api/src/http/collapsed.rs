@@ -9,10 +9,14 @@ use flamelake_model::tree::Tree;
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::check::StacktracesInput;
-use crate::service::Caller;
+use crate::service::Request;
 
-pub(super) async fn read_tree(api: &QueryApi, caller: &Caller, input: &StacktracesInput) -> Result<Tree, StatusError> {
-    let bytes = api.tree_bytes(caller, input).await?;
+pub(super) async fn read_tree(
+    api: &QueryApi,
+    request: &Request,
+    input: &StacktracesInput,
+) -> Result<Tree, StatusError> {
+    let bytes = api.tree_bytes(request, input).await?;
     run_blocking(move || Tree::from_bytes(&bytes)).await?.map_err(|error| StatusError::internal(error.to_string()))
 }
 

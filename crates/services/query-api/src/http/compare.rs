@@ -37,7 +37,7 @@ pub(super) async fn compare(
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let form = form(params.get("format"))?;
@@ -46,22 +46,22 @@ pub(super) async fn compare(
             "the request body could not be read, or is larger than {BODY_BYTES_MAX} bytes"
         ))
     })?;
-    let request = parse(&body)?;
-    let options = check_options(&request)?;
+    let message = parse(&body)?;
+    let options = check_options(&message)?;
     let now = api.now().0;
-    let baseline = list_inputs(&request, &request.baseline, "baseline", now)?;
-    let candidate = list_inputs(&request, &request.candidate, "candidate", now)?;
-    let work = api.compare(&caller, [&baseline, &candidate], options);
-    let mut found = Box::pin(api.run(&caller, "compare", work)).await?;
+    let baseline = list_inputs(&message, &message.baseline, "baseline", now)?;
+    let candidate = list_inputs(&message, &message.candidate, "candidate", now)?;
+    let work = api.compare(&request, [&baseline, &candidate], options);
+    let mut found = Box::pin(api.run(&request, "compare", work)).await?;
     // If the garbage collector has become more expensive, compare the allocations too, to find the code that causes its work.
     if found.value.is_garbage_collection_regression() {
         let [before, after] = [baseline, candidate].map(|ranges| {
             Vec::from_iter(ranges.into_iter().map(|it| FunctionSeriesInput { profile_type: "alloc".to_owned(), ..it }))
         });
         let work =
-            api.compare(&caller, [&before, &after], ProfileComparisonOptions { all_functions: false, ..options });
+            api.compare(&request, [&before, &after], ProfileComparisonOptions { all_functions: false, ..options });
         // Most services have no allocation profiles. The comparison is valid without them, so an error is ignored.
-        if let Ok(allocations) = Box::pin(api.run(&caller, "compare", work)).await {
+        if let Ok(allocations) = Box::pin(api.run(&request, "compare", work)).await {
             found.value.add_garbage_collection_note(&allocations.value);
         }
     }
@@ -93,30 +93,30 @@ fn form(text: &str) -> Result<OutputFormat, StatusError> {
     }
 }
 
-fn check_options(request: &CompareRequest) -> Result<ProfileComparisonOptions, StatusError> {
+fn check_options(message: &CompareRequest) -> Result<ProfileComparisonOptions, StatusError> {
     let usual = ProfileComparisonOptions::default();
-    let confidence = request.confidence.unwrap_or(usual.confidence);
+    let confidence = message.confidence.unwrap_or(usual.confidence);
     if !(0.5..1.0).contains(&confidence) {
         return Err(StatusError::invalid_argument("the field confidence must be at least 0.5 and below 1"));
     }
-    let change_min = request.min_change.unwrap_or(usual.change_min);
+    let change_min = message.min_change.unwrap_or(usual.change_min);
     if !(0.0..=1.0).contains(&change_min) {
         return Err(StatusError::invalid_argument(
             "the field min_change must be from 0 to 1, because it is a fraction of the total cost",
         ));
     }
-    let limit = request.limit.unwrap_or(usual.limit);
-    let limit_max = if request.all_functions { LIMIT_OF_ALL_MAX } else { LIMIT_MAX };
+    let limit = message.limit.unwrap_or(usual.limit);
+    let limit_max = if message.all_functions { LIMIT_OF_ALL_MAX } else { LIMIT_MAX };
     if !(1..=limit_max).contains(&limit) {
         return Err(StatusError::invalid_argument(format!("limit must be a number from 1 to {limit_max}")));
     }
-    let CompareRequest { by, same_load, all_functions, .. } = *request;
+    let CompareRequest { by, same_load, all_functions, .. } = *message;
     Ok(ProfileComparisonOptions { by, confidence, change_min, limit, same_load, all_functions })
 }
 
 /// Builds one query input per time range of the baseline or the candidate. `name` says which of the two it is, for error messages.
 fn list_inputs(
-    request: &CompareRequest,
+    message: &CompareRequest,
     side: &ComparisonSideRequest,
     name: &str,
     now: TimestampMs,
@@ -143,8 +143,8 @@ fn list_inputs(
         return Err(StatusError::invalid_argument(text));
     }
     let input = |(start, end): (TimestampMs, TimestampMs)| FunctionSeriesInput {
-        profile_type: side.profile_type.as_deref().unwrap_or(&request.profile_type).to_owned(),
-        filter: SampleFilterInput { stacks: request.stacks.clone(), ..SampleFilterInput::default() },
+        profile_type: side.profile_type.as_deref().unwrap_or(&message.profile_type).to_owned(),
+        filter: SampleFilterInput { stacks: message.stacks.clone(), ..SampleFilterInput::default() },
         label_selector: if side.query.is_empty() { "{}".to_owned() } else { side.query.clone() },
         start: start.0,
         end: end.0,
@@ -162,7 +162,7 @@ mod tests {
 
     use super::*;
 
-    fn request(more: &str) -> Result<CompareRequest, StatusError> {
+    fn message(more: &str) -> Result<CompareRequest, StatusError> {
         parse(
             format!(r#"{{"profile_type": "a:b:c:d:e", "baseline": {{"from": 1795359600}}, "candidate": {{"from": "now-1h"}}{more}}}"#)
                 .as_bytes(),
@@ -171,7 +171,7 @@ mod tests {
 
     #[test]
     fn requests_have_defaults() {
-        let request = request("").unwrap();
+        let message = message("").unwrap();
         let expected = ProfileComparisonOptions {
             by: SelfOrTotal::Own,
             confidence: 0.95,
@@ -180,12 +180,12 @@ mod tests {
             same_load: false,
             all_functions: false,
         };
-        assert_eq!(check_options(&request).unwrap(), expected);
+        assert_eq!(check_options(&message).unwrap(), expected);
         let now = TimestampMs(1_795_363_200_000);
-        let sides = list_inputs(&request, &request.baseline, "baseline", now).unwrap();
+        let sides = list_inputs(&message, &message.baseline, "baseline", now).unwrap();
         let side = &sides[0];
         assert_eq!((side.start, side.end, side.label_selector.as_str()), (1_795_359_600_000, now.0, "{}"));
-        let sides = list_inputs(&request, &request.candidate, "candidate", now).unwrap();
+        let sides = list_inputs(&message, &message.candidate, "candidate", now).unwrap();
         let side = &sides[0];
         assert_eq!((side.start, side.profile_type.as_str()), (now.0 - 3_600_000, "a:b:c:d:e"));
     }
@@ -207,7 +207,7 @@ mod tests {
                 more: more.iter().map(range).collect(),
             };
             let inputs =
-                list_inputs(&request("").unwrap(), &side, "baseline", TimestampMs(1)).map_err(|error| error.message)?;
+                list_inputs(&message("").unwrap(), &side, "baseline", TimestampMs(1)).map_err(|error| error.message)?;
             Ok::<_, String>(inputs.iter().map(|input| (input.start, input.end)).collect::<Vec<_>>())
         };
         assert_eq!(ranges(&[(3, 4), (5, 9)]).unwrap(), [(1000, 2000), (3000, 4000), (5000, 9000)]);
@@ -218,7 +218,7 @@ mod tests {
 
     #[test]
     fn mistakes_are_named() {
-        let options = |more: &str| request(more).and_then(|request| check_options(&request)).unwrap_err().message;
+        let options = |more: &str| message(more).and_then(|message| check_options(&message)).unwrap_err().message;
         assert!(options(r#", "confidence": 1"#).contains("confidence"));
         assert!(options(r#", "min_change": -0.1"#).contains("min_change"));
         assert!(options(r#", "limit": 0"#).contains("limit"));
@@ -229,7 +229,7 @@ mod tests {
         let from = TimestampOrTimeExpression::Text("soon".to_owned());
         let side =
             ComparisonSideRequest { query: String::new(), profile_type: None, from, until: None, more: Vec::new() };
-        let error = list_inputs(&request("").unwrap(), &side, "baseline", TimestampMs(1)).unwrap_err();
+        let error = list_inputs(&message("").unwrap(), &side, "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(
             error.message,
             "baseline.from \"soon\" is not a time: write now-1h, '2h ago', 10:30, yesterday, 2026-11-22T15:00:00Z or Unix seconds"

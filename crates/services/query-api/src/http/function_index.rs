@@ -20,7 +20,7 @@ use crate::check::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, Name
 use crate::functions::Grid;
 use crate::notices::RequestHead;
 use crate::selection::SelfValueOwner;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The length of the range if the request gives no start.
 const LENGTH_MS: i64 = 24 * HOUR_MS;
@@ -35,7 +35,7 @@ pub(super) async fn list(
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let params = Params::new(query).read::<FunctionSearchParameters>();
     let api = &routes.api;
     let (profile_type, label_selector) = split("query", &params.query)?;
@@ -58,11 +58,11 @@ pub(super) async fn list(
     };
     let step = step(&params.step, from, until)?;
     let found = async {
-        let index = api.function_index(&caller, &input).await?;
-        let shares = if with_shares { shares(api, &caller, &input, &index, step).await? } else { None };
+        let index = api.function_index(&request, &input).await?;
+        let shares = if with_shares { shares(api, &request, &input, &index, step).await? } else { None };
         Ok((index, shares))
     };
-    let found = Box::pin(api.run(&caller, "functions", found)).await?;
+    let found = Box::pin(api.run(&request, "functions", found)).await?;
     json(found.map(|(index, shares)| move || Ok(document(&index, shares.as_ref())))).await
 }
 
@@ -109,7 +109,7 @@ impl Shares {
 
 async fn shares(
     api: &QueryApi,
-    caller: &Caller,
+    request: &Request,
     input: &FunctionIndexInput,
     index: &FunctionSearchResult,
     step: f64,
@@ -124,11 +124,11 @@ async fn shares(
         filter: SampleFilterInput::default(),
         functions: FunctionsInput::Names(index.occurrences_by_function().keys().cloned().collect()),
     };
-    let Some(query) = api.check_functions(caller, &asked).await? else { return Ok(Default::default()) };
+    let Some(query) = api.check_functions(request, &asked).await? else { return Ok(Default::default()) };
     let query = query.clipped_to_time_range();
     let grid = Grid::for_query(&query)?;
     grid.check(index.count_function_service_pairs())?;
-    let series = api.read_unweighted_series(caller, query, SelfValueOwner::Innermost).await?;
+    let series = api.read_unweighted_series(request, query, SelfValueOwner::Innermost).await?;
     Ok(Some(Shares::of(grid, series)))
 }
 

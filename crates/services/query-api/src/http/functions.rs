@@ -30,7 +30,7 @@ pub(super) async fn series(
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let filter = params.stack_filter();
@@ -49,7 +49,7 @@ pub(super) async fn series(
     };
     let by = by(&params.by)?;
     let limit = limit(&params.limit, LIMIT, LIMIT_MAX)?;
-    let top = api.run(&caller, "functions-series", api.top_functions(&caller, &input, by, limit)).await?;
+    let top = api.run(&request, "functions-series", api.top_functions(&request, &input, by, limit)).await?;
     let unit = query.profile_type.sample_unit;
     json(top.map(|top| move || document(top, unit))).await
 }

@@ -16,8 +16,8 @@ use super::selector::split;
 use super::{Params, Routes, json};
 use crate::QueryApi;
 use crate::notices::RequestHead;
-use crate::overview::{ServiceFindingsCallback, SharedMarks};
-use crate::service::Caller;
+use crate::overview::{ServiceFindingsCallback, SharedFirstLeads};
+use crate::service::Request;
 
 impl QueryApi {
     /// Returns the routes of overviews and marks. They are separate from [`Self::http_routes`] because they need the findings service,
@@ -32,7 +32,7 @@ impl QueryApi {
             .with_state(Arc::new(OverviewRoutes {
                 routes,
                 findings: load_findings,
-                shared_marks: SharedMarks::default(),
+                shared_first_leads: SharedFirstLeads::default(),
             }))
     }
 }
@@ -40,23 +40,23 @@ impl QueryApi {
 struct OverviewRoutes {
     routes: Routes,
     findings: ServiceFindingsCallback,
-    shared_marks: SharedMarks,
+    shared_first_leads: SharedFirstLeads,
 }
 
 /// The parameters that the routes for overviews, traces and empty results have in common.
-struct Request {
-    caller: Caller,
+struct Scope {
+    request: Request,
     kind: String,
     selector: String,
     range: (i64, i64),
 }
 
-impl Request {
+impl Scope {
     fn new(routes: &Routes, head: &RequestHead, params: &Params) -> Result<Self, StatusError> {
-        let caller = routes.caller(head)?;
+        let request = routes.request(head)?;
         let (kind, selector) = split("query", params.get("query"))?;
         let (from, until) = params.range(["from", "until"], HOUR_MS, routes.api.now().0)?;
-        Ok(Self { caller, kind: kind.unwrap_or_default(), selector, range: (from.0, until.0) })
+        Ok(Self { request, kind: kind.unwrap_or_default(), selector, range: (from.0, until.0) })
     }
 }
 
@@ -66,9 +66,9 @@ async fn overview(
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
     let OverviewRoutes { routes, findings, .. } = &*state;
-    let Request { caller, selector, range, .. } = Request::new(routes, &head, &Params::new(query))?;
-    let read = Box::pin(routes.api.overview(&caller, &selector, range.0, range.1, findings));
-    let overview = routes.api.run(&caller, "overview", read).await?;
+    let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
+    let read = Box::pin(routes.api.overview(&request, &selector, range.0, range.1, findings));
+    let overview = routes.api.run(&request, "overview", read).await?;
     json(overview.map(|overview| move || Ok(overview))).await
 }
 
@@ -77,12 +77,13 @@ async fn marks(
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let OverviewRoutes { routes, findings, shared_marks } = &*state;
-    let Request { caller, selector, range, .. } = Request::new(routes, &head, &Params::new(query))?;
+    let OverviewRoutes { routes, findings, shared_first_leads } = &*state;
+    let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
     let api = &routes.api;
-    let result = shared_marks.join(api.list_tenant_lives(&caller), &selector, range, api.now().0.0);
+    let result = shared_first_leads.join(api.list_tenant_lives(&request), &selector, range, api.now().0.0);
     // Only the request that searches takes a turn in the queue.
-    let search = api.run(&caller, "marks", Box::pin(api.list_marks_by_tenant(&caller, &selector, range, findings)));
+    let search =
+        api.run(&request, "marks", Box::pin(api.list_first_leads_by_tenant(&request, &selector, range, findings)));
     let marks = result.get_or_try_init(|| search).await?.clone();
     json(marks.map(|marks| move || Ok(marks))).await
 }
@@ -93,10 +94,10 @@ pub(super) async fn trace(
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
     let params = Params::new(query);
-    let Request { caller, selector, range, .. } = Request::new(&routes, &head, &params)?;
+    let Scope { request, selector, range, .. } = Scope::new(&routes, &head, &params)?;
     let readings = TraceOrSpanId::list_readings(params.get("id"))?;
-    let find = Box::pin(routes.api.find_trace(&caller, &readings, &selector, range));
-    let mut report = routes.api.run(&caller, "trace", find).await?;
+    let find = Box::pin(routes.api.find_trace(&request, &readings, &selector, range));
+    let mut report = routes.api.run(&request, "trace", find).await?;
     let RequestIds { traces, spans } = RequestIds::find(params.get("id"));
     let count = traces.len() + spans.len();
     if count > 1 {
@@ -118,8 +119,8 @@ pub(super) async fn why_empty(
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let Request { caller, kind, selector, range } = Request::new(&routes, &head, &Params::new(query))?;
-    let explain = Box::pin(routes.api.explain_empty(&caller, &kind, &selector, range));
-    let reason = routes.api.run(&caller, "why-empty", explain).await?;
+    let Scope { request, kind, selector, range } = Scope::new(&routes, &head, &Params::new(query))?;
+    let explain = Box::pin(routes.api.explain_empty(&request, &kind, &selector, range));
+    let reason = routes.api.run(&request, "why-empty", explain).await?;
     json(reason.map(|reason| move || Ok(reason))).await
 }

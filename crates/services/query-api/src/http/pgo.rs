@@ -34,7 +34,7 @@ pub(super) async fn go(
     head: RequestHead,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let params = Params::new(query);
     let api = &routes.api;
     let (start, end) = params.range(["from", "until"], LENGTH_MS, api.now().0)?;
@@ -59,7 +59,7 @@ pub(super) async fn go(
             ..SampleFilterInput::default()
         },
     };
-    let profile = api.run(&caller, "pgo", api.pprof(&caller, &input)).await?;
+    let profile = api.run(&request, "pgo", api.pprof(&request, &input)).await?;
     if profile.value.sample.is_empty() {
         let why = format!("no {} profile matches {} in this time range", input.profile_type, input.label_selector);
         return Err(StatusError::new(ErrorCode::NotFound, why).into());

@@ -20,7 +20,7 @@ use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::check::{SampleFilterInput, StacktracesInput};
 use crate::notices::RequestHead;
-use crate::service::Caller;
+use crate::service::Request;
 
 pub(super) async fn export(
     State(routes): State<Arc<Routes>>,
@@ -28,18 +28,22 @@ pub(super) async fn export(
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let params = with_form(query, body).await?;
     let api = &routes.api;
     let query = TypedSelector::parse("query", params.get("query"))?;
     let mut input = stacktraces(&query, params.range(["from", "until"], HOUR_MS, api.now().0)?, &params);
     let labels = params.all("label").take(GROUP_BY_MAX).map(str::to_owned).collect();
     input.filter = SampleFilterInput { labels, ..params.sample_filter() };
-    respond(api, &caller, &input).await
+    respond(api, &request, &input).await
 }
 
-pub(super) async fn respond(api: &QueryApi, caller: &Caller, input: &StacktracesInput) -> Result<Response, HttpError> {
-    let profile = api.run(caller, "pprof", api.pprof(caller, input)).await?;
+pub(super) async fn respond(
+    api: &QueryApi,
+    request: &Request,
+    input: &StacktracesInput,
+) -> Result<Response, HttpError> {
+    let profile = api.run(request, "pprof", api.pprof(request, input)).await?;
     let bytes = run_blocking(move || profile.map(|profile| with_labels(profile).encode_to_vec())).await?;
     Ok(answer(bytes, |bytes| ([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response()))
 }

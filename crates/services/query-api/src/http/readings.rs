@@ -31,10 +31,10 @@ pub(super) async fn readings(
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let api = &routes.api;
     let input = input(&with_form(query, body).await?, api.now().0)?;
-    let report = Box::pin(api.run(&caller, "readings", api.readings(&caller, &input))).await?;
+    let report = Box::pin(api.run(&request, "readings", api.readings(&request, &input))).await?;
     json(report.map(|report| move || Ok(report))).await
 }
 
@@ -44,13 +44,13 @@ pub(super) async fn types(
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let caller = routes.caller(&head)?;
+    let request = routes.request(&head)?;
     let api = &routes.api;
     let params = with_form(query, body).await?;
     let (_, selector) = split("query", params.get("query"))?;
     let (from, until) = params.range(["from", "until"], HOUR_MS, api.now().0)?;
-    let kinds = api.list_selected_kinds(&caller, &selector, from.0, until.0);
-    let kinds = Box::pin(api.run(&caller, "readings-types", kinds)).await?;
+    let kinds = api.list_selected_kinds(&request, &selector, from.0, until.0);
+    let kinds = Box::pin(api.run(&request, "readings-types", kinds)).await?;
     json(kinds.map(|kinds| move || Ok(kinds))).await
 }
 

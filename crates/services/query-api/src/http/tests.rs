@@ -62,11 +62,11 @@ fn api() -> QueryApi {
 }
 
 async fn send(method: &str, path: &str, headers: &[(&str, &str)]) -> (StatusCode, HeaderMap, Vec<u8>) {
-    let request = headers
+    let message = headers
         .iter()
-        .fold(Request::builder().method(method).uri(path), |request, (name, value)| request.header(*name, *value));
+        .fold(Request::builder().method(method).uri(path), |message, (name, value)| message.header(*name, *value));
     let routes = api().http_routes(TenancyMode::Multi);
-    let response = routes.oneshot(request.body(Body::empty()).unwrap()).await.unwrap();
+    let response = routes.oneshot(message.body(Body::empty()).unwrap()).await.unwrap();
     let (parts, body) = response.into_parts();
     (parts.status, parts.headers, body.collect().await.unwrap().to_bytes().to_vec())
 }
@@ -185,11 +185,11 @@ async fn answers_are_compressed_and_name_their_gaps() {
 
 #[tokio::test]
 async fn stats_tell_first_and_last_profile_of_one_tenant() {
-    let caller = |tenants: &str| {
+    let request = |tenants: &str| {
         api().begin_request(&TenantId::parse_list(tenants).unwrap(), false, crate::notices::Notices::default())
     };
-    let span = api().time_span(&caller("t")).await.unwrap();
+    let span = api().time_span(&request("t")).await.unwrap();
     assert_eq!(span, Some(TimeSpan { min: TimestampNs(5_000_000), max: TimestampNs(9_000_000) }));
-    let error = api().time_span(&caller("a|b")).await.unwrap_err();
+    let error = api().time_span(&request("a|b")).await.unwrap_err();
     assert_eq!(error.code, flamelake_model::ErrorCode::InvalidArgument);
 }

@@ -10,14 +10,14 @@ use flamelake_analysis::overview::topic::{ProfileCategory, group_types_for_overv
 use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryDescription, SuggestedQuery};
 use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_config::find_most_similar;
-use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
 
 use super::source::{KindProfiles, keep_matchers, service_of, widen_to_service, write_labels};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The maximum number of alternative queries to suggest for an empty result, such as queries for other kinds of measurement.
 const OFFERS_MAX: usize = 4;
@@ -27,7 +27,7 @@ fn id_of(matcher: &Matcher) -> Option<TraceOrSpanId> {
     (matcher.op() == MatchOp::Equal && id.label_name_and_value().0 == matcher.name()).then_some(id)
 }
 
-fn offer(text: String, kind: &str, selection: &ProfileSelectionCriteria) -> SuggestedQuery {
+fn offer(text: String, kind: &str, selection: &Selection) -> SuggestedQuery {
     let to = ProfileQueryDescription {
         service: service_of(&selection.selector).unwrap_or_default(),
         kind: kind.to_owned(),
@@ -43,15 +43,15 @@ impl QueryApi {
     /// Explains why a selection has no samples of `name`, which is a kind of measurement or a profile type.
     pub(crate) async fn explain_empty(
         &self,
-        caller: &Caller,
+        request: &Request,
         name: &str,
         selector: &str,
         range: (i64, i64),
     ) -> Result<EmptyResultReason, StatusError> {
-        let Some(selection) = self.check_selection(caller, selector, range.0, range.1).await? else {
+        let Some(selection) = self.check_selection(request, selector, range.0, range.1).await? else {
             return Ok(Default::default());
         };
-        let all_types = self.list_types(caller, &widen_to_service(&selection)).await?;
+        let all_types = self.list_types(request, &widen_to_service(&selection)).await?;
         if all_types.is_empty() {
             return Ok(EmptyResultReason::default());
         }
@@ -59,45 +59,41 @@ impl QueryApi {
         let kind = group_equivalent_profile_types(&all_types)
             .into_iter()
             .find(|kind| kind.types.iter().any(|id| types.contains(id)));
-        let Some(kind) = kind else { return Box::pin(self.explain_type(caller, name, &selection)).await };
+        let Some(kind) = kind else { return Box::pin(self.explain_type(request, name, &selection)).await };
 
         let series = keep_matchers(&selection, |matcher| id_of(matcher).is_none());
-        let matching = self.list_types(caller, &series).await?;
+        let matching = self.list_types(request, &series).await?;
         if kind.types.iter().all(|id| !matching.contains(id)) {
-            let source = Box::pin(self.open_source(caller, kind, &series)).await?;
-            return Box::pin(self.explain_labels(caller, &source, &series, &matching)).await;
+            let source = Box::pin(self.open_source(request, kind, &series)).await?;
+            return Box::pin(self.explain_labels(request, &source, &series, &matching)).await;
         }
         match selection.selector.matchers().iter().find_map(id_of) {
-            Some(id) => Box::pin(self.explain_id(caller, &id, &kind, &series)).await,
+            Some(id) => Box::pin(self.explain_id(request, &id, &kind, &series)).await,
             None => Ok(EmptyResultReason::default()),
         }
     }
 
-    async fn list_types(
-        &self,
-        caller: &Caller,
-        selection: &ProfileSelectionCriteria,
-    ) -> Result<Vec<String>, StatusError> {
-        Ok(Vec::from_iter(self.list_values(caller, selection, label_name::PROFILE_TYPE).await?))
+    async fn list_types(&self, request: &Request, selection: &Selection) -> Result<Vec<String>, StatusError> {
+        Ok(Vec::from_iter(self.list_values(request, selection, label_name::PROFILE_TYPE).await?))
     }
 
     async fn list_values(
         &self,
-        caller: &Caller,
-        selection: &ProfileSelectionCriteria,
+        request: &Request,
+        selection: &Selection,
         name: &str,
     ) -> Result<BTreeSet<String>, StatusError> {
-        self.execute(caller, Query::new(selection.clone(), kind::LabelValues { name: name.to_owned() })).await
+        self.execute(request, Query::new(selection.clone(), kind::LabelValues { name: name.to_owned() })).await
     }
 
     /// Explains an empty result for a kind of measurement that the service does not send.
     async fn explain_type(
         &self,
-        caller: &Caller,
+        request: &Request,
         name: &str,
-        selection: &ProfileSelectionCriteria,
+        selection: &Selection,
     ) -> Result<EmptyResultReason, StatusError> {
-        let (sources, missing) = self.list_sources(caller, selection).await?;
+        let (sources, missing) = self.list_sources(request, selection).await?;
         let id = if is_full_profile_type_id(name) { name } else { conventional_profile_type_id(name) };
         let wanted = group_equivalent_profile_types(&[id.to_owned()]).remove(0);
         // Check whether `name` is a known profile type. `wanted` comes from `conventional_profile_type_id`, which returns the CPU type for any
@@ -127,9 +123,9 @@ impl QueryApi {
     /// series.
     async fn explain_labels(
         &self,
-        caller: &Caller,
+        request: &Request,
         source: &KindProfiles<'_>,
-        selection: &ProfileSelectionCriteria,
+        selection: &Selection,
         matching: &[String],
     ) -> Result<EmptyResultReason, StatusError> {
         let kind = &source.kind.name;
@@ -148,7 +144,7 @@ impl QueryApi {
                 vec![SuggestedQuery { text: format!("Show {title} without that filter"), to: source.destination() }];
         } else if matching.is_empty() {
             for matcher in selection.selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
-                let values = self.list_values(caller, &whole, matcher.name()).await?;
+                let values = self.list_values(request, &whole, matcher.name()).await?;
                 if values.contains(matcher.value()) {
                     continue;
                 }
@@ -172,14 +168,14 @@ impl QueryApi {
     /// do have samples with this id.
     async fn explain_id(
         &self,
-        caller: &Caller,
+        request: &Request,
         id: &TraceOrSpanId,
         kind: &EquivalentProfileTypes,
-        selection: &ProfileSelectionCriteria,
+        selection: &Selection,
     ) -> Result<EmptyResultReason, StatusError> {
         let range = (selection.range.start().0, selection.range.end().0);
         let service = service_of(&selection.selector);
-        let mut trace = Box::pin(self.find_trace(caller, std::slice::from_ref(id), "{}", range)).await?;
+        let mut trace = Box::pin(self.find_trace(request, std::slice::from_ref(id), "{}", range)).await?;
         let mut parts = trace.parts.iter();
         let here =
             parts.find(|part| part.to.kind == kind.name && service.as_ref().is_none_or(|it| *it == part.to.service));
@@ -189,8 +185,9 @@ impl QueryApi {
             None => format!("This request has no {} samples here. {}", profile_kind_title(&kind.name), trace.summary),
         };
         if trace.parts.is_empty() {
-            trace = Box::pin(self.find_trace(caller, std::slice::from_ref(id), &selection.selector.to_string(), range))
-                .await?;
+            trace =
+                Box::pin(self.find_trace(request, std::slice::from_ref(id), &selection.selector.to_string(), range))
+                    .await?;
             text.clone_from(&trace.summary);
         }
         if let Some(advice) = trace.missing.iter().find(|advice| service.as_ref() == Some(&advice.service)) {

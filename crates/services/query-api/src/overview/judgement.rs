@@ -4,7 +4,7 @@ use flamelake_analysis::compare::{Comparison, LanguageRuntimeActivity, NamedGrow
 use flamelake_analysis::overview::culprit::find_culprit;
 use flamelake_analysis::overview::difference::Difference;
 use flamelake_analysis::overview::history::FunctionCourse;
-use flamelake_analysis::overview::{PerformanceHint, ProfileQueryDescription};
+use flamelake_analysis::overview::{Lead, ProfileQueryDescription};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::StatusError;
 
@@ -69,8 +69,8 @@ impl<'a> Sides<'a> {
 
     async fn compare(&self) -> Result<Comparison, StatusError> {
         let [before, after] = [&self.baseline, &self.candidate].map(|side| [side.to_side()]);
-        let KindProfiles { api, caller, .. } = self.candidate;
-        Box::pin(api.compare(caller, [&before, &after], ProfileComparisonOptions::default())).await
+        let KindProfiles { api, request, .. } = self.candidate;
+        Box::pin(api.compare(request, [&before, &after], ProfileComparisonOptions::default())).await
     }
 
     /// Compares the two sides. `service` has the profiles of all pods and versions in the requested range. The function that the
@@ -115,9 +115,8 @@ impl<'a> Judgement<'a> {
         opening: &str,
         allocations: Option<&KindProfiles<'a>>,
         detail: LeadDetail,
-    ) -> Result<PerformanceHint, StatusError> {
-        let mut lead =
-            PerformanceHint { text: opening.to_owned(), to: self.sides.destination(), ..PerformanceHint::default() };
+    ) -> Result<Lead, StatusError> {
+        let mut lead = Lead { text: opening.to_owned(), to: self.sides.destination(), ..Lead::default() };
         let Some(culprit) = &self.culprit else { return Ok(lead) };
         lead.text += &format!(" {}", culprit.text);
         if !culprit.is_caused_by(LanguageRuntimeActivity::GarbageCollection) {
@@ -140,16 +139,16 @@ impl<'a> Judgement<'a> {
 
 /// Lets a lead open the comparison of `sides` at the function `culprit`, and adds the costliest line of that function.
 async fn point_to(
-    lead: PerformanceHint,
+    lead: Lead,
     sides: &Sides<'_>,
     culprit: &NamedGrowth,
     detail: LeadDetail,
-) -> Result<PerformanceHint, StatusError> {
+) -> Result<Lead, StatusError> {
     let functions = match detail {
         LeadDetail::Cause => Vec::new(),
         LeadDetail::Spread => Box::pin(sides.candidate.measure(None)).await?.functions,
     };
     let hottest = functions.into_iter().find(|it| it.function == culprit.function).and_then(|it| it.place);
     let to = ProfileQueryDescription { function: culprit.function.clone(), ..sides.destination() };
-    Ok(PerformanceHint { place: hottest.or_else(|| culprit.explanation.place.clone()), to, ..lead })
+    Ok(Lead { place: hottest.or_else(|| culprit.explanation.place.clone()), to, ..lead })
 }

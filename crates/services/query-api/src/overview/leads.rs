@@ -2,10 +2,10 @@
 
 use flamelake_analysis::compare::BEYOND_TRAFFIC;
 use flamelake_analysis::finding::{Release, ReleaseVerdict};
-use flamelake_analysis::overview::PerformanceHint;
+use flamelake_analysis::overview::Lead;
 use flamelake_analysis::overview::difference::{Difference, DifferenceKind};
 use flamelake_analysis::overview::history::FunctionCourse;
-use flamelake_analysis::overview::lead::{Lead, LeadKind, LeadList};
+use flamelake_analysis::overview::lead::{LeadCandidate, LeadKind, LeadList};
 use flamelake_analysis::overview::topic::{ProfileCategory, is_lock_wait_measurement, keep_library_frames};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::watch::TimeSpan;
@@ -95,7 +95,7 @@ impl<'a, 'b> LeadSearch<'a, 'b> {
         for difference in section.differences.iter().take(COMPARISONS_MAX) {
             let outcome = Box::pin(self.examine(section, difference)).await;
             match outcome {
-                Ok(Some(hint)) => self.leads.add(Lead::from_difference(hint, difference)),
+                Ok(Some(hint)) => self.leads.add(LeadCandidate::from_difference(hint, difference)),
                 Ok(None) => {}
                 Err(error) => self.failure = self.failure.take().or(Some(error)),
             }
@@ -103,11 +103,7 @@ impl<'a, 'b> LeadSearch<'a, 'b> {
     }
 
     /// Returns the lead for one difference, if it deserves one.
-    async fn examine(
-        &self,
-        section: &Section<'a>,
-        difference: &Difference,
-    ) -> Result<Option<PerformanceHint>, StatusError> {
+    async fn examine(&self, section: &Section<'a>, difference: &Difference) -> Result<Option<Lead>, StatusError> {
         let (kind, explanation) = match difference.kind {
             DifferenceKind::Rise | DifferenceKind::Growth if self.is_worth_comparing(section, difference) => {
                 return self.compare(section, difference).await;
@@ -121,7 +117,7 @@ impl<'a, 'b> LeadSearch<'a, 'b> {
         let mut text = section.describe(difference);
         text.extend(explanation.map(|sentence| format!(" {sentence}")));
         let to = section.source.destination();
-        Ok(Some(PerformanceHint { kind, text, since_ms: difference.since_ms, to, place: None }))
+        Ok(Some(Lead { kind, text, since_ms: difference.since_ms, to, place: None }))
     }
 
     /// Whether a rise is more than what the traffic, or a lead that was already found, brings with it.
@@ -146,11 +142,7 @@ impl<'a, 'b> LeadSearch<'a, 'b> {
     }
 
     /// Compares a rise or a growth with its baseline, and returns its lead if it deserves one.
-    async fn compare(
-        &self,
-        section: &Section<'a>,
-        difference: &Difference,
-    ) -> Result<Option<PerformanceHint>, StatusError> {
+    async fn compare(&self, section: &Section<'a>, difference: &Difference) -> Result<Option<Lead>, StatusError> {
         let service = choose_stacks(section);
         let sides = Sides::of_difference(&service, difference)?;
         let mut judgement =
@@ -182,7 +174,7 @@ impl<'a, 'b> LeadSearch<'a, 'b> {
             sentences.extend(Box::pin(describe_spread(&judgement)).await?);
         }
         hint.text.extend(sentences.iter().map(|sentence| format!(" {sentence}")));
-        Ok(Some(PerformanceHint { kind, since_ms: difference.since_ms, ..hint }))
+        Ok(Some(Lead { kind, since_ms: difference.since_ms, ..hint }))
     }
 
     /// Returns the kind of the lead for a difference that has been compared, or `None` if it gets no lead.
@@ -221,7 +213,13 @@ impl<'a, 'b> LeadSearch<'a, 'b> {
         let Some(wait) = find_waits(&measured).into_iter().find(|wait| wait.is_for_lock) else { return };
         let mut hint = wait.hint;
         hint.text += " There are no earlier profiles that could show whether this is usual.";
-        self.leads.add(Lead { hint, span: self.main.history.range, is_lasting: true, is_ongoing: true, pod: None });
+        self.leads.add(LeadCandidate {
+            hint,
+            span: self.main.history.range,
+            is_lasting: true,
+            is_ongoing: true,
+            pod: None,
+        });
     }
 }
 

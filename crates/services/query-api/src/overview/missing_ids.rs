@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_model::StatusError;
 use flamelake_model::heatmap::HeatmapDotKind;
-use flamelake_model::query::ProfileSelectionCriteria;
+use flamelake_model::query::Selection;
 
 use super::source::service_of;
 use super::trace::can_have_ids;
 use crate::QueryApi;
 use crate::selection::join_first_names;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// Only Datadog's profilers send this label. What is stored as their trace id is the id of a request's first span.
 const DATADOG_LABEL: &str = "runtime_id";
@@ -28,12 +28,12 @@ impl QueryApi {
     /// Returns a note for the services in `places` that send no ids, and one for those that send only the ids of spans.
     pub(super) async fn note_missing_ids(
         &self,
-        caller: &Caller,
-        places: &[ProfileSelectionCriteria],
+        request: &Request,
+        places: &[Selection],
     ) -> Result<Vec<QueryResultCaveat>, StatusError> {
         let mut services = BTreeMap::<SentIds, Vec<String>>::new();
         for place in places {
-            let sent = self.find_sent_ids(caller, place).await?;
+            let sent = self.find_sent_ids(request, place).await?;
             services.entry(sent).or_default().extend(service_of(&place.selector));
         }
         let describe = |(sent, services): (SentIds, Vec<String>)| {
@@ -55,12 +55,12 @@ impl QueryApi {
         Ok(services.into_iter().filter_map(describe).collect())
     }
 
-    async fn find_sent_ids(&self, caller: &Caller, place: &ProfileSelectionCriteria) -> Result<SentIds, StatusError> {
-        let (sources, _) = self.list_sources(caller, place).await?;
+    async fn find_sent_ids(&self, request: &Request, place: &Selection) -> Result<SentIds, StatusError> {
+        let (sources, _) = self.list_sources(request, place).await?;
         for (label, sent) in [("trace_id", SentIds::Traces), ("span_id", SentIds::Spans)] {
             for source in sources.iter().filter(|source| can_have_ids(source)) {
                 let with_id = source.without_label(label, "")?;
-                if !self.read_dots(caller, &with_id, HeatmapDotKind::Profile).await?.is_empty() {
+                if !self.read_dots(request, &with_id, HeatmapDotKind::Profile).await?.is_empty() {
                     return Ok(if source.label_names.contains(DATADOG_LABEL) { SentIds::Spans } else { sent });
                 }
             }

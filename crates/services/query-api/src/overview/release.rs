@@ -1,8 +1,8 @@
 //! Reads the newest releases of a service, and judges them while the background check has no verdict on them.
 
-use flamelake_analysis::overview::PerformanceHint;
+use flamelake_analysis::overview::Lead;
 use flamelake_analysis::overview::history::{FunctionCourse, extend_to_hours_before};
-use flamelake_analysis::overview::lead::{Lead, LeadKind};
+use flamelake_analysis::overview::lead::{LeadCandidate, LeadKind};
 use flamelake_analysis::watch::{
     NewestRelease, ServiceUsageHistory, TimeSpan, USAGE_HISTORY_STEP_MS, list_newest_releases,
 };
@@ -28,7 +28,7 @@ impl NewVersion {
     /// Lists the releases that began in the range of `main`, or in the hours before it.
     pub(super) async fn list(main: &Section<'_>) -> Result<Vec<Self>, StatusError> {
         let recent = main.source.during(extend_to_hours_before(main.history.range));
-        let KindProfiles { api, caller, .. } = recent;
+        let KindProfiles { api, request, .. } = recent;
         let Some(label) = find_version_label(&recent) else { return Ok(Vec::new()) };
         let input = CoverageInput {
             selections: recent.selections(),
@@ -37,7 +37,7 @@ impl NewVersion {
             step_ms: Some(USAGE_HISTORY_STEP_MS.max(recent.step_ms())),
             may_pool: false,
         };
-        let pushes = Box::pin(api.read_coverage(caller, &input)).await?;
+        let pushes = Box::pin(api.read_coverage(request, &input)).await?;
         run_blocking(move || {
             let labels = std::slice::from_ref(&label);
             let service = ServiceUsageHistory::from_profile_values(Selector::all(), &pushes, false, labels);
@@ -53,7 +53,7 @@ impl NewVersion {
         main: &Section<'a>,
         allocations: Option<&KindProfiles<'a>>,
         detail: LeadDetail,
-    ) -> Result<Option<Lead>, StatusError> {
+    ) -> Result<Option<LeadCandidate>, StatusError> {
         let NewestRelease { environment_name, environment, old, new, span: running } = &self.release;
         let range = main.history.range;
         let since_ms = running.from_ms;
@@ -76,14 +76,14 @@ impl NewVersion {
         let old = if old.is_empty() { "the build without a version" } else { old };
         let opening = format!("{}{place}: {new} costs more than {old}.", main.source.title());
         let hint = judgement.to_lead(&opening, allocations, detail).await?;
-        let hint = PerformanceHint { kind: LeadKind::Release, since_ms: Some(since_ms), ..hint };
+        let hint = Lead { kind: LeadKind::Release, since_ms: Some(since_ms), ..hint };
         let is_ongoing = main.history.is_ongoing(*running);
-        Ok(Some(Lead { hint, span, is_lasting: true, is_ongoing, pod: None }))
+        Ok(Some(LeadCandidate { hint, span, is_lasting: true, is_ongoing, pod: None }))
     }
 }
 
 /// Returns the first label of `findings.version-labels` that the profiles have.
 fn find_version_label(profiles: &KindProfiles<'_>) -> Option<String> {
-    let limits = profiles.caller.tenants.iter().map(|tenant| profiles.api.tenant_limits(tenant));
+    let limits = profiles.request.tenants.iter().map(|tenant| profiles.api.tenant_limits(tenant));
     limits.flat_map(|limits| limits.findings_version_labels.clone()).find(|label| profiles.label_names.contains(label))
 }

@@ -16,7 +16,7 @@ use flamelake_analysis::totals::{FilteredProfileAggregates, SampleFilterOutcome}
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, Query, SampleFilter, kind};
+use flamelake_model::query::{FunctionSeriesQuery, Query, SampleFilter, Selection, kind};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
@@ -27,7 +27,7 @@ use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::selection::{Detail, ResolvedSelection};
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The shortest step of a series. A step below the usual interval between pushes would only show the jitter of the pushes.
 const STEP_MIN_MS: i64 = 15 * SECOND_MS;
@@ -38,14 +38,14 @@ const FUNCTIONS_MAX: usize = 500;
 #[derive(Clone)]
 pub(super) struct KindProfiles<'a> {
     pub(super) api: &'a QueryApi,
-    pub(super) caller: &'a Caller,
+    pub(super) request: &'a Request,
     pub(super) kind: EquivalentProfileTypes,
     /// One selection for each stored profile type that holds this kind of measurement. [`Self::selections`] combines each with the
     /// request's matchers and time range, which are in the field `selection`.
-    typed: Vec<ProfileSelectionCriteria>,
+    typed: Vec<Selection>,
     /// The label matchers and time range of the request, without a profile type. Matchers on labels that these profiles lack
     /// (`absent_labels`) have been removed.
-    pub(super) selection: ProfileSelectionCriteria,
+    pub(super) selection: Selection,
     pub(super) stacks: String,
     /// Whether the profiles are judged as CPU time. The wall clock of a Node.js service is, unless the service also sends CPU time.
     pub(super) is_cpu_time: bool,
@@ -90,21 +90,18 @@ pub(super) fn service_of(selector: &Selector) -> Option<String> {
     selector.matchers().iter().find(|matcher| names_service(matcher)).map(|matcher| matcher.value().to_owned())
 }
 
-pub(super) fn keep_matchers(
-    selection: &ProfileSelectionCriteria,
-    keep: impl Fn(&Matcher) -> bool,
-) -> ProfileSelectionCriteria {
+pub(super) fn keep_matchers(selection: &Selection, keep: impl Fn(&Matcher) -> bool) -> Selection {
     let matchers = selection.selector.matchers().iter().filter(|matcher| keep(matcher)).cloned().collect();
-    ProfileSelectionCriteria { selector: Selector::from_matchers(matchers), ..selection.clone() }
+    Selection { selector: Selector::from_matchers(matchers), ..selection.clone() }
 }
 
 /// Widens a selection to whole services: it keeps only the matchers on the service name and the tenant.
-pub(super) fn widen_to_service(selection: &ProfileSelectionCriteria) -> ProfileSelectionCriteria {
+pub(super) fn widen_to_service(selection: &Selection) -> Selection {
     keep_matchers(selection, |matcher| [label_name::SERVICE_NAME, label_name::TENANT_ID].contains(&matcher.name()))
 }
 
 /// Formats the matchers of a selection for [`ProfileQueryDescription::labels`]: without braces, and without the matcher on the service name.
-pub(super) fn write_labels(selection: &ProfileSelectionCriteria) -> String {
+pub(super) fn write_labels(selection: &Selection) -> String {
     let text = keep_matchers(selection, |matcher| !names_service(matcher)).selector.to_string();
     text[1..text.len() - 1].to_owned()
 }
@@ -113,25 +110,25 @@ impl QueryApi {
     /// Validates a selector and a range. Returns `None` if the range is older than the look-back limit.
     pub(super) async fn check_selection(
         &self,
-        caller: &Caller,
+        request: &Request,
         selector: &str,
         start: i64,
         end: i64,
-    ) -> Result<Option<ProfileSelectionCriteria>, StatusError> {
-        self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await
+    ) -> Result<Option<Selection>, StatusError> {
+        self.check(request, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await
     }
 
     /// Lists the main kinds of measurement, such as CPU time, that the selected services send. The second list has the kinds that the
     /// services do not send although their profiling SDK supports them.
     pub(super) async fn list_sources<'a>(
         &'a self,
-        caller: &'a Caller,
-        selection: &ProfileSelectionCriteria,
+        request: &'a Request,
+        selection: &Selection,
     ) -> Result<(Vec<KindProfiles<'a>>, Vec<ProfilingSetupHint>), StatusError> {
         let whole = widen_to_service(selection);
         let label_names = SDK_LABELS.iter().chain([&label_name::PROFILE_TYPE]).map(|name| (*name).to_owned()).collect();
         let query = Query::new(whole, kind::LabelSets { names: label_names });
-        let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
+        let sets: BTreeSet<Labels> = self.execute(request, query).await?;
         let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
         let kinds = group_types_for_overview(&Vec::from_iter(types.into_iter().map(str::to_owned)));
         let marks = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
@@ -140,7 +137,7 @@ impl QueryApi {
         let missing = service.map(|service| hints_for_missing_profiles(&service, &marks, &topics)).unwrap_or_default();
         let mut sources = Vec::new();
         for kind in kinds {
-            let mut source = Box::pin(self.open_source(caller, kind, selection)).await?;
+            let mut source = Box::pin(self.open_source(request, kind, selection)).await?;
             if source.kind.name == "wall" && is_node_js(&marks) && !topics.contains(&ProfileCategory::Cpu) {
                 source = source.into_cpu_time();
             }
@@ -153,15 +150,15 @@ impl QueryApi {
     /// be empty.
     pub(super) async fn open_source<'a>(
         &'a self,
-        caller: &'a Caller,
+        request: &'a Request,
         kind: EquivalentProfileTypes,
-        selection: &ProfileSelectionCriteria,
+        selection: &Selection,
     ) -> Result<KindProfiles<'a>, StatusError> {
         let whole = widen_to_service(selection);
-        let typed = self.resolve_types(caller, name_for_queries(&kind), &whole).await?.selections;
+        let typed = self.resolve_types(request, name_for_queries(&kind), &whole).await?.selections;
         let mut label_names = BTreeSet::new();
         for one in &typed {
-            label_names.append(&mut self.execute(caller, Query::new(one.clone(), kind::LabelNames)).await?);
+            label_names.append(&mut self.execute(request, Query::new(one.clone(), kind::LabelNames)).await?);
         }
         let is_absent = |matcher: &Matcher| {
             !label_names.contains(matcher.name())
@@ -173,7 +170,7 @@ impl QueryApi {
         let selection = keep_matchers(selection, |matcher| !is_absent(matcher));
         Ok(KindProfiles {
             api: self,
-            caller,
+            request,
             is_cpu_time: ProfileCategory::from_profile_types(&kind) == ProfileCategory::Cpu,
             kind,
             typed,
@@ -197,14 +194,14 @@ impl<'a> KindProfiles<'a> {
 
     /// Whether `from_ms` is within the look-back limit.
     pub(super) fn can_read(&self, from_ms: i64) -> bool {
-        self.api.now().retained_range(self.api.limits(self.caller).lookback).start().0 <= from_ms
+        self.api.now().retained_range(self.api.limits(self.request).lookback).start().0 <= from_ms
     }
 
     /// Returns the same selection with another time range. If the new start is older than the look-back limit, the current start is kept.
     pub(super) fn within(&self, from_ms: i64, until_ms: i64) -> Self {
         let from_ms = if self.can_read(from_ms) { from_ms } else { self.range().0 };
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(until_ms)).unwrap_or(self.selection.range);
-        Self { selection: ProfileSelectionCriteria { range, ..self.selection.clone() }, ..self.clone() }
+        Self { selection: Selection { range, ..self.selection.clone() }, ..self.clone() }
     }
 
     /// Returns the same selection for `span`. A profile that begins at the end of the span belongs to the next one.
@@ -223,7 +220,7 @@ impl<'a> KindProfiles<'a> {
 
     pub(super) fn with_matchers(&self, matchers: Selector) -> Self {
         let selector = self.selection.selector.clone().and(matchers);
-        Self { selection: ProfileSelectionCriteria { selector, ..self.selection.clone() }, ..self.clone() }
+        Self { selection: Selection { selector, ..self.selection.clone() }, ..self.clone() }
     }
 
     /// Returns the same selection with one more term in its stack filter.
@@ -257,7 +254,7 @@ impl<'a> KindProfiles<'a> {
 
     pub(super) fn with_label(&self, name: &str, value: &str) -> Self {
         let selector = self.selection.selector.clone().with_equal(name, value);
-        Self { selection: ProfileSelectionCriteria { selector, ..self.selection.clone() }, ..self.clone() }
+        Self { selection: Selection { selector, ..self.selection.clone() }, ..self.clone() }
     }
 
     pub(super) fn with_stacks(&self, stacks: &str) -> Self {
@@ -294,8 +291,8 @@ impl<'a> KindProfiles<'a> {
         }
     }
 
-    pub(super) fn selections(&self) -> Vec<ProfileSelectionCriteria> {
-        let narrow = |typed: &ProfileSelectionCriteria| ProfileSelectionCriteria {
+    pub(super) fn selections(&self) -> Vec<Selection> {
+        let narrow = |typed: &Selection| Selection {
             profile_type: typed.profile_type.clone(),
             selector: typed.selector.clone().and(self.selection.selector.clone()),
             range: self.selection.range,
@@ -324,8 +321,8 @@ impl<'a> KindProfiles<'a> {
     /// Reads the time series, the totals by the label `group_by`, and the costliest functions of the service's own code.
     pub(super) async fn measure(&self, group_by: Option<&str>) -> Result<Measurement, StatusError> {
         self.api
-            .in_budget(self.caller, |caller| async move {
-                let attempt = self.in_attempt(&caller);
+            .in_budget(self.request, |request| async move {
+                let attempt = self.in_attempt(&request);
                 let (weighted, totals, charges) =
                     Box::pin(attempt.read_totals(group_by.as_slice(), self.step_ms(), Detail::Samples)).await?;
                 let (functions, has_own_code) = Box::pin(rank_functions(&weighted, &totals.total())).await?;
@@ -340,11 +337,11 @@ impl<'a> KindProfiles<'a> {
         &self,
         total: &AggregatedProfileValue,
     ) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
-        let rank = |caller| async move {
-            let all = ResolvedSelection::unweighted(self.api, &caller, &self.selections(), &SampleFilter::default());
+        let rank = |request| async move {
+            let all = ResolvedSelection::unweighted(self.api, &request, &self.selections(), &SampleFilter::default());
             Ok(Box::pin(rank_functions(&all, total)).await?.0)
         };
-        self.api.in_budget(self.caller, rank).await
+        self.api.in_budget(self.request, rank).await
     }
 
     /// Reads the cost of each value of a label, the largest first.
@@ -365,17 +362,17 @@ impl<'a> KindProfiles<'a> {
         group_by: &[&str],
         step_ms: i64,
     ) -> Result<(FilteredProfileAggregates, Vec<MemoryReservation>), StatusError> {
-        let read = |caller| async move {
-            let attempt = self.in_attempt(&caller);
+        let read = |request| async move {
+            let attempt = self.in_attempt(&request);
             let (_, totals, charges) = Box::pin(attempt.read_totals(group_by, step_ms, Detail::Totals)).await?;
             Ok((totals, charges))
         };
-        self.api.in_budget(self.caller, read).await
+        self.api.in_budget(self.request, read).await
     }
 
-    /// Returns a copy whose queries are charged to the memory of `caller`.
-    fn in_attempt<'b>(&'b self, caller: &'b Caller) -> KindProfiles<'b> {
-        KindProfiles { caller, ..self.clone() }
+    /// Returns a copy whose queries are charged to the memory of `request`.
+    fn in_attempt<'b>(&'b self, request: &'b Request) -> KindProfiles<'b> {
+        KindProfiles { request, ..self.clone() }
     }
 
     /// Reads the total rate or average of the selected profiles. Also returns the selection with the weight of each profile, for further
@@ -402,7 +399,7 @@ impl<'a> KindProfiles<'a> {
             kind: kind::FunctionSeries { functions: FunctionSelector::All, group_by, step_ms },
         };
         let selections = self.selections();
-        let resolve = ResolvedSelection::resolve(self.api, self.caller, &selections, &query, Some(step_ms), detail);
+        let resolve = ResolvedSelection::resolve(self.api, self.request, &selections, &query, Some(step_ms), detail);
         let (weighted, readings) = Box::pin(resolve).await?;
         let (samples, charges) = if query.filter.may_drop_stacks() && readings.total().profiles > 0 {
             weighted.read_filtered_stacks(None, &query.kind.group_by, Some(readings.time_steps())).await?

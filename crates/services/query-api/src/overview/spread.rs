@@ -52,9 +52,9 @@ async fn describe_labels_with_excess(sides: &Sides<'_>) -> Result<Option<String>
 
 /// Returns a sentence that names the other services in which the function `culprit` grew at the same time, if there are any.
 async fn describe_other_services(sides: &Sides<'_>, culprit: &NamedGrowth) -> Result<Option<String>, StatusError> {
-    let KindProfiles { api, caller, kind, selection, .. } = &sides.candidate;
+    let KindProfiles { api, request, kind, selection, .. } = &sides.candidate;
     let all_services = keep_matchers(selection, |matcher| matcher.name() == label_name::TENANT_ID);
-    let fleet = Box::pin(api.open_source(caller, kind.clone(), &all_services)).await?;
+    let fleet = Box::pin(api.open_source(request, kind.clone(), &all_services)).await?;
     let mut shares = Vec::new();
     for (from_ms, until_ms) in [sides.baseline.range(), sides.candidate.range()] {
         let profiles = fleet.within(from_ms.max(until_ms - OTHER_SERVICES_MS), until_ms);

@@ -13,7 +13,7 @@ use flamelake_model::coverage::CONTINUOUS_PROFILING_GAP_MAX_MS;
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{HeatmapQuery, ProfileSelectionCriteria, Query, SampleFilter, kind};
+use flamelake_model::query::{HeatmapQuery, Query, SampleFilter, Selection, kind};
 use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
 
 use super::source::{KindProfiles, widen_to_service};
@@ -21,7 +21,7 @@ use super::waits::find_waits;
 use crate::QueryApi;
 use crate::coverage::CoverageInput;
 use crate::selection::missing_data_notes;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The maximum number of sections in a trace report, which has one section per service and kind of measurement. `FUNCTIONS_MAX` limits the
 /// functions per section, and `SERVICES_MAX` the services whose waiting time is read.
@@ -44,18 +44,18 @@ impl QueryApi {
     /// Unlike other queries, it also reads the profiles that began before the range and lasted into it.
     pub(crate) async fn find_trace(
         &self,
-        caller: &Caller,
+        request: &Request,
         readings: &[TraceOrSpanId],
         selector: &str,
         range: (i64, i64),
     ) -> Result<TraceReport, StatusError> {
         let mut report = start_report(&readings[0]);
-        if let Some(selection) = self.check_selection(caller, selector, range.0, range.1).await? {
-            let (sources, _) = Box::pin(self.list_sources(caller, &self.begin_earlier(caller, &selection))).await?;
+        if let Some(selection) = self.check_selection(request, selector, range.0, range.1).await? {
+            let (sources, _) = Box::pin(self.list_sources(request, &self.begin_earlier(request, &selection))).await?;
             let mut places = Vec::new();
             for id in readings {
                 let mut attempt = start_report(id);
-                places = Box::pin(self.add_parts(caller, id, &sources, &selection, &mut attempt)).await?;
+                places = Box::pin(self.add_parts(request, id, &sources, &selection, &mut attempt)).await?;
                 if !places.is_empty() {
                     report = attempt;
                     break;
@@ -64,30 +64,32 @@ impl QueryApi {
             if places.is_empty() {
                 let (start, end) = (selection.range.start().0, selection.range.end().0);
                 let sources = Vec::from_iter(sources.iter().map(|source| source.within(start, end)));
-                places = Box::pin(self.list_waiting_services(caller, &sources, &selection)).await?;
-                report.notes.extend(Box::pin(self.note_missing_ids(caller, &places)).await?);
+                places = Box::pin(self.list_waiting_services(request, &sources, &selection)).await?;
+                report.notes.extend(Box::pin(self.note_missing_ids(request, &places)).await?);
             }
             for place in places.iter().take(SERVICES_MAX) {
-                Box::pin(self.add_waits(caller, place, &mut report)).await?;
+                Box::pin(self.add_waits(request, place, &mut report)).await?;
             }
         }
-        report.notes.extend(missing_data_notes(self.range_cut(caller, range, selector, &[]), &caller.list_excluded()));
+        report
+            .notes
+            .extend(missing_data_notes(self.range_cut(request, range, selector, &[]), &request.list_excluded()));
         Ok(report)
     }
 
     /// Widens a selection to the profiles that can last into its range, as far as the look-back limit allows.
-    fn begin_earlier(&self, caller: &Caller, selection: &ProfileSelectionCriteria) -> ProfileSelectionCriteria {
+    fn begin_earlier(&self, request: &Request, selection: &Selection) -> Selection {
         let start = selection.range.start().0;
-        let oldest = self.now().retained_range(self.limits(caller).lookback).start().0;
+        let oldest = self.now().retained_range(self.limits(request).lookback).start().0;
         let earlier = start.saturating_sub(PROFILE_DURATION_MAX_MS).max(oldest).max(0).min(start);
         let range = TimeRange::new(TimestampMs(earlier), selection.range.end()).unwrap_or(selection.range);
-        ProfileSelectionCriteria { range, ..selection.clone() }
+        Selection { range, ..selection.clone() }
     }
 
     /// Returns when the first of the profiles `dots` began that lasted until `start_ms`. Returns `start_ms` if none began before it.
     async fn find_overlap_start(
         &self,
-        caller: &Caller,
+        request: &Request,
         source: &KindProfiles<'_>,
         dots: &[HeatmapDot],
         start_ms: i64,
@@ -100,7 +102,7 @@ impl QueryApi {
         let selections = source.within(source.range().0, start_ms - 1).selections();
         let input = CoverageInput { selections, profile_ids, group_by: Vec::new(), step_ms: None, may_pool: false };
         // In cells of one millisecond, each profile has a summary of its own.
-        let coverage = self.fetch_coverage(caller, &input, 1, &mut SampleLabelNamesByService::default()).await?;
+        let coverage = self.fetch_coverage(request, &input, 1, &mut SampleLabelNamesByService::default()).await?;
         let profiles = coverage.iter().flat_map(|part| &part.processes).flat_map(|process| &process.summaries);
         let overlapping = profiles.filter(|profile| match profile.timed_pushes {
             // A profile without a duration can have lasted until the next one.
@@ -114,24 +116,24 @@ impl QueryApi {
     /// the time range in which the traced request ran.
     async fn add_parts(
         &self,
-        caller: &Caller,
+        request: &Request,
         id: &TraceOrSpanId,
         sources: &[KindProfiles<'_>],
-        selection: &ProfileSelectionCriteria,
+        selection: &Selection,
         report: &mut TraceReport,
-    ) -> Result<Vec<ProfileSelectionCriteria>, StatusError> {
+    ) -> Result<Vec<Selection>, StatusError> {
         let (label, value) = id.label_name_and_value();
         let mut found = Vec::new();
         let start_ms = selection.range.start().0;
         for all_requests in sources.iter().filter(|source| can_have_ids(source)) {
             let source = all_requests.with_label(label, value);
             let mut by_service = BTreeMap::<String, Vec<HeatmapDot>>::new();
-            for dot in self.read_dots(caller, &source, HeatmapDotKind::Profile).await? {
+            for dot in self.read_dots(request, &source, HeatmapDotKind::Profile).await? {
                 by_service.entry(dot.labels.value_or_empty(label_name::SERVICE_NAME).to_owned()).or_default().push(dot);
             }
             for (service, mut dots) in by_service {
                 let of_service = all_requests.with_label(label_name::SERVICE_NAME, &service);
-                let overlap_ms = Box::pin(self.find_overlap_start(caller, &of_service, &dots, start_ms)).await?;
+                let overlap_ms = Box::pin(self.find_overlap_start(request, &of_service, &dots, start_ms)).await?;
                 dots.retain(|dot| dot.key.time.to_ms().0 >= overlap_ms);
                 if !dots.is_empty() {
                     found.push((source.clone(), service, dots));
@@ -167,7 +169,7 @@ impl QueryApi {
             let from_ms = (first_ms - MOMENT_MS).max(start_ms.min(first_ms));
             let until_ms = times().max().unwrap_or_default() + MOMENT_MS;
             let source = source.with_label(label_name::SERVICE_NAME, service).within(from_ms, until_ms);
-            let spans = self.read_dots(caller, &source, HeatmapDotKind::Span).await?;
+            let spans = self.read_dots(request, &source, HeatmapDotKind::Span).await?;
             let span = spans.iter().max_by_key(|dot| dot.value).map(|dot| dot.key);
             if let Some(key) = span.filter(|key| report.trace_id.is_empty() && key.trace_id != [0; 16]) {
                 report.trace_id = hex::encode(key.trace_id);
@@ -212,7 +214,7 @@ impl QueryApi {
 
     pub(super) async fn read_dots(
         &self,
-        caller: &Caller,
+        request: &Request,
         source: &KindProfiles<'_>,
         kind: HeatmapDotKind,
     ) -> Result<Vec<HeatmapDot>, StatusError> {
@@ -223,7 +225,7 @@ impl QueryApi {
                 filter: SampleFilter::default(),
                 kind: kind::Heatmap { group_by: Vec::new(), step_ms: 1, dots: kind, labels: true },
             };
-            let groups: Vec<HeatmapDotGroup> = self.execute(caller, Query::from(query)).await?;
+            let groups: Vec<HeatmapDotGroup> = self.execute(request, Query::from(query)).await?;
             dots.extend(groups.into_iter().flat_map(|group| group.dots).filter(|dot| dot.value != 0));
         }
         Ok(dots)
@@ -233,13 +235,13 @@ impl QueryApi {
     /// services if there are few, and otherwise those with the most waiting time.
     async fn list_waiting_services(
         &self,
-        caller: &Caller,
+        request: &Request,
         sources: &[KindProfiles<'_>],
-        selection: &ProfileSelectionCriteria,
-    ) -> Result<Vec<ProfileSelectionCriteria>, StatusError> {
+        selection: &Selection,
+    ) -> Result<Vec<Selection>, StatusError> {
         let name = label_name::SERVICE_NAME.to_owned();
         let query = Query::new(selection.clone(), kind::LabelValues { name });
-        let mut services: BTreeSet<String> = self.execute(caller, query).await?;
+        let mut services: BTreeSet<String> = self.execute(request, query).await?;
         if services.len() > SERVICES_MAX {
             services.clear();
             let waiting = Vec::from_iter(
@@ -253,7 +255,7 @@ impl QueryApi {
                 services.extend(largest.flat_map(|group| group.labels.into_values()));
             }
         }
-        let select = |service: &String| ProfileSelectionCriteria {
+        let select = |service: &String| Selection {
             selector: selection.selector.clone().with_equal(label_name::SERVICE_NAME, service),
             ..selection.clone()
         };
@@ -263,11 +265,11 @@ impl QueryApi {
     /// Adds the functions in which one service waited. If the service does not record waiting time, it adds advice on how to enable that.
     async fn add_waits(
         &self,
-        caller: &Caller,
-        place: &ProfileSelectionCriteria,
+        request: &Request,
+        place: &Selection,
         report: &mut TraceReport,
     ) -> Result<(), StatusError> {
-        let (mut sources, missing) = self.list_sources(caller, place).await?;
+        let (mut sources, missing) = self.list_sources(request, place).await?;
         report.missing.extend(missing.into_iter().filter(|kind| kind.topic == ProfileCategory::Waiting));
         let has_wall = sources.iter().any(|source| source.kind.name == "wall");
         sources.retain(|source| {
@@ -300,7 +302,7 @@ fn start_report(id: &TraceOrSpanId) -> TraceReport {
     report
 }
 
-fn select_service(selection: &ProfileSelectionCriteria, service: &str) -> ProfileSelectionCriteria {
+fn select_service(selection: &Selection, service: &str) -> Selection {
     let whole = widen_to_service(selection);
-    ProfileSelectionCriteria { selector: whole.selector.with_equal(label_name::SERVICE_NAME, service), ..whole }
+    Selection { selector: whole.selector.with_equal(label_name::SERVICE_NAME, service), ..whole }
 }

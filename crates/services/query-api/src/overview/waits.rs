@@ -4,7 +4,7 @@ use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::overview::lead::LeadKind;
 use flamelake_analysis::overview::level::min_reportable_absolute_change;
 use flamelake_analysis::overview::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
-use flamelake_analysis::overview::{FunctionWithHottestLine, PerformanceHint, ProfileQueryDescription};
+use flamelake_analysis::overview::{FunctionWithHottestLine, Lead, ProfileQueryDescription};
 use flamelake_analysis::reading::AggregationMethod;
 
 use super::source::{KindProfiles, Measurement};
@@ -14,7 +14,7 @@ const WAITS_MAX: usize = 2;
 
 /// A function in which much time is spent waiting.
 pub(super) struct Wait {
-    pub(super) hint: PerformanceHint,
+    pub(super) hint: Lead,
     pub(super) is_for_lock: bool,
     is_in_requests: bool,
     seconds_per_second: f64,
@@ -52,7 +52,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Wai
                 function: function.clone(),
                 ..source.with_stacks(&measured.stacks).destination()
             };
-            let hint = PerformanceHint { kind: LeadKind::Waiting, text, since_ms: None, place: place.clone(), to };
+            let hint = Lead { kind: LeadKind::Waiting, text, since_ms: None, place: place.clone(), to };
             waits.push(Wait { hint, is_for_lock, is_in_requests, seconds_per_second: waiting });
         }
     }

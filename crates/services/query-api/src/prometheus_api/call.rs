@@ -15,7 +15,7 @@ use http::{StatusCode, header};
 use super::params::Params;
 use crate::QueryApi;
 use crate::notices::RequestHead;
-use crate::service::{Caller, PossiblyIncompleteAnswer};
+use crate::service::{PossiblyIncompleteAnswer, Request};
 
 /// The state that all routes of the Prometheus API share.
 #[derive(Clone, Debug)]
@@ -26,7 +26,7 @@ pub(super) struct Prometheus {
 
 /// The caller and the parameters of one request.
 pub(super) struct ApiRequest {
-    pub(super) caller: Caller,
+    pub(super) request: Request,
     pub(super) params: Params,
 }
 
@@ -49,9 +49,9 @@ impl Prometheus {
         query_string: Option<&str>,
         form: &[u8],
     ) -> Result<ApiRequest, ApiError> {
-        let caller =
+        let request =
             self.api.begin_request(self.tenancy.tenants(&head.headers)?.as_slice(), true, head.notices.clone());
-        Ok(ApiRequest { caller, params: Params::new(query_string, form) })
+        Ok(ApiRequest { request, params: Params::new(query_string, form) })
     }
 
     /// Queues and runs a request, within both its own `timeout` parameter and the server's timeout.
@@ -78,7 +78,7 @@ impl Prometheus {
                 }
             }
         };
-        let result = self.api.run(&call.caller, method, limited).await;
+        let result = self.api.run(&call.request, method, limited).await;
         result.map_err(|error| match error.code {
             // The queue was full. Report 503 instead of 422, because the query itself is valid and can be retried.
             ErrorCode::ResourceExhausted if !begun => ApiError::new(503, "unavailable", error),
@@ -94,7 +94,7 @@ impl Prometheus {
         instant: bool,
     ) -> Result<PromqlEvaluationRequest, ApiError> {
         let lookback_ms = call.params.duration("lookback_delta")?.filter(|ms| *ms > 0).unwrap_or(DEFAULT_LOOKBACK_MS);
-        let length = self.api.limits(&call.caller).length;
+        let length = self.api.limits(&call.request).length;
         let range_ms_max = i64::try_from(length.as_millis()).unwrap_or(i64::MAX);
         if range_ms_max > 0 && steps.last_ms() - steps.start > range_ms_max {
             return Err(StatusError::invalid_argument(format!(

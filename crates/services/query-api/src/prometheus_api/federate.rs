@@ -40,7 +40,7 @@ pub(super) async fn federate(
         let query = promql::parse_promql_query(text).map_err(|error| invalid("match[]", &error.message))?;
         requests.push(state.build_request(&call, query, steps, true)?);
     }
-    let source = ProfileSource::new(&state.api, &call.caller);
+    let source = ProfileSource::new(&state.api, &call.request);
     let work = async {
         let mut samples = Samples::new();
         for request in requests {

@@ -68,7 +68,7 @@ fn json_response(text: String) -> Response {
 /// (`cut`). The unreadable data is also listed in the header `x-flamelake-partial`.
 fn answer(call: &ApiRequest, data: &str, excluded: &[String], cut: bool, warnings: Vec<String>) -> Response {
     let gaps = excluded.iter().map(|gap| format!("the answer leaves out {gap}"));
-    let too_old = call.caller.notices.describe_range();
+    let too_old = call.request.notices.describe_range();
     let cut = cut.then(|| "results truncated due to limit".to_owned());
     let warnings: Vec<String> =
         gaps.chain(too_old).chain(cut).chain(warnings).map(|warning| json_string_literal(&warning)).collect();
@@ -123,7 +123,7 @@ async fn evaluate(
     // Parse first, so that an invalid query takes no slot in the queue.
     let query = parse_promql_query(call.params.get("query")).map_err(query_param_error)?;
     let request = state.build_request(call, query, steps, instant)?;
-    let source = ProfileSource::new(&state.api, &call.caller);
+    let source = ProfileSource::new(&state.api, &call.request);
     let work = promql::evaluate_to_json(&source, request, limit);
     let PossiblyIncompleteAnswer { value: PrometheusResponseData { data, is_cut }, excluded } =
         state.run(call, method, Box::pin(work)).await?;
@@ -138,7 +138,7 @@ async fn label_names(
 ) -> Result<Response, ApiError> {
     let call = state.call(&head, query_string.as_deref(), &form)?;
     let request = MetadataQuery::new(&state.api, &call.params)?;
-    let names = labels::names(&state.api, &call.caller, &request);
+    let names = labels::names(&state.api, &call.request, &request);
     let names = state.run(&call, "promql-labels", Box::pin(names)).await?;
     list_response(&call, names, json_string_literal).await
 }
@@ -158,7 +158,7 @@ async fn label_values(
         .into());
     }
     let request = MetadataQuery::new(&state.api, &call.params)?;
-    let values = labels::values(&state.api, &call.caller, &request, &name);
+    let values = labels::values(&state.api, &call.request, &request, &name);
     let values = state.run(&call, "promql-label-values", Box::pin(values)).await?;
     list_response(&call, values, json_string_literal).await
 }
@@ -174,7 +174,7 @@ async fn series(
     if request.selectors.is_empty() {
         return Err(StatusError::invalid_argument("no match[] parameter provided").into());
     }
-    let sets = labels::series(&state.api, &call.caller, &request);
+    let sets = labels::series(&state.api, &call.request, &request);
     let sets = state.run(&call, "promql-series", Box::pin(sets)).await?;
     list_response(&call, sets, str::to_owned).await
 }

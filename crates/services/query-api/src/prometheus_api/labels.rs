@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{EvaluationTimes, LabelsToKeep, SampleLoadRequest, SelectorUsage, SeriesWithSamples, document};
@@ -12,7 +12,7 @@ use super::params::{Params, selectors};
 use super::source::{ProfileSource, selection_of};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The number of time buckets into which a metadata query divides its range when it looks for the functions that have samples.
 const BUCKETS: i64 = 8;
@@ -40,9 +40,9 @@ impl MetadataQuery {
     async fn selected(
         &self,
         api: &QueryApi,
-        caller: &Caller,
-    ) -> Result<Option<Vec<(SelectedMetric, ProfileSelectionCriteria)>>, StatusError> {
-        let Some(range) = api.checked_range(caller, self.start, self.end).await? else { return Ok(None) };
+        request: &Request,
+    ) -> Result<Option<Vec<(SelectedMetric, Selection)>>, StatusError> {
+        let Some(range) = api.checked_range(request, self.start, self.end).await? else { return Ok(None) };
         let mut all = Vec::new();
         for selector in &self.selectors {
             all.extend(select(selector)?);
@@ -54,7 +54,7 @@ impl MetadataQuery {
     }
 }
 
-fn with_selection(selected: SelectedMetric, range: TimeRange) -> (SelectedMetric, ProfileSelectionCriteria) {
+fn with_selection(selected: SelectedMetric, range: TimeRange) -> (SelectedMetric, Selection) {
     let selection = selection_of(&selected, range);
     (selected, selection)
 }
@@ -62,12 +62,12 @@ fn with_selection(selected: SelectedMetric, range: TimeRange) -> (SelectedMetric
 /// Returns the sorted label names.
 pub(crate) async fn names(
     api: &QueryApi,
-    caller: &Caller,
-    request: &MetadataQuery,
+    request: &Request,
+    message: &MetadataQuery,
 ) -> Result<Vec<String>, StatusError> {
     let mut names = BTreeSet::new();
-    for (selected, selection) in request.selected(api, caller).await?.unwrap_or_default() {
-        let found: BTreeSet<String> = api.execute(caller, Query::new(selection, kind::LabelNames)).await?;
+    for (selected, selection) in message.selected(api, request).await?.unwrap_or_default() {
+        let found: BTreeSet<String> = api.execute(request, Query::new(selection, kind::LabelNames)).await?;
         if !found.is_empty() {
             names.insert(label_name::NAME.to_owned());
             names.extend(selected.metric.has_function().then(|| FUNCTION.to_owned()));
@@ -80,16 +80,16 @@ pub(crate) async fn names(
 /// Returns the sorted values of a label.
 pub(crate) async fn values(
     api: &QueryApi,
-    caller: &Caller,
-    request: &MetadataQuery,
+    request: &Request,
+    message: &MetadataQuery,
     name: &str,
 ) -> Result<Vec<String>, StatusError> {
     let mut values = BTreeSet::new();
-    for (selected, selection) in request.selected(api, caller).await?.unwrap_or_default() {
+    for (selected, selection) in message.selected(api, request).await?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() && name == FUNCTION {
             let labels = LabelsToKeep::Only(vec![FUNCTION.to_owned()]);
-            let found = load_function_series(api, caller, selected, selection.range, labels).await?;
+            let found = load_function_series(api, request, selected, selection.range, labels).await?;
             values.extend(found.iter().map(|series| series.labels.value_or_empty(FUNCTION).to_owned()));
             continue;
         }
@@ -99,11 +99,11 @@ pub(crate) async fn values(
             _ if metric.exposed_name(&stored).is_none() => continue,
             _ => Query::new(selection, kind::LabelValues { name: stored }),
         };
-        let found: BTreeSet<String> = api.execute(caller, query).await?;
+        let found: BTreeSet<String> = api.execute(request, query).await?;
         if name != label_name::NAME {
             values = extended(values, found.into_iter()).await?;
         } else if !found.is_empty() {
-            let all = request.selectors.is_empty();
+            let all = message.selectors.is_empty();
             values.extend(Metric::ALL.into_iter().filter(|one| all || *one == metric).map(|one| one.name().to_owned()));
         }
     }
@@ -113,19 +113,19 @@ pub(crate) async fn values(
 /// Returns the sorted label sets of the matching series, each as a JSON object.
 pub(crate) async fn series(
     api: &QueryApi,
-    caller: &Caller,
-    request: &MetadataQuery,
+    request: &Request,
+    message: &MetadataQuery,
 ) -> Result<Vec<String>, StatusError> {
     let mut sets = BTreeSet::<(&'static str, Labels)>::new();
-    for (selected, selection) in request.selected(api, caller).await?.unwrap_or_default() {
+    for (selected, selection) in message.selected(api, request).await?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() {
-            let found = load_function_series(api, caller, selected, selection.range, LabelsToKeep::All).await?;
+            let found = load_function_series(api, request, selected, selection.range, LabelsToKeep::All).await?;
             sets = extended(sets, found.into_iter().map(move |series| (metric.name(), series.labels))).await?;
             continue;
         }
         let query = Query::new(selection, kind::LabelSets { names: Vec::new() });
-        let found: BTreeSet<Labels> = api.execute(caller, query).await?;
+        let found: BTreeSet<Labels> = api.execute(request, query).await?;
         let exposed = found.into_iter().map(move |stored| (metric.name(), metric.exposed_labels(&stored)));
         sets = extended(sets, exposed).await?;
     }
@@ -147,7 +147,7 @@ async fn extended<T: Ord + Send + 'static>(
 /// Loads the series of the selected functions that have samples in the range.
 async fn load_function_series(
     api: &QueryApi,
-    caller: &Caller,
+    request: &Request,
     selected: SelectedMetric,
     range: TimeRange,
     labels: LabelsToKeep,
@@ -166,7 +166,7 @@ async fn load_function_series(
         ends: EvaluationTimes::single(end),
         usage: SelectorUsage::default(),
     };
-    ProfileSource::new(api, caller).load_metric(&selected, &load).await
+    ProfileSource::new(api, request).load_metric(&selected, &load).await
 }
 
 /// Decodes a label name that was escaped for a URL path. `U__a_2e_b` becomes `a.b`, and `__` within it becomes one underscore.

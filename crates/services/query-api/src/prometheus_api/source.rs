@@ -10,9 +10,7 @@ mod states;
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use flamelake_model::query::{
-    ExemplarKind, PartialTimeSeries, ProfileSelectionCriteria, Query, SampleFilter, TimeSeriesQuery, kind,
-};
+use flamelake_model::query::{ExemplarKind, PartialTimeSeries, Query, SampleFilter, Selection, TimeSeriesQuery, kind};
 use flamelake_model::{HOUR_MS, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_promql::{
     AmountOrState, LabelsToKeep, PointRepresentation, SampleLoadRequest, SeriesSource, SeriesWithSamples,
@@ -25,7 +23,7 @@ use crate::QueryApi;
 use crate::hourly_sums::without_hourly_sums;
 use crate::limits::QueryLimits;
 use crate::range_cut::RangeCut;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// The maximum number of different label names among the series that one selector loads.
 const LABELS_MAX: usize = 256;
@@ -34,7 +32,7 @@ const LABELS_MAX: usize = 256;
 #[derive(Debug)]
 pub(crate) struct ProfileSource<'a> {
     api: &'a QueryApi,
-    caller: &'a Caller,
+    request: &'a Request,
     warnings: Mutex<BTreeSet<String>>,
 }
 
@@ -48,7 +46,7 @@ impl SeriesSource for ProfileSource<'_> {
         if let Some(range) = self.visible_range(load.after.saturating_sub(margin), load.until.saturating_add(margin)) {
             let start = range.start().0;
             let end = range.end().0;
-            has_sums = self.api.hourly_sums(self.caller, start).await?.overlap(start, end);
+            has_sums = self.api.hourly_sums(self.request, start).await?.overlap(start, end);
         }
         for mut selected in select(&load.matchers)? {
             if has_sums {
@@ -61,8 +59,8 @@ impl SeriesSource for ProfileSource<'_> {
 }
 
 impl<'a> ProfileSource<'a> {
-    pub(crate) fn new(api: &'a QueryApi, caller: &'a Caller) -> Self {
-        Self { api, caller, warnings: Mutex::default() }
+    pub(crate) fn new(api: &'a QueryApi, request: &'a Request) -> Self {
+        Self { api, request, warnings: Mutex::default() }
     }
 
     /// Returns the warnings about the series that were loaded so far, for the field `warnings` of the response.
@@ -84,7 +82,7 @@ impl<'a> ProfileSource<'a> {
         load: &SampleLoadRequest,
         all: &mut Vec<SeriesWithSamples>,
     ) -> Result<(), StatusError> {
-        self.caller.notices.record_cut(RangeCut::check(load.after, load.until, self.api.now().0, &self.limits()));
+        self.request.notices.record_cut(RangeCut::check(load.after, load.until, self.api.now().0, &self.limits()));
         let margin = if load.usage.is_rate { rates::margin_ms(load) } else { 0 };
         let Some(range) = self.visible_range(load.after - margin, load.until) else { return Ok(()) };
         let mut value_kinds = self.value_kinds(selected, range).await?;
@@ -143,7 +141,7 @@ impl<'a> ProfileSource<'a> {
         &self,
         selected: &SelectedMetric,
         load: &SampleLoadRequest,
-        selection: ProfileSelectionCriteria,
+        selection: Selection,
         names: &[(String, String)],
     ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         if selected.metric.has_function() {
@@ -159,7 +157,7 @@ impl<'a> ProfileSource<'a> {
             },
         };
         let first = query.selection.range.start();
-        let answer: Vec<PartialTimeSeries> = self.api.execute(self.caller, Query::from(query)).await?;
+        let answer: Vec<PartialTimeSeries> = self.api.execute(self.request, Query::from(query)).await?;
         let series = answer.into_iter().map(|part| series(selected.metric, names, part, first));
         Ok(series.filter(|series| !series.points.is_empty()).collect())
     }
@@ -167,7 +165,7 @@ impl<'a> ProfileSource<'a> {
     /// Returns the caller's limits, with the look-back ending where old profiles are replaced by one sum per hour. PromQL does not read
     /// these sums, because its windows are mostly shorter than an hour.
     fn limits(&self) -> QueryLimits {
-        self.api.limits(self.caller).for_single_profiles()
+        self.api.limits(self.request).for_single_profiles()
     }
 
     /// Returns the part of an inclusive range that is within the look-back limit, if there is one.
@@ -181,8 +179,8 @@ impl<'a> ProfileSource<'a> {
     /// reason is that the first bucket of a storage query includes its start time, whereas PromQL buckets do not.
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
-    fn selection(&self, selected: &SelectedMetric, load: &SampleLoadRequest) -> Option<ProfileSelectionCriteria> {
-        self.caller.notices.record_cut(RangeCut::check(load.after, load.until, self.api.now().0, &self.limits()));
+    fn selection(&self, selected: &SelectedMetric, load: &SampleLoadRequest) -> Option<Selection> {
+        self.request.notices.record_cut(RangeCut::check(load.after, load.until, self.api.now().0, &self.limits()));
         let lookback = self.limits().lookback;
         let mut after = load.after;
         if !lookback.is_zero() {
@@ -205,7 +203,7 @@ impl<'a> ProfileSource<'a> {
         &self,
         metric: Metric,
         load: &SampleLoadRequest,
-        selection: &ProfileSelectionCriteria,
+        selection: &Selection,
         known: BTreeSet<String>,
     ) -> Result<Vec<(String, String)>, StatusError> {
         let mut names: Vec<(String, String)> = match &load.labels {
@@ -216,7 +214,7 @@ impl<'a> ProfileSource<'a> {
             }
             LabelsToKeep::All | LabelsToKeep::AllBut(_) => {
                 let found: BTreeSet<String> =
-                    self.api.execute(self.caller, Query::new(selection.clone(), kind::LabelNames)).await?;
+                    self.api.execute(self.request, Query::new(selection.clone(), kind::LabelNames)).await?;
                 let unwanted = match &load.labels {
                     LabelsToKeep::AllBut(names) => names.as_slice(),
                     _ => &[],
@@ -239,12 +237,12 @@ impl<'a> ProfileSource<'a> {
 }
 
 /// Builds the selection of the profiles that a selector matches within a range.
-pub(crate) fn selection_of(selected: &SelectedMetric, range: TimeRange) -> ProfileSelectionCriteria {
+pub(crate) fn selection_of(selected: &SelectedMetric, range: TimeRange) -> Selection {
     let types = selected.selector.matchers().iter().filter(|matcher| matcher.name() == label_name::PROFILE_TYPE);
     let exact = types.filter(|matcher| matcher.op() == flamelake_model::selector::MatchOp::Equal);
     // An exact profile type lets the planner skip the blocks that lack it.
     let profile_type = exact.filter_map(|matcher| ProfileType::parse(matcher.value()).ok()).next();
-    ProfileSelectionCriteria { profile_type, selector: selected.selector.clone(), range }
+    Selection { profile_type, selector: selected.selector.clone(), range }
 }
 
 /// Converts a time series from ingesters and store-gateways to a PromQL series. Points at or before the timestamp `first` are dropped.

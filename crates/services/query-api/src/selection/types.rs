@@ -10,13 +10,13 @@ use flamelake_analysis::kind::{
 use flamelake_analysis::reading::{AggregationMethod, ProfileAggregator, QueryResultCaveat};
 use flamelake_analysis::report::{ProfileTypeListEntry, ProfileTypeListResponse};
 use flamelake_analysis::type_name::sample_unit_of;
-use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, ProfileType, StatusError, is_gauge_profile_type, label_name};
 
 use crate::QueryApi;
 use crate::coverage::CoverageInput;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// A placeholder profile type ID with valid syntax. It lets a request be validated before a name such as `cpu` has been resolved to the
 /// stored profile types.
@@ -26,7 +26,7 @@ pub(crate) const ANY_TYPE: &str = "::::";
 #[derive(Debug)]
 pub(crate) struct StoredSelections {
     /// One selection per stored profile type. Never empty.
-    pub(crate) selections: Vec<ProfileSelectionCriteria>,
+    pub(crate) selections: Vec<Selection>,
     /// Whether the requested name, such as `cpu`, matched a stored profile type. If not, `selections` has one entry, for the type that this
     /// name most commonly stands for.
     pub(crate) is_stored: bool,
@@ -77,12 +77,12 @@ impl QueryApi {
     /// Resolves a type ID, or a short name such as `cpu`, among the types that a selection has. The selection's own type is ignored.
     pub(crate) async fn resolve_types(
         &self,
-        caller: &Caller,
+        request: &Request,
         name: &str,
-        selection: &ProfileSelectionCriteria,
+        selection: &Selection,
     ) -> Result<StoredSelections, StatusError> {
-        let stored = self.stored_types(caller, selection).await?;
-        let typed = |profile_type| ProfileSelectionCriteria { profile_type: Some(profile_type), ..selection.clone() };
+        let stored = self.stored_types(request, selection).await?;
+        let typed = |profile_type| Selection { profile_type: Some(profile_type), ..selection.clone() };
         // A profile type ID has five parts separated by colons, and can have a sixth. Parsing and formatting it drops the sixth.
         let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
         // The list of stored types omits a type whose profiles are all empty, so check directly whether such profiles were pushed. For
@@ -90,7 +90,7 @@ impl QueryApi {
         // return its allocations instead.
         if let Some(id) = default_profile_type_if_absent(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
             let selections = vec![typed(presumed_type(id)?)];
-            if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {
+            if self.read_coverage_of(request, selections[0].clone()).await?.total().profiles > 0 {
                 return Ok(StoredSelections { selections, is_stored: true, notes: Vec::new() });
             }
         }
@@ -113,7 +113,7 @@ impl QueryApi {
                 let has_both = |service: &&String| stored.services[preferred].contains(*service);
                 let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
                 let both = [&typed(presumed_type(preferred)?), &whole];
-                repeated.extend(Box::pin(self.measured_twice(caller, both, &services)).await?);
+                repeated.extend(Box::pin(self.measured_twice(request, both, &services)).await?);
             }
             if repeated.is_empty() {
                 selections.push(whole);
@@ -135,16 +135,16 @@ impl QueryApi {
     /// Lists the kinds of measurement of the series that match a selector.
     pub(crate) async fn list_selected_kinds(
         &self,
-        caller: &Caller,
+        request: &Request,
         selector: &str,
         start: i64,
         end: i64,
     ) -> Result<ProfileTypeListResponse, StatusError> {
         let selection =
-            self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await?;
+            self.check(request, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await?;
         let (stored, declared) = match &selection {
             Some(selection) => {
-                (self.stored_types(caller, selection).await?, self.declared_states(caller, selection).await?)
+                (self.stored_types(request, selection).await?, self.declared_states(request, selection).await?)
             }
             None => Default::default(),
         };
@@ -154,26 +154,21 @@ impl QueryApi {
             ProfileTypeListEntry { name, unit: sample_unit_of(&types[0]), profile_types: types, measure }
         };
         let kinds = group_equivalent_profile_types(&stored.ids()).into_iter().map(row).collect();
-        let notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &caller.list_excluded());
+        let notes = missing_data_notes(self.range_cut(request, (start, end), selector, &[]), &request.list_excluded());
         Ok(ProfileTypeListResponse { kinds, notes })
     }
 
     /// Lists the custom profile types that their clients have declared to be gauges, like memory in use. Label queries do not return that
     /// declaration, so this function reads the pushes of each type that may have it.
-    async fn declared_states(
-        &self,
-        caller: &Caller,
-        selection: &ProfileSelectionCriteria,
-    ) -> Result<Vec<String>, StatusError> {
+    async fn declared_states(&self, request: &Request, selection: &Selection) -> Result<Vec<String>, StatusError> {
         let declares =
             Selector::from_matchers(vec![Matcher::new(label_name::GAUGE_SAMPLE_TYPES_LABEL, MatchOp::NotEqual, "")?]);
-        let selection =
-            ProfileSelectionCriteria { selector: selection.selector.clone().and(declares), ..selection.clone() };
-        let candidates = self.stored_types(caller, &selection).await?;
+        let selection = Selection { selector: selection.selector.clone().and(declares), ..selection.clone() };
+        let candidates = self.stored_types(request, &selection).await?;
         let mut states = Vec::new();
         for id in candidates.ids().into_iter().filter(|id| !is_gauge_profile_type(id)) {
-            let typed = ProfileSelectionCriteria { profile_type: Some(presumed_type(&id)?), ..selection.clone() };
-            if self.read_coverage_of(caller, typed).await?.total().measure == AggregationMethod::Average {
+            let typed = Selection { profile_type: Some(presumed_type(&id)?), ..selection.clone() };
+            if self.read_coverage_of(request, typed).await?.total().measure == AggregationMethod::Average {
                 states.push(id);
             }
         }
@@ -182,25 +177,21 @@ impl QueryApi {
 
     async fn read_coverage_of(
         &self,
-        caller: &Caller,
-        selection: ProfileSelectionCriteria,
+        request: &Request,
+        selection: Selection,
     ) -> Result<ProfileAggregator, StatusError> {
-        Box::pin(self.read_coverage(caller, &CoverageInput::per_process(selection, None))).await
+        Box::pin(self.read_coverage(request, &CoverageInput::per_process(selection, None))).await
     }
 
-    async fn stored_types(
-        &self,
-        caller: &Caller,
-        selection: &ProfileSelectionCriteria,
-    ) -> Result<StoredTypes, StatusError> {
+    async fn stored_types(&self, request: &Request, selection: &Selection) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
         // The label `HAS_ESTIMATED_STACKS_LABEL` marks series whose stacks were estimated rather than recorded. The catalog does not store it, so
         // asking for it forces the query to read series. Omit it if there is no selector, because the catalog alone can then answer the
         // query.
         label_names.extend((!selection.selector.is_empty()).then(|| label_name::HAS_ESTIMATED_STACKS_LABEL.to_owned()));
-        let selection = ProfileSelectionCriteria { profile_type: None, ..selection.clone() };
+        let selection = Selection { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> =
-            self.execute(caller, Query::new(selection, kind::LabelSets { names: label_names })).await?;
+            self.execute(request, Query::new(selection, kind::LabelSets { names: label_names })).await?;
         let mut stored = StoredTypes::default();
         for (id, labels) in sets.iter().filter_map(|labels| Some((labels.get(label_name::PROFILE_TYPE)?, labels))) {
             let service = labels.value_or_empty(label_name::SERVICE_NAME);
@@ -214,8 +205,8 @@ impl QueryApi {
     /// the other does not count.
     async fn measured_twice(
         &self,
-        caller: &Caller,
-        both: [&ProfileSelectionCriteria; 2],
+        request: &Request,
+        both: [&Selection; 2],
         services: &[&String],
     ) -> Result<BTreeSet<String>, StatusError> {
         let mut twice = BTreeSet::new();
@@ -225,7 +216,7 @@ impl QueryApi {
         }
         for (side, selection) in both.into_iter().enumerate() {
             let weighted =
-                self.read_coverage_of(caller, restrict_to_services(selection, MatchOp::Matches, services)?).await?;
+                self.read_coverage_of(request, restrict_to_services(selection, MatchOp::Matches, services)?).await?;
             for process in weighted.profiled_processes() {
                 let (Some(first), Some(last)) = (process.periods.first(), process.periods.last()) else { continue };
                 let first_ms = first.first_ms;
@@ -280,10 +271,10 @@ pub(crate) fn join_first_names(names: &[impl AsRef<str>]) -> String {
 
 /// Restricts a selection to the named services if `op` is `Matches`, or to all other services if it is `MatchesNot`.
 pub(super) fn restrict_to_services(
-    selection: &ProfileSelectionCriteria,
+    selection: &Selection,
     op: MatchOp,
     services: &[impl AsRef<str>],
-) -> Result<ProfileSelectionCriteria, StatusError> {
+) -> Result<Selection, StatusError> {
     let escape = |name: &str| -> String {
         name.chars()
             .flat_map(|char| r"\.+*?()|[]{}^$".contains(char).then_some('\\').into_iter().chain([char]))
@@ -291,5 +282,5 @@ pub(super) fn restrict_to_services(
     };
     let pattern = services.iter().map(|name| escape(name.as_ref())).collect::<Vec<_>>().join("|");
     let matcher = Selector::from_matchers(vec![Matcher::new(label_name::SERVICE_NAME, op, &pattern)?]);
-    Ok(ProfileSelectionCriteria { selector: selection.selector.clone().and(matcher), ..selection.clone() })
+    Ok(Selection { selector: selection.selector.clone().and(matcher), ..selection.clone() })
 }

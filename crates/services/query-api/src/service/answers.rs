@@ -8,14 +8,14 @@ use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::heatmap::HeatmapDotGroup;
-use flamelake_model::query::{PartialTimeSeries, ProfileSelectionCriteria, Query, TimeSpan, kind};
+use flamelake_model::query::{PartialTimeSeries, Query, Selection, TimeSpan, kind};
 use flamelake_model::selector::Selector;
-use flamelake_model::top_k::{HeaviestCallTreeNodes, HeaviestFlameGraphNodes, HeaviestNodesRequest};
+use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestFlameGraphNodes};
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
 
 use super::top_k::WeightedSelections;
-use super::{Caller, QueryApi};
+use super::{QueryApi, Request};
 use crate::blocking::run_blocking;
 use crate::budget::ChargedTree;
 use crate::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
@@ -25,77 +25,77 @@ impl QueryApi {
     /// Lists the profile types in the range.
     pub(crate) async fn profile_types(
         &self,
-        caller: &Caller,
+        request: &Request,
         start: i64,
         end: i64,
     ) -> Result<Vec<ProfileType>, StatusError> {
-        let selection = self.check(caller, start, |checker| checker.profile_types(start, end)).await?;
+        let selection = self.check(request, start, |checker| checker.profile_types(start, end)).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
         let name = label_name::PROFILE_TYPE.to_owned();
-        let ids = self.execute(caller, Query::new(selection, kind::LabelValues { name })).await?;
+        let ids = self.execute(request, Query::new(selection, kind::LabelValues { name })).await?;
         Ok(labels::profile_types(&ids))
     }
 
     /// Lists the label names of the matching series.
     pub(crate) async fn label_names(
         &self,
-        caller: &Caller,
-        request: types::LabelNamesRequest,
+        request: &Request,
+        message: types::LabelNamesRequest,
     ) -> Result<Vec<String>, StatusError> {
-        let types::LabelNamesRequest { start, end, ref matchers, .. } = request;
-        let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
+        let types::LabelNamesRequest { start, end, ref matchers, .. } = message;
+        let selection = self.check(request, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
-        let names = self.execute(caller, Query::new(selection, kind::LabelNames)).await?;
-        Ok(labels::names_for_client(names, caller.utf8_label_names))
+        let names = self.execute(request, Query::new(selection, kind::LabelNames)).await?;
+        Ok(labels::names_for_client(names, request.utf8_label_names))
     }
 
     /// Lists the values of one label in the matching series.
     pub(crate) async fn label_values(
         &self,
-        caller: &Caller,
-        request: types::LabelValuesRequest,
+        request: &Request,
+        message: types::LabelValuesRequest,
     ) -> Result<Vec<String>, StatusError> {
-        let types::LabelValuesRequest { start, end, ref matchers, name, .. } = request;
+        let types::LabelValuesRequest { start, end, ref matchers, name, .. } = message;
         let named = || match name.is_empty() {
             true => Err(StatusError::invalid_argument(
                 "name is required: set the request field `name` to a label name, such as service_name",
             )),
             false => Ok(()),
         };
-        let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, named)).await?;
+        let selection = self.check(request, start, |checker| checker.labels(start, end, matchers, named)).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
-        let values: BTreeSet<String> = self.execute(caller, Query::new(selection, kind::LabelValues { name })).await?;
+        let values: BTreeSet<String> = self.execute(request, Query::new(selection, kind::LabelValues { name })).await?;
         run_blocking(|| values.into_iter().collect()).await
     }
 
     /// Lists the label sets of the matching series.
     pub(crate) async fn series_labels(
         &self,
-        caller: &Caller,
-        request: v1::SeriesRequest,
+        request: &Request,
+        message: v1::SeriesRequest,
     ) -> Result<Vec<types::Labels>, StatusError> {
-        let v1::SeriesRequest { start, end, ref matchers, label_names, .. } = request;
-        let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
+        let v1::SeriesRequest { start, end, ref matchers, label_names, .. } = message;
+        let selection = self.check(request, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
         // If the client asks for specific label names, assume that it supports them, even if they contain UTF-8 characters.
-        let utf8 = caller.utf8_label_names || !label_names.is_empty();
+        let utf8 = request.utf8_label_names || !label_names.is_empty();
         let sets: BTreeSet<Labels> =
-            self.execute(caller, Query::new(selection, kind::LabelSets { names: label_names })).await?;
+            self.execute(request, Query::new(selection, kind::LabelSets { names: label_names })).await?;
         run_blocking(move || labels::sets_for_client(sets, utf8).iter().map(Into::into).collect()).await
     }
 
     /// Returns a flame graph. The tree is truncated only once, after all parts are merged.
     pub(crate) async fn flamegraph(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &StacktracesInput,
     ) -> Result<v1::FlameGraph, StatusError> {
-        Ok(self.draw(caller, input, HeaviestCallTreeNodes::flame_graph, FlameGraph::new).await?.into())
+        Ok(self.draw(request, input, HeaviestCallTreeNodes::flame_graph, FlameGraph::new).await?.into())
     }
 
     /// Like [`Self::flamegraph`], but returns the tree in its binary encoding.
-    pub(crate) async fn tree_bytes(&self, caller: &Caller, input: &StacktracesInput) -> Result<Vec<u8>, StatusError> {
-        self.draw(caller, input, |top_k| top_k.view().to_bytes(), |view| view.to_bytes()).await
+    pub(crate) async fn tree_bytes(&self, request: &Request, input: &StacktracesInput) -> Result<Vec<u8>, StatusError> {
+        self.draw(request, input, |top_k| top_k.view().to_bytes(), |view| view.to_bytes()).await
     }
 
     /// Renders the nodes of the call tree with the largest values, up to the request's node limit. Nodes that tie with the smallest kept
@@ -105,20 +105,20 @@ impl QueryApi {
     /// renders it with `of_whole`.
     async fn draw<T: Send + 'static>(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &StacktracesInput,
         of_top_k: fn(&HeaviestFlameGraphNodes) -> T,
         of_whole: fn(&TreeView<'_>) -> T,
     ) -> Result<T, StatusError> {
-        let checked = self.check(caller, input.start, |checker| checker.tree(input)).await?;
+        let checked = self.check(request, input.start, |checker| checker.tree(input)).await?;
         let max_nodes = max_nodes(checked.as_ref());
         let checked = &checked;
-        self.in_budget(caller, |caller| async move {
-            let caller = &caller;
-            if let Some(drawn) = self.top_k(caller, [side(checked)], max_nodes, move |top_k| of_top_k(&top_k)).await? {
+        self.in_budget(request, |request| async move {
+            let request = &request;
+            if let Some(drawn) = self.top_k(request, [side(checked)], max_nodes, move |top_k| of_top_k(&top_k)).await? {
                 return Ok(drawn);
             }
-            let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
+            let tree = self.tree(request, checked.clone(), max_nodes, 1).await?;
             run_blocking(move || of_whole(&tree.truncated_view(max_nodes))).await
         })
         .await
@@ -128,7 +128,7 @@ impl QueryApi {
     /// call tree separately.
     pub(crate) async fn diff(
         &self,
-        caller: &Caller,
+        request: &Request,
         left: &StacktracesInput,
         right: &StacktracesInput,
     ) -> Result<v1::FlameGraphDiff, StatusError> {
@@ -141,16 +141,16 @@ impl QueryApi {
             }
             Ok((checker.diff_nodes(&left, &right)?.0, checker.tree(&left)?, checker.tree(&right)?))
         };
-        let (max_nodes, left, right) = self.check(caller, left.start.min(right.start), check).await?;
+        let (max_nodes, left, right) = self.check(request, left.start.min(right.start), check).await?;
         let (left, right) = (&left, &right);
-        self.in_budget(caller, |caller| async move {
-            let caller = &caller;
+        self.in_budget(request, |request| async move {
+            let request = &request;
             if let Some(drawn) =
-                self.top_k(caller, [side(left), side(right)], max_nodes, |top_k| top_k.to_flame_graph_diff()).await?
+                self.top_k(request, [side(left), side(right)], max_nodes, |top_k| top_k.to_flame_graph_diff()).await?
             {
                 return Ok(drawn?.into());
             }
-            let whole = |checked: &Option<CheckedTree>| self.tree(caller, checked.clone(), max_nodes, 2);
+            let whole = |checked: &Option<CheckedTree>| self.tree(request, checked.clone(), max_nodes, 2);
             let (left, right) = futures::try_join!(whole(left), whole(right))?;
             run_blocking(move || render::diff(&left, &right, max_nodes)).await?
         })
@@ -161,63 +161,67 @@ impl QueryApi {
     /// `None`.
     async fn tree(
         &self,
-        caller: &Caller,
+        request: &Request,
         checked: Option<CheckedTree>,
         max_nodes: Option<usize>,
         copies: usize,
     ) -> Result<ChargedTree, StatusError> {
         let Some(CheckedTree { selection, filter, .. }) = checked else {
-            return ChargedTree::new(&caller.memory, Tree::default(), max_nodes, copies).await;
+            return ChargedTree::new(&request.memory, Tree::default(), max_nodes, copies).await;
         };
-        let sums = self.tree_set(caller, selection, filter, HeaviestNodesRequest::default()).await?;
-        let charge = caller.memory.reserve(sums.memory_bytes()).await;
+        let sums = self.sum_set(request, selection, filter, Demand::default()).await?;
+        let charge = request.memory.reserve(sums.memory_bytes()).await;
         let (tree, charge) = run_blocking(move || (sums.into_merged_tree(), charge)).await?;
         drop(charge);
-        ChargedTree::new(&caller.memory, tree, max_nodes, copies).await
+        ChargedTree::new(&request.memory, tree, max_nodes, copies).await
     }
 
     /// Returns the totals of profiles over time, in the form of the public API.
-    pub(crate) async fn series(&self, caller: &Caller, input: &SeriesInput) -> Result<Vec<types::Series>, StatusError> {
-        let checked = self.check(caller, input.start, |checker| checker.series(input)).await?;
+    pub(crate) async fn series(
+        &self,
+        request: &Request,
+        input: &SeriesInput,
+    ) -> Result<Vec<types::Series>, StatusError> {
+        let checked = self.check(request, input.start, |checker| checker.series(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        let merged = self.execute(caller, Query::from(checked.query.clone())).await?;
+        let merged = self.execute(request, Query::from(checked.query.clone())).await?;
         run_blocking(move || series::render(merged, &checked)).await
     }
 
     /// Like [`Self::series`], but returns the exact integer sums of all groups.
     pub(crate) async fn series_sums(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &SeriesInput,
     ) -> Result<Vec<PartialTimeSeries>, StatusError> {
-        let checked = self.check(caller, input.start, |checker| checker.series(input)).await?;
+        let checked = self.check(request, input.start, |checker| checker.series(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        self.execute(caller, Query::from(checked.query)).await
+        self.execute(request, Query::from(checked.query)).await
     }
 
     /// Counts profiles or spans by time and value.
     pub(crate) async fn heatmap(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &HeatmapInput,
     ) -> Result<Vec<types::HeatmapSeries>, StatusError> {
-        let checked = self.check(caller, input.start, |checker| checker.heatmap(input)).await?;
+        let checked = self.check(request, input.start, |checker| checker.heatmap(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
-        let groups: Vec<HeatmapDotGroup> = self.execute(caller, Query::from(checked.query.clone())).await?;
+        let groups: Vec<HeatmapDotGroup> = self.execute(request, Query::from(checked.query.clone())).await?;
         run_blocking(move || heatmap::render(&groups, &checked)).await?
     }
 
     /// Returns the times of the first and the last profile within the retention, or `None` if there are no such profiles.
-    pub(crate) async fn time_span(&self, caller: &Caller) -> Result<Option<TimeSpan>, StatusError> {
-        let Ok([tenant]) = <&[TenantId; 1]>::try_from(&caller.tenants[..]) else {
-            let count = caller.tenants.len();
+    pub(crate) async fn time_span(&self, request: &Request) -> Result<Option<TimeSpan>, StatusError> {
+        let Ok([tenant]) = <&[TenantId; 1]>::try_from(&request.tenants[..]) else {
+            let count = request.tenants.len();
             return Err(StatusError::invalid_argument(format!(
                 "profile stats require exactly one tenant, but the request names {count}"
             )));
         };
         let range = self.now().retained_range(self.tenant_limits(tenant).longest_retention_period());
-        let selection = ProfileSelectionCriteria { profile_type: None, selector: Selector::default(), range };
-        let merged: Option<TimeSpan> = self.execute(caller, Query::new(selection, kind::TimeSpan)).await?;
+        let selection = Selection { profile_type: None, selector: Selector::default(), range };
+        let merged: Option<TimeSpan> = self.execute(request, Query::new(selection, kind::TimeSpan)).await?;
         // Expired data may not have been deleted yet, but must not be visible.
         Ok(merged.map(|span| TimeSpan { min: span.min.max(range.start_ns()), ..span }))
     }

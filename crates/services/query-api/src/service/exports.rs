@@ -6,12 +6,12 @@ use std::sync::Arc;
 use flamelake_analysis::call_graph::render_dot_graph;
 use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::{Query, kind};
-use flamelake_model::top_k::PrunedCallTree;
+use flamelake_model::top_k::Treetop;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{FlameGraphCutoff, PprofBuilder};
 use flamelake_runtime::query_memory::MemoryReservation;
 
-use super::{Caller, QueryApi};
+use super::{QueryApi, Request};
 use crate::blocking::run_blocking;
 use crate::budget::{charge_profile_cut, charge_profile_response};
 use crate::check::{CheckedPprof, StacktracesInput};
@@ -25,53 +25,57 @@ const DOT_NODES_DEFAULT: usize = 100;
 
 impl QueryApi {
     /// Returns the merge of the selected profiles, in the form that tools such as `go tool pprof` expect of a pprof file.
-    pub(crate) async fn pprof(&self, caller: &Caller, input: &StacktracesInput) -> Result<pprof::Profile, StatusError> {
-        let encoded = self.encoded_pprof(caller, input, ProfileConsumer::File).await?;
+    pub(crate) async fn pprof(
+        &self,
+        request: &Request,
+        input: &StacktracesInput,
+    ) -> Result<pprof::Profile, StatusError> {
+        let encoded = self.encoded_pprof(request, input, ProfileConsumer::File).await?;
         run_blocking(move || render::decode_message(&encoded)).await?
     }
 
     /// Returns a merged profile, which is empty if nothing matched.
     pub(crate) async fn encoded_pprof(
         &self,
-        caller: &Caller,
+        request: &Request,
         input: &StacktracesInput,
         reader: ProfileConsumer,
     ) -> Result<Vec<u8>, StatusError> {
-        let checked = self.check(caller, input.start, |checker| checker.pprof(input)).await?;
+        let checked = self.check(request, input.start, |checker| checker.pprof(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         let max_nodes =
             (checked.go_pgo.is_none() && input.filter.labels.is_empty()).then_some(checked.max_nodes.0).flatten();
         let end = TimestampMs(input.end);
         let checked = &checked;
-        self.in_budget(caller, |caller| async move {
-            let caller = &caller;
+        self.in_budget(request, |request| async move {
+            let request = &request;
             let profile_type = checked.profile_type.clone();
             let encoded = if let Some(max_nodes) = max_nodes {
-                let cut = self.truncated_profile(caller, checked, max_nodes, reader).await?;
+                let cut = self.truncated_profile(request, checked, max_nodes, reader).await?;
                 let encode = move |(cut, _charge)| render::encode_profile(&cut, &profile_type, end, reader);
                 run_blocking(move || encode(cut)).await?
             } else {
-                let merged = self.pprof_bytes(caller, checked.clone(), None).await?;
+                let merged = self.pprof_bytes(request, checked.clone(), None).await?;
                 let finish = move |(merged, _charge)| render::encode_whole_profile(merged, &profile_type, end, reader);
                 run_blocking(move || finish(merged)).await??
             };
-            charge_profile_response(&caller.memory, &encoded).await;
+            charge_profile_response(&request.memory, &encoded).await;
             Ok(encoded)
         })
         .await
     }
 
     /// Returns the merged profile as Graphviz text, which is empty if there are no samples.
-    pub(crate) async fn dot(&self, caller: &Caller, input: &StacktracesInput) -> Result<String, StatusError> {
-        let checked = self.check(caller, input.start, |checker| checker.pprof(input)).await?;
+    pub(crate) async fn dot(&self, request: &Request, input: &StacktracesInput) -> Result<String, StatusError> {
+        let checked = self.check(request, input.start, |checker| checker.pprof(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         let max_nodes = checked.max_nodes.0.unwrap_or(DOT_NODES_DEFAULT);
         let checked = &checked;
-        self.in_budget(caller, |caller| async move {
-            let caller = &caller;
+        self.in_budget(request, |request| async move {
+            let request = &request;
             let kind = checked.profile_type.clone();
             let source_nodes = max_nodes.max(MIN_NODE_BUDGET_FOR_DOT);
-            let cut = self.truncated_profile(caller, checked, source_nodes, ProfileConsumer::File).await?;
+            let cut = self.truncated_profile(request, checked, source_nodes, ProfileConsumer::File).await?;
             let draw = move |(cut, _charge): (PprofBuilder, MemoryReservation)| {
                 render_dot_graph(&cut.to_call_tree(), &kind.to_string(), &kind.sample_unit, max_nodes)
             };
@@ -84,14 +88,14 @@ impl QueryApi {
     /// need to send only those.
     async fn truncated_profile(
         &self,
-        caller: &Caller,
+        request: &Request,
         checked: &CheckedPprof,
         max_nodes: usize,
         reader: ProfileConsumer,
     ) -> Result<(PprofBuilder, MemoryReservation), StatusError> {
         let side = vec![(checked.selection.clone(), checked.filter.clone(), 1)];
         let can_cut = checked.go_pgo.is_none() && checked.filter.stacks.is_none();
-        let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
+        let top_k = self.top_k(request, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
         if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.visible_paths_within_size_limit()?, top_k))) {
             let expected = FlameGraphCutoff {
@@ -99,7 +103,7 @@ impl QueryApi {
                 threshold: top_k.smallest_visible_node_total(),
                 nodes: top_k.node_count(),
             };
-            let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;
+            let merged = self.pprof_bytes(request, checked.clone(), Some(Arc::new(list))).await?;
             let finish = move |(merged, charge)| {
                 let mut builder = render::decode_builder(merged)?;
                 if !builder.has_truncation_marker() {
@@ -113,7 +117,7 @@ impl QueryApi {
             }
             self.shared.metrics.whole_trees.inc();
         }
-        let merged = self.pprof_bytes(caller, checked.clone(), None).await?;
+        let merged = self.pprof_bytes(request, checked.clone(), None).await?;
         let cut =
             move |(merged, charge)| Ok((render::truncate(render::decode_builder(merged)?, max_nodes, reader), charge));
         run_blocking(move || cut(merged)).await?
@@ -125,14 +129,14 @@ impl QueryApi {
     /// stack frames with placeholders.
     async fn pprof_bytes(
         &self,
-        caller: &Caller,
+        request: &Request,
         checked: CheckedPprof,
-        shown: Option<Arc<PrunedCallTree>>,
+        shown: Option<Arc<Treetop>>,
     ) -> Result<(Vec<u8>, MemoryReservation), StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
         let query = Query::new(selection, kind::Pprof { go_pgo, shown }).with_filter(filter);
-        let merged: Vec<u8> = self.execute(caller, query).await?;
-        let charge = charge_profile_cut(&caller.memory, &merged).await;
+        let merged: Vec<u8> = self.execute(request, query).await?;
+        let charge = charge_profile_cut(&request.memory, &merged).await;
         Ok((merged, charge))
     }
 }

@@ -8,28 +8,25 @@ use flamelake_api::roles::{ProfileTotalsQuery, SeriesGroupAggregate};
 use flamelake_model::StatusError;
 use flamelake_model::coverage::GroupByValues;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult};
-use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, SampleFilter, kind};
+use flamelake_model::query::{FunctionSeriesQuery, SampleFilter, Selection, kind};
 use flamelake_model::recording_rule::{RecordingRuleAggregation, RecordingRuleError};
 
 use crate::QueryApi;
 use crate::selection::{Detail, ResolvedSelection};
-use crate::service::Caller;
+use crate::service::Request;
 
 impl QueryApi {
     /// Returns the rounded average of each group that has profiles in the window.
     pub(super) async fn averages(
         &self,
-        caller: &Caller,
+        request: &Request,
         query: &ProfileTotalsQuery,
     ) -> Result<Vec<SeriesGroupAggregate>, StatusError> {
-        let Some(range) = self.checked_range(caller, query.start_ms + 1, query.end_ms).await? else {
+        let Some(range) = self.checked_range(request, query.start_ms + 1, query.end_ms).await? else {
             return Ok(Default::default());
         };
-        let selection = ProfileSelectionCriteria {
-            profile_type: Some(query.profile_type.clone()),
-            selector: query.selector.clone(),
-            range,
-        };
+        let selection =
+            Selection { profile_type: Some(query.profile_type.clone()), selector: query.selector.clone(), range };
         let group_by = query.group_by.clone();
         let functions = FunctionSelector::Names(query.function.iter().cloned().collect());
         let asked = FunctionSeriesQuery {
@@ -39,7 +36,7 @@ impl QueryApi {
         };
         let selections = std::slice::from_ref(&asked.selection);
         let (selection, readings) =
-            ResolvedSelection::resolve(self, caller, selections, &asked, None, Detail::Processes).await?;
+            ResolvedSelection::resolve(self, request, selections, &asked, None, Detail::Processes).await?;
         let total = readings.total();
         if total.profiles == 0 {
             return Ok(Vec::new());

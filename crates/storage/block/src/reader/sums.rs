@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use arrow_array::types::Int64Type;
-use flamelake_model::coverage::ConsecutivePushesSummary;
+use flamelake_model::coverage::PushSummary;
 use flamelake_model::rows::SampleBatch;
 use flamelake_model::{DAY_MS, TimestampMs, TimestampNs, label_name};
 
@@ -130,14 +130,8 @@ fn decode(row: [i64; 9], pushers: ProfileTotalsSectionKind, known: &Range<i64>) 
     let last_ms = first_ms.checked_add(spread_ms)?;
     let pushes = pushes.try_into().ok()?;
     let timed_pushes = timed_pushes.try_into().ok()?;
-    let summary = ConsecutivePushesSummary {
-        first_ms,
-        last_ms,
-        end_ms: last_ms.checked_add(tail_ms)?,
-        pushes,
-        timed_pushes,
-        duration_ns,
-    };
+    let summary =
+        PushSummary { first_ms, last_ms, end_ms: last_ms.checked_add(tail_ms)?, pushes, timed_pushes, duration_ns };
     let is_valid = pushes > 0
         && known.contains(&series)
         && known.contains(&owner)

@@ -8,7 +8,7 @@
 use std::collections::BTreeMap;
 
 use arrow_array::Int64Array;
-use flamelake_model::coverage::{ConsecutivePushesSummary, POOL_WEIGHT_LABEL_MULTIPLIER};
+use flamelake_model::coverage::{POOL_WEIGHT_LABEL_MULTIPLIER, PushSummary};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_gauge_series, label_name};
 
@@ -65,7 +65,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
         let rows = pushes.summarise_pool(&pool);
         if rows.len() as i64 * MINUTE_MS >= POOL_MS_MIN {
             of_pools.extend(rows);
-            let summary = ConsecutivePushesSummary::from_single_profile(0, weight);
+            let summary = PushSummary::from_single_profile(0, weight);
             for own in &pool.processes {
                 members.extend(own.iter().map(|&series| ProfileTotalsRow {
                     series,
@@ -109,7 +109,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
 }
 
 fn encode(&ProfileTotalsRow { series, owner, summary, total }: &ProfileTotalsRow) -> [i64; 9] {
-    let ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = summary;
+    let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = summary;
     [
         series.into(),
         owner.into(),
@@ -161,8 +161,7 @@ impl Pushes<'_> {
     /// Returns one unmerged row for each profile of a series.
     fn rows_of(&self, series: u32) -> impl Iterator<Item = ProfileTotalsRow> {
         self.series[series as usize].1.iter().zip(&self.owners[series as usize]).map(move |(row, &owner)| {
-            let summary =
-                ConsecutivePushesSummary::from_single_profile(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
+            let summary = PushSummary::from_single_profile(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
             ProfileTotalsRow { series, owner, summary, total: row.total }
         })
     }
@@ -231,13 +230,11 @@ impl Pushes<'_> {
             return None;
         }
         let rows = process.iter().flat_map(|at| self.rows_of(*at)).filter(|row| row.owner == row.series);
-        let mut pushes: Vec<ConsecutivePushesSummary> = rows.map(|row| row.summary).collect();
+        let mut pushes: Vec<PushSummary> = rows.map(|row| row.summary).collect();
         pushes.sort_by_key(|push| push.first_ms);
-        let follows = |pair: &[ConsecutivePushesSummary]| {
-            2 * (pair[1].first_ms - pair[0].end_ms).abs() < pair[0].end_ms - pair[0].first_ms
-        };
-        let is_short =
-            |push: &ConsecutivePushesSummary| (1..=MINUTE_MS + MINUTE_MS / 10).contains(&(push.end_ms - push.first_ms));
+        let follows =
+            |pair: &[PushSummary]| 2 * (pair[1].first_ms - pair[0].end_ms).abs() < pair[0].end_ms - pair[0].first_ms;
+        let is_short = |push: &PushSummary| (1..=MINUTE_MS + MINUTE_MS / 10).contains(&(push.end_ms - push.first_ms));
         let (last, others) = pushes.split_last()?;
         let weight = (last.first_ms - pushes[0].first_ms) as f64 * 1e6
             / others.iter().map(|other| other.duration_ns as f64).sum::<f64>();
@@ -252,7 +249,7 @@ impl Pushes<'_> {
         let mut joined = 0;
         let to_pool = |row: ProfileTotalsRow| {
             // If a push was split into several series, each series adds its total. Only the first series counts the push and its duration.
-            let uncounted = ConsecutivePushesSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
+            let uncounted = PushSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
             ProfileTotalsRow {
                 series: first,
                 owner: first,

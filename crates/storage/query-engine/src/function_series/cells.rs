@@ -5,7 +5,7 @@ use flamelake_model::function_series::{
     AllFunctionsTotalSeries, FUNCTION_SERIES_POINTS_MAX, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult,
     FunctionTimeSeries, TotalOfAllFunctionsAtTime,
 };
-use flamelake_model::table::SelfAndTotalByFunction;
+use flamelake_model::table::UnpackedRows;
 use flamelake_model::top_k::{SelfAndTotal, SelfAndTotalByNameId};
 use flamelake_symbols::SymbolSource;
 use foldhash::{HashMap, HashMapExt};
@@ -110,7 +110,7 @@ impl FunctionSeriesBuilder {
     }
 
     /// Records the self and total value of every function in `table`, for one time bucket and one combination of `group_by` label values.
-    pub(super) fn add_table(&mut self, Cell { bucket, group }: Cell, table: &SelfAndTotalByFunction) {
+    pub(super) fn add_table(&mut self, Cell { bucket, group }: Cell, table: &UnpackedRows) {
         for (name, [own, total]) in table.iter() {
             let function = self.functions.get(name).copied().unwrap_or_else(|| self.add_function(name));
             self.points.entry((group, function)).or_default().push((bucket, (own, total)));

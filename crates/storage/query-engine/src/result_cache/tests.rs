@@ -1,6 +1,6 @@
 //! Tests the rules by which results are kept and evicted.
 
-use flamelake_model::top_k::DataSourceCallTree;
+use flamelake_model::top_k::TrieSum;
 use flamelake_model::tree::Tree;
 
 use super::*;
@@ -98,7 +98,7 @@ fn a_value_that_a_query_holds_is_not_evicted() {
 fn a_call_trie_counts_once_and_as_long_as_a_value_holds_it() {
     let mut tree = Tree::new();
     tree.add(["main", "work"], 1);
-    let trie = Arc::clone(DataSourceCallTree::from(&tree).trie());
+    let trie = Arc::clone(TrieSum::from(&tree).trie());
     let cache = SharedQueryResultCache::new(1 << 20);
     let query = begin(&cache, "shop");
     let insert = |key: u32, tries| assert!(query.try_insert(&CacheKey::from_inputs(&key), &Arc::new(Value(tries))));

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::coverage::ProfilingActivity;
+use flamelake_model::coverage::Coverage;
 use flamelake_model::empty_profile;
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService, fingerprint_process};
 use flamelake_model::query::kind;
@@ -22,7 +22,7 @@ fn pushes() -> Vec<TestProfile> {
     ]
 }
 
-fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNamesByService) -> ProfilingActivity {
+fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabelNamesByService) -> Coverage {
     let query = Query {
         selection: selection(selector, 0, 100),
         filter: SampleFilter::default(),
@@ -37,8 +37,8 @@ fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabe
     found
 }
 
-fn describe(coverage: &ProfilingActivity) -> Vec<String> {
-    let line = |process: &flamelake_model::coverage::ProcessProfilingActivity| {
+fn describe(coverage: &Coverage) -> Vec<String> {
+    let line = |process: &flamelake_model::coverage::ProcessCoverage| {
         let sums = process
             .groups
             .iter()

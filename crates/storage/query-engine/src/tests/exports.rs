@@ -1,9 +1,7 @@
 //! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
 use flamelake_model::query::kind;
-use flamelake_model::top_k::{
-    CallTreeSet, HeaviestCallTreeNodes, HeaviestNodesRequest, HeaviestNodesSearch as _, TopKSearchOutcome,
-};
+use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestNodesSearch as _, SumSet, TopKSearchOutcome};
 use flamelake_pprof::{
     FlameGraphCutoff, PprofBuilder, PprofMetadata, UnsymbolisedLocationPolicy, try_append_pprof_metadata,
 };
@@ -60,13 +58,13 @@ fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
 }
 
 fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> HeaviestCallTreeNodes<1> {
-    let demand = HeaviestNodesRequest::for_first_round(max_nodes);
+    let demand = Demand::for_first_round(max_nodes);
     let query =
         Query::new(selection("{}", 0, 1000), kind::CallTree { demand: demand.clone() }).with_filter(filter.clone());
     let mut merger = PartialAnswerMerger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
     match HeaviestCallTreeNodes::search_server_results(
-        [*Box::<CallTreeSet>::try_from(merger.finish().unwrap().result).unwrap()],
+        [*Box::<SumSet>::try_from(merger.finish().unwrap().result).unwrap()],
         max_nodes,
         &demand,
     ) {

@@ -8,7 +8,7 @@ use flamelake_model::query::kind;
 
 use super::*;
 
-fn found(selection: ProfileSelectionCriteria, text: &str, limit: usize) -> FunctionSearchResult {
+fn found(selection: Selection, text: &str, limit: usize) -> FunctionSearchResult {
     let functions = FunctionRegex::containing(text).unwrap();
     let query = Query::new(selection, kind::FunctionSearch { functions, limit });
     match ask(&fleet(), &query).result {
@@ -60,8 +60,7 @@ fn selectors_choose_services_and_narrow_times_and_types() {
         ["idle: a process_cpu f 200..200"],
         "functions are listed per partition, so `idle` is found although this pod never calls it"
     );
-    let typed =
-        ProfileSelectionCriteria { profile_type: Some(ProfileType::parse(HEAP).unwrap()), ..untyped("{}", 0, 1000) };
+    let typed = Selection { profile_type: Some(ProfileType::parse(HEAP).unwrap()), ..untyped("{}", 0, 1000) };
     assert_eq!(lines(&found(typed, "main", 10)), ["main: a memory f 300..300"]);
 }
 

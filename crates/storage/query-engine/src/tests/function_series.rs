@@ -192,7 +192,7 @@ proptest! {
         filter in any_filter(),
     ) {
         let profiles: Vec<TestProfile> = pushes.into_iter().flatten().collect();
-        let selection = ProfileSelectionCriteria { profile_type: Some(ProfileType::parse(CPU).unwrap()), ..query.selection.clone() };
+        let selection = Selection { profile_type: Some(ProfileType::parse(CPU).unwrap()), ..query.selection.clone() };
         // Stack filters are tested separately, in the module `stack_filter`.
         let filter = SampleFilter { stacks: None, ..filter };
         let query = FunctionSeriesQuery { selection, filter, kind: kind::FunctionSeries { functions, group_by: vec!["pod".to_owned()], step_ms } };

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::query::{FunctionSeriesResult, kind};
 use flamelake_model::stack_filter::StackFilter;
-use flamelake_model::table::{FunctionTable, PackedFunctionSums};
-use flamelake_model::top_k::DataSourceCallTree;
+use flamelake_model::table::{FunctionTable, PackedRows};
+use flamelake_model::top_k::TrieSum;
 use flamelake_model::tree::Tree;
 
 use super::*;
@@ -63,13 +63,11 @@ fn own_code_leaves_out_a_library_that_only_its_stack_reveals() {
 
         let selection = selection("{}", 0, 2_000);
         let functions = FunctionSelector::All;
-        let table = ask(
-            &fleet,
-            &Query::new(selection, kind::Table { functions, is_by_service: false }).with_filter(filter),
-        );
+        let table =
+            ask(&fleet, &Query::new(selection, kind::Table { functions, is_by_service: false }).with_filter(filter));
         let tree = Tree::try_from(graph.result).unwrap();
-        let expected = DataSourceCallTree::from(&tree).function_sums(&FunctionSelector::All);
-        assert_eq!(FunctionTable::try_from(table.result).unwrap(), PackedFunctionSums::from(&expected).into(), "{text}");
+        let expected = TrieSum::from(&tree).fold_rows(&FunctionSelector::All);
+        assert_eq!(FunctionTable::try_from(table.result).unwrap(), PackedRows::from(&expected).into(), "{text}");
     }
 }
 
@@ -82,8 +80,8 @@ proptest! {
         let graph = ask(&fleet, &Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter.clone()));
         let table = ask(&fleet, &Query::new(selection, kind::Table { functions: FunctionSelector::All, is_by_service: false }).with_filter(filter));
         let tree = Tree::try_from(graph.result).unwrap();
-        let expected = DataSourceCallTree::from(&tree).function_sums(&FunctionSelector::All);
-        prop_assert_eq!((FunctionTable::try_from(table.result).unwrap(), table.stats), (PackedFunctionSums::from(&expected).into(), graph.stats));
+        let expected = TrieSum::from(&tree).fold_rows(&FunctionSelector::All);
+        prop_assert_eq!((FunctionTable::try_from(table.result).unwrap(), table.stats), (PackedRows::from(&expected).into(), graph.stats));
     }
 
     #[test]

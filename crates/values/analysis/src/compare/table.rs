@@ -16,7 +16,7 @@ use std::cell::Cell;
 use std::cmp::Reverse;
 
 use flamelake_model::function_series::SelfOrTotal;
-use flamelake_model::top_k::{CallPathId, CallTreeSet};
+use flamelake_model::top_k::{CallPathId, SumSet};
 
 use self::function_trie::{FunctionTrie, NumberedPaths};
 use self::functions::{FunctionNumbers, match_anonymous};
@@ -105,8 +105,8 @@ impl ComparisonTable {
     /// Creates a table without rows from the call trees of the baseline and of the candidate. The values of each tree are multiplied by the
     /// weight beside it. `typical_value_per_sample` is the value that most profilers record for one sample, such as 10 ms.
     pub fn new(
-        baseline_trees_and_weights: &[(CallTreeSet, f64)],
-        candidate_trees_and_weights: &[(CallTreeSet, f64)],
+        baseline_trees_and_weights: &[(SumSet, f64)],
+        candidate_trees_and_weights: &[(SumSet, f64)],
         typical_value_per_sample: f64,
     ) -> Self {
         let trees = [baseline_trees_and_weights, candidate_trees_and_weights];
@@ -117,7 +117,7 @@ impl ComparisonTable {
     /// trees.
     pub fn with_paths(
         paths: StablePaths,
-        trees_and_weights: [&[(CallTreeSet, f64)]; 2],
+        trees_and_weights: [&[(SumSet, f64)]; 2],
         parameters: &ComparisonParameters,
     ) -> Self {
         Self::build(paths, trees_and_weights, parameters.typical_value_per_sample(), parameters.compares_waits())
@@ -125,7 +125,7 @@ impl ComparisonTable {
 
     fn build(
         mut paths: StablePaths,
-        trees_and_weights: [&[(CallTreeSet, f64)]; 2],
+        trees_and_weights: [&[(SumSet, f64)]; 2],
         typical_value_per_sample: f64,
         are_waits: bool,
     ) -> Self {

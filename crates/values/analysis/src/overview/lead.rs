@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::difference::Difference;
 use super::topic::is_lock_wait_measurement;
-use super::{PerformanceHint, ServiceMark};
+use super::{FirstLead, Lead};
 use crate::finding::{Finding, FindingKind};
 use crate::watch::TimeSpan;
 
@@ -61,9 +61,9 @@ impl LeadKind {
 
 /// A lead, with what is needed to order it and to recognise its duplicates.
 #[derive(Clone, Debug)]
-pub struct Lead {
+pub struct LeadCandidate {
     /// What the overview shows.
-    pub hint: PerformanceHint,
+    pub hint: Lead,
     /// The time of the trouble.
     pub span: TimeSpan,
     /// Whether the trouble is more than a spike.
@@ -74,9 +74,9 @@ pub struct Lead {
     pub pod: Option<String>,
 }
 
-impl Lead {
+impl LeadCandidate {
     /// Creates the lead that tells of a difference.
-    pub fn from_difference(hint: PerformanceHint, difference: &Difference) -> Self {
+    pub fn from_difference(hint: Lead, difference: &Difference) -> Self {
         let Difference { span, is_lasting, is_ongoing, .. } = *difference;
         Self { hint, span, is_lasting, is_ongoing, pod: difference.pod.clone() }
     }
@@ -120,11 +120,11 @@ impl Lead {
 
 /// The leads of one service. Lasting ones come first, of those the faults, and of those the ones that still go on.
 #[derive(Debug, Default)]
-pub struct LeadList(Vec<Lead>);
+pub struct LeadList(Vec<LeadCandidate>);
 
 impl LeadList {
     /// Adds a lead, unless another lead already tells of the same trouble.
-    pub fn add(&mut self, lead: Lead) {
+    pub fn add(&mut self, lead: LeadCandidate) {
         match self.0.iter_mut().find(|known| known.tells_of(&lead)) {
             Some(known) => known.absorb(lead),
             None => self.0.push(lead),
@@ -144,7 +144,7 @@ impl LeadList {
 
     /// Whether no further lead can become the mark, because there is a fault that goes on and that none of the `findings` replaces.
     pub fn is_mark_settled(&self, findings: &[Finding]) -> bool {
-        let is_current_fault = |lead: &&Lead| lead.is_lasting && lead.is_ongoing && lead.hint.kind.is_fault();
+        let is_current_fault = |lead: &&LeadCandidate| lead.is_lasting && lead.is_ongoing && lead.hint.kind.is_fault();
         self.0.iter().filter(is_current_fault).any(|lead| !lead.is_told_by(findings))
     }
 
@@ -154,18 +154,18 @@ impl LeadList {
     }
 
     /// Returns the leads that an overview shows beside its open `findings`.
-    pub fn into_hints(self, findings: &[Finding]) -> Vec<PerformanceHint> {
+    pub fn into_hints(self, findings: &[Finding]) -> Vec<Lead> {
         self.0.into_iter().filter(|lead| !lead.is_told_by(findings)).map(|lead| lead.hint).collect()
     }
 
     /// Returns the mark for the first lead that lasts and still goes on. A fault that one of the `findings` replaces is the last resort
     /// among the faults, because the start page also lists that finding.
-    pub fn into_mark(self, findings: &[Finding]) -> Option<ServiceMark> {
+    pub fn into_first_lead(self, findings: &[Finding]) -> Option<FirstLead> {
         let current = self.0.into_iter().filter(|lead| lead.is_lasting && lead.is_ongoing);
-        let Lead { hint, pod, .. } =
+        let LeadCandidate { hint, pod, .. } =
             current.min_by_key(|lead| (!lead.hint.kind.is_fault(), lead.is_told_by(findings)))?;
         let kind = if hint.kind == LeadKind::Rise && pod.is_some() { "pod" } else { hint.kind.name() };
-        Some(ServiceMark {
+        Some(FirstLead {
             service: hint.to.service,
             tenant: None,
             kind: kind.to_owned(),
@@ -181,16 +181,16 @@ mod tests {
     use super::*;
     use crate::overview::ProfileQueryDescription;
 
-    fn lead(kind: LeadKind, function: &str, is_ongoing: bool) -> Lead {
+    fn lead(kind: LeadKind, function: &str, is_ongoing: bool) -> LeadCandidate {
         let to = ProfileQueryDescription { function: function.to_owned(), ..ProfileQueryDescription::default() };
-        let hint = PerformanceHint { kind, to, ..PerformanceHint::default() };
-        Lead { hint, span: TimeSpan::new(0, 1), is_lasting: true, is_ongoing, pod: None }
+        let hint = Lead { kind, to, ..Lead::default() };
+        LeadCandidate { hint, span: TimeSpan::new(0, 1), is_lasting: true, is_ongoing, pod: None }
     }
 
-    fn mark(leads: &[Lead], findings: &[Finding]) -> Option<(String, bool)> {
+    fn mark(leads: &[LeadCandidate], findings: &[Finding]) -> Option<(String, bool)> {
         let mut list = LeadList::default();
         leads.iter().for_each(|lead| list.add(lead.clone()));
-        list.into_mark(findings).map(|mark| (mark.kind, mark.is_fault))
+        list.into_first_lead(findings).map(|mark| (mark.kind, mark.is_fault))
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! The start and the end of the profiled time need a correction. Suppose that two pods run all the time, but the first push of one comes 10
 //! s after that of the other. Both are counted from the earlier push, because they would otherwise add up to less than two pods.
 
-use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, ConsecutivePushesSummary};
+use flamelake_model::coverage::{CONTINUOUS_PROFILING_GAP_MAX_MS, PushSummary};
 
 /// A gap between two pushes that is longer than this is never taken for the regular push interval, even if such gaps recur. The value
 /// allows for one scrape per hour.
@@ -97,9 +97,9 @@ impl ProfilingPeriod {
     }
 }
 
-/// Estimates the push interval of one process, and finds its pauses, from the gaps between its pushes. Each [`ConsecutivePushesSummary`]
+/// Estimates the push interval of one process, and finds its pauses, from the gaps between its pushes. Each [`PushSummary`]
 /// describes one *batch* of pushes. The second field is set if a sampling rule drops some of the process's profiles.
-struct Rhythm<'a>(&'a [ConsecutivePushesSummary], Option<Sampled>);
+struct Rhythm<'a>(&'a [PushSummary], Option<Sampled>);
 
 /// Estimated gaps between the stored pushes of a process, when a sampling rule drops some of its profiles at random. One gap then does not
 /// predict the next, so these statistics are used instead.
@@ -111,7 +111,7 @@ struct Sampled {
 }
 
 impl Sampled {
-    fn new(summaries: &[ConsecutivePushesSummary], kept_share: f64) -> Option<Self> {
+    fn new(summaries: &[PushSummary], kept_share: f64) -> Option<Self> {
         let first = summaries.first().filter(|_| kept_share < 1.0)?;
         let last = summaries.last()?;
         let pushes = summaries.iter().map(|summary| summary.pushes).sum::<u64>() as f64;
@@ -170,7 +170,7 @@ impl Rhythm<'_> {
 /// A sampling rule may have kept only the fraction `kept_share` of the profiles. Each kept profile then also represents the dropped
 /// profiles that followed it.
 pub(super) fn hold_summaries(
-    summaries: &[ConsecutivePushesSummary],
+    summaries: &[PushSummary],
     are_states: bool,
     kept_share: f64,
     range_end_ms: i64,
@@ -180,8 +180,8 @@ pub(super) fn hold_summaries(
     let measured_ms = length(&unite(summaries.iter().map(|summary| (summary.first_ms, summary.end_ms))));
     let recorded_ms: f64 = summaries.iter().map(|summary| summary.duration_ns as f64 / 1e6).sum();
     let is_alone = recorded_ms <= measured_ms as f64 * OVERLAP_FACTOR;
-    let period = |(at, summary): (usize, &ConsecutivePushesSummary)| {
-        let ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
+    let period = |(at, summary): (usize, &PushSummary)| {
+        let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
         // Some of these profiles may not state a duration. Assume that each of them lasted as long as the mean of the profiles that do
         // state one.
         let duration_ns = (duration_ns as f64 * pushes as f64 / timed_pushes.max(1) as f64) as i64;
@@ -238,11 +238,9 @@ pub(super) fn hold_summaries(
 
 /// Computes how much time the pushes of a pool represent, as [`hold_summaries`] does for one process. A pool is a precomputed sum over many
 /// similar processes. All its profiles have the given `weight`.
-pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ProfilingPeriod> {
+pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ProfilingPeriod> {
     let mut periods: Vec<ProfilingPeriod> = Vec::with_capacity(summaries.len());
-    for (at, &ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in
-        summaries.iter().enumerate()
-    {
+    for (at, &PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in summaries.iter().enumerate() {
         let next_ms =
             summaries.get(at + 1).map(|next| next.first_ms).filter(|next_ms| *next_ms - end_ms <= end_ms - last_ms);
         // This sum covers many processes, which stop profiling at different times, so its last period has no clear end. Choose the end so
@@ -277,8 +275,8 @@ pub(super) fn hold_pool(summaries: &[ConsecutivePushesSummary], weight: f64) -> 
 
 /// Computes how much time each hourly sum of profiles represents, as [`hold_summaries`] does for ordinary pushes. Such a sum already
 /// records that time. The total duration of its profiles shows how many processes ran in that time.
-pub(super) fn hold_hourly(summaries: &[ConsecutivePushesSummary], weight: f64) -> Vec<ProfilingPeriod> {
-    let period = |&ConsecutivePushesSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
+pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ProfilingPeriod> {
+    let period = |&PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
         let from_ms = first_ms;
         let until_ms = if duration_ns > 0 { end_ms } else { first_ms };
         let pushes = pushes.max(1);

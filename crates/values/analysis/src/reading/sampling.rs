@@ -1,7 +1,7 @@
 //! Determines which fraction of a process's profiles was stored, when sampling rules drop profiles during ingestion
 //! (docs/ingest.md#usage-groups-and-sampling).
 
-use flamelake_model::coverage::SampleSumsOfLabelGroup;
+use flamelake_model::coverage::GroupTotals;
 
 use super::{ProcessPushHistory, QueryResultCaveat};
 
@@ -9,7 +9,7 @@ use super::{ProcessPushHistory, QueryResultCaveat};
 ///
 /// The key of each group starts with the values of the group-by labels, and `labels` is their number. A JSON annotation with the kept
 /// fraction can follow. This function removes the annotation from each key.
-pub(super) fn take_kept_share(groups: &mut Vec<SampleSumsOfLabelGroup>, labels: usize) -> f64 {
+pub(super) fn take_kept_share(groups: &mut Vec<GroupTotals>, labels: usize) -> f64 {
     let mut lowest = 1.0_f64;
     for sums in groups.iter_mut().filter(|sums| sums.group.len() > labels) {
         lowest = sums.group.drain(labels..).flatten().filter_map(|text| probability(&text)).fold(lowest, f64::min);
@@ -19,7 +19,7 @@ pub(super) fn take_kept_share(groups: &mut Vec<SampleSumsOfLabelGroup>, labels: 
         let is_same = next.group == sums.group;
         if is_same {
             sums.sums.append(&mut next.sums);
-            SampleSumsOfLabelGroup::sort_and_sum_duplicates(&mut sums.sums);
+            GroupTotals::sort_and_sum_duplicates(&mut sums.sums);
         }
         is_same
     });

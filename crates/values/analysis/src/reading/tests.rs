@@ -3,7 +3,7 @@
 mod charts;
 mod money;
 
-use flamelake_model::coverage::{ConsecutivePushesSummary, ProcessProfilingActivity};
+use flamelake_model::coverage::{ProcessCoverage, PushSummary};
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::{TimeRange, TimestampMs};
 use proptest::prelude::*;
@@ -42,25 +42,21 @@ fn process(pod: &str) -> Labels {
 fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms: Option<i64>) -> ProfileAggregator {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let steps = TimeSteps::new(range, step_ms);
-    let mut coverage = ProfilingActivity::new(steps.push_summary_resolution_ms());
+    let mut coverage = Coverage::new(steps.push_summary_resolution_ms());
     for push in pushes {
         for (at, (handler, value)) in push.values.iter().enumerate() {
             let label = |name: &&str| {
                 Some(if *name == "pod" { push.pod } else { handler }.to_owned()).filter(|it| !it.is_empty())
             };
-            let mut summary =
-                ConsecutivePushesSummary::from_single_profile(START_MS + push.time_ms, push.duration_ms * 1_000_000);
+            let mut summary = PushSummary::from_single_profile(START_MS + push.time_ms, push.duration_ms * 1_000_000);
             if at > 0 {
                 summary.pushes = 0;
                 summary.timed_pushes = 0;
                 summary.duration_ns = 0;
             }
-            let groups =
-                vec![SampleSumsOfLabelGroup { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
-            let processes =
-                vec![ProcessProfilingActivity { labels: process(push.pod), summaries: vec![summary], groups }];
-            coverage
-                .merge(ProfilingActivity { processes, ..ProfilingActivity::new(steps.push_summary_resolution_ms()) });
+            let groups = vec![GroupTotals { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
+            let processes = vec![ProcessCoverage { labels: process(push.pod), summaries: vec![summary], groups }];
+            coverage.merge(Coverage { processes, ..Coverage::new(steps.push_summary_resolution_ms()) });
         }
     }
     let mut sample_labels = SampleLabelNamesByService::default();

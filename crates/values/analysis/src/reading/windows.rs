@@ -334,9 +334,7 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_model::coverage::{
-        ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup,
-    };
+    use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
     use flamelake_model::process::SampleLabelNamesByService;
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
 
@@ -347,34 +345,27 @@ mod tests {
     const LATER: i64 = 100_000;
 
     /// A process that uses one unit per millisecond, and profiles `duration` seconds of every `interval`.
-    fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessProfilingActivity {
+    fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessCoverage {
         let summaries = (start..end)
             .step_by(interval as usize)
-            .map(|at| ConsecutivePushesSummary::from_single_profile(at * 1000, duration * 1_000_000_000));
-        let summaries: Vec<ConsecutivePushesSummary> = summaries.collect();
+            .map(|at| PushSummary::from_single_profile(at * 1000, duration * 1_000_000_000));
+        let summaries: Vec<PushSummary> = summaries.collect();
         let sums = (0..summaries.len() as u32).map(|at| (at, duration * 1000)).collect();
-        ProcessProfilingActivity {
-            labels: Labels::default(),
-            summaries,
-            groups: vec![SampleSumsOfLabelGroup { group: Vec::new(), sums }],
-        }
+        ProcessCoverage { labels: Labels::default(), summaries, groups: vec![GroupTotals { group: Vec::new(), sums }] }
     }
 
-    fn read_coverage(processes: &[ProcessProfilingActivity]) -> ProfileAggregator {
+    fn read_coverage(processes: &[ProcessCoverage]) -> ProfileAggregator {
         let scope = ProfileAggregationParams {
             profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
             steps: TimeSteps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
             group_by: Vec::new(),
             sample_labels: SampleLabelNamesByService::default(),
         };
-        ProfileAggregator::new(
-            vec![ProfilingActivity { processes: processes.to_vec(), ..ProfilingActivity::new(1) }],
-            scope,
-        )
+        ProfileAggregator::new(vec![Coverage { processes: processes.to_vec(), ..Coverage::new(1) }], scope)
     }
 
     /// The units per millisecond of all processes together. They form one cohort if cells are longer than a millisecond.
-    fn rates(processes: &[ProcessProfilingActivity], ends: &[i64], window: i64, now: i64, cell_ms: i64) -> Vec<f64> {
+    fn rates(processes: &[ProcessCoverage], ends: &[i64], window: i64, now: i64, cell_ms: i64) -> Vec<f64> {
         let readings = read_coverage(processes);
         let processes = readings.profiled_processes();
         let windows = RateWindows::new(processes, ends, window * 1000, now * 1000);
@@ -394,7 +385,7 @@ mod tests {
         (start_ms..=end_ms).step_by(step_ms).collect()
     }
 
-    fn rate(processes: &[ProcessProfilingActivity], end: i64, window: i64, now: i64) -> Option<f64> {
+    fn rate(processes: &[ProcessCoverage], end: i64, window: i64, now: i64) -> Option<f64> {
         rates(processes, &[end * 1000], window, now, 1).first().copied()
     }
 
@@ -437,7 +428,7 @@ mod tests {
     #[test]
     fn a_profile_without_a_duration_counts_at_its_own_time() {
         let mut mixed = process(0, 120, 60, 60);
-        mixed.summaries[1] = ConsecutivePushesSummary::from_single_profile(60_000, 0);
+        mixed.summaries[1] = PushSummary::from_single_profile(60_000, 0);
         let mixed = [mixed];
         assert_eq!([59, 60, 70].map(|end| rate(&mixed, end, 10, LATER)), [Some(1.0), Some(7.0), None]);
     }

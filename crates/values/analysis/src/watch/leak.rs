@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, HashMap};
 use flamelake_model::HOUR_MS;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::package::is_application_code;
-use flamelake_model::top_k::DataSourceCallTree;
+use flamelake_model::top_k::TrieSum;
 use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
@@ -108,13 +108,8 @@ pub fn list_leak_candidates(merged_profiles: &Tree, merged_profile_count: u64) -
             values.push((node, value));
         }
     }
-    let stacks = DataSourceCallTree::new(
-        values,
-        calls.len(),
-        |node| calls[node as usize],
-        |name| merged_profiles.name_text(name),
-    );
-    let sums = stacks.function_sums(&FunctionSelector::All);
+    let stacks = TrieSum::new(values, calls.len(), |node| calls[node as usize], |name| merged_profiles.name_text(name));
+    let sums = stacks.fold_rows(&FunctionSelector::All);
     let merged_profile_count = merged_profile_count.max(1) as f64;
     let site = |(name, [_, total]): (&str, [i64; 2])| {
         Some(LeakCandidate {

@@ -9,7 +9,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use super::*;
-use crate::coverage::{ConsecutivePushesSummary, ProcessProfilingActivity, ProfilingActivity, SampleSumsOfLabelGroup};
+use crate::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
 use crate::function_index::FunctionOccurrence;
 use crate::function_index::FunctionSearchResult;
 use crate::function_series::{FunctionRegex, FunctionSelector, TotalOfAllFunctionsAtTime};
@@ -17,11 +17,11 @@ use crate::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfile
 use crate::query::TimeSpan;
 use crate::query::{
     AllFunctionsTotalSeries, ExemplarCandidate, ExemplarKind, FunctionSeriesPoint, FunctionSeriesResult,
-    FunctionTimeSeries, Kind, PartialTimeSeries, PartialTimeSeriesPoint, ProfileSelectionCriteria, SampleFilter, kind,
+    FunctionTimeSeries, Kind, PartialTimeSeries, PartialTimeSeriesPoint, SampleFilter, Selection, kind,
 };
 use crate::selector::Selector;
-use crate::table::PackedFunctionSums;
-use crate::top_k::HeaviestNodesRequest;
+use crate::table::PackedRows;
+use crate::top_k::Demand;
 use crate::tree::Tree;
 use crate::{ErrorCode, Label, Labels, ProfileId, TimeRange, TimestampMs, TimestampNs};
 
@@ -49,9 +49,9 @@ impl PprofAccumulator for Stacks {
     }
 }
 
-fn selection() -> ProfileSelectionCriteria {
+fn selection() -> Selection {
     let range = TimeRange::new(TimestampMs(1), TimestampMs(1000)).unwrap();
-    ProfileSelectionCriteria { profile_type: None, selector: Selector::all(), range }
+    Selection { profile_type: None, selector: Selector::all(), range }
 }
 
 /// One query of each kind.
@@ -91,7 +91,7 @@ fn queries() -> Vec<Query> {
 }
 
 /// The result for one random row. The value ranges are small, so that rows often share a group, point or dot.
-fn row(query: &Query, rng: &mut StdRng) -> PartialResultWithStats {
+fn row(query: &Query, rng: &mut StdRng) -> PartialAnswer {
     let mut one_of = |count: u8| rng.random_range(0..count);
     let name = one_of(12);
     let pod = one_of(3);
@@ -110,9 +110,7 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialResultWithStats {
             tree.add(["main", &format!("f{name}"), "leaf"].into_iter().take(usize::from(pod) + 1), value);
             PartialResult::from(tree)
         }
-        Kind::Table(_) => {
-            PartialResult::Table(PackedFunctionSums::from_iter([(&*format!("f{name}"), [0, value])]).into())
-        }
+        Kind::Table(_) => PartialResult::Table(PackedRows::from_iter([(&*format!("f{name}"), [0, value])]).into()),
         Kind::Pprof(_) => PartialResult::Pprof(if pod == 0 { Vec::new() } else { vec![name] }),
         Kind::TimeSeries(_) => {
             let annotations = vec![Label { name: "kept".into(), value: at.to_string().into() }];
@@ -146,10 +144,10 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialResultWithStats {
             PartialResult::Heatmap(vec![HeatmapDotGroup { group, dots: vec![HeatmapDot { key, value, labels }] }])
         }
         Kind::Coverage(asked) => {
-            let summaries = vec![ConsecutivePushesSummary::from_single_profile(timestamp.0, value)];
-            let groups = vec![SampleSumsOfLabelGroup { group, sums: vec![(0, value)] }];
-            let processes = vec![ProcessProfilingActivity { labels, summaries, groups }];
-            PartialResult::Coverage(ProfilingActivity { processes, ..ProfilingActivity::new(asked.cell_ms) })
+            let summaries = vec![PushSummary::from_single_profile(timestamp.0, value)];
+            let groups = vec![GroupTotals { group, sums: vec![(0, value)] }];
+            let processes = vec![ProcessCoverage { labels, summaries, groups }];
+            PartialResult::Coverage(Coverage { processes, ..Coverage::new(asked.cell_ms) })
         }
         Kind::TimeSpan(_) => {
             let at = timestamp.to_ns();
@@ -157,7 +155,7 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialResultWithStats {
         }
     };
     let excluded = if id == 0 { vec![format!("block {name}")] } else { Vec::new() };
-    PartialResultWithStats {
+    PartialAnswer {
         result,
         stats: QueryStats { samples: 1, profiles: 2, excluded, ring_epoch: u64::from(at), head_start: None },
     }
@@ -166,8 +164,8 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialResultWithStats {
 fn merged(
     query: &Query,
     bounds: ResultSizeLimits,
-    parts: impl IntoIterator<Item = PartialResultWithStats>,
-) -> Result<PartialResultWithStats, StatusError> {
+    parts: impl IntoIterator<Item = PartialAnswer>,
+) -> Result<PartialAnswer, StatusError> {
     let mut merger = QueryResultMerger::<Stacks>::with_size_limits(query, bounds);
     parts.into_iter().try_for_each(|part| merger.add(part))?;
     merger.finish()
@@ -177,9 +175,9 @@ fn merged(
 fn spread(
     query: &Query,
     bounds: ResultSizeLimits,
-    rows: &mut [PartialResultWithStats],
+    rows: &mut [PartialAnswer],
     rng: &mut StdRng,
-) -> Result<PartialResultWithStats, StatusError> {
+) -> Result<PartialAnswer, StatusError> {
     rows.shuffle(rng);
     let is_one_source = rows.len() < 2 || rng.random_ratio(1, 3);
     if is_one_source {
@@ -193,16 +191,13 @@ fn spread(
         rest = others;
     }
     // Include the result of a source without rows.
-    parts.push(PartialResultWithStats { result: query.empty_result(), stats: QueryStats::default() });
+    parts.push(PartialAnswer { result: query.empty_result(), stats: QueryStats::default() });
     merged(query, bounds, parts)
 }
 
 /// Renders the result or error as a client sees it, for comparison.
-fn outcome(
-    bounds: ResultSizeLimits,
-    answer: Result<PartialResultWithStats, StatusError>,
-) -> Result<String, StatusError> {
-    let PartialResultWithStats { result, stats } = answer?;
+fn outcome(bounds: ResultSizeLimits, answer: Result<PartialAnswer, StatusError>) -> Result<String, StatusError> {
+    let PartialAnswer { result, stats } = answer?;
     result.check_size(&bounds, true)?;
     let result = match &result {
         PartialResult::Sums(sums) => format!("{:?}", sums.clone().into_merged_tree().folded_stacks()),
@@ -229,8 +224,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
                 function_points: bound(),
                 function_occurrences: bound() / 2,
             };
-            let mut rows: Vec<PartialResultWithStats> =
-                (0..rng.random_range(0..30)).map(|_| row(&query, &mut rng)).collect();
+            let mut rows: Vec<PartialAnswer> = (0..rng.random_range(0..30)).map(|_| row(&query, &mut rng)).collect();
             let expected = outcome(bounds, merged(&query, bounds, rows.iter().cloned()));
             for _ in 0..2 {
                 let spread = spread(&query, bounds, &mut rows, &mut rng);
@@ -244,7 +238,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
 }
 
 /// Builds a result with one series that has `count` points, at the times `from`, `from + 1` and so on.
-fn points(from: i64, count: i64) -> PartialResultWithStats {
+fn points(from: i64, count: i64) -> PartialAnswer {
     let point = |at| PartialTimeSeriesPoint {
         timestamp: TimestampMs(at),
         sum: 1,
@@ -253,7 +247,7 @@ fn points(from: i64, count: i64) -> PartialResultWithStats {
         annotations: Vec::new(),
     };
     let series = PartialTimeSeries { group: vec![None], points: (from..from + count).map(point).collect() };
-    PartialResultWithStats { result: PartialResult::TimeSeries(vec![series]), stats: QueryStats::default() }
+    PartialAnswer { result: PartialResult::TimeSeries(vec![series]), stats: QueryStats::default() }
 }
 
 #[test]
@@ -296,17 +290,14 @@ fn with_little_memory_answers_hold_less() {
 #[test]
 fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
     let queries = queries();
-    let strings =
-        PartialResultWithStats { result: PartialResult::Strings(BTreeSet::new()), stats: QueryStats::default() };
+    let strings = PartialAnswer { result: PartialResult::Strings(BTreeSet::new()), stats: QueryStats::default() };
     let error = merged(&queries[2], ResultSizeLimits::for_memory_limit(u64::MAX), [strings]).unwrap_err();
     assert_eq!(
         error,
         StatusError::internal("internal error: a partial result does not match the query; please report this")
     );
-    let profile = |bytes: &[u8]| PartialResultWithStats {
-        result: PartialResult::Pprof(bytes.to_vec()),
-        stats: QueryStats::default(),
-    };
+    let profile =
+        |bytes: &[u8]| PartialAnswer { result: PartialResult::Pprof(bytes.to_vec()), stats: QueryStats::default() };
     let error = merged(&queries[3], ResultSizeLimits::for_memory_limit(u64::MAX), [profile(b"a"), profile(b"damaged")])
         .unwrap_err();
     assert_eq!(
@@ -326,7 +317,7 @@ fn gaps_are_named_once() {
 
 #[test]
 fn only_few_small_parts_are_quick_to_merge() {
-    let names = |count: usize| PartialResultWithStats {
+    let names = |count: usize| PartialAnswer {
         result: PartialResult::Strings((0..count).map(|name| name.to_string()).collect()),
         stats: QueryStats::default(),
     };
@@ -342,14 +333,13 @@ fn only_few_small_parts_are_quick_to_merge() {
 fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     let mut tree = Tree::new();
     tree.add(["a", "b"], 1);
-    let mut apart = CallTreeSet::default();
-    let mut merged = CallTreeSet::default();
+    let mut apart = SumSet::default();
+    let mut merged = SumSet::default();
     apart.add((&tree).into());
     merged.add_merged_tree(tree.clone());
-    let answer = |result| PartialResultWithStats { result, stats: QueryStats::default() };
-    let [apart, merged] =
-        [apart, merged].map(|tree_set| move || answer(PartialResult::Sums(Box::new(tree_set.clone()))));
-    let query = Query::new(selection(), kind::CallTree { demand: HeaviestNodesRequest::default() });
+    let answer = |result| PartialAnswer { result, stats: QueryStats::default() };
+    let [apart, merged] = [apart, merged].map(|sum_set| move || answer(PartialResult::Sums(Box::new(sum_set.clone()))));
+    let query = Query::new(selection(), kind::CallTree { demand: Demand::default() });
     let mut merger = QueryResultMerger::<Stacks>::new(&query, u64::MAX);
     assert!(merger.is_quick_to_merge(&[apart(), apart()]));
     assert!(

@@ -30,7 +30,7 @@ use super::{PartialResult, Query, Reads};
 use crate::coverage::GroupByValues;
 use crate::label_name::TENANT_ID;
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::{Labels, LabelsBuilder, TenantId, TimeRange, TimestampNs};
 
 /// What a kind of query must say about itself. No method has a default, so that a new kind cannot inherit a wrong answer.
@@ -42,22 +42,13 @@ pub trait QueryKind: Into<Kind> {
     fn reads(&self, filter: &SampleFilter) -> Reads<'_>;
 
     /// See [`Query::scan_time_range`].
-    fn scan_time_range(
-        &self,
-        selection: &ProfileSelectionCriteria,
-        filter: &SampleFilter,
-    ) -> (TimestampNs, TimestampNs);
+    fn scan_time_range(&self, selection: &Selection, filter: &SampleFilter) -> (TimestampNs, TimestampNs);
 
     /// The labels by which the result is divided.
     fn group_by(&self) -> &[String];
 
     /// See [`Query::to_cache_key`].
-    fn to_cache_key(
-        &self,
-        selection: &ProfileSelectionCriteria,
-        filter: &SampleFilter,
-        blocks: CachedBlocks,
-    ) -> Option<Query>;
+    fn to_cache_key(&self, selection: &Selection, filter: &SampleFilter, blocks: CachedBlocks) -> Option<Query>;
 
     /// The result for no rows, into which parts can be merged.
     fn empty_result(&self, limits: &ResultSizeLimits) -> Self::Result;
@@ -86,7 +77,7 @@ macro_rules! kinds {
                 match self { $(Self::$kind(kind) => kind.reads(filter),)* }
             }
 
-            pub(super) fn scan_time_range(&self, selection: &ProfileSelectionCriteria, filter: &SampleFilter) -> (TimestampNs, TimestampNs) {
+            pub(super) fn scan_time_range(&self, selection: &Selection, filter: &SampleFilter) -> (TimestampNs, TimestampNs) {
                 match self { $(Self::$kind(kind) => kind.scan_time_range(selection, filter),)* }
             }
 
@@ -95,7 +86,7 @@ macro_rules! kinds {
                 match self { $(Self::$kind(kind) => kind.group_by(),)* }
             }
 
-            pub(super) fn to_cache_key(&self, selection: &ProfileSelectionCriteria, filter: &SampleFilter, blocks: CachedBlocks) -> Option<Query> {
+            pub(super) fn to_cache_key(&self, selection: &Selection, filter: &SampleFilter, blocks: CachedBlocks) -> Option<Query> {
                 match self { $(Self::$kind(kind) => kind.to_cache_key(selection, filter, blocks),)* }
             }
 
@@ -145,7 +136,7 @@ pub struct CachedBlocks {
 
 impl CachedBlocks {
     /// Builds a cache key from those parts of a query that concern the time of these blocks.
-    fn clip(self, selection: &ProfileSelectionCriteria, filter: &SampleFilter, kind: impl Into<Kind>) -> Query {
+    fn clip(self, selection: &Selection, filter: &SampleFilter, kind: impl Into<Kind>) -> Query {
         let mut key = Query::new(selection.clone(), kind).with_filter(filter.clone());
         key.selection.range = self.range;
         // The profiles at both ends of a rate's range have weights of their own. So the filter of a weight group changes with every

@@ -2,14 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use crate::coverage::ProfilingActivity;
+use crate::coverage::Coverage;
 use crate::function_index::FunctionSearchResult;
 use crate::function_series::FunctionSeriesResult;
 use crate::heatmap::HeatmapDotGroup;
 use crate::result_limits::ResultSizeLimits;
 use crate::table::FunctionTable;
 use crate::time_series::PartialTimeSeries;
-use crate::top_k::CallTreeSet;
+use crate::top_k::SumSet;
 use crate::tree::Tree;
 use crate::{Labels, StatusError, TimestampNs};
 
@@ -115,9 +115,9 @@ results! {
     /// Sorted by group.
     Heatmap(Vec<HeatmapDotGroup>),
     /// When each process pushed.
-    Coverage(ProfilingActivity),
+    Coverage(Coverage),
     /// The sums that make up a call tree.
-    Sums(Box<CallTreeSet>),
+    Sums(Box<SumSet>),
     /// The self value and the total of functions.
     Table(FunctionTable),
     /// The self value and the total of functions over time.
@@ -137,7 +137,7 @@ impl TryFrom<PartialResult> for Tree {
 
     /// Merges the sums by name, which takes long for large trees.
     fn try_from(result: PartialResult) -> Result<Self, StatusError> {
-        Box::<CallTreeSet>::try_from(result).map(|sums| sums.into_merged_tree())
+        Box::<SumSet>::try_from(result).map(|sums| sums.into_merged_tree())
     }
 }
 
@@ -205,7 +205,7 @@ impl QueryStats {
 
 /// A partial result with its statistics.
 #[derive(Clone, Debug)]
-pub struct PartialResultWithStats {
+pub struct PartialAnswer {
     /// The partial result.
     pub result: PartialResult,
     /// What the result cost, and which data it lacks.

@@ -7,13 +7,13 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-use super::{PackedFunctionSums, SelfAndTotalByFunction, SelfAndTotalPair, add};
+use super::{PackedRows, SelfAndTotalPair, UnpackedRows, add};
 
 /// Builds a table of functions from sorted runs of rows.
 #[derive(Debug, Default)]
-pub struct FunctionSumsBuilder {
+pub struct RowsBuilder {
     /// The rows in the order in which they came. A name can have several.
-    rows: SelfAndTotalByFunction,
+    rows: UnpackedRows,
     /// The rows of the earlier runs, in lists that are sorted by name. Each list is more than twice as long as the next.
     lists: Vec<Vec<u32>>,
     /// The first row of the current run.
@@ -22,7 +22,7 @@ pub struct FunctionSumsBuilder {
     cursor: usize,
 }
 
-impl FunctionSumsBuilder {
+impl RowsBuilder {
     /// Ends the current run, so that the next name may be any.
     pub fn start_run(&mut self) {
         let mut list = Vec::from_iter(self.run_start as u32..self.rows.len() as u32);
@@ -77,12 +77,12 @@ impl FunctionSumsBuilder {
     }
 
     /// Returns the table.
-    pub fn finish(mut self) -> PackedFunctionSums {
+    pub fn finish(mut self) -> PackedRows {
         self.start_run();
         let lists = std::mem::take(&mut self.lists);
         let order = lists.iter().rev().fold(Vec::new(), |later, list| self.merge_lists(list, &later));
         let read_row = |row: &u32| (self.rows.name_bytes(*row as usize), self.rows.sums[*row as usize]);
-        PackedFunctionSums::from_sorted(order.iter().map(read_row))
+        PackedRows::from_sorted(order.iter().map(read_row))
     }
 }
 

@@ -3,14 +3,14 @@
 use hashbrown::HashTable;
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::{PackedFunctionSums, SelfAndTotalByFunction, SelfAndTotalPair};
+use super::{PackedRows, SelfAndTotalPair, UnpackedRows};
 
 /// Gives each function name a number, counting from 0. A name is recognised by a hash of 128 bits, as call tries are between processes.
 /// Comparing the text too would miss the CPU's cache for each name.
 #[derive(Debug, Default)]
 pub struct FunctionNumbering {
     /// The rows of each table whose names were new.
-    sources: Vec<SelfAndTotalByFunction>,
+    sources: Vec<UnpackedRows>,
     functions: Vec<Function>,
     /// The low bits of each function's hash, and its number.
     index: HashTable<(u32, u32)>,
@@ -28,7 +28,7 @@ struct Function {
 impl FunctionNumbering {
     /// Calls `sink` with the number and the sums of each function of `table`.
     #[inline]
-    pub fn add_table(&mut self, table: &PackedFunctionSums, mut sink: impl FnMut(usize, SelfAndTotalPair)) {
+    pub fn add_table(&mut self, table: &PackedRows, mut sink: impl FnMut(usize, SelfAndTotalPair)) {
         let known = self.functions.len();
         let new_at_least = table.len().saturating_sub(known);
         self.index.reserve(new_at_least, |(tag, _)| widen(*tag));

@@ -13,14 +13,14 @@
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
 
-use super::{SelfAndTotalByFunction, SelfAndTotalPair, add};
+use super::{SelfAndTotalPair, UnpackedRows, add};
 use crate::StatusError;
 use crate::varint::{put_varint, read_varint};
 
-/// The rows of a [`SelfAndTotalByFunction`], which can be read only from the first to the last. Each row shares all that it can with
+/// The rows of a [`UnpackedRows`], which can be read only from the first to the last. Each row shares all that it can with
 /// the one before it, which merging relies on.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct PackedFunctionSums {
+pub struct PackedRows {
     bytes: Vec<u8>,
     row_count: usize,
     /// The length of all names together, once they are restored.
@@ -65,7 +65,7 @@ impl<'a> Row<'a> {
     }
 }
 
-impl PackedFunctionSums {
+impl PackedRows {
     /// Packs rows whose names ascend. A row whose sums are both 0 is left out.
     pub(super) fn from_sorted<'a>(rows: impl Iterator<Item = (&'a [u8], SelfAndTotalPair)>) -> Self {
         let mut table = Self::default();
@@ -159,14 +159,14 @@ impl PackedFunctionSums {
     }
 
     /// Restores the names of all functions.
-    pub fn unpack(&self) -> SelfAndTotalByFunction {
+    pub fn unpack(&self) -> UnpackedRows {
         self.unpack_where(|_, _| true)
     }
 
     /// Calls `keep` with the name and the sums of each function, and returns those for which it is true.
     #[inline]
-    pub(crate) fn unpack_where(&self, mut keep: impl FnMut(&[u8], SelfAndTotalPair) -> bool) -> SelfAndTotalByFunction {
-        let mut table = SelfAndTotalByFunction::with_capacity(self.row_count, self.text_bytes);
+    pub(crate) fn unpack_where(&self, mut keep: impl FnMut(&[u8], SelfAndTotalPair) -> bool) -> UnpackedRows {
+        let mut table = UnpackedRows::with_capacity(self.row_count, self.text_bytes);
         let mut name = Vec::new();
         let mut unread = &self.bytes[..];
         while let Some(Row { shared, rest, sums }) = Row::take_from(&mut unread) {
@@ -227,13 +227,13 @@ impl PackedFunctionSums {
     }
 }
 
-impl From<&SelfAndTotalByFunction> for PackedFunctionSums {
-    fn from(table: &SelfAndTotalByFunction) -> Self {
+impl From<&UnpackedRows> for PackedRows {
+    fn from(table: &UnpackedRows) -> Self {
         Self::from_sorted(table.iter().map(|(name, sums)| (name.as_bytes(), sums)))
     }
 }
 
-impl<'a> FromIterator<(&'a str, SelfAndTotalPair)> for PackedFunctionSums {
+impl<'a> FromIterator<(&'a str, SelfAndTotalPair)> for PackedRows {
     /// Packs rows in any order. Those of one name are added up.
     fn from_iter<I: IntoIterator<Item = (&'a str, SelfAndTotalPair)>>(rows: I) -> Self {
         let mut by_name = BTreeMap::<&str, SelfAndTotalPair>::new();
@@ -245,7 +245,7 @@ impl<'a> FromIterator<(&'a str, SelfAndTotalPair)> for PackedFunctionSums {
     }
 }
 
-impl std::fmt::Debug for PackedFunctionSums {
+impl std::fmt::Debug for PackedRows {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_map().entries(self.unpack().iter()).finish()
     }
@@ -300,8 +300,8 @@ mod tests {
 
     use super::*;
 
-    fn list<'a>(rows: impl Iterator<Item = (&'a str, SelfAndTotalPair)>) -> SelfAndTotalByFunction {
-        let mut table = SelfAndTotalByFunction::default();
+    fn list<'a>(rows: impl Iterator<Item = (&'a str, SelfAndTotalPair)>) -> UnpackedRows {
+        let mut table = UnpackedRows::default();
         rows.for_each(|(name, sums)| table.push(name, sums));
         table
     }
@@ -310,7 +310,7 @@ mod tests {
     fn a_row_holds_only_what_it_does_not_share() {
         let rows = [("main.parse", [1, 2]), ("main.print", [0, 256])];
         let table = list(rows.into_iter());
-        let packed = PackedFunctionSums::from(&table);
+        let packed = PackedRows::from(&table);
         assert_eq!(packed.unpacked_bytes(), table.memory_bytes());
         assert_eq!(packed.into_bytes(), b"\0\x0amain.parse\x11\x01\x02\x06\x04rint\x20\x00\x01");
     }
@@ -328,7 +328,7 @@ mod tests {
             ("half a character", b"\0\x02\xc3\xa4\x10\x01\x01\x01\xff\x10\x01"),
         ];
         for (case, bytes) in cases {
-            assert!(PackedFunctionSums::try_from_bytes(bytes.to_vec()).is_err(), "{case}");
+            assert!(PackedRows::try_from_bytes(bytes.to_vec()).is_err(), "{case}");
         }
     }
 
@@ -336,8 +336,8 @@ mod tests {
         #[test]
         fn a_table_is_read_as_it_was_packed(rows in prop::collection::btree_map("(aaaaaaa|ä|ö){0,5}", [i64::MIN..i64::MAX, 1..i64::MAX], 0..30)) {
             let table = list(rows.iter().map(|(name, sums)| (name.as_str(), *sums)));
-            let packed = PackedFunctionSums::from(&table);
-            let received = PackedFunctionSums::try_from_bytes(packed.clone().into_bytes()).unwrap();
+            let packed = PackedRows::from(&table);
+            let received = PackedRows::try_from_bytes(packed.clone().into_bytes()).unwrap();
             prop_assert_eq!(received.unpack(), table);
             prop_assert_eq!(received, packed);
         }

@@ -5,7 +5,7 @@ use super::SelfAndTotalPair;
 
 /// Rows that can be read in any order. A function whose values are both 0 is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SelfAndTotalByFunction {
+pub struct UnpackedRows {
     /// All function names, sorted and concatenated.
     text: String,
     /// Where each name ends in `text`.
@@ -13,7 +13,7 @@ pub struct SelfAndTotalByFunction {
     pub(super) sums: Vec<SelfAndTotalPair>,
 }
 
-impl SelfAndTotalByFunction {
+impl UnpackedRows {
     pub(super) fn with_capacity(rows: usize, text_bytes: usize) -> Self {
         Self { text: String::with_capacity(text_bytes), ends: Vec::with_capacity(rows), sums: Vec::with_capacity(rows) }
     }

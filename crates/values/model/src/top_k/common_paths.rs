@@ -15,7 +15,7 @@ use std::ops::Range;
 
 use foldhash::HashMap;
 
-use super::{CallTreeSet, CallTrie, CallTrieHash};
+use super::{CallTrie, CallTrieHash, SumSet};
 use crate::tree::{NameId, NameInterner, NodeId, ROOT_NODE, Tree};
 
 /// Identifies a call path in a [`CallPathInterner`].
@@ -169,7 +169,7 @@ impl CallPathInterner {
     }
 
     /// Adds the paths of a set of complete trees, and returns their self values by path. A path can occur several times.
-    pub fn intern_trees(&mut self, trees: &CallTreeSet) -> Vec<(CallPathId, i64)> {
+    pub fn intern_trees(&mut self, trees: &SumSet) -> Vec<(CallPathId, i64)> {
         let mut values = self.intern_tree(&trees.merged);
         for tree in &trees.trees {
             let trie = &**tree.trie();

@@ -3,9 +3,9 @@
 
 use std::collections::HashMap;
 
-use super::DataSourceCallTree;
+use super::TrieSum;
 use super::queue::Queue;
-use super::source_tree::Branch;
+use super::trie_sum::Branch;
 
 const NONE: u32 = u32::MAX;
 /// The initial capacity of the name table, which is enough for a typical flame graph.
@@ -77,7 +77,7 @@ impl<const SIDES: usize> Node<SIDES> {
 }
 
 struct Source<'a> {
-    tree: &'a DataSourceCallTree,
+    tree: &'a TrieSum,
     /// The profile to which this input tree's values are added: 0 for a flame graph, and 0 or 1 for the two profiles of a diff. `None`
     /// marks a special input without values, which only lists the call paths that the querier requested.
     side: Option<usize>,
@@ -117,11 +117,7 @@ pub(super) struct LazyMerge<'a, const SIDES: usize> {
 impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
     /// Starts a merge that is expected to select about `wanted` nodes. Returns `None` if a child's total can exceed its parent's, as with
     /// negative values. The heaviest nodes cannot then be found from the root down.
-    pub(super) fn new(
-        sides: &'a [Vec<DataSourceCallTree>; SIDES],
-        listed: Option<&'a DataSourceCallTree>,
-        wanted: usize,
-    ) -> Option<Self> {
+    pub(super) fn new(sides: &'a [Vec<TrieSum>; SIDES], listed: Option<&'a TrieSum>, wanted: usize) -> Option<Self> {
         let mut totals = [0_i64; SIDES];
         let mut bounds = [0_i64; SIDES];
         let mut sources = Vec::new();

@@ -1,7 +1,7 @@
 //! A list of function names, indexed by id and stored in one string.
 
 use std::ops::Range;
-use std::sync::{OnceLock, };
+use std::sync::OnceLock;
 
 use xxhash_rust::xxh3::xxh3_64;
 

@@ -38,7 +38,7 @@ fn tree<'a>(stacks: impl IntoIterator<Item = &'a Stack>) -> Tree {
 
 /// Puts the tree on a call trie that has additional paths, and splits each value into two entries. With `is_sparse`, the trie has all paths
 /// of five names.
-fn on_shared_trie(source: &Tree, is_sparse: bool) -> DataSourceCallTree {
+fn on_shared_trie(source: &Tree, is_sparse: bool) -> TrieSum {
     let mut all = source.clone();
     let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
     (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
@@ -51,14 +51,14 @@ fn on_shared_trie(source: &Tree, is_sparse: bool) -> DataSourceCallTree {
     );
     nodes.retain(|(_, value)| *value != 0);
     let halves = nodes.into_iter().flat_map(|(node, value)| [(node, value / 2), (node, value - value / 2)]);
-    DataSourceCallTree::from_self_values(Arc::new(trie), halves.collect())
+    TrieSum::from_self_values(Arc::new(trie), halves.collect())
 }
 
 /// Puts the tree on a call trie whose name ids are in sort order, as in a block.
-fn on_sorted_names(source: &Tree) -> DataSourceCallTree {
+fn on_sorted_names(source: &Tree) -> TrieSum {
     let mut names = NAMES;
     names.sort_unstable();
-    let own = DataSourceCallTree::from(source);
+    let own = TrieSum::from(source);
     let name = |id: u32| names.binary_search(&own.trie().name_text(id)).unwrap() as u32;
     let mut parents = vec![0];
     let mut node_names = vec![0];
@@ -69,63 +69,56 @@ fn on_sorted_names(source: &Tree) -> DataSourceCallTree {
         values.push((id, value));
     }
     let ends = (1..=names.len()).map(|count| names[..count].concat().len()).collect();
-    DataSourceCallTree::from_self_values(
+    TrieSum::from_self_values(
         Arc::new(CallTrie::from_preorder(parents, node_names, names.concat(), ends).unwrap()),
         values,
     )
 }
 
-fn top_k_of(source: DataSourceCallTree, max_nodes: usize) -> Option<HeaviestCallTreeNodes<1>> {
-    let mut tree_set = CallTreeSet::default();
-    tree_set.add(source);
-    match HeaviestCallTreeNodes::search_server_results(
-        [tree_set],
-        max_nodes,
-        &HeaviestNodesRequest::for_first_round(max_nodes),
-    ) {
+fn top_k_of(source: TrieSum, max_nodes: usize) -> Option<HeaviestCallTreeNodes<1>> {
+    let mut sum_set = SumSet::default();
+    sum_set.add(source);
+    match HeaviestCallTreeNodes::search_server_results([sum_set], max_nodes, &Demand::for_first_round(max_nodes)) {
         TopKSearchOutcome::Exact(top_k) => Some(top_k),
         TopKSearchOutcome::NeedsWholeTrees => None,
         TopKSearchOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
     }
 }
 
-fn receive(tree: &DataSourceCallTree) -> DataSourceCallTree {
+fn receive(tree: &TrieSum) -> TrieSum {
     let trie = CallTrie::decode(&tree.trie().encode()).unwrap();
     assert_eq!((trie.id(), trie.is_received_from_peer()), (tree.trie().id(), true));
-    DataSourceCallTree::from_self_values(Arc::new(trie), tree.node_values().collect())
+    TrieSum::from_self_values(Arc::new(trie), tree.node_values().collect())
 }
 
 /// Runs one round of a query on every process, each of which has two sources. Returns the querier's tree set, and the number of nodes that
 /// were sent.
-fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (CallTreeSet, usize) {
-    let mut all = CallTreeSet::default();
+fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (SumSet, usize) {
+    let mut all = SumSet::default();
     let mut sent = 0;
     for (process, link) in links.iter().enumerate() {
-        let whole = if let Link::Whole(bytes_max) = *link {
-            Some(UnprunedResponseOptions { bytes_max, ..Default::default() })
-        } else {
-            None
-        };
-        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand.clone() });
+        let whole =
+            if let Link::Whole(bytes_max) = *link { Some(WholeSums { bytes_max, ..Default::default() }) } else { None };
+        let mut sum_set = SumSet::new(Demand { whole, ..demand.clone() });
         let sources =
             [0, 1].map(|half| tree(stacks.iter().filter(|stack| stack.2 % (2 * links.len()) == 2 * process + half)));
         // One source is like a head, and the other like a block, whose call trie also has the paths of other queries.
-        tree_set.add((&sources[0]).into());
-        tree_set.add(on_shared_trie(&sources[1], matches!(link, Link::Detached | Link::Whole(5000..))));
+        sum_set.add((&sources[0]).into());
+        sum_set.add(on_shared_trie(&sources[1], matches!(link, Link::Detached | Link::Whole(5000..))));
         match link {
-            Link::InMemory => all.append(tree_set, usize::MAX),
+            Link::InMemory => all.append(sum_set, usize::MAX),
             Link::Detached => {
-                tree_set.trees.iter_mut().for_each(DataSourceCallTree::detach);
-                all.append(tree_set, usize::MAX);
+                sum_set.trees.iter_mut().for_each(TrieSum::detach);
+                all.append(sum_set, usize::MAX);
             }
             Link::Shrunk => {
-                tree_set.merge_complete_trees();
-                all.append(tree_set, usize::MAX);
+                sum_set.merge_complete_trees();
+                all.append(sum_set, usize::MAX);
             }
-            Link::Remote | Link::Whole(_) => match tree_set.into_response() {
-                CallTreeResponse::Top(top) => {
+            Link::Remote | Link::Whole(_) => match sum_set.into_response() {
+                SentSums::Top(top) => {
                     sent += top.nodes().len();
-                    let checked = PrunedCallTree::new(
+                    let checked = Treetop::new(
                         top.function_names().to_vec(),
                         top.nodes().to_vec(),
                         top.max_total_of_omitted_node(),
@@ -133,11 +126,11 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &HeaviestNodesRequest) -> (Call
                     .unwrap();
                     all.add((&checked).into());
                 }
-                CallTreeResponse::Trees(trees, _) => {
-                    sent += trees.iter().map(DataSourceCallTree::len).sum::<usize>();
+                SentSums::Trees(trees, _) => {
+                    sent += trees.iter().map(TrieSum::len).sum::<usize>();
                     trees.iter().for_each(|tree| all.add(receive(tree)));
                 }
-                CallTreeResponse::Whole(whole) => all.add_merged_tree(whole),
+                SentSums::Whole(whole) => all.add_merged_tree(whole),
             },
             Link::OldRelease => sources.into_iter().for_each(|source| all.add_merged_tree(source)),
         }
@@ -155,7 +148,7 @@ fn settle<const SIDES: usize>(
 where
     HeaviestCallTreeNodes<SIDES>: HeaviestNodesSearch<SIDES>,
 {
-    let mut demand = HeaviestNodesRequest::for_first_round(max_nodes);
+    let mut demand = Demand::for_first_round(max_nodes);
     for round in 0..8 {
         match HeaviestCallTreeNodes::search_server_results(
             sides(round).map(|stacks| ask(&stacks, links, &demand).0),
@@ -206,7 +199,7 @@ proptest! {
     fn a_single_tree_gives_its_flame_graph(stacks in stacks_with_runs(), layout in 0..4_u8, max_nodes in 1..120_usize) {
         let whole = tree(&stacks);
         let source = match layout {
-            0 => DataSourceCallTree::from(&whole),
+            0 => TrieSum::from(&whole),
             1 => on_sorted_names(&whole),
             _ => on_shared_trie(&whole, layout == 2),
         };
@@ -237,17 +230,17 @@ proptest! {
             BTreeSet::from_iter(path).into_iter().for_each(|name| model.entry(NAMES[*name]).or_default()[1] += value);
         }
         let source = match layout {
-            0 => DataSourceCallTree::from(&tree(&stacks)),
+            0 => TrieSum::from(&tree(&stacks)),
             1 => on_sorted_names(&tree(&stacks)),
             _ => on_shared_trie(&tree(&stacks), false),
         };
-        let sums = source.function_sums(&FunctionSelector::All);
+        let sums = source.fold_rows(&FunctionSelector::All);
         prop_assert_eq!(Vec::from_iter(sums.iter()), Vec::from_iter(model));
         let mut doubled = source.clone();
         doubled.multiply(2);
         let expected = sums.iter().map(|(name, sums)| (name, sums.map(|sum| 2 * sum)));
-        prop_assert!(doubled.function_sums(&FunctionSelector::All).iter().eq(expected));
-        prop_assert_eq!(source.function_sums(&FunctionSelector::All), sums);
+        prop_assert!(doubled.fold_rows(&FunctionSelector::All).iter().eq(expected));
+        prop_assert_eq!(source.fold_rows(&FunctionSelector::All), sums);
     }
 
     #[test]
@@ -257,7 +250,7 @@ proptest! {
         let mut ids = Vec::new();
         // Add each part twice, so that the second pass uses the cached id mappings of the call tries.
         for (stacks, links) in parts.iter().chain(&parts) {
-            let mut trees = ask(stacks, links, &HeaviestNodesRequest::default()).0;
+            let mut trees = ask(stacks, links, &Demand::default()).0;
             let mut found = Tree::new();
             for (mut node, value) in common.intern_trees(&trees) {
                 let mut path = Vec::new();
@@ -280,13 +273,13 @@ proptest! {
 
     #[test]
     fn a_damaged_call_trie_is_refused_or_can_be_walked(stacks in stacks(), at: prop::sample::Index, byte: u8, is_cut: bool) {
-        let mut bytes = DataSourceCallTree::from(&tree(&stacks)).trie().encode();
+        let mut bytes = TrieSum::from(&tree(&stacks)).trie().encode();
         let at = at.index(bytes.len());
         if is_cut { bytes.truncate(at) } else { bytes[at] = byte }
         if let Ok(trie) = CallTrie::decode(&bytes) {
             let count = trie.node_count() as u32;
             let mut merged = Tree::new();
-            DataSourceCallTree::from_self_values(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
+            TrieSum::from_self_values(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
             prop_assert_eq!(merged.total(), i64::from(count) - 1);
         }
     }
@@ -316,7 +309,7 @@ fn sums_that_overflow_need_whole_trees() {
 fn a_single_tree_with_too_many_ties_or_equal_siblings_needs_whole_trees() {
     let source = |parents: &[u32], values: Vec<(u32, i64)>| {
         let trie = CallTrie::from_preorder(parents.to_vec(), vec![0; parents.len()], "a".to_owned(), vec![1]).unwrap();
-        DataSourceCallTree::from_self_values(Arc::new(trie), values)
+        TrieSum::from_self_values(Arc::new(trie), values)
     };
     let run = |len: u32| source(&(0..=len).map(|node| node.saturating_sub(1)).collect::<Vec<_>>(), vec![(len, 1)]);
     assert_eq!(top_k_of(run(200_000), 5).map(|top_k| top_k.node_count()), Some(200_000));
@@ -330,7 +323,7 @@ fn the_values_of_a_source_add_up_by_node_in_any_order() {
     let trie = CallTrie::from_preorder(vec![0, 0, 1, 1], vec![0, 0, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
     let values = vec![(3, i64::MAX), (1, 4), (2, -1), (3, 2), (1, 1)];
     let mut merged = Tree::new();
-    DataSourceCallTree::from_self_values(Arc::new(trie), values).merge_into(&mut merged);
+    TrieSum::from_self_values(Arc::new(trie), values).merge_into(&mut merged);
     let sums = [("a", 5), ("a;a", -1), ("a;b", i64::MIN + 1)].map(|(path, sum)| (path.to_owned(), sum));
     assert_eq!(merged.folded_stacks(), sums.into());
 }
@@ -340,7 +333,7 @@ fn what_is_sent_depends_on_the_answer_and_not_on_the_tree() {
     let sent = |count: usize| {
         let path = |number: usize| (0..7).map(|digit| number / 5_usize.pow(digit) % 5).collect();
         let stacks: Vec<Stack> = (0..count).map(|at| (path(at), (1_000_000_000 / (at + 1)) as i64, at / 7)).collect();
-        ask(&stacks, &[Link::Remote; 3], &HeaviestNodesRequest::for_first_round(50)).1
+        ask(&stacks, &[Link::Remote; 3], &Demand::for_first_round(50)).1
     };
     let few = sent(2000);
     let many = sent(20_000);
@@ -368,11 +361,9 @@ fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds()
 
 #[test]
 fn a_malformed_local_top_k_is_refused() {
-    let node = |parent, name, value, rest| PrunedCallTreeNode { parent, name, value, rest };
-    let check = |child: PrunedCallTreeNode| {
-        PrunedCallTree::new(vec!["a".to_owned()], vec![PrunedCallTreeNode::default(), child], 1).is_ok()
-    };
-    assert!(check(node(0, 0, 1, 1)) && PrunedCallTree::new(Vec::new(), Vec::new(), 0).is_err());
+    let node = |parent, name, value, rest| TreetopNode { parent, name, value, rest };
+    let check = |child: TreetopNode| Treetop::new(vec!["a".to_owned()], vec![TreetopNode::default(), child], 1).is_ok();
+    assert!(check(node(0, 0, 1, 1)) && Treetop::new(Vec::new(), Vec::new(), 0).is_err());
     assert!(![node(1, 0, 1, 1), node(0, 1, 1, 1), node(0, 0, -1, 1), node(0, 0, i64::MAX, 1)].into_iter().any(check));
 }
 
@@ -409,11 +400,11 @@ fn a_large_source_gives_the_flame_graph_of_its_tree() {
 #[test]
 fn a_full_tree_set_gives_up_shared_tries_and_then_merges_only_the_excess() {
     let sparse = on_shared_trie(&tree(&[(vec![0, 1, 2], 5, 0)]), true);
-    let fill = |tree: &DataSourceCallTree, bytes_max: usize| {
-        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(10));
-        (0..3).for_each(|_| tree_set.add_or_merge(tree.clone(), bytes_max));
-        assert!(tree_set.bytes <= bytes_max && tree_set.total_sample_value() == 15);
-        (Vec::from_iter(tree_set.trees.iter().map(DataSourceCallTree::len)), tree_set.merged.total())
+    let fill = |tree: &TrieSum, bytes_max: usize| {
+        let mut sum_set = SumSet::new(Demand::for_first_round(10));
+        (0..3).for_each(|_| sum_set.add_or_merge(tree.clone(), bytes_max));
+        assert!(sum_set.bytes <= bytes_max && sum_set.total_sample_value() == 15);
+        (Vec::from_iter(sum_set.trees.iter().map(TrieSum::len)), sum_set.merged.total())
     };
     let detached_bytes = sparse.copy_paths().own_bytes();
     assert_eq!(fill(&sparse, 3 * sparse.own_bytes()), (vec![sparse.len(); 3], 0));
@@ -433,7 +424,7 @@ fn a_few_named_functions_are_found_among_many() {
     let mut wide = Tree::new();
     (0..100).for_each(|name| wide.add(["main", name.to_string().as_str()], name));
     let wanted = FunctionSelector::Names(["7", "main", "0", "absent"].map(str::to_owned).into());
-    let sums = DataSourceCallTree::from(&wide).function_sums(&wanted);
+    let sums = TrieSum::from(&wide).fold_rows(&wanted);
     assert_eq!(Vec::from_iter(sums.iter()), [("7", [7, 7]), ("main", [0, 4950])]);
 }
 
@@ -441,9 +432,9 @@ fn a_few_named_functions_are_found_among_many() {
 fn a_small_part_of_a_large_trie_is_sent_whole() {
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let bound = |max_nodes: usize| {
-        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(max_nodes));
-        tree_set.add(on_shared_trie(&source, true));
-        let CallTreeResponse::Top(top) = tree_set.into_response() else { panic!("the values are positive") };
+        let mut sum_set = SumSet::new(Demand::for_first_round(max_nodes));
+        sum_set.add(on_shared_trie(&source, true));
+        let SentSums::Top(top) = sum_set.into_response() else { panic!("the values are positive") };
         top.max_total_of_omitted_node()
     };
     assert_eq!((bound(1), bound(2)), (4, 0));
@@ -454,9 +445,9 @@ fn a_part_that_ties_make_nearly_whole_is_sent_whole() {
     let sent = |light: usize| {
         let heavy = (0..5).map(|name| (vec![0, name], 9, 0));
         let source = tree(&heavy.chain([(vec![1; light], 1, 0)]).collect::<Vec<_>>());
-        let mut tree_set = CallTreeSet::new(HeaviestNodesRequest::for_first_round(1));
-        tree_set.add((&source).into());
-        let CallTreeResponse::Top(top) = tree_set.into_response() else { panic!("the values are positive") };
+        let mut sum_set = SumSet::new(Demand::for_first_round(1));
+        sum_set.add((&source).into());
+        let SentSums::Top(top) = sum_set.into_response() else { panic!("the values are positive") };
         (top.nodes().len(), top.max_total_of_omitted_node())
     };
     assert_eq!((sent(15), sent(16)), ((22, 0), (7, 1)));
@@ -468,7 +459,7 @@ fn a_call_trie_with_many_names_survives_its_encoding() {
         let mut wide = Tree::new();
         (0..count).for_each(|name| wide.add([name.to_string().as_str()], name + 1));
         let mut received = Tree::new();
-        receive(&DataSourceCallTree::from(&wide)).merge_into(&mut received);
+        receive(&TrieSum::from(&wide)).merge_into(&mut received);
         assert!(received == wide, "{count} names");
     }
 }
@@ -478,30 +469,26 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let dense = on_shared_trie(&source, false);
     let sparse = on_shared_trie(&source, true);
-    let sizes =
-        |tree: &DataSourceCallTree, demand: HeaviestNodesRequest, bytes_max: usize, known: CallTriesKnownToQuerier| {
-            let whole = Some(UnprunedResponseOptions { bytes_max, known: Arc::new(known) });
-            let mut tree_set = CallTreeSet::new(HeaviestNodesRequest { whole, ..demand });
-            (0..3).for_each(|_| tree_set.add(tree.clone()));
-            let CallTreeResponse::Trees(trees, _) = tree_set.into_response() else { return None };
-            Some(Vec::from_iter(trees.iter().map(DataSourceCallTree::len)))
-        };
-    let unknown = CallTriesKnownToQuerier::default;
+    let sizes = |tree: &TrieSum, demand: Demand, bytes_max: usize, known: KnownTries| {
+        let whole = Some(WholeSums { bytes_max, known: Arc::new(known) });
+        let mut sum_set = SumSet::new(Demand { whole, ..demand });
+        (0..3).for_each(|_| sum_set.add(tree.clone()));
+        let SentSums::Trees(trees, _) = sum_set.into_response() else { return None };
+        Some(Vec::from_iter(trees.iter().map(TrieSum::len)))
+    };
+    let unknown = KnownTries::default;
     for max_nodes in [1, 1000] {
-        assert_eq!(
-            sizes(&dense, HeaviestNodesRequest::for_first_round(max_nodes), 10_000, unknown()),
-            Some(vec![dense.len(); 3])
-        );
-        assert_eq!(sizes(&dense, HeaviestNodesRequest::for_first_round(max_nodes), 1000, unknown()), None);
+        assert_eq!(sizes(&dense, Demand::for_first_round(max_nodes), 10_000, unknown()), Some(vec![dense.len(); 3]));
+        assert_eq!(sizes(&dense, Demand::for_first_round(max_nodes), 1000, unknown()), None);
     }
-    assert_eq!(sizes(&dense, HeaviestNodesRequest::default(), 1000, unknown()), Some(vec![16]));
+    assert_eq!(sizes(&dense, Demand::default(), 1000, unknown()), Some(vec![16]));
     assert_eq!(
-        sizes(&sparse, HeaviestNodesRequest::for_first_round(9), 1 << 20, unknown()),
+        sizes(&sparse, Demand::for_first_round(9), 1 << 20, unknown()),
         Some(vec![16; 3]),
         "only the paths in use are sent"
     );
-    let known = CallTriesKnownToQuerier::from_hashes([sparse.trie().id()]);
-    assert_eq!(sizes(&sparse, HeaviestNodesRequest::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
+    let known = KnownTries::from_hashes([sparse.trie().id()]);
+    assert_eq!(sizes(&sparse, Demand::for_first_round(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
 }
 
 /// Members that run release 0.3.0 must be able to decode a call trie, and must compute the same id for it.

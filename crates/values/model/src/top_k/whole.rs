@@ -1,11 +1,11 @@
-//! Sends complete trees between processes. Each tree is sent as a call trie (its paths) and a list of values. The querier caches the call
-//! tries, so each is sent only once (docs/design/queries.md#between-processes).
+//! Sends complete trees between processes. Each tree is sent as a call trie and a list of values. The querier caches the call tries, so
+//! each is sent only once (docs/design/queries.md#between-processes).
 
 use std::collections::BTreeMap;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use super::{CallTrie, CallTrieHash, DataSourceCallTree};
+use super::{CallTrie, CallTrieHash, TrieSum};
 use crate::tree::Tree;
 
 /// A server sends its complete trees only if they have at most this many node values. Otherwise it sends only its heaviest nodes, which can
@@ -35,21 +35,21 @@ impl CallTrie {
 
 /// The conditions under which a server may send its complete trees to the querier, instead of only their heaviest nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
-pub struct UnprunedResponseOptions {
+pub struct WholeSums {
     /// The maximum memory, in bytes, of the trees in one response. Call tries that the querier has cached count too, because the querier
     /// must keep them in memory during the query.
     pub bytes_max: usize,
     /// The call tries that the querier already has, and that need not be sent.
-    pub known: Arc<CallTriesKnownToQuerier>,
+    pub known: Arc<KnownTries>,
 }
 
 /// The call tries that a querier has cached, and that other servers need not send again.
 ///
 /// On the querier, this set keeps the call tries in memory until the query ends. On the other servers, the set holds only their ids.
 #[derive(Default)]
-pub struct CallTriesKnownToQuerier(BTreeMap<CallTrieHash, Option<Arc<CallTrie>>>);
+pub struct KnownTries(BTreeMap<CallTrieHash, Option<Arc<CallTrie>>>);
 
-impl CallTriesKnownToQuerier {
+impl KnownTries {
     /// Creates the set on the querier, which holds the call tries themselves.
     pub fn from_tries(tries: impl IntoIterator<Item = Arc<CallTrie>>) -> Self {
         Self(tries.into_iter().map(|trie| (trie.id(), Some(trie))).collect())
@@ -65,8 +65,8 @@ impl CallTriesKnownToQuerier {
         self.0.keys().copied()
     }
 
-    /// Whether the querier has cached this call trie (the paths of a tree). Sending a trie computes its id, so a trie without an id has
-    /// never been sent. For such a trie, this returns false and avoids the cost of hashing it.
+    /// Whether the querier has cached this call trie. Sending a trie computes its id, so a trie without an id has never been sent. For such
+    /// a trie, this returns false and avoids the cost of hashing it.
     pub fn contains(&self, trie: &CallTrie) -> bool {
         trie.known_id().is_some_and(|id| self.0.contains_key(&id))
     }
@@ -77,37 +77,32 @@ impl CallTriesKnownToQuerier {
     }
 }
 
-impl PartialEq for CallTriesKnownToQuerier {
+impl PartialEq for KnownTries {
     fn eq(&self, other: &Self) -> bool {
         self.hashes().eq(other.hashes())
     }
 }
 
-impl Eq for CallTriesKnownToQuerier {}
+impl Eq for KnownTries {}
 
-impl Hash for CallTriesKnownToQuerier {
+impl Hash for KnownTries {
     fn hash<H: Hasher>(&self, state: &mut H) {
         Vec::from_iter(self.hashes()).hash(state);
     }
 }
 
-impl std::fmt::Debug for CallTriesKnownToQuerier {
+impl std::fmt::Debug for KnownTries {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_set().entries(self.hashes()).finish()
     }
 }
 
-impl UnprunedResponseOptions {
+impl WholeSums {
     /// Returns the complete trees to send to the querier, or `None` if they are too large and only the heaviest nodes should be sent. The
     /// decision uses only the sizes of the trees. `merge_bytes` is the memory that the querier needs to merge them.
     ///
     /// `wants_all` says that the querier needs every node. Trees that are too large are then merged into one tree, which is returned.
-    pub(super) fn choose(
-        &self,
-        trees: &[DataSourceCallTree],
-        merge_bytes: usize,
-        wants_all: bool,
-    ) -> Option<Vec<DataSourceCallTree>> {
+    pub(super) fn choose(&self, trees: &[TrieSum], merge_bytes: usize, wants_all: bool) -> Option<Vec<TrieSum>> {
         let mut bytes = merge_bytes;
         let mut values = 0;
         for tree in trees {
@@ -126,14 +121,14 @@ impl UnprunedResponseOptions {
 
     /// Returns a tree in the form in which it is sent. Normally it keeps its shared call trie, which the querier can cache for later
     /// queries. If the tree uses very little of the trie and the querier lacks it, only the used paths are sent.
-    fn prepare(&self, tree: &DataSourceCallTree) -> DataSourceCallTree {
+    fn prepare(&self, tree: &TrieSum) -> TrieSum {
         let is_sparse = tree.is_shared() && tree.value_count() * SPARSE_SHARE <= tree.len();
         if is_sparse && !self.known.contains(tree.trie()) { tree.copy_paths() } else { tree.clone() }
     }
 }
 
 /// Merges trees by name. Returns `None` as soon as that needs more than `bytes_max`.
-pub(super) fn merge(trees: &[DataSourceCallTree], bytes_max: usize) -> Option<DataSourceCallTree> {
+pub(super) fn merge(trees: &[TrieSum], bytes_max: usize) -> Option<TrieSum> {
     let mut merged = Tree::new();
     for tree in trees {
         tree.merge_into(&mut merged);
@@ -141,5 +136,5 @@ pub(super) fn merge(trees: &[DataSourceCallTree], bytes_max: usize) -> Option<Da
             return None;
         }
     }
-    Some(DataSourceCallTree::from(&merged))
+    Some(TrieSum::from(&merged))
 }

@@ -1,5 +1,5 @@
-//! The binary encoding of a profile frame (one normalised profile of one service), as sent to ingesters and stored in the write-ahead log.
-//! This layer adds no compression and no checksum.
+//! The binary encoding of a profile frame, as sent to ingesters and stored in the write-ahead log. This layer adds no compression and no
+//! checksum.
 //!
 //! The layout is a version byte, the header (id, service name, time), the strings, and then the arrays in the order of [`ProfileFrame`].
 //! Numbers are LEB128. Sequences are delta-encoded, and numbers that may be negative are zigzag-encoded.

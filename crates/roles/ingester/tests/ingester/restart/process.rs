@@ -10,7 +10,7 @@ use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, LogStore, open_log_store};
-use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
@@ -79,7 +79,7 @@ impl Process {
 
     /// Checks the function names and totals in head and blocks, merged as a querier would merge them.
     pub(crate) async fn check(&self, numbers: std::ops::Range<u64>) {
-        let selection = ProfileSelectionCriteria {
+        let selection = Selection {
             profile_type: Some(ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap()),
             selector: Selector::all(),
             range: TimeRange::new(TimestampMs(0), TimestampMs(1_000)).unwrap(),

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_model::function_series::{
     FunctionRegex, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries,
 };
-use flamelake_model::query::{FunctionSeriesQuery, ProfileSelectionCriteria, SampleFilter, kind};
+use flamelake_model::query::{FunctionSeriesQuery, SampleFilter, Selection, kind};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
 use flamelake_promql::{LabelsToKeep, PointRepresentation, SampleLoadRequest, SeriesWithSamples};
@@ -23,7 +23,7 @@ impl ProfileSource<'_> {
         &self,
         selected: &SelectedMetric,
         load: &SampleLoadRequest,
-        selection: ProfileSelectionCriteria,
+        selection: Selection,
         names: &[(String, String)],
     ) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let first = selection.range.start();
@@ -42,7 +42,7 @@ impl ProfileSource<'_> {
                 step_ms: load.bucket_ms,
             },
         };
-        let answer = self.api.read_unweighted_series(self.caller, query, owner).await?;
+        let answer = self.api.read_unweighted_series(self.request, query, owner).await?;
         Ok(series(selected, &load.labels, names, answer, first))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use flamelake_analysis::reading::{ProcessPushHistory, ProfileAggregator};
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::ProfileSelectionCriteria;
+use flamelake_model::query::Selection;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, LabelsBuilder, ProfileType, StatusError, TimeRange, label_name};
 
@@ -52,8 +52,8 @@ impl ProfileSource<'_> {
     ) -> Result<ProfileAggregator, StatusError> {
         let others = selected.selector.matchers().iter().filter(|matcher| matcher.name() != label_name::PROFILE_TYPE);
         let selector = Selector::from_matchers(others.cloned().collect());
-        let selection = ProfileSelectionCriteria { profile_type: Some(profile_type.clone()), selector, range };
-        Box::pin(self.api.read_coverage(self.caller, &CoverageInput::per_process(selection, step_ms))).await
+        let selection = Selection { profile_type: Some(profile_type.clone()), selector, range };
+        Box::pin(self.api.read_coverage(self.request, &CoverageInput::per_process(selection, step_ms))).await
     }
 }
 

@@ -48,7 +48,7 @@ impl ProfileSource<'_> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Default::default()) };
         // Read the push times before the values. In the other order, a push that arrives in between would seem to have no values, and would
         // get zeros.
-        let count_gaps = || self.caller.notices.list_excluded_by_query().len();
+        let count_gaps = || self.request.notices.list_excluded_by_query().len();
         let before = count_gaps();
         let pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
         let between = count_gaps();
@@ -56,7 +56,7 @@ impl ProfileSource<'_> {
         // The push times and the values were read by separate queries. If the query for values had to skip data that the other one could
         // read, insert no zeros. The skipped values would wrongly be reported as 0.
         let has_own_gap = |gaps: &[String]| gaps[between..].iter().any(|gap| !gaps[before..between].contains(gap));
-        if has_own_gap(&self.caller.notices.list_excluded_by_query()) {
+        if has_own_gap(&self.request.notices.list_excluded_by_query()) {
             return Ok(series);
         }
         let filling = Filling {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::reading::AggregationMethod;
-use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileType, StatusError, TimeRange, is_gauge_profile_type, label_name};
 use flamelake_promql::{AmountOrState, FunctionInputRequirement, promql_execution_error};
@@ -39,8 +39,7 @@ impl ProfileSource<'_> {
         // that may have this declaration. Then read the pushes of each such type to confirm it.
         let declares =
             Selector::from_matchers(vec![Matcher::new(label_name::GAUGE_SAMPLE_TYPES_LABEL, MatchOp::NotEqual, "")?]);
-        let declaring =
-            self.type_ids(ProfileSelectionCriteria { selector: selection.selector.and(declares), ..selection }).await?;
+        let declaring = self.type_ids(Selection { selector: selection.selector.and(declares), ..selection }).await?;
         for (id, value_kind) in &mut value_kinds {
             if let (AmountOrState::Amount, true, Ok(kind)) =
                 (*value_kind, declaring.contains(id), ProfileType::parse(id))
@@ -52,9 +51,9 @@ impl ProfileSource<'_> {
         Ok(value_kinds)
     }
 
-    async fn type_ids(&self, selection: ProfileSelectionCriteria) -> Result<BTreeSet<String>, StatusError> {
+    async fn type_ids(&self, selection: Selection) -> Result<BTreeSet<String>, StatusError> {
         let name = label_name::PROFILE_TYPE.to_owned();
-        self.api.execute(self.caller, Query::new(selection, kind::LabelValues { name })).await
+        self.api.execute(self.request, Query::new(selection, kind::LabelValues { name })).await
     }
 }
 

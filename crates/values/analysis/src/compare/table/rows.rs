@@ -1,6 +1,6 @@
 //! The rows of a comparison's table: the samples of one time slice or one process. They show how much the costs vary.
 
-use flamelake_model::top_k::CallTreeSet;
+use flamelake_model::top_k::SumSet;
 
 use super::function_trie::{FunctionTrie, NumberedPaths};
 use super::{ComparisonTable, OWN, TESTED_MAX, TIME_SLICES_MAX, TOTAL};
@@ -59,7 +59,7 @@ impl ComparisonTable {
 
     /// Adds a row for one time slice or one process, whose call trees are `call_trees`. `total_process_uptime_ms` is the total running
     /// time of the processes in the row.
-    pub fn add_row(&mut self, scope: ComparisonRowScope, call_trees: &[CallTreeSet], total_process_uptime_ms: i64) {
+    pub fn add_row(&mut self, scope: ComparisonRowScope, call_trees: &[SumSet], total_process_uptime_ms: i64) {
         let mut values = Vec::new();
         call_trees.iter().for_each(|trees| values.append(&mut self.paths.stored.intern_trees(trees)));
         self.locate_new_paths();

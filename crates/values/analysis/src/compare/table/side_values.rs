@@ -1,6 +1,6 @@
 //! Adds up the call trees of the baseline or of the candidate, per call path.
 
-use flamelake_model::top_k::{CallPathId, CallPathInterner, CallTreeSet, ROOT_PATH};
+use flamelake_model::top_k::{CallPathId, CallPathInterner, ROOT_PATH, SumSet};
 
 /// The self values of the call paths on one side of a comparison.
 #[derive(Debug)]
@@ -13,7 +13,7 @@ pub(super) struct SideValues {
 
 impl SideValues {
     /// Adds the trees of one side to `paths`. The values of each set of trees are multiplied by the weight beside it.
-    pub(super) fn from_trees(paths: &mut CallPathInterner, trees_and_weights: &[(CallTreeSet, f64)]) -> Self {
+    pub(super) fn from_trees(paths: &mut CallPathInterner, trees_and_weights: &[(SumSet, f64)]) -> Self {
         let mut sums = Vec::new();
         let mut weighted = Vec::new();
         let mut of_part = Vec::new();

@@ -7,7 +7,7 @@ use rand::{Rng as _, SeedableRng as _};
 
 use super::*;
 
-fn read_processes(processes: Vec<ProcessProfilingActivity>, seconds: i64) -> ProfileAggregator {
+fn read_processes(processes: Vec<ProcessCoverage>, seconds: i64) -> ProfileAggregator {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let profile_type = ProfileType::parse(CPU).unwrap();
     let steps = TimeSteps::new(range, None);
@@ -17,32 +17,19 @@ fn read_processes(processes: Vec<ProcessProfilingActivity>, seconds: i64) -> Pro
         group_by: Vec::new(),
         sample_labels: SampleLabelNamesByService::default(),
     };
-    ProfileAggregator::new(
-        vec![ProfilingActivity { processes, ..ProfilingActivity::new(steps.push_summary_resolution_ms()) }],
-        scope,
-    )
+    ProfileAggregator::new(vec![Coverage { processes, ..Coverage::new(steps.push_summary_resolution_ms()) }], scope)
 }
 
 /// Builds a process that uses one core, with profiles of `duration` seconds that begin at the given `seconds`.
-fn one_core(
-    labels: &str,
-    duration: i64,
-    seconds: impl Iterator<Item = i64>,
-    share: Option<f64>,
-) -> ProcessProfilingActivity {
-    let mut summaries: Vec<ConsecutivePushesSummary> = seconds
-        .map(|at| ConsecutivePushesSummary::from_single_profile(START_MS + at * 1000, duration * 1_000_000_000))
-        .collect();
+fn one_core(labels: &str, duration: i64, seconds: impl Iterator<Item = i64>, share: Option<f64>) -> ProcessCoverage {
+    let mut summaries: Vec<PushSummary> =
+        seconds.map(|at| PushSummary::from_single_profile(START_MS + at * 1000, duration * 1_000_000_000)).collect();
     merge_adjacent_summaries(&mut summaries, 60_000);
     let sums = (0..).zip(summaries.iter().map(|summary| summary.duration_ns)).collect();
     let annotation =
         share.map(|share| format!(r#"{{"body":{{"source":{{"probability":{share},"usageGroup":"a"}}}}}}"#));
     let labels = Labels::from_pairs(labels.split(' ').filter_map(|pair| pair.split_once('=')));
-    ProcessProfilingActivity {
-        labels,
-        summaries,
-        groups: vec![SampleSumsOfLabelGroup { group: vec![annotation], sums }],
-    }
+    ProcessCoverage { labels, summaries, groups: vec![GroupTotals { group: vec![annotation], sums }] }
 }
 
 #[test]

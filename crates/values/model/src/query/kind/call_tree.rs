@@ -4,8 +4,8 @@ use super::{CachedBlocks, QueryKind, TenantLabel};
 use crate::query::result::{Merging, Part};
 use crate::query::{Query, Reads, SumDetail};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
-use crate::top_k::{CallTreeSet, HeaviestNodesRequest};
+use crate::selection::{SampleFilter, Selection};
+use crate::top_k::{Demand, SumSet};
 use crate::{StatusError, TimestampNs};
 
 /// With fewer blocks than this, merging their sums for a cache does not pay. A flame graph is found as fast in the separate sums.
@@ -15,17 +15,17 @@ pub const MERGED_BLOCKS_MIN: usize = 4;
 #[derive(Clone, Debug, Default, Hash)]
 pub struct CallTree {
     /// The nodes that another process must send.
-    pub demand: HeaviestNodesRequest,
+    pub demand: Demand,
 }
 
 impl QueryKind for CallTree {
-    type Result = Box<CallTreeSet>;
+    type Result = Box<SumSet>;
 
     fn reads(&self, _: &SampleFilter) -> Reads<'_> {
         Reads::Sums(SumDetail::Paths)
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.range.start_ns(), selection.range.end_ns())
     }
 
@@ -33,25 +33,20 @@ impl QueryKind for CallTree {
         &[]
     }
 
-    fn to_cache_key(
-        &self,
-        selection: &ProfileSelectionCriteria,
-        filter: &SampleFilter,
-        blocks: CachedBlocks,
-    ) -> Option<Query> {
+    fn to_cache_key(&self, selection: &Selection, filter: &SampleFilter, blocks: CachedBlocks) -> Option<Query> {
         let is_worth = blocks.are_lasting && (blocks.count >= MERGED_BLOCKS_MIN || self.demand.requests_all_nodes());
         // The cache holds all nodes, so it serves any demand.
         is_worth.then(|| blocks.clip(selection, filter, Self::default()))
     }
 
     fn empty_result(&self, _: &ResultSizeLimits) -> Self::Result {
-        Box::new(CallTreeSet::new(self.demand.clone()))
+        Box::new(SumSet::new(self.demand.clone()))
     }
 
     fn add_tenant_label(&self, _: &mut Self::Result, _: TenantLabel<'_>) {}
 }
 
-impl Part for Box<CallTreeSet> {
+impl Part for Box<SumSet> {
     fn merge(&mut self, part: Self, merging: &mut Merging<'_>) -> Result<(), StatusError> {
         self.append(*part, merging.limits.tree_bytes);
         Ok(())
@@ -63,7 +58,7 @@ impl Part for Box<CallTreeSet> {
     }
 
     fn memory_bytes(&self) -> usize {
-        CallTreeSet::memory_bytes(self)
+        SumSet::memory_bytes(self)
     }
 
     fn is_cheap_to_merge(&self) -> bool {

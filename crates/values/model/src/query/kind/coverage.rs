@@ -1,12 +1,12 @@
 //! The coverage, from which rates and averages are computed.
 
 use super::{CachedBlocks, QueryKind, TenantLabel};
-use crate::coverage::ProfilingActivity;
+use crate::coverage;
 use crate::process::SampleLabelNamesByService;
 use crate::query::result::{CHEAP_ITEMS_MAX, LABELS_BYTES, Merging, Part};
 use crate::query::{Query, Reads};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::{StatusError, TimestampNs};
 
 /// Finds when each process pushed, for how long, and with what total. Of the filter, only `profile_ids` applies.
@@ -27,13 +27,13 @@ pub struct Coverage {
 }
 
 impl QueryKind for Coverage {
-    type Result = ProfilingActivity;
+    type Result = coverage::Coverage;
 
     fn reads(&self, _: &SampleFilter) -> Reads<'_> {
         Reads::Pushes(self)
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.range.start_ns(), selection.range.end_ns())
     }
 
@@ -41,17 +41,12 @@ impl QueryKind for Coverage {
         &self.group_by
     }
 
-    fn to_cache_key(
-        &self,
-        selection: &ProfileSelectionCriteria,
-        filter: &SampleFilter,
-        blocks: CachedBlocks,
-    ) -> Option<Query> {
+    fn to_cache_key(&self, selection: &Selection, filter: &SampleFilter, blocks: CachedBlocks) -> Option<Query> {
         Some(blocks.clip(selection, filter, self.clone()))
     }
 
     fn empty_result(&self, _: &ResultSizeLimits) -> Self::Result {
-        ProfilingActivity::new(self.cell_ms)
+        coverage::Coverage::new(self.cell_ms)
     }
 
     fn add_tenant_label(&self, result: &mut Self::Result, tenant: TenantLabel<'_>) {
@@ -65,7 +60,7 @@ impl QueryKind for Coverage {
     }
 }
 
-impl Part for ProfilingActivity {
+impl Part for coverage::Coverage {
     fn merge(&mut self, part: Self, _: &mut Merging<'_>) -> Result<(), StatusError> {
         Self::merge(self, part);
         Ok(())

@@ -6,7 +6,7 @@ use crate::function_series::FunctionRegex;
 use crate::query::result::{LABELS_BYTES, Merging, Part};
 use crate::query::{Query, Reads};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::{StatusError, TimestampNs};
 
 /// Finds the functions whose names match, and the services that run them.
@@ -25,7 +25,7 @@ impl QueryKind for FunctionSearch {
         Reads::FunctionNames
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.range.start_ns(), selection.range.end_ns())
     }
 
@@ -33,7 +33,7 @@ impl QueryKind for FunctionSearch {
         &[]
     }
 
-    fn to_cache_key(&self, _: &ProfileSelectionCriteria, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
+    fn to_cache_key(&self, _: &Selection, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
         None
     }
 

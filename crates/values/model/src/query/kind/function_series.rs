@@ -5,7 +5,7 @@ use crate::function_series::{FunctionSelector, FunctionSeriesResult};
 use crate::query::result::{ITEM_BYTES, LABELS_BYTES, Merging, Part};
 use crate::query::{Query, Reads};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::{StatusError, TimeRange, TimestampMs, TimestampNs};
 
 /// Reads the self value and the total of functions in time buckets.
@@ -21,7 +21,7 @@ pub struct FunctionSeries {
 
 impl FunctionSeries {
     /// Returns the time of the series' point, if it has only one.
-    pub fn find_only_point(&self, selection: &ProfileSelectionCriteria) -> Option<TimestampMs> {
+    pub fn find_only_point(&self, selection: &Selection) -> Option<TimestampMs> {
         Some(selection.last_point_time(self.step_ms)).filter(|last| *last == selection.range.start())
     }
 }
@@ -33,11 +33,7 @@ impl QueryKind for FunctionSeries {
         Reads::SumsOverTime(self)
     }
 
-    fn scan_time_range(
-        &self,
-        selection: &ProfileSelectionCriteria,
-        filter: &SampleFilter,
-    ) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, filter: &SampleFilter) -> (TimestampNs, TimestampNs) {
         let from = selection.first_bucket_start(self.step_ms);
         let to = selection.last_point_time(self.step_ms).last_ns_of_millisecond();
         filter.within.map_or((from, to), |within| (from.max(within.start_ns()), to.min(within.end_ns())))
@@ -47,12 +43,7 @@ impl QueryKind for FunctionSeries {
         &self.group_by
     }
 
-    fn to_cache_key(
-        &self,
-        selection: &ProfileSelectionCriteria,
-        filter: &SampleFilter,
-        blocks: CachedBlocks,
-    ) -> Option<Query> {
+    fn to_cache_key(&self, selection: &Selection, filter: &SampleFilter, blocks: CachedBlocks) -> Option<Query> {
         // A dashboard whose range moves by whole steps keeps its key. Only the step and the offset of the points within it affect the answer,
         // and for a single point not even these.
         let step_ms = if self.find_only_point(selection).is_some() { 0 } else { self.step_ms };
@@ -184,11 +175,7 @@ mod tests {
     fn grids_of_the_same_question() {
         let range = |start, end| TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
         let query = |start, end, step_ms| FunctionSeriesQuery {
-            selection: ProfileSelectionCriteria {
-                profile_type: None,
-                selector: Selector::all(),
-                range: range(start, end),
-            },
+            selection: Selection { profile_type: None, selector: Selector::all(), range: range(start, end) },
             filter: SampleFilter::default(),
             kind: FunctionSeries { functions: FunctionSelector::All, group_by: Vec::new(), step_ms },
         };

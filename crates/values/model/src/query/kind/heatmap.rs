@@ -5,7 +5,7 @@ use crate::heatmap::{HeatmapDotGroup, HeatmapDotKind, count_dots, merge_heatmaps
 use crate::query::result::{ITEM_BYTES, Merging, Part};
 use crate::query::{Query, Reads};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::{StatusError, TimestampNs};
 
 /// Lists the time and the value of each profile or span.
@@ -32,7 +32,7 @@ impl QueryKind for Heatmap {
         }
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.first_bucket_start(self.step_ms), selection.range.end_ns())
     }
 
@@ -40,7 +40,7 @@ impl QueryKind for Heatmap {
         &self.group_by
     }
 
-    fn to_cache_key(&self, _: &ProfileSelectionCriteria, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
+    fn to_cache_key(&self, _: &Selection, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
         None
     }
 

@@ -7,7 +7,7 @@ use crate::label_name::TENANT_ID;
 use crate::query::result::{CHEAP_ITEMS_MAX, ITEM_BYTES, Merging, Part, unite};
 use crate::query::{Query, Reads};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::{StatusError, TimestampNs};
 
 /// Lists the names of the labels of the selected series.
@@ -21,7 +21,7 @@ impl QueryKind for LabelNames {
         Reads::Labels { names: &[] }
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.range.start_ns(), selection.range.end_ns())
     }
 
@@ -29,7 +29,7 @@ impl QueryKind for LabelNames {
         &[]
     }
 
-    fn to_cache_key(&self, _: &ProfileSelectionCriteria, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
+    fn to_cache_key(&self, _: &Selection, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
         None
     }
 

@@ -7,7 +7,7 @@ use crate::label_name::TENANT_ID;
 use crate::query::result::{CHEAP_ITEMS_MAX, LABELS_BYTES, Merging, Part, unite};
 use crate::query::{Query, Reads};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::{Labels, StatusError, TimestampNs};
 
 /// Lists the different label sets of the selected series. Empty sets are left out.
@@ -24,7 +24,7 @@ impl QueryKind for LabelSets {
         Reads::Labels { names: &self.names }
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.range.start_ns(), selection.range.end_ns())
     }
 
@@ -32,7 +32,7 @@ impl QueryKind for LabelSets {
         &[]
     }
 
-    fn to_cache_key(&self, _: &ProfileSelectionCriteria, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
+    fn to_cache_key(&self, _: &Selection, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
         None
     }
 

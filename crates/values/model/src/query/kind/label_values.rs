@@ -7,7 +7,7 @@ use crate::TimestampNs;
 use crate::label_name::TENANT_ID;
 use crate::query::{Query, Reads};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 
 /// Lists the values of one label in the selected series.
 #[derive(Clone, Debug, Hash)]
@@ -23,7 +23,7 @@ impl QueryKind for LabelValues {
         Reads::Labels { names: std::slice::from_ref(&self.name) }
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.range.start_ns(), selection.range.end_ns())
     }
 
@@ -31,7 +31,7 @@ impl QueryKind for LabelValues {
         &[]
     }
 
-    fn to_cache_key(&self, _: &ProfileSelectionCriteria, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
+    fn to_cache_key(&self, _: &Selection, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
         None
     }
 

@@ -6,8 +6,8 @@ use super::{CachedBlocks, QueryKind, TenantLabel};
 use crate::query::result::{Merging, Part};
 use crate::query::{Query, Reads, SumDetail};
 use crate::result_limits::{ResultSizeLimits, estimate_pprof_merge_bytes};
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
-use crate::top_k::PrunedCallTree;
+use crate::selection::{SampleFilter, Selection};
+use crate::top_k::Treetop;
 use crate::{StatusError, TimestampNs};
 
 /// Merges the selected profiles into one with a single sample type. The default keeps all stacks whole.
@@ -16,7 +16,7 @@ pub struct Pprof {
     /// How to trim the stacks for Go's profile-guided optimisation. If it is set, the filter's `call_site` is ignored.
     pub go_pgo: Option<GoPgoOptions>,
     /// The call paths that the final profile keeps. The rest of a stack may be replaced by a placeholder.
-    pub shown: Option<Arc<PrunedCallTree>>,
+    pub shown: Option<Arc<Treetop>>,
 }
 
 /// Options for trimming a pprof result for Go's profile-guided optimisation (PGO), from `StackTraceSelector.go_pgo`.
@@ -35,7 +35,7 @@ impl QueryKind for Pprof {
         Reads::Sums(SumDetail::Locations)
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.range.start_ns(), selection.range.end_ns())
     }
 
@@ -43,7 +43,7 @@ impl QueryKind for Pprof {
         &[]
     }
 
-    fn to_cache_key(&self, _: &ProfileSelectionCriteria, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
+    fn to_cache_key(&self, _: &Selection, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
         None
     }
 

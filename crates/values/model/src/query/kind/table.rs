@@ -5,7 +5,7 @@ use crate::function_series::FunctionSelector;
 use crate::query::result::{CHEAP_ITEMS_MAX, Merging, Part};
 use crate::query::{Query, Reads, SumDetail};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::table::FunctionTable;
 use crate::{StatusError, TimestampNs};
 
@@ -25,7 +25,7 @@ impl QueryKind for Table {
         Reads::Sums(SumDetail::Functions)
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.range.start_ns(), selection.range.end_ns())
     }
 
@@ -33,12 +33,7 @@ impl QueryKind for Table {
         &[]
     }
 
-    fn to_cache_key(
-        &self,
-        selection: &ProfileSelectionCriteria,
-        filter: &SampleFilter,
-        blocks: CachedBlocks,
-    ) -> Option<Query> {
+    fn to_cache_key(&self, selection: &Selection, filter: &SampleFilter, blocks: CachedBlocks) -> Option<Query> {
         Some(blocks.clip(selection, filter, self.clone()))
     }
 

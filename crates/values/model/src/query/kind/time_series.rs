@@ -4,7 +4,7 @@ use super::{CachedBlocks, QueryKind, TenantLabel};
 use crate::query::result::{CHEAP_ITEMS_MAX, ITEM_BYTES, LABELS_BYTES, Merging, Part};
 use crate::query::{Query, Reads};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::time_series::{ExemplarKind, PartialTimeSeries, add_time_series, count_exemplars, count_points};
 use crate::{StatusError, TimestampNs};
 
@@ -27,7 +27,7 @@ impl QueryKind for TimeSeries {
         if filter.may_drop_stacks() { Reads::StacksOfEachProfile } else { Reads::Totals }
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.first_bucket_start(self.step_ms), selection.last_point_time(self.step_ms).last_ns_of_millisecond())
     }
 
@@ -35,7 +35,7 @@ impl QueryKind for TimeSeries {
         &self.group_by
     }
 
-    fn to_cache_key(&self, _: &ProfileSelectionCriteria, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
+    fn to_cache_key(&self, _: &Selection, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
         None
     }
 

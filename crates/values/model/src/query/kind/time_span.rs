@@ -4,7 +4,7 @@ use super::{CachedBlocks, QueryKind, TenantLabel};
 use crate::query::result::{Merging, Part};
 use crate::query::{self, Query, Reads};
 use crate::result_limits::ResultSizeLimits;
-use crate::selection::{ProfileSelectionCriteria, SampleFilter};
+use crate::selection::{SampleFilter, Selection};
 use crate::{StatusError, TimestampNs};
 
 /// Finds the times of the first and the last profile. The selection may be applied only roughly, if that is cheaper.
@@ -18,7 +18,7 @@ impl QueryKind for TimeSpan {
         Reads::Metadata
     }
 
-    fn scan_time_range(&self, selection: &ProfileSelectionCriteria, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
+    fn scan_time_range(&self, selection: &Selection, _: &SampleFilter) -> (TimestampNs, TimestampNs) {
         (selection.range.start_ns(), selection.range.end_ns())
     }
 
@@ -26,7 +26,7 @@ impl QueryKind for TimeSpan {
         &[]
     }
 
-    fn to_cache_key(&self, _: &ProfileSelectionCriteria, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
+    fn to_cache_key(&self, _: &Selection, _: &SampleFilter, _: CachedBlocks) -> Option<Query> {
         None
     }
 

@@ -45,24 +45,24 @@ fn count_work(fleet: Fleet) -> usize {
     let mut whole = Tree::new();
     for (service, day) in (0..fleet.services).flat_map(|service| (0..fleet.days).map(move |day| (service, day))) {
         let tree = partition(service, day, fleet.stacks);
-        members[day % MEMBERS].push(DataSourceCallTree::from(&tree));
+        members[day % MEMBERS].push(TrieSum::from(&tree));
         whole.merge(&tree);
     }
-    let offer = Some(UnprunedResponseOptions { bytes_max: fleet.offer_bytes, ..UnprunedResponseOptions::default() });
-    let mut demand = HeaviestNodesRequest::for_first_round(MAX_NODES);
+    let offer = Some(WholeSums { bytes_max: fleet.offer_bytes, ..WholeSums::default() });
+    let mut demand = Demand::for_first_round(MAX_NODES);
     let mut sent = 0;
     VISITS.set(0);
     for _ in 0..3 {
-        let mut all = CallTreeSet::default();
+        let mut all = SumSet::default();
         for trees in &members {
-            let mut own = CallTreeSet::new(HeaviestNodesRequest { whole: offer.clone(), ..demand.clone() });
+            let mut own = SumSet::new(Demand { whole: offer.clone(), ..demand.clone() });
             trees.iter().for_each(|tree| own.add(tree.clone()));
             let received = match own.into_response() {
-                CallTreeResponse::Top(top) => vec![DataSourceCallTree::from(&top)],
-                CallTreeResponse::Trees(trees, _) => trees,
-                CallTreeResponse::Whole(_) => panic!("{fleet:?} was merged by name"),
+                SentSums::Top(top) => vec![TrieSum::from(&top)],
+                SentSums::Trees(trees, _) => trees,
+                SentSums::Whole(_) => panic!("{fleet:?} was merged by name"),
             };
-            sent += received.iter().map(DataSourceCallTree::len).sum::<usize>();
+            sent += received.iter().map(TrieSum::len).sum::<usize>();
             received.into_iter().for_each(|tree| all.add(tree));
         }
         match HeaviestCallTreeNodes::search_server_results([all], MAX_NODES, &demand) {

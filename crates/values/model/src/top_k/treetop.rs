@@ -1,10 +1,10 @@
-//! The *local top-k*, which a server sends to the querier in place of its complete trees. It has the server's heaviest nodes with exact
-//! values, and an upper bound for the total of any other node.
+//! The *treetop*, which a server sends to the querier in place of its complete trees. It has the server's heaviest nodes with exact values,
+//! and an upper bound for the total of any other node.
 
 use std::sync::Arc;
 
 use super::lazy_merge::{LazyMerge, nodes_max};
-use super::{CallTreeSet, CallTrie, CallTriesKnownToQuerier, DataSourceCallTree, UnprunedResponseOptions};
+use super::{CallTrie, KnownTries, SumSet, TrieSum, WholeSums};
 use crate::StatusError;
 use crate::tree::Tree;
 
@@ -22,26 +22,26 @@ const MERGED_NODE_BYTES: usize = 24;
 /// A querier's request that says which nodes a server must include when it sends only the heaviest nodes of its tree. The server may send
 /// additional nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct HeaviestNodesRequest {
+pub struct Demand {
     /// The number of heaviest nodes to send. Nodes that tie with the last of them are sent too.
     pub heaviest: usize,
     /// The server must send every node whose total is above this value.
     pub floor: i64,
     /// Call paths whose nodes the server must send, unless their total is 0. Only the paths in this list matter, and its values are
     /// ignored.
-    pub listed: Option<Arc<PrunedCallTree>>,
+    pub listed: Option<Arc<Treetop>>,
     /// If set, the conditions under which a server may send its complete trees instead of only the heaviest nodes.
-    pub whole: Option<UnprunedResponseOptions>,
+    pub whole: Option<WholeSums>,
 }
 
-impl Default for HeaviestNodesRequest {
+impl Default for Demand {
     /// Creates a request for all nodes.
     fn default() -> Self {
         Self { heaviest: usize::MAX, floor: 0, listed: None, whole: None }
     }
 }
 
-impl HeaviestNodesRequest {
+impl Demand {
     /// Creates the first request that a flame graph query sends to the servers, for twice as many nodes as the flame graph shows. The
     /// margin avoids a second round if the servers have similar trees. In that case, the omitted nodes are too light to be shown even when
     /// summed over all servers.
@@ -56,11 +56,11 @@ impl HeaviestNodesRequest {
 
     /// Estimates the bytes of memory that the querier needs to fully merge a tree by function name. The result is 0 unless all nodes are
     /// requested, because a search for the heaviest nodes does not fully merge trees.
-    pub(super) fn estimate_merge_bytes(&self, tree: &DataSourceCallTree) -> usize {
+    pub(super) fn estimate_merge_bytes(&self, tree: &TrieSum) -> usize {
         if self.requests_all_nodes() { tree.len() * MERGED_NODE_BYTES } else { 0 }
     }
 
-    pub(super) fn listed_tree(&self) -> Option<DataSourceCallTree> {
+    pub(super) fn listed_tree(&self) -> Option<TrieSum> {
         self.listed.as_ref().map(|listed| listed.with_values(|_| [1, 0], 0))
     }
 }
@@ -68,15 +68,15 @@ impl HeaviestNodesRequest {
 /// The heaviest nodes of one process's tree, with an upper bound for the omitted nodes. Node 0 is the root, and parents come before their
 /// children.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub struct PrunedCallTree {
+pub struct Treetop {
     names: Vec<String>,
-    nodes: Vec<PrunedCallTreeNode>,
+    nodes: Vec<TreetopNode>,
     bound: i64,
 }
 
-/// A node of a [`PrunedCallTree`].
+/// A node of a [`Treetop`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct PrunedCallTreeNode {
+pub struct TreetopNode {
     /// The index of the parent. The root has 0.
     pub parent: u32,
     /// The index of the node's name. It is ignored for the root.
@@ -87,15 +87,11 @@ pub struct PrunedCallTreeNode {
     pub rest: i64,
 }
 
-impl PrunedCallTree {
+impl Treetop {
     /// Builds the list of a server's heaviest nodes from data that the server sent. Fails with `internal` if the data is malformed.
     /// `omitted_node_total_max` is the largest total that an omitted node may have.
-    pub fn new(
-        names: Vec<String>,
-        nodes: Vec<PrunedCallTreeNode>,
-        omitted_node_total_max: i64,
-    ) -> Result<Self, StatusError> {
-        let is_valid = |(at, node): (usize, &PrunedCallTreeNode)| {
+    pub fn new(names: Vec<String>, nodes: Vec<TreetopNode>, omitted_node_total_max: i64) -> Result<Self, StatusError> {
+        let is_valid = |(at, node): (usize, &TreetopNode)| {
             let is_linked = at == 0 || ((node.parent as usize) < at && (node.name as usize) < names.len());
             is_linked && node.value >= 0 && node.rest >= 0 && node.value.checked_add(node.rest).is_some()
         };
@@ -113,7 +109,7 @@ impl PrunedCallTree {
     }
 
     /// All nodes, the root first.
-    pub fn nodes(&self) -> &[PrunedCallTreeNode] {
+    pub fn nodes(&self) -> &[TreetopNode] {
         &self.nodes
     }
 
@@ -139,7 +135,7 @@ impl PrunedCallTree {
         let below = |at: u32, own: u32| {
             merge.nodes[at as usize].children().filter(|child| is_taken[*child as usize]).map(move |child| (child, own))
         };
-        top.nodes.push(PrunedCallTreeNode { rest: merge.nodes[0].totals[0], ..PrunedCallTreeNode::default() });
+        top.nodes.push(TreetopNode { rest: merge.nodes[0].totals[0], ..TreetopNode::default() });
         let mut open: Vec<_> = below(0, 0).collect();
         while let Some((at, parent)) = open.pop() {
             let node = &merge.nodes[at as usize];
@@ -149,19 +145,19 @@ impl PrunedCallTree {
             let value = node.values[0];
             open.extend(below(at, top.nodes.len() as u32));
             top.nodes[parent as usize].rest -= total;
-            top.nodes.push(PrunedCallTreeNode { parent, name, value, rest: total - value });
+            top.nodes.push(TreetopNode { parent, name, value, rest: total - value });
         }
         top
     }
 
     /// Converts a tree to a node list that omits nothing. The tree must not have negative values.
-    fn whole(tree: &DataSourceCallTree) -> Self {
-        let root = PrunedCallTreeNode { rest: tree.value(tree.root()), ..PrunedCallTreeNode::default() };
+    fn whole(tree: &TrieSum) -> Self {
+        let root = TreetopNode { rest: tree.value(tree.root()), ..TreetopNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
         let mut own_names = vec![None; tree.trie().name_count()];
         for (_, parent, name, value) in tree.walk() {
             let name = *own_names[name as usize].get_or_insert_with(|| top.add_name(tree.trie().name_text(name)));
-            top.nodes.push(PrunedCallTreeNode { parent, name, value, rest: 0 });
+            top.nodes.push(TreetopNode { parent, name, value, rest: 0 });
         }
         top
     }
@@ -184,48 +180,47 @@ impl PrunedCallTree {
     pub(super) fn from_tree_paths(tree: &Tree) -> Self {
         let node = |at: u32| {
             let (parent, name) = tree.parent_and_name(at);
-            PrunedCallTreeNode { parent, name, ..PrunedCallTreeNode::default() }
+            TreetopNode { parent, name, ..TreetopNode::default() }
         };
-        let nodes: Vec<_> =
-            std::iter::once(PrunedCallTreeNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
+        let nodes: Vec<_> = std::iter::once(TreetopNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
         let name_count = nodes[1..].iter().map(|node| node.name + 1).max().unwrap_or(0);
         Self { names: (0..name_count).map(|name| tree.name_text(name).to_owned()).collect(), nodes, bound: 0 }
     }
 
     /// Converts the list of nodes to a tree that can be an input of a merge. For each node, `values` returns its self value and the total
     /// of its omitted children.
-    fn with_values(&self, values: impl Fn(&PrunedCallTreeNode) -> [i64; 2], bound: i64) -> DataSourceCallTree {
+    fn with_values(&self, values: impl Fn(&TreetopNode) -> [i64; 2], bound: i64) -> TrieSum {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
         let trie =
             CallTrie::from_tree_subset(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
-        DataSourceCallTree::with_bound(trie, values, bound)
+        TrieSum::with_bound(trie, values, bound)
     }
 }
 
-impl From<&PrunedCallTree> for DataSourceCallTree {
-    fn from(top: &PrunedCallTree) -> Self {
+impl From<&Treetop> for TrieSum {
+    fn from(top: &Treetop) -> Self {
         top.with_values(|node| [node.value, node.rest], top.bound)
     }
 }
 
 /// A server's trees in the form in which they are sent to the querier: truncated to the heaviest nodes, or complete.
 #[derive(Clone, Debug)]
-pub enum CallTreeResponse {
+pub enum SentSums {
     /// Only the heaviest nodes and those that the querier requested, with an upper bound for the others.
-    Top(PrunedCallTree),
-    /// The complete, unmerged trees. They are sent only if the querier's request allows it. The second field lists the call tries (a tree's
-    /// paths without values) that the querier has cached, so that they need not be sent again.
-    Trees(Vec<DataSourceCallTree>, Arc<CallTriesKnownToQuerier>),
+    Top(Treetop),
+    /// The complete, unmerged trees. They are sent only if the querier's request allows it. The second field lists the call tries that the
+    /// querier has cached, so that they need not be sent again.
+    Trees(Vec<TrieSum>, Arc<KnownTries>),
     /// All nodes, merged into one tree. This is the fallback if a search from the root down cannot find the heaviest nodes, for example
     /// because of negative values.
     Whole(Tree),
 }
 
-impl CallTreeSet {
+impl SumSet {
     /// Reduces the trees to the nodes that the querier requested, for sending. All trees in the set must be complete, as they are on
     /// ingesters and store-gateways.
-    pub fn into_response(self) -> CallTreeResponse {
+    pub fn into_response(self) -> SentSums {
         let demand = self.demand.clone();
         let trees = [self.into_trees()];
         debug_assert!(trees[0].iter().all(|tree| tree.bound() == 0));
@@ -233,48 +228,44 @@ impl CallTreeSet {
         if let Some(whole) = &demand.whole
             && let Some(trees) = whole.choose(&trees[0], merge_bytes(), demand.requests_all_nodes())
         {
-            return CallTreeResponse::Trees(trees, Arc::clone(&whole.known));
+            return SentSums::Trees(trees, Arc::clone(&whole.known));
         }
         // A querier that wants all nodes, but no whole sums, is short of memory. It merges a plain tree as that arrives.
         let wants_plain_tree = demand.requests_all_nodes() && demand.whole.is_none();
         if !wants_plain_tree && let Some(top) = take(&trees, &demand) {
-            return CallTreeResponse::Top(top);
+            return SentSums::Top(top);
         }
         let mut whole = Tree::new();
         trees.into_iter().flatten().for_each(|tree| tree.merge_into(&mut whole));
-        CallTreeResponse::Whole(whole)
+        SentSums::Whole(whole)
     }
 }
 
 /// Builds the list of heaviest nodes that `demand` requests. Returns `None` if those nodes cannot be found by a search from the root down.
-fn take(trees: &[Vec<DataSourceCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<PrunedCallTree> {
+fn take(trees: &[Vec<TrieSum>; 1], demand: &Demand) -> Option<Treetop> {
     // If the trees have at most `small` nodes, send all nodes instead of only the heaviest. Listing all nodes requires merging them, so
     // `small` must stay within the limit on the number of nodes in a merge.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
-    if DataSourceCallTree::have_at_most(&trees[0], small) {
+    if TrieSum::have_at_most(&trees[0], small) {
         return take_all(trees, demand);
     }
     let top = descend(trees, demand, false)?;
     let nearly_whole = top.nodes.len() * WHOLE_FACTOR_OF_TAKEN;
-    if top.bound > 0 && nearly_whole > small && DataSourceCallTree::have_at_most(&trees[0], nearly_whole) {
+    if top.bound > 0 && nearly_whole > small && TrieSum::have_at_most(&trees[0], nearly_whole) {
         return take_all(trees, demand).or(Some(top));
     }
     Some(top)
 }
 
-fn take_all(trees: &[Vec<DataSourceCallTree>; 1], demand: &HeaviestNodesRequest) -> Option<PrunedCallTree> {
+fn take_all(trees: &[Vec<TrieSum>; 1], demand: &Demand) -> Option<Treetop> {
     match &trees[0][..] {
-        [tree] => tree.is_ordered().then(|| PrunedCallTree::whole(tree)),
-        _ => descend(trees, &HeaviestNodesRequest { listed: None, whole: None, ..*demand }, true),
+        [tree] => tree.is_ordered().then(|| Treetop::whole(tree)),
+        _ => descend(trees, &Demand { listed: None, whole: None, ..*demand }, true),
     }
 }
 
 /// Merges the trees from the root down. It keeps the nodes that `demand` requests, or all nodes if `takes_all` is set.
-fn descend(
-    trees: &[Vec<DataSourceCallTree>; 1],
-    demand: &HeaviestNodesRequest,
-    takes_all: bool,
-) -> Option<PrunedCallTree> {
+fn descend(trees: &[Vec<TrieSum>; 1], demand: &Demand, takes_all: bool) -> Option<Treetop> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
     let mut taken = Vec::new();
@@ -294,5 +285,5 @@ fn descend(
             return None;
         }
     }
-    Some(PrunedCallTree::from_merge(&merge, &taken, bound))
+    Some(Treetop::from_merge(&merge, &taken, bound))
 }

@@ -1,5 +1,4 @@
-//! The call tree of one data source, such as one service in one block. It consists of a call trie (the paths) and the self values of some
-//! of its nodes.
+//! The call tree of one data source, such as one service in one block. It consists of a call trie and the self values of some of its nodes.
 //!
 //! A subtree is a range of node ids, so its total is the difference of two prefix sums. Nothing is computed for the nodes that a query does
 //! not visit.
@@ -9,10 +8,10 @@ use std::sync::{Arc, OnceLock};
 
 use super::call_trie::{Place, Step};
 use super::node_set::NodeSet;
-use super::sums_by_name::visit_selected;
-use super::{CallTrie, FunctionSumsOfTrie, SelfAndTotalCalculator};
+use super::rows_of_trie::visit_selected;
+use super::{CallTrie, RowsOfTrie, SelfAndTotalCalculator};
 use crate::function_series::FunctionSelector;
-use crate::table::{SelfAndTotalByFunction, SelfAndTotalPair};
+use crate::table::{SelfAndTotalPair, UnpackedRows};
 use crate::tree::{NameId, NodeId, ParentId, ROOT_NODE, Tree};
 
 /// Decides when a tree gets a private copy of its call paths, instead of sharing a larger set of paths (a call trie) with other trees. With
@@ -22,10 +21,10 @@ const SPARSE_SHARE: usize = 32;
 /// The self value and the total of each function, indexed by the id of its name.
 type SumsByName = Box<[SelfAndTotalPair]>;
 
-/// The call tree of one data source, such as one service in one block. It consists of a call trie (the paths) and the self values of some
-/// of its nodes. Cheap to clone.
+/// The call tree of one data source, such as one service in one block. It consists of a call trie and the self values of some of its nodes.
+/// Cheap to clone.
 #[derive(Clone, Debug)]
-pub struct DataSourceCallTree {
+pub struct TrieSum {
     trie: Arc<CallTrie>,
     /// Whether the call trie may be shared with other trees, and so may contain paths that have no value in this tree.
     is_shared: bool,
@@ -64,7 +63,7 @@ impl Branch {
     }
 }
 
-impl DataSourceCallTree {
+impl TrieSum {
     /// Builds a tree from `(node, self value)` pairs on a call trie. The pairs can be in any order, and values for the same node are added
     /// up.
     pub fn from_self_values(trie: Arc<CallTrie>, nodes_with_self_values: Vec<(NodeId, i64)>) -> Self {
@@ -112,8 +111,8 @@ impl DataSourceCallTree {
         }
     }
 
-    /// Records that the tree's call trie (its paths) belongs to this cache entry, and keeps the entry alive. The cache already counts the
-    /// trie's memory, so it no longer counts towards the query's memory limit.
+    /// Records that the tree's call trie belongs to this cache entry, and keeps the entry alive. The cache already counts the trie's
+    /// memory, so it no longer counts towards the query's memory limit.
     #[must_use]
     pub fn with_trie_owned_by_cache(self, cache_entry: Arc<dyn Any + Send + Sync>) -> Self {
         Self { keeper: Some(cache_entry), ..self }
@@ -240,24 +239,20 @@ impl DataSourceCallTree {
 
     /// Lists the self value and the total of each selected function. The first call computes these sums for all functions, and later calls
     /// reuse them.
-    pub fn function_sums(&self, functions_to_include: &FunctionSelector) -> SelfAndTotalByFunction {
-        let mut table = SelfAndTotalByFunction::default();
-        self.visit_function_sums(functions_to_include, |name, sums| table.push(name, sums));
+    pub fn fold_rows(&self, functions_to_include: &FunctionSelector) -> UnpackedRows {
+        let mut table = UnpackedRows::default();
+        self.visit_rows(functions_to_include, |name, sums| table.push(name, sums));
         table
     }
 
-    /// Like [`function_sums`](Self::function_sums), but calls `sink` with each row instead of building a table.
-    pub fn visit_function_sums(
-        &self,
-        functions_to_include: &FunctionSelector,
-        sink: impl FnMut(&str, SelfAndTotalPair),
-    ) {
+    /// Like [`fold_rows`](Self::fold_rows), but calls `sink` with each row instead of building a table.
+    pub fn visit_rows(&self, functions_to_include: &FunctionSelector, sink: impl FnMut(&str, SelfAndTotalPair)) {
         visit_selected(&self.trie, functions_to_include, |name| self.sums_by_name()[name as usize], sink);
     }
 
     /// Returns the sums that the functions would have if the hidden ones were removed from all stacks. That changes no total. The self
     /// value of a hidden function goes to its nearest caller that is shown.
-    pub fn sum_functions_except(&self, is_hidden: impl Fn(&str) -> bool) -> FunctionSumsOfTrie {
+    pub fn sum_functions_except(&self, is_hidden: impl Fn(&str) -> bool) -> RowsOfTrie {
         let trie = &*self.trie;
         let is_hidden = Vec::from_iter((0..trie.name_count() as NameId).map(|name| is_hidden(trie.name_text(name))));
         let keep_total = |(&[_, total], is_hidden): (&SelfAndTotalPair, &bool)| [0, if *is_hidden { 0 } else { total }];
@@ -271,7 +266,7 @@ impl DataSourceCallTree {
                 *own = own.wrapping_add(value);
             }
         });
-        FunctionSumsOfTrie { trie: Arc::clone(&self.trie), sums }
+        RowsOfTrie { trie: Arc::clone(&self.trie), sums }
     }
 
     #[inline]
@@ -408,7 +403,7 @@ impl DataSourceCallTree {
     }
 }
 
-impl From<&Tree> for DataSourceCallTree {
+impl From<&Tree> for TrieSum {
     fn from(tree: &Tree) -> Self {
         let values = (1..).zip(tree.iter_with_name_ids()).map(|(node, (_, _, value))| (node, value));
         let values = values.filter(|(_, value)| *value != 0).collect();

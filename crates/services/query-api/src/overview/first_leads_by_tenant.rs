@@ -1,46 +1,47 @@
 //! Finds the marks of a request for several tenants. Each tenant is searched alone, because two tenants can have services of the same name,
 //! and because the shortest retention would otherwise cut the history of all.
 
-use flamelake_analysis::overview::{ServiceMark, ServiceMarkList};
+use flamelake_analysis::overview::{FirstLead, FirstLeadList};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_model::{StatusError, TenantId};
 use futures::future::try_join_all;
 
 use super::ServiceFindingsCallback;
 use crate::QueryApi;
-use crate::service::Caller;
+use crate::service::Request;
 
 /// Maximum number of tenants that are searched, `TENANTS_AT_ONCE` of them concurrently.
 const TENANTS_MAX: usize = 200;
 const TENANTS_AT_ONCE: usize = 4;
 
 impl QueryApi {
-    /// Like [`Self::list_marks`], but names the tenant of each mark if the request has several.
-    pub(crate) async fn list_marks_by_tenant(
+    /// Like [`Self::list_first_leads`], but names the tenant of each mark if the request has several.
+    pub(crate) async fn list_first_leads_by_tenant(
         &self,
-        caller: &Caller,
+        request: &Request,
         selector: &str,
         range: (i64, i64),
         findings: &ServiceFindingsCallback,
-    ) -> Result<ServiceMarkList, StatusError> {
-        let count = caller.tenants.len();
+    ) -> Result<FirstLeadList, StatusError> {
+        let count = request.tenants.len();
         if count == 1 {
-            return Box::pin(self.list_marks(caller, selector, range, findings)).await;
+            return Box::pin(self.list_first_leads(request, selector, range, findings)).await;
         }
-        let mut all = ServiceMarkList::default();
+        let mut all = FirstLeadList::default();
         if count > TENANTS_MAX {
             let text = format!(
                 "Only the first {TENANTS_MAX} of {count} tenants were searched for trouble. Choose fewer tenants to search the others."
             );
             all.notes.push(QueryResultCaveat::new("tenants_left_out", text));
         }
-        for some in caller.tenants[..count.min(TENANTS_MAX)].chunks(TENANTS_AT_ONCE) {
+        for some in request.tenants[..count.min(TENANTS_MAX)].chunks(TENANTS_AT_ONCE) {
             let searches = Vec::from_iter(
-                some.iter().map(|tenant| Box::pin(self.list_marks_of(tenant, caller, selector, range, findings))),
+                some.iter()
+                    .map(|tenant| Box::pin(self.list_first_leads_of(tenant, request, selector, range, findings))),
             );
             for (tenant, own) in some.iter().zip(try_join_all(searches).await?) {
                 let name = Some(tenant.to_string());
-                all.marks.extend(own.marks.into_iter().map(|mark| ServiceMark { tenant: name.clone(), ..mark }));
+                all.marks.extend(own.marks.into_iter().map(|mark| FirstLead { tenant: name.clone(), ..mark }));
                 for mut note in own.notes {
                     if all.notes.iter().all(|known| known.kind != note.kind) {
                         note.text = format!("Tenant {tenant}: {}", note.text);
@@ -53,15 +54,15 @@ impl QueryApi {
         Ok(all)
     }
 
-    async fn list_marks_of(
+    async fn list_first_leads_of(
         &self,
         tenant: &TenantId,
-        caller: &Caller,
+        request: &Request,
         selector: &str,
         range: (i64, i64),
         findings: &ServiceFindingsCallback,
-    ) -> Result<ServiceMarkList, StatusError> {
-        let own = self.begin_part_of_request(caller, tenant);
-        Box::pin(self.list_marks(&own, selector, range, findings)).await
+    ) -> Result<FirstLeadList, StatusError> {
+        let own = self.begin_part_of_request(request, tenant);
+        Box::pin(self.list_first_leads(&own, selector, range, findings)).await
     }
 }

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use flamelake_analysis::overview::ServiceMarkList;
+use flamelake_analysis::overview::FirstLeadList;
 use flamelake_model::{MINUTE_MS, SECOND_MS, TenantLife};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;
@@ -20,7 +20,7 @@ const PRESENT_MS: u64 = MINUTE_MS.unsigned_abs();
 const SEARCHES_MAX: usize = 256;
 
 /// The result of one search. The first request computes it while the others wait. If that request fails or is cancelled, the next one tries.
-pub(crate) type MarksCell = Arc<OnceCell<PossiblyIncompleteAnswer<ServiceMarkList>>>;
+pub(crate) type FirstLeadsCell = Arc<OnceCell<PossiblyIncompleteAnswer<FirstLeadList>>>;
 
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct SearchKey {
@@ -32,14 +32,14 @@ struct SearchKey {
 #[derive(Debug)]
 struct Search {
     started_ms: i64,
-    result: MarksCell,
+    result: FirstLeadsCell,
 }
 
 /// The recent searches for marks.
 #[derive(Debug, Default)]
-pub(crate) struct SharedMarks(Mutex<HashMap<SearchKey, Search>>);
+pub(crate) struct SharedFirstLeads(Mutex<HashMap<SearchKey, Search>>);
 
-impl SharedMarks {
+impl SharedFirstLeads {
     /// Returns the cell for the result of a request. It is a new one unless an equal request came a short time ago.
     pub(crate) fn join(
         &self,
@@ -47,18 +47,19 @@ impl SharedMarks {
         selector: &str,
         (start, end): (i64, i64),
         now_ms: i64,
-    ) -> MarksCell {
+    ) -> FirstLeadsCell {
         if end.abs_diff(now_ms) > PRESENT_MS {
-            return MarksCell::default();
+            return FirstLeadsCell::default();
         }
         let key =
             SearchKey { tenants, selector: selector.to_owned(), length_seconds: end.saturating_sub(start) / SECOND_MS };
         let mut searches = self.0.lock();
         searches.retain(|_, search| search.started_ms.abs_diff(now_ms) < SHARED_MS);
         if searches.len() >= SEARCHES_MAX && !searches.contains_key(&key) {
-            return MarksCell::default();
+            return FirstLeadsCell::default();
         }
-        let search = searches.entry(key).or_insert_with(|| Search { started_ms: now_ms, result: MarksCell::default() });
+        let search =
+            searches.entry(key).or_insert_with(|| Search { started_ms: now_ms, result: FirstLeadsCell::default() });
         Arc::clone(&search.result)
     }
 }
@@ -73,7 +74,7 @@ mod tests {
 
     #[test]
     fn only_equal_requests_about_the_present_share_a_search_for_half_a_minute() {
-        let shared = SharedMarks::default();
+        let shared = SharedFirstLeads::default();
         let join = |tenant: &str, selector: &str, length_ms: i64, end: i64, now_ms: i64| {
             shared.join(vec![TenantLife::parse(tenant).unwrap()], selector, (end - length_ms, end), now_ms)
         };

@@ -13,10 +13,10 @@ use flamelake_analysis::overview::suspects::{FleetSamples, ProbeKind, SampleTime
 use flamelake_analysis::overview::topic::{
     OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time, is_lock_wait_measurement,
 };
-use flamelake_analysis::overview::{ServiceMark, ServiceMarkList};
+use flamelake_analysis::overview::{FirstLead, FirstLeadList};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::query::{ProfileSelectionCriteria, Query, kind};
+use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::{Labels, StatusError, label_name};
 use futures::future::try_join_all;
 
@@ -27,7 +27,7 @@ use super::{ExaminedHistory, KINDS_MAX, OverviewSources, Section, ServiceFinding
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::selection::{join_first_names, missing_data_notes};
-use crate::service::Caller;
+use crate::service::Request;
 
 /// At most so many services are examined, `SERVICES_AT_ONCE` of them concurrently.
 const SERVICES_MAX: usize = 50;
@@ -37,16 +37,16 @@ const FLEET_KINDS_MAX: usize = 2 * KINDS_MAX;
 
 impl QueryApi {
     /// Lists the selected services that have a lead at the end of the range.
-    pub(crate) async fn list_marks(
+    pub(crate) async fn list_first_leads(
         &self,
-        caller: &Caller,
+        request: &Request,
         selector: &str,
         (start, end): (i64, i64),
         findings: &ServiceFindingsCallback,
-    ) -> Result<ServiceMarkList, StatusError> {
-        let mut list = ServiceMarkList::default();
-        let Some(selection) = self.check_selection(caller, selector, start, end).await? else { return Ok(list) };
-        let mut kinds = self.list_fleet_kinds(caller, &selection).await?;
+    ) -> Result<FirstLeadList, StatusError> {
+        let mut list = FirstLeadList::default();
+        let Some(selection) = self.check_selection(request, selector, start, end).await? else { return Ok(list) };
+        let mut kinds = self.list_fleet_kinds(request, &selection).await?;
         if kinds.len() > FLEET_KINDS_MAX {
             let names = Vec::from_iter(kinds.drain(FLEET_KINDS_MAX..).map(|kind| kind.name));
             let text =
@@ -55,7 +55,7 @@ impl QueryApi {
         }
         let mut probes = Vec::new();
         for kind in kinds {
-            probes.extend(list_probes(Box::pin(self.open_source(caller, kind, &selection)).await?));
+            probes.extend(list_probes(Box::pin(self.open_source(request, kind, &selection)).await?));
         }
 
         let mut suspects = Box::pin(list_suspects(&probes)).await?;
@@ -67,28 +67,28 @@ impl QueryApi {
             list.notes.push(QueryResultCaveat::new("services_left_out", text));
             suspects.truncate(SERVICES_MAX);
         }
-        let search = MarkSearch { api: self, caller, selection: &selection, probes: &probes, findings };
+        let search = FirstLeadSearch { api: self, request, selection: &selection, probes: &probes, findings };
         for some in suspects.chunks(SERVICES_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.find_mark(suspect))));
+            let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.find_first_lead(suspect))));
             for (mark, note) in try_join_all(reads).await? {
                 list.marks.extend(mark);
                 list.notes.extend(note.filter(|note| list.notes.iter().all(|known| known.kind != note.kind)));
             }
         }
         list.marks.sort_by_key(|mark| !mark.is_fault);
-        list.notes.extend(missing_data_notes(None, &caller.list_excluded()));
+        list.notes.extend(missing_data_notes(None, &request.list_excluded()));
         Ok(list)
     }
 
     /// Lists the kinds of measurement that the services sent in the range or in the day before it, because they may be silent now.
     async fn list_fleet_kinds(
         &self,
-        caller: &Caller,
-        selection: &ProfileSelectionCriteria,
+        request: &Request,
+        selection: &Selection,
     ) -> Result<Vec<EquivalentProfileTypes>, StatusError> {
-        let selection = self.extend_to_day_before(caller, selection);
+        let selection = self.extend_to_day_before(request, selection);
         let query = Query::new(selection, kind::LabelSets { names: vec![label_name::PROFILE_TYPE.to_owned()] });
-        let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
+        let sets: BTreeSet<Labels> = self.execute(request, query).await?;
         let types = sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)).map(str::to_owned);
         Ok(group_types_for_overview(&Vec::from_iter(types)))
     }
@@ -124,7 +124,7 @@ async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError
         let of_cpu_time = if probe.is_cpu_time { probe.selections() } else { Vec::new() };
         for selection in of_cpu_time {
             let query = Query::new(selection, kind::LabelValues { name: label_name::SERVICE_NAME.to_owned() });
-            let services: BTreeSet<String> = probe.api.execute(probe.caller, query).await?;
+            let services: BTreeSet<String> = probe.api.execute(probe.request, query).await?;
             services.into_iter().for_each(|service| samples.add_service(service, index));
         }
         let pod_labels = WellKnownLabelKind::PROCESS_IDENTITY
@@ -147,33 +147,33 @@ async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError
 }
 
 /// Examines the suspects of one request.
-struct MarkSearch<'a> {
+struct FirstLeadSearch<'a> {
     api: &'a QueryApi,
-    caller: &'a Caller,
-    selection: &'a ProfileSelectionCriteria,
+    request: &'a Request,
+    selection: &'a Selection,
     probes: &'a [Probe<'a>],
     findings: &'a ServiceFindingsCallback,
 }
 
-impl<'a> MarkSearch<'a> {
+impl<'a> FirstLeadSearch<'a> {
     /// Returns the mark of a suspect, if it deserves one, and a note if a comparison failed.
-    async fn find_mark(
+    async fn find_first_lead(
         &self,
         suspect: &Suspect,
-    ) -> Result<(Option<ServiceMark>, Option<QueryResultCaveat>), StatusError> {
+    ) -> Result<(Option<FirstLead>, Option<QueryResultCaveat>), StatusError> {
         let selector = self.selection.selector.clone().with_equal(label_name::SERVICE_NAME, &suspect.service);
-        let selection = ProfileSelectionCriteria { selector, ..self.selection.clone() };
+        let selection = Selection { selector, ..self.selection.clone() };
         let Some((probe, history)) = Box::pin(self.find_differing_probe(suspect, &selection)).await? else {
             return Ok((None, None));
         };
         let OverviewSources { kinds, is_silent, .. } =
-            Box::pin(self.api.list_overview_sources(self.caller, &selection)).await?;
+            Box::pin(self.api.list_overview_sources(self.request, &selection)).await?;
         let Some((main, others)) = kinds.split_first() else { return Ok((None, None)) };
         let is_probed =
             main.is_cpu_time && probe.is_cpu_time && (&main.kind, &main.stacks) == (&probe.kind, &probe.stacks);
         let main = Box::pin(Section::read(main, (is_probed && !is_silent).then_some(history))).await?;
         // The overview also goes on without findings that cannot be read, and says so.
-        let found = (self.findings)(self.caller.tenants.to_vec(), suspect.service.clone()).await;
+        let found = (self.findings)(self.request.tenants.to_vec(), suspect.service.clone()).await;
         let FindingsOverview { open_findings, newest_releases } = found.unwrap_or_default();
         let mut search = Box::pin(LeadSearch::start(&main, &kinds, &newest_releases, LeadDetail::Cause)).await;
         if !search.leads.is_mark_settled(&open_findings) {
@@ -181,18 +181,18 @@ impl<'a> MarkSearch<'a> {
             Box::pin(search.go_on(&others)).await;
         }
         let (leads, note) = search.finish();
-        Ok((leads.into_mark(&open_findings), note))
+        Ok((leads.into_first_lead(&open_findings), note))
     }
 
     /// Finds a probe that made a service a suspect, and in which its history has a current difference. Returns it with that history.
     async fn find_differing_probe(
         &self,
         suspect: &Suspect,
-        selection: &ProfileSelectionCriteria,
+        selection: &Selection,
     ) -> Result<Option<(&'a Probe<'a>, ExaminedHistory)>, StatusError> {
         for index in &suspect.probes {
             let probe = &self.probes[*index];
-            let mut source = self.api.open_source(self.caller, probe.kind.clone(), selection).await?;
+            let mut source = self.api.open_source(self.request, probe.kind.clone(), selection).await?;
             source.stacks.clone_from(&probe.stacks);
             source.is_cpu_time = probe.is_cpu_time;
             let examined = ExaminedHistory::read(&source).await?;

@@ -9,12 +9,12 @@ use crate::tree::NameId;
 
 /// The self value and the total of each function of a call trie. Unlike a table of functions, it does not copy their names.
 #[derive(Debug)]
-pub struct FunctionSumsOfTrie {
+pub struct RowsOfTrie {
     pub(super) trie: Arc<CallTrie>,
     pub(super) sums: Box<[SelfAndTotalPair]>,
 }
 
-impl FunctionSumsOfTrie {
+impl RowsOfTrie {
     /// Returns the call trie that holds the names.
     pub fn trie(&self) -> &Arc<CallTrie> {
         &self.trie
@@ -31,7 +31,7 @@ impl FunctionSumsOfTrie {
     }
 }
 
-/// Like [`FunctionSumsOfTrie::visit`]. `sums_of` is not called if the trie has none of the functions that are selected by name.
+/// Like [`RowsOfTrie::visit`]. `sums_of` is not called if the trie has none of the functions that are selected by name.
 #[inline]
 pub(super) fn visit_selected(
     trie: &CallTrie,
