@@ -18,7 +18,14 @@ const base = 'service=shop%2Fcheckout&type=process_cpu%3Acpu%3Ananoseconds%3Acpu
 const versions = 'left.filter=version%3D%222.3.1%22&right.filter=version%3D%222.4.0%22';
 
 export const SHOTS = [
-  { name: 'findings-light', scheme: 'light', query: 'from=now-6h', height: 610, hasFindings: true },
+  {
+    name: 'findings-light',
+    scheme: 'light',
+    query: 'from=now-6h',
+    height: 720,
+    hasFindings: true,
+    before: (page) => page.locator('.mark.fault').first().waitFor(),
+  },
   {
     name: 'leak-dark',
     scheme: 'dark',

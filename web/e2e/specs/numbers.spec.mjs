@@ -40,6 +40,7 @@ async function expectEverywhere({ open, server }, type, unit, wanted) {
   await page.getByRole('button', { name: 'Sides and options' }).click();
   await page.getByRole('region', { name: 'Baseline' }).getByText(/mean/).first().waitFor();
   await expectLoad(page.getByRole('region', { name: 'Baseline' }), 'the baseline');
+  await page.getByText('Details', { exact: true }).click();
   await expectLoad(page.locator('.headline'), 'the comparison');
   await page.goto(`/?${toQuery({ view: 'services', type, find: KNOWN, ...range })}`);
   await settled(page, '.service-row .value');

@@ -45,6 +45,7 @@ test('a release with less work and a slower function says both', async ({ open }
 test('a pod is compared with the average of its peers', async ({ open }) => {
   const page = await open(story('pods', { group: 'pod', controls: 'all' }));
   await page.getByRole('button', { name: 'Compare api-3 with the others' }).click();
+  await page.getByText('Details', { exact: true }).click();
   await expect(page.locator('.headline')).toHaveText(
     /^Total \+80 % per pod[\s\S]*(1\.00|0\.999) cores → 1\.80 cores per pod$/,
     RENDERED,
@@ -59,6 +60,7 @@ test('one steady core equals its import of yesterday', async ({ open }) => {
   await page.getByLabel('Ranges').selectOption({ label: 'With a day before' });
   await page.waitForURL(/left\.until=now-1d/);
   await drawn(page);
+  await page.getByText('Details', { exact: true }).click();
   await expect(page.locator('.headline')).toHaveText(
     /^Total ([+−±]?0(\.\d+)? %|unchanged)[\s\S]*no function changed[\s\S]*(1\.00|0\.999) cores → (1\.00|0\.999) cores$/,
     RENDERED,

@@ -144,7 +144,7 @@ export function FunctionTable({ content, values, stale, search, choose, open }: 
   const classes = classNames('table', {
     double: sides !== null,
     values: sides !== null && !sides.byShare,
-    'long-values': unit === 'bytes/s' || columnName(whole, unit) === 'microcores',
+    'long-values': ['bytes/s', 'seconds/s'].includes(unit) || columnName(whole, unit) === 'microcores',
     stale,
   });
   return (

@@ -82,7 +82,7 @@ export function BothSidesChart({ left, right, sidesKey, perProcess, theme }: Pro
         step={(report?.step_ms ?? 60_000) / 1000}
         theme={theme}
         label={perProcess ? 'Cost per pod' : 'Cost'}
-        height={84}
+        height={74}
       />
     </section>
   );

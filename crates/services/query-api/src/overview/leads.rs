@@ -18,7 +18,7 @@ use super::source::KindProfiles;
 use super::spread::describe_spread;
 use super::waits::find_waits;
 
-/// At most so many differences are compared for each kind of measurement, and the releases of so many environments.
+/// The maximum number of differences that are compared for each kind of measurement. The same limit applies to releases.
 const COMPARISONS_MAX: usize = 3;
 /// The waits of a healthy service vary much more than its CPU time. So they count only if they grew this many times as much as it did.
 const WAITS_BEYOND_TRAFFIC: f64 = 2.0;
