@@ -35,10 +35,10 @@ function task(name, { clicks, parameters }, steps) {
 
 task('the hottest function of a service', { clicks: 1, parameters: { find: 'tasks' } }, async ({ page, click }) => {
   await click(link(page, SERVICE));
-  await expect(page.getByRole('region', { name: 'CPU' }).locator('[data-name]').first()).toHaveAttribute(
-    'data-name',
-    'acme/parse.Run',
-  );
+  const firstIn = (name) =>
+    page.getByRole('region', { name: 'CPU' }).getByRole('list', { name, exact: true }).locator('[data-name]').first();
+  await expect(firstIn('Own functions')).toHaveAttribute('data-name', 'acme/parse.Run');
+  await expect(firstIn('Own functions that grew')).toHaveAttribute('data-name', 'acme/price.Run');
 });
 
 task('what the last release changed', { clicks: 1 }, async ({ page, click }) => {
@@ -47,7 +47,7 @@ task('what the last release changed', { clicks: 1 }, async ({ page, click }) => 
   await expect(page.locator('.sides-line')).toHaveText(/1\.9\.0.*2\.0\.0/);
   await drawn(page);
   // 0.35 cores a pod and 0.6 after it, with the spike in the time before.
-  await expect(page.locator('.headline-summary')).toHaveText(/^Total \+(4|5)\d %/, RENDERED);
+  await expect(page.locator('.headline-summary')).toHaveText(/^Total \+(4|5)\d %/);
   // The new function costs 1.50 cores. With the spike the baseline did a fifth more work, and for that work it would cost 1.80.
   const price = page.locator('.table-row').filter({ hasText: 'price.Run' });
   await expect(price).toHaveText(/\+1\.80\s+new/, RENDERED);

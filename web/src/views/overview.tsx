@@ -147,12 +147,14 @@ function KindCard({ kind, overview }: { kind: KindOverview; overview: Answer }) 
         <span className="muted">{readingText(total)}</span>
       </div>
       <LevelChart kind={kind} releases={listReleases(overview)} hasAxis={isLarge} />
-      {grown.length > 0 && <h3 className="level-text">What grew</h3>}
-      <OwnFunctions
-        functions={(grown.length ? grown : functions).slice(0, FUNCTIONS)}
-        to={to}
-        unit={total.value_unit}
-      />
+      {grown.length > 0 && (
+        <>
+          <h3 className="level-text">What grew</h3>
+          <OwnFunctions functions={grown.slice(0, FUNCTIONS)} to={to} unit={total.value_unit} />
+          <h3 className="level-text">What costs most in the whole range</h3>
+        </>
+      )}
+      <OwnFunctions functions={functions.slice(0, grown.length ? 1 : FUNCTIONS)} to={to} unit={total.value_unit} />
     </section>
   );
 }
