@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.5.0-e29d75b7
+defaultsOf: 0.5.0-2b6036fe
 nameOverride: ""
 fullnameOverride: ""
 architecture:
