@@ -1,7 +1,7 @@
 //! A cache with a budget of bytes, which gets slower by degrees when it is too small (docs/design/budgets.md#the-rules-of-a-cache).
 //!
 //! - A part that several values share is counted once.
-//! - A value that somebody still holds is not evicted, because that would free no memory.
+//! - A value that a query still holds is not evicted, because that would free no memory.
 //! - An insertion says [what it may evict](Evicts). A query that spares what it has used itself finds the same part of its values on each
 //!   refresh. Plain LRU would evict each of them just before it is needed again.
 //! - A value can have *reprieves*. Eviction skips it that many times while it stays unused.
@@ -135,7 +135,7 @@ impl<K: Ord + Clone, V: CacheValue + ?Sized> Cache<K, V> {
         self.evicted.pop()
     }
 
-    /// Lists the values whose keys are in a range. That is no use of them.
+    /// Lists the values whose keys are in a range. That does not count as a use.
     pub fn peek_range(&self, keys: impl RangeBounds<K>) -> impl DoubleEndedIterator<Item = (&K, &V)> {
         self.entries.range(keys).map(|(key, entry)| (key, &*entry.value))
     }
@@ -153,7 +153,7 @@ impl<K: Ord + Clone, V: CacheValue + ?Sized> Cache<K, V> {
         fits
     }
 
-    /// Evicts values until `bytes` more would fit, or until only those are left that somebody holds.
+    /// Evicts values until `bytes` more would fit, or until only those are left that a query holds.
     pub fn make_room(&mut self, bytes: usize) {
         self.shrink_to(self.bytes_max.saturating_sub(bytes), Evicts::Anything);
     }
@@ -163,7 +163,7 @@ impl<K: Ord + Clone, V: CacheValue + ?Sized> Cache<K, V> {
         self.evict_down_to(0, Evicts::IdleFor(idle), Reprieves::Ignore);
     }
 
-    /// Removes values, even those that somebody holds.
+    /// Removes values, even those that a query holds.
     pub fn remove_where(&mut self, is_removed: impl Fn(&K) -> bool) {
         for key in Vec::from_iter(self.entries.keys().filter(|key| is_removed(key)).cloned()) {
             self.remove(&key);

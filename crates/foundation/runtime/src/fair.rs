@@ -145,7 +145,7 @@ impl<K: FairnessKey> FairSemaphore<K> {
         self.serve_waiters();
     }
 
-    /// Takes a permit that is not urgent without waiting, if one is free and nobody waits for it.
+    /// Takes a permit that is not urgent without waiting, if one is free and the queue has no other taker.
     pub fn try_acquire(&self) -> Option<FairPermit<K>> {
         self.inner.lock().try_take(false).then(|| FairPermit { owner: Some(self.clone()), is_urgent: false })
     }

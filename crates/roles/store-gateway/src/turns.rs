@@ -1,4 +1,4 @@
-//! Decides which blocks are read at the same time. This is the one gate before a block is read.
+//! Decides which blocks are read at the same time.
 //!
 //! A query waits for the turn of its first block, and tenants get those fairly. It reads further blocks only if a turn is free at once,
 //! and the memory too. They never take all turns, or each small query would wait until a block of a large one is done.

@@ -283,7 +283,7 @@ async fn select_heatmap(
 async fn profile_stats(
     api: &QueryApi,
     request: &Request,
-    _request: types::GetProfileStatsRequest,
+    _message: types::GetProfileStatsRequest,
 ) -> Result<types::GetProfileStatsResponse, StatusError> {
     let stats = |span: TimeSpan| types::GetProfileStatsResponse {
         data_ingested: true,
@@ -297,8 +297,8 @@ async fn profile_stats(
 /// that has only one.
 async fn analyze_query(
     _api: &QueryApi,
-    _caller: &Request,
-    _request: v1::AnalyzeQueryRequest,
+    _request: &Request,
+    _message: v1::AnalyzeQueryRequest,
 ) -> Result<v1::AnalyzeQueryResponse, StatusError> {
     Ok(Default::default())
 }

@@ -8,7 +8,7 @@
 //!
 //! ```text
 //! members have      A: a 50, b 30, c 9, d 2       B: a 40, c 25, b 8, d 1
-//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    SumSet::into_response
+//! 1. treetop        A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    SumSet::into_response
 //! 2. lower bounds   a 90, b 30, c 25, so the cut is at least 30                 Search::take_heaviest
 //! 3. upper bounds   b <= 38 and c <= 34 can reach it; all others <= 17 cannot   Search::take_candidates
 //! 4. certain?       no: b and c are each known from one member only             Search::is_exact

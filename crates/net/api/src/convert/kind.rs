@@ -102,7 +102,7 @@ pub(super) fn decode_kind(sent: Sent) -> Result<Kind, StatusError> {
             let shown = shown.map(Treetop::try_from).transpose()?.map(Into::into);
             kind::Pprof { go_pgo, shown }.into()
         }
-        Sent::Filtered(_) => return Err(invalid("a stack filter is no kind of query")),
+        Sent::Filtered(_) => return Err(invalid("a stack filter is not a kind of query")),
     })
 }
 

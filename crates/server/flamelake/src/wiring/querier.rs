@@ -60,7 +60,7 @@ fn public(public: RouterBuilder) -> Contribution {
 }
 
 /// Returns the part of `querier.cache-bytes-max` for the paths of comparisons. The rest is for the tries that other processes send, and a
-/// single server gets none of those.
+/// single server does not get any.
 fn size_kept_paths(deps: &Deps<'_>) -> u64 {
     let bytes = deps.settings.querier.cache_bytes_max.0;
     if deps.cluster.is_single_server() { bytes } else { bytes / 4 }
