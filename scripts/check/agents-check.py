@@ -22,10 +22,10 @@ ROWS = {
     "Datadog for Go": "datadog-go", "Datadog for Java": "datadog-java", "Datadog for Node.js": "datadog-node", "Datadog for Python": "datadog-python",
     "eBPF profiler": "ebpf",
 }
-# For each order service and each of its faults, a pattern for the cause that the start page must name.
+# For each order service and each of its faults, a pattern for the cause that the start page must name. sonic-boom is pino's writer.
 CAUSES = {
     "orders-spring": {"export": "com/zaxxer/hikari/", "debug": "ch/qos/logback/|org/jboss/logging/"},
-    "orders-express": {"export": "findOrders", "debug": "node_modules/pino/"},
+    "orders-express": {"export": "findOrders", "debug": r"node_modules/(pino|sonic-boom)/.*it is called by \./express/orders\.js"},
     "orders-go": {"export": r"database/sql\.\(\*DB\)", "debug": "log/slog"},
 }
 # The recordings keep their times, and arrive all at once.

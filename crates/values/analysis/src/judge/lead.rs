@@ -151,7 +151,35 @@ impl<'a> LeadFinder<'a, '_> {
             }
         }
         put_own_code_first(&mut leads);
+        if let Some(library) = self.find_shared_library(&leads) {
+            // The figures remain those of a function whose growth is proven.
+            let lead = LeadFunction { measured: leads[0].measured, ..self.trace(library, &[]) };
+            leads.retain(|caller| !self.is_spent_in(caller, library.function));
+            leads.insert(0, lead);
+        }
         leads
+    }
+
+    /// Returns the library in which the first lead and at least one other spend their growth. It is their cause even if it is not a suspect:
+    /// a library that was cheap in the baseline has a noisy cost there, so that its test can fail while those of its callers pass.
+    fn find_shared_library(&self, leads: &[LeadFunction<'a>]) -> Option<SuspectFunction<'a>> {
+        let first = leads.first().filter(|lead| lead.is_own)?;
+        let excess = self.spread_excess(&first.measured);
+        let calls = list_library_calls(self.call_paths, &excess, MOST * excess.total(), |node| self.is_own_call(node));
+        let function = calls.first()?.function;
+        let callers = Vec::from_iter(leads.iter().filter(|lead| self.is_spent_in(lead, function)));
+        let growths = callers.iter().map(|lead| lead.measured.growth.actual_minus_expected());
+        let growth: f64 = growths.clone().sum();
+        let is_spread = growths.fold(0.0, f64::max) < CALLER_SHARE_MIN * growth;
+        let actual = self.sides[1].cost_of_paths(&function.paths);
+        let growth = CostGrowth { actual, expected: (actual - growth).max(0.0) };
+        (is_spread && self.is_spent_in(first, function)).then_some(SuspectFunction { function, growth })
+    }
+
+    /// Whether `lead` is own code, and most of its growth is in its calls of `library`.
+    fn is_spent_in(&self, lead: &LeadFunction<'_>, library: &Function) -> bool {
+        let calls = intersect(&lead.measured.function.paths, &library.paths);
+        lead.is_own && lead.measured.is_mostly_in(&calls, self.sides)
     }
 
     fn is_own(&self, function: &Function) -> bool {
