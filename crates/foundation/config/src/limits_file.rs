@@ -3,13 +3,17 @@
 //! All lines that match a tenant apply to it. For each limit, the tenant's own line wins, and then the pattern with the highest precedence.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock, Mutex, PoisonError};
 
 use flamelake_model::{NamePattern, TenantId, TenantSelector};
 
 use crate::document::{Document, Node};
-use crate::tenant_limits::{HOURLY_RETENTION, NO_VALUES};
-use crate::{ConfigError, ConfigSection as _, EnvVariableSource, Limits};
+use crate::{ConfigError, ConfigKeySpec, ConfigSection as _, ConfiguredValues, EnvVariableSource, Limits};
+
+pub(crate) const HOURLY_RETENTION: &str = "hourly_retention_period";
+
+pub(crate) static NO_VALUES: LazyLock<ConfiguredValues> =
+    LazyLock::new(|| ConfiguredValues::new(Limits::keys().into_iter().map(by_field).collect()));
 
 /// Maximum number of patterns. Each request compares its tenant with all of them.
 const PATTERNS_MAX: usize = 1000;
@@ -175,6 +179,11 @@ fn read_overrides(text: &str, origin: &str) -> Result<Vec<(String, Node)>, Confi
 
 fn wrong_shape(path: &str, origin: &str, found: &Node, expected: &'static str) -> ConfigError {
     ConfigError::Shape { path: path.to_owned(), origin: origin.to_owned(), found: found.name(), expected }
+}
+
+/// Lets a limit be set by its bare field name, such as `retention_period`. A tenant's overrides are written without the `limits.` prefix.
+fn by_field(spec: ConfigKeySpec) -> ConfigKeySpec {
+    ConfigKeySpec { aliases: vec![crate::normalise_key(spec.field)], ..spec }
 }
 
 #[cfg(test)]

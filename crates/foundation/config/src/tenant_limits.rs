@@ -3,11 +3,11 @@
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, LazyLock, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 
 use flamelake_model::{TenantId, TenantLives, TenantSelector};
 
-use crate::limits_file::LimitsFile;
+use crate::limits_file::{HOURLY_RETENTION, LimitsFile, NO_VALUES};
 use crate::yaml::Entry;
 use crate::{ConfigError, ConfigKeySpec, ConfigSection, ConfiguredValues, Limits, LimitsSource, read_text};
 
@@ -42,11 +42,6 @@ struct State {
     /// The effective limits of each tenant that has its own line in the file, or overrides from the admin API.
     overrides: Arc<BTreeMap<TenantId, Arc<Limits>>>,
 }
-
-pub(crate) const HOURLY_RETENTION: &str = "hourly_retention_period";
-
-pub(crate) static NO_VALUES: LazyLock<ConfiguredValues> =
-    LazyLock::new(|| ConfiguredValues::new(Limits::keys().into_iter().map(by_field).collect()));
 
 impl State {
     fn combine(&mut self, tenant: &TenantId) {
@@ -244,9 +239,4 @@ impl LimitsSource for TenantLimits {
             .get(tenant)
             .is_some_and(|texts| Self::RETENTION_LIMIT_NAMES.iter().any(|name| texts.contains_key(*name)))
     }
-}
-
-/// Lets a limit be set by its bare field name, such as `retention_period`. A tenant's overrides are written without the `limits.` prefix.
-fn by_field(spec: ConfigKeySpec) -> ConfigKeySpec {
-    ConfigKeySpec { aliases: vec![crate::normalise_key(spec.field)], ..spec }
 }

@@ -17,6 +17,7 @@ mod directory;
 mod service;
 mod members;
 mod tenants;
+mod known_tenants;
 mod tenant_list;
 mod token_rules;
 mod tokens;

@@ -14,7 +14,7 @@ use flamelake_object_storage::Bucket;
 use prometheus::Registry;
 
 use crate::directory::TenantDirectory;
-use crate::tenant_list::KnownTenants;
+use crate::known_tenants::KnownTenants;
 
 type TenantPredicate = Box<dyn Fn(&TenantId) -> bool + Send + Sync>;
 /// A cached sum of all usage counters that processes saved for one day. The first field lists the objects that were added up, each with its

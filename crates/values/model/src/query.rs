@@ -3,15 +3,13 @@
 //! Each answers with an exact partial result. Nothing is rounded or rendered until the querier has merged them all. Until then, sums are
 //! `i64` and wrap on overflow.
 
-mod reads;
 pub mod kind;
 mod result;
 
 use std::sync::Arc;
 
 use self::kind::QueryKind;
-pub use self::kind::{CachedBlocks, Kind, TenantLabel};
-pub use self::reads::{Reads, SumDetail};
+pub use self::kind::{CachedBlocks, Kind, Reads, SumDetail, TenantLabel};
 pub(crate) use self::result::Merging;
 pub use self::result::{PartialAnswer, PartialResult, QueryStats, TimeSpan};
 use crate::TimestampNs;
