@@ -362,7 +362,7 @@ async fn a_query_over_many_blocks_leaves_turns_for_a_small_one() {
     let mut large = Box::pin(world.run_query("a", &numbers));
     assert!((&mut large).now_or_never().is_none());
     let_run().await;
-    assert_eq!(world.metric("blocks_opened_total"), 13.0, "its first block and 12 further ones");
+    assert_eq!(world.metric("blocks_opened_total"), 12.0, "three quarters of the 16 turns");
     let small = tokio::time::timeout(Duration::from_secs(60), world.folded(&[41, 42])).await;
     assert_eq!(small.expect("it has a turn").0, "main 5");
 }

@@ -241,6 +241,7 @@ fn what_has_too_few_profiles_is_not_judged() {
     assert_eq!(
         nothing,
         Comparison {
+            headline: summary.clone(),
             summary,
             baseline,
             candidate,
