@@ -43,10 +43,12 @@ class Cluster(Processes):
         self.end()
 
     def start_all(self) -> None:
-        """Starts all processes, without waiting until they are ready."""
+        """Starts all processes, without waiting until those of Flamelake are ready."""
         for name in self.etcds:
             self.etcd(name)
         self.s3()
+        # Flamelake does not start without its bucket.
+        self.await_port("s3")
         for name in self.roles:
             self.role(name, *self.flags_of(self, name))
 

@@ -2,6 +2,7 @@
 import os
 import pathlib
 import signal
+import socket
 import subprocess
 import sys
 import time
@@ -50,6 +51,16 @@ class Processes:
                 pass
             time.sleep(0.1)
         sys.exit(f"{name} is not ready: {(self.logs / f'{name}.log').read_text()[-2000:]}")
+
+    def await_port(self, name: str, seconds: float = 60) -> None:
+        """Waits until a process accepts connections."""
+        end = time.time() + seconds
+        while time.time() < end and self.processes[name].poll() is None:
+            with socket.socket() as probe:
+                if probe.connect_ex(("127.0.0.1", self.port(name))) == 0:
+                    return
+            time.sleep(0.1)
+        sys.exit(f"{name} does not listen: {(self.logs / f'{name}.log').read_text()[-2000:]}")
 
     def stop(self, name: str, how: signal.Signals = signal.SIGTERM) -> None:
         self.stop_together([name], how)
