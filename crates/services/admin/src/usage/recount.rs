@@ -1,11 +1,12 @@
 //! Updates the stored records of a tenant's usage per month. Any process can safely do this at any time.
 
+use std::sync::Arc;
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{BlockThatMayLoseProfiles, ProfileRemovalListener};
 use flamelake_block::meta::Ulid;
-use flamelake_catalog::CatalogState;
+use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError, TenantId, TenantLife, TimeRange};
 use flamelake_object_storage::DocumentUpdate;
@@ -19,6 +20,8 @@ use crate::service::AdminService;
 
 /// How long after the end of a day its usage can still change. By then, its rows are in merged blocks and its usage counters are saved.
 const SETTLING_MS: i64 = 4 * HOUR_MS;
+/// How often a count is repeated because its blocks were replaced meanwhile.
+const RECOUNTS_MAX: usize = 3;
 
 /// The parameters of one run that counts a tenant's usage. They apply to each month that the run updates.
 #[derive(Clone, Copy, Debug)]
@@ -117,12 +120,15 @@ impl AdminService {
             let update = |before: Statement| async move {
                 // Read the catalog after the month's usage record, not before. Otherwise this run could overwrite the record with counts
                 // from an older catalog version than the record is based on.
-                let state = self.deps.catalog.load_without_periodic_listing(tenant).await.map_err(to_status)?;
-                if self.deps.directory.life_of(tenant) != *life {
-                    let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
-                    return Err(StatusError::unavailable(why));
-                }
-                let after = self.count_month(life, &state, month, count, before.clone()).await?;
+                let before = &before;
+                let count_month = |state: Arc<CatalogState>| async move {
+                    if self.deps.directory.life_of(tenant) != *life {
+                        let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
+                        return Err(StatusError::unavailable(why));
+                    }
+                    self.count_month(life, &state, month, count, before.clone()).await
+                };
+                let after = count_live_blocks(&self.deps.catalog, tenant, count_month).await?;
                 Ok(DocumentUpdate { new_content: (after.days != before.days).then_some(after), return_value: () })
             };
             self.deps.directory.statements(month, life).update(tenant, update).await?;
@@ -166,6 +172,28 @@ impl AdminService {
     }
 }
 
+/// Runs `count` on the tenant's newest catalog. A slow count can outlast `catalog.delete-delay`, and then misses the files of blocks that were
+/// merged meanwhile. So it is repeated if it is only an estimate, and some of its blocks have left the catalog.
+async fn count_live_blocks<Counted: Future<Output = Result<Statement, StatusError>>>(
+    catalog: &CatalogStore,
+    tenant: &TenantId,
+    count: impl Fn(Arc<CatalogState>) -> Counted,
+) -> Result<Statement, StatusError> {
+    let mut state = catalog.load_without_periodic_listing(tenant).await.map_err(to_status)?;
+    for _ in 0..RECOUNTS_MAX {
+        let statement = count(Arc::clone(&state)).await?;
+        if !statement.days.values().any(|usage| usage.is_estimate) {
+            return Ok(statement);
+        }
+        let newest = catalog.load_without_periodic_listing(tenant).await.map_err(to_status)?;
+        if state.blocks.keys().all(|block| newest.blocks.contains_key(block)) {
+            return Ok(statement);
+        }
+        state = newest;
+    }
+    count(state).await
+}
+
 impl Occasion<'_> {
     /// Returns the ids of the blocks whose removal is still pending once usage has been counted on this occasion. `before` has the blocks
     /// that were pending until now. `BeforeRemoval` adds its blocks to them, `AfterRemoval` takes its blocks out, and `Routine` changes
@@ -196,5 +224,42 @@ impl ProfileRemovalListener for AdminService {
     /// Does nothing, because deleted profiles remain billed.
     async fn erase(&self, _: &TenantId, _: &str, _: &Selector, _: TimeRange) -> Result<(), StatusError> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_block::meta::{BlockMeta, FIRST_BLOCK_VERSION};
+    use flamelake_catalog::{CatalogConfig, Commit};
+    use flamelake_object_storage::Bucket;
+    use flamelake_runtime::clock::SystemClock;
+    use prometheus::Registry;
+
+    use super::*;
+
+    /// The catalog lists a block without files. Returns whether the count is an estimate.
+    async fn count_missing_block(is_removed_meanwhile: bool) -> bool {
+        let bucket = Bucket::in_memory();
+        let catalog = CatalogStore::new(bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
+        let (catalog, tenant) = (&catalog, &TenantId::anonymous());
+        let ulid = catalog.generate_block_id(&CatalogState::default());
+        let block = BlockMeta { version: FIRST_BLOCK_VERSION, ulid, tenant: tenant.to_string(), ..BlockMeta::default() };
+        catalog.commit(tenant, Commit { add: vec![Arc::new(block)], ..Commit::default() }).await.unwrap();
+        let counter = BlockCounter { bucket: &bucket, catalog };
+        let count = |state: Arc<CatalogState>| async move {
+            if is_removed_meanwhile && state.blocks.contains_key(&ulid) {
+                catalog.commit(tenant, Commit { remove: vec![ulid], ..Commit::default() }).await.unwrap();
+            }
+            let mut usage = DayUsage::default();
+            counter.recount_day(tenant, 0, &list_blocks_of_day(&state, 0), &mut usage).await?;
+            Ok(Statement { days: [(to_date(0).to_string(), usage)].into(), ..Statement::default() })
+        };
+        count_live_blocks(catalog, tenant, count).await.unwrap().days.values().any(|usage| usage.is_estimate)
+    }
+
+    #[tokio::test]
+    async fn a_block_that_leaves_the_catalog_during_a_count_is_not_taken_for_damage() {
+        assert!(!count_missing_block(true).await);
+        assert!(count_missing_block(false).await);
     }
 }
