@@ -52,6 +52,11 @@ impl ServerOptions {
         flags.into_iter().fold(self, Self::flag)
     }
 
+    /// Lets ingesters answer for the blocks that they have written, as they do outside of tests.
+    pub fn answering_last_hour(self) -> Self {
+        self.flag("ingester.retain-after-commit=70m")
+    }
+
     /// Limits the number of files that the process can have open.
     pub fn open_files_max(mut self, max: u32) -> Self {
         self.ulimit = Some(format!("-n {max}"));
@@ -463,6 +468,8 @@ fn base_flags(port: u16, internal_port: u16) -> Vec<String> {
         format!("--server.http-listen-port={port}"),
         "--server.grpc-listen-address=127.0.0.1".to_owned(),
         format!("--server.grpc-listen-port={internal_port}"),
+        // Most tests flush in order to read blocks. By default, the ingester would answer in their place.
+        "--ingester.retain-after-commit=30s".to_owned(),
     ]
 }
 

@@ -27,7 +27,7 @@ NEWEST_FORMAT = 3
 ORDER = ["store-gateway-0", "store-gateway-1", "compactor-0", "compactor-1", "ingester-0", "ingester-1", "ingester-2", "front-0", "front-1"]
 LATE = {"late-gateway": "store-gateway", "late-ingester": "ingester", "late-compactor": "compactor"}
 FLAGS = ["--auth.multitenancy-enabled=true", "--validation.reject-older-than=0", "--querier.max-query-length=0", "--ring.lease-ttl=8s",
-         "--ingester.flush-interval=6s", "--ingester.retain-after-commit=2s", "--compactor.compaction-interval=1s", "--compactor.cleanup-interval=5s",
+         "--ingester.flush-interval=6s", "--compactor.compaction-interval=1s", "--compactor.cleanup-interval=5s",
          "--compactor.blocks-per-merge-max=3", "--catalog.checkpoint-every=8", "--catalog.delete-delay=40s"]
 TENANTS = ["t0", "t1", "t2", "t3"]
 DAY = 86400

@@ -35,7 +35,7 @@ const MEAN_PAUSE: Duration = Duration::from_millis(500);
 pub(crate) fn options() -> ServerOptions {
     ServerOptions::new().high_rate_limits().flags([
         "ingester.flush-interval=1s",
-        "ingester.retain-after-commit=2s",
+        "ingester.retain-after-commit=70m",
         "compactor.compaction-interval=500ms",
         "ring.lease-ttl=2s",
         "ring.forget-after=1s",

@@ -44,6 +44,6 @@ async fn survives_twenty_kills() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn survives_kills_while_it_cuts_blocks_and_clients_retry() -> anyhow::Result<()> {
-    let flags = ["ingester.flush-interval=300ms", "ingester.retain-after-commit=1s"];
+    let flags = ["ingester.flush-interval=300ms", "ingester.retain-after-commit=70m"];
     run("survives_kills_while_it_cuts_blocks", kills(), Duration::from_millis(700), 3, &flags).await
 }

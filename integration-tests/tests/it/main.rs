@@ -41,6 +41,7 @@ mod ingest;
 mod investigations;
 mod isolation;
 mod kill_points;
+mod last_hour;
 mod leads;
 mod ledger;
 mod legacy_http;

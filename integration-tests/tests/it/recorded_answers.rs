@@ -59,6 +59,20 @@ async fn from_the_head_and_from_blocks() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn from_memory_in_place_of_blocks() -> anyhow::Result<()> {
+    let fleet = Fleet::generate()?;
+    let recording = Recording::read_or_renew(&fleet).await?;
+    let server = Server::start(layouts::options().answering_last_hour()).await?;
+    fleet.push(&server.client(), Half::First).await?;
+    server.flush().await?;
+    fleet.push(&server.client(), Half::Second).await?;
+    recording.replay(&server.client(), Layout::HalfAndHalf).await?;
+    let answered = server.metric("flamelake_querier_blocks_from_ingesters_total").await?;
+    ensure!(answered > 0.0, "the ingester has not answered for any block");
+    Ok(())
+}
+
+#[tokio::test]
 async fn from_both_and_from_sums() -> anyhow::Result<()> {
     let fleet = Fleet::generate()?;
     let recording = Recording::read_or_renew(&fleet).await?;

@@ -19,7 +19,7 @@ pub use self::derived::{BlockThatMayLoseProfiles, ProfileRemovalListener};
 pub use self::ingester::{
     AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
     IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, ProfileToAppend, PushRouter, QueryIngesterLocator,
-    StandaloneIngester, WalFlushWatermark,
+    FlushedBlock, StandaloneIngester, WalFlushWatermark,
 };
 pub use self::member::ClusterMemberClient;
 pub use self::own_code::OwnCodeRuleStore;

@@ -17,6 +17,7 @@ use flamelake_pprof::frame::ProfileFrame;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
+use crate::retention::reserve_memory;
 use crate::decoded_frames::DecodedFrames;
 use crate::dedup::{DedupStatus, PushTicket, wait_for_outcome};
 use crate::error::IngesterError;
@@ -90,7 +91,7 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
     };
     let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
     // Reserve memory before writing, because a profile that is in the write-ahead log can no longer be refused.
-    let reservation = shared.head.memory.reserve(bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {
+    let reservation = reserve_memory(shared, bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {
         shared.metrics.head_full_total.inc();
         shared.flush_requested.notify_one();
         to_status(error)

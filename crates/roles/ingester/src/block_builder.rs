@@ -72,7 +72,7 @@ impl BlockBuilder {
         let tenant = &self.own.tenant;
         let generations = self.own.close_generations();
         let blocks = encode_blocks(catalog, tenant, state, &generations);
-        self.own.mark_committed(&generations, state.version, Duration::ZERO);
+        self.own.mark_committed(&self.head.memory, &generations, None, state.version, Duration::ZERO);
         drop(generations);
         self.own.release_memory(&self.head.memory);
         blocks.map_err(|source| IngesterError::WriteBlock { tenant: tenant.clone(), source })

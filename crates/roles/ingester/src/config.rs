@@ -20,9 +20,10 @@ flamelake_config::section! {
         "ingester.small-flush-interval" => pub small_flush_interval: Duration = Duration::ZERO,
         /// Maximum size of a tenant's rows in memory before they are written into a block.
         "ingester.flush-bytes" => pub flush_bytes: ByteSize = ByteSize(512 << 20),
-        /// How long rows stay in memory after they have been written into a block, for queries that were planned just before. The time is
-        /// shorter if memory is low or if a tenant has more than `ingester.flush-bytes`.
-        "ingester.retain-after-commit" => pub retain_after_commit: Duration = Duration::from_secs(30),
+        /// How long rows stay in memory after they have been written into a block. The ingester then answers queries of the last hour, which
+        /// is several times cheaper than reading blocks. The rows leave earlier if memory is short. With 30s or less, they serve only the
+        /// queries that were planned just before.
+        "ingester.retain-after-commit" => pub retain_after_commit: Duration = Duration::from_secs(70 * 60),
         /// How long the id of a profile is remembered. A repeated push within this time is stored once.
         "ingester.dedup-window" => pub dedup_window: Duration = Duration::from_secs(3600),
         /// Maximum number of profile ids to remember. Above it, the oldest are forgotten before `ingester.dedup-window` has passed.

@@ -15,6 +15,7 @@ use futures::future::try_join_all;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span, debug, info, warn};
 
+use crate::retention::answers_for_blocks;
 use crate::encode::{encode_blocks, log_ranges};
 use crate::error::IngesterError;
 use crate::head::generation::Generation;
@@ -42,8 +43,9 @@ pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<Tenan
     let result = commit_blocks(shared, &tenant.tenant, &generations, &traces).instrument(span).await;
     timer.observe_duration();
     match result {
-        Ok(version) => {
-            tenant.mark_committed(&generations, version, shared.clock.monotonic());
+        Ok(FlushOutcome { version, block }) => {
+            let block = block.as_deref().filter(|_| answers_for_blocks(&shared.config));
+            tenant.mark_committed(&shared.head.memory, &generations, block, version, shared.clock.monotonic());
             *tenant.retry.lock() = FlushRetry::default();
             shared.metrics.flushes_total.inc();
             Ok(())
@@ -58,14 +60,21 @@ pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<Tenan
     }
 }
 
-/// Writes the generations (batches of in-memory rows) into blocks, and commits these. Returns a catalog version whose blocks contain all of
-/// the rows.
+/// Where flushed rows are stored.
+struct FlushOutcome {
+    /// A catalog version whose blocks contain all of the rows.
+    version: u64,
+    /// The first block that this flush has committed. `None` if the rows were in blocks already.
+    block: Option<Arc<BlockMeta>>,
+}
+
+/// Writes the generations (batches of in-memory rows) into blocks, and commits these.
 async fn commit_blocks(
     shared: &Arc<IngesterState>,
     tenant: &TenantId,
     generations: &[Arc<Generation>],
     traces: &[Span],
-) -> Result<u64, IngesterError> {
+) -> Result<FlushOutcome, IngesterError> {
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
@@ -86,7 +95,7 @@ async fn commit_blocks(
         // recovery by another ingester, or a catalog repair.
         generations.retain(|generation| generation.to > state.last_flushed_segment(&generation.log));
         if generations.is_empty() {
-            return Ok(state.version);
+            return Ok(FlushOutcome { version: state.version, block: None });
         }
         let ranges = log_ranges(&generations, &state);
         let blocks = encode(shared, tenant, &state, &generations).await?;
@@ -101,6 +110,7 @@ async fn commit_blocks(
             .iter()
             .map(|range| (range.log.clone(), (state.last_flushed_segment(&range.log), range.to)))
             .collect();
+        let block = add.first().cloned();
         let commit = Commit { add, covered, ..Commit::default() };
         match shared.catalog.commit(tenant, commit).await.map_err(catalog_error)? {
             CatalogCommitOutcome::Committed(state) => {
@@ -108,9 +118,9 @@ async fn commit_blocks(
                 for span in traces.iter().chain([&Span::current()]) {
                     span.record("flamelake.block", ids.as_str());
                 }
-                return Ok(state.version);
+                return Ok(FlushOutcome { version: state.version, block });
             }
-            CatalogCommitOutcome::AlreadyDone(state) => return Ok(state.version),
+            CatalogCommitOutcome::AlreadyDone(state) => return Ok(FlushOutcome { version: state.version, block: None }),
             // The commit was refused. Either a block id is older than the oldest that the catalog still accepts, or another process has
             // committed some of these rows meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
             other => {

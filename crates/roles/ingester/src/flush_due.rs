@@ -12,6 +12,7 @@ use flamelake_model::TenantId;
 use futures::StreamExt;
 use tracing::warn;
 
+use crate::retention::drop_retained;
 use crate::flush_all::flush_each;
 use crate::head::TenantHead;
 use crate::shared::IngesterState;
@@ -38,8 +39,8 @@ pub(crate) async fn flush_due(shared: &Arc<IngesterState>) -> bool {
     let memory = &shared.head.memory;
     let mut excess = 0;
     if memory.is_near_full() {
-        // First free the rows that are already in blocks and were kept only for running queries. That needs no requests to the bucket.
-        shared.drop_retained();
+        // First free the rows that are already in blocks and were kept only for queries. That needs no requests to the bucket.
+        drop_retained(shared);
         excess = memory.excess_bytes();
     }
     let mut backlogs = backlogs(shared, now);

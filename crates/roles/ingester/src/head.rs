@@ -4,14 +4,16 @@
 //!
 //! - *Open* generations accept rows. There is one per write-ahead log: the current log and each older one that was replayed.
 //! - *Flushing* generations are being written into a block.
-//! - *Retained* generations are committed, and are kept briefly for queries that were planned before the commit.
+//! - *Retained* generations are committed, and stay as a cache of their block.
 //!
 //! Each tenant has one lock. It is held to append the rows of a segment or to take a snapshot, never to scan rows or to do I/O.
 
 pub(crate) mod generation;
+mod live_symbols;
 pub(crate) mod mark;
 pub(crate) mod memory;
 mod packed;
+pub(crate) mod retained;
 pub(crate) mod rows;
 pub(crate) mod snapshot;
 
@@ -28,7 +30,9 @@ use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock};
 use tracing::Span;
 
-use self::generation::{AppendBuffers, Generation, PARTITION_BYTES, PartitionHead, PartitionSymbols};
+use self::generation::{AppendBuffers, Generation, PARTITION_BYTES, PartitionHead};
+use self::live_symbols::LiveSymbols;
+use self::retained::RetainedFlush;
 use self::mark::TenantMark;
 use self::memory::{MemoryAccount, SymbolAccount};
 use crate::error::IngesterError;
@@ -40,8 +44,6 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const TRACES_MAX: usize = 8;
 /// Maximum delay between attempts to flush.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
-/// A symbol table with fewer stacks is too small to be worth replacing.
-const RENEWED_STACKS_MIN: u64 = 2048;
 
 /// The recent rows in memory of all tenants, and the limits that the tenants share.
 #[derive(Debug)]
@@ -173,53 +175,17 @@ pub(crate) struct TenantState {
     /// For each write-ahead log, the batch of rows (a generation) to which new rows from that log are added.
     pub(crate) open: BTreeMap<String, Generation>,
     pub(crate) flushing: Vec<Arc<Generation>>,
-    pub(crate) retained: Vec<RetainedGeneration>,
+    /// In the order of their commits.
+    retained: Vec<RetainedFlush>,
     /// For each write-ahead log, the last segment whose rows are in blocks or are being flushed. The next batch of rows starts after it.
     pub(crate) cut: BTreeMap<String, u64>,
-    /// Per log, the highest segment whose rows have been dropped from memory.
-    pub(crate) dropped: BTreeMap<String, u64>,
+    /// Per log, the lowest watermark that this ingester accepts in a query. It no longer answers for the rows up to there as unflushed.
+    oldest_watermarks: BTreeMap<String, u64>,
     /// The oldest catalog version that this ingester accepts in a query of this tenant. With an older version, the query could miss rows
     /// that are neither in that version's blocks nor in this ingester's memory.
     pub(crate) first_version: u64,
     /// The catalog version after the last flush. Its blocks contain every flushed row, whether or not the row is still in memory.
     flushed_version: u64,
-}
-
-/// The symbol table to which a service's new rows are added.
-#[derive(Debug)]
-struct LiveSymbols {
-    symbols: Arc<PartitionSymbols>,
-    /// How many times the service's symbol table has been replaced by a new one. Rows that use different tables go into different
-    /// partitions of a block.
-    rollovers: u32,
-    used_at: Duration,
-    /// If true, the next row of the service starts a new symbol table, so that this table is freed together with its rows.
-    is_retired: bool,
-    /// How many stacks the table had when its first rows were flushed. `None` until then.
-    stacks_at_first_flush: Option<u64>,
-}
-
-impl LiveSymbols {
-    fn new(account: &Arc<SymbolAccount>, rollovers: u32, now: Duration) -> Self {
-        let symbols = PartitionSymbols::new(account);
-        Self { symbols, rollovers, used_at: now, is_retired: false, stacks_at_first_flush: None }
-    }
-
-    /// Retires the table at a flush if it has grown by half since its first one. Each deploy adds stacks that the version before never sends
-    /// again. They would take memory, and each query with a stack filter would go through them.
-    fn retire_if_outgrown(&mut self) {
-        let stacks = self.symbols.stack_count();
-        let first = *self.stacks_at_first_flush.get_or_insert(stacks);
-        self.is_retired |= stacks >= RENEWED_STACKS_MIN && stacks > first + first / 2;
-    }
-}
-
-/// A batch of rows (a generation) that is already in a block. It stays in memory for queries that were planned before the block was
-/// committed.
-#[derive(Debug)]
-pub(crate) struct RetainedGeneration {
-    pub(crate) generation: Arc<Generation>,
-    pub(crate) committed_at: Duration,
 }
 
 impl TenantHead {
@@ -247,14 +213,15 @@ impl TenantHead {
         let bytes_before = generation.bytes;
         for frame in frames.iter().map(Borrow::borrow) {
             let service: Arc<str> = Arc::from(frame.strings.get(frame.service_name));
-            let (symbols, rollovers) =
-                current_symbols(live, &self.symbol_account, &service, now, head.partition_stacks_max);
+            let live = live.entry(Arc::clone(&service)).or_insert_with(|| LiveSymbols::new(&self.symbol_account));
+            let (symbols, rollovers) = live.table_for_new_rows(&self.symbol_account, head.partition_stacks_max);
             let mut growth = 0;
             let partition = generation.partitions.entry((Arc::clone(&service), rollovers)).or_insert_with(|| {
                 growth = PARTITION_BYTES;
                 PartitionHead::new(service, symbols)
             });
             growth += partition.append(seq, frame, scratch);
+            live.record_use(&scratch.stacks, now);
             generation.bytes += growth;
             head.memory.grow(growth);
         }
@@ -265,67 +232,24 @@ impl TenantHead {
     /// earlier failed flush come first.
     pub(crate) fn close_generations(&self) -> Vec<Arc<Generation>> {
         let mut state = self.state.lock();
+        let left_over = state.flushing.len();
         for (log, generation) in std::mem::take(&mut state.open) {
             if !generation.is_empty() {
                 state.cut.insert(log, generation.to);
                 state.flushing.push(Arc::new(generation));
             }
         }
-        state.symbols.values_mut().for_each(LiveSymbols::retire_if_outgrown);
+        if state.flushing.len() > left_over {
+            let flushes_in_memory = state.retained.len() + left_over + 1;
+            state.symbols.values_mut().for_each(|live| live.begin_flush(flushes_in_memory));
+        }
         state.flushing.clone()
     }
 
-    /// Records that the generations are now in committed blocks. They stay in memory for a short time and are then dropped.
-    pub(crate) fn mark_committed(&self, generations: &[Arc<Generation>], version: u64, now: Duration) {
+    /// Drops the symbol tables that have no rows, and have not been used since `idle_cutoff`.
+    pub(crate) fn drop_idle_symbols(&self, idle_cutoff: Duration) {
         let mut state = self.state.lock();
-        state.flushed_version = version;
-        state.flushing.retain(|flushing| !generations.iter().any(|done| Arc::ptr_eq(flushing, done)));
-        state.retained.extend(
-            generations
-                .iter()
-                .map(|generation| RetainedGeneration { generation: Arc::clone(generation), committed_at: now }),
-        );
-    }
-
-    /// Removes all state for a write-ahead log that has been deleted completely. The catalog may now also forget how much of that log is in
-    /// blocks.
-    pub(crate) fn forget_log(&self, memory: &MemoryAccount, log: &str) {
-        let mut state = self.state.lock();
-        let removed: Vec<RetainedGeneration> =
-            state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
-        removed.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
-        if state.dropped.remove(log).is_some() || !removed.is_empty() {
-            // The entry that was just removed from `dropped` recorded which rows of this log are no longer in memory. Without it, a query
-            // that was planned before the last flush could miss those rows unnoticed. So refuse such queries from now on.
-            state.first_version = state.flushed_version.max(state.first_version);
-        }
-    }
-
-    /// Frees rows that are already in blocks: those committed before `cutoff`, and the oldest ones while they exceed `bytes_max` in total.
-    /// Also drops symbol tables that have no rows and have not been used since `idle_cutoff`.
-    pub(crate) fn drop_retained(
-        &self,
-        memory: &MemoryAccount,
-        cutoff: Duration,
-        bytes_max: u64,
-        idle_cutoff: Duration,
-    ) {
-        let mut state = self.state.lock();
-        let mut bytes: u64 = state.retained.iter().map(|retained| retained.generation.bytes).sum();
-        // The list is in commit order, so the oldest rows are dropped first.
-        let removed = state.retained.iter().take_while(|retained| {
-            let is_expired = retained.committed_at <= cutoff || bytes > bytes_max;
-            bytes -= retained.generation.bytes;
-            is_expired
-        });
-        let removed = removed.count();
-        for RetainedGeneration { generation, .. } in state.retained.drain(..removed).collect::<Vec<_>>() {
-            let dropped = state.dropped.entry(generation.log.clone()).or_default();
-            *dropped = generation.to.max(*dropped);
-            memory.shrink(generation.bytes);
-        }
-        // The rows of a service hold a reference to their symbol table, so a count of 1 means that no rows use the table.
-        state.symbols.retain(|_, live| Arc::strong_count(&live.symbols) > 1 || live.used_at > idle_cutoff);
+        state.symbols.retain(|_, live| !live.is_idle_since(idle_cutoff));
         // The memory limit counts the map's entries, but not its spare capacity. Shrink the map, so that a burst of services leaves no
         // uncounted memory behind.
         let room = 4 * state.symbols.len();
@@ -335,8 +259,9 @@ impl TenantHead {
     /// Drops all committed rows and unused symbol tables. Tables that newer rows still use are marked for replacement, because a service
     /// that pushes continuously would otherwise never release its symbols.
     pub(crate) fn release_memory(&self, memory: &MemoryAccount) {
-        self.drop_retained(memory, Duration::MAX, 0, Duration::MAX);
-        self.state.lock().symbols.values_mut().for_each(|live| live.is_retired = true);
+        self.drop_retained(memory, Duration::MAX);
+        self.drop_idle_symbols(Duration::MAX);
+        self.state.lock().symbols.values_mut().for_each(LiveSymbols::retire);
     }
 
     /// Whether the tenant has unflushed rows in any of the given write-ahead log segments. `segments` maps a log's name to a segment
@@ -386,23 +311,6 @@ impl TenantHead {
         let oldest = generations().filter_map(|generation| generation.opened_at).min();
         (bytes, oldest)
     }
-}
-
-/// Returns the symbol table for new rows of a service, and how often it has been replaced. A table that is marked for replacement or has
-/// `stacks_max` stacks is replaced by an empty one.
-fn current_symbols(
-    live: &mut HashMap<Arc<str>, LiveSymbols>,
-    account: &Arc<SymbolAccount>,
-    service: &Arc<str>,
-    now: Duration,
-    stacks_max: u64,
-) -> (Arc<PartitionSymbols>, u32) {
-    let live = live.entry(Arc::clone(service)).or_insert_with(|| LiveSymbols::new(account, 0, now));
-    if live.is_retired || live.symbols.stack_count() >= stacks_max {
-        *live = LiveSymbols::new(account, live.rollovers + 1, now);
-    }
-    live.used_at = now;
-    (Arc::clone(&live.symbols), live.rollovers)
 }
 
 #[cfg(test)]

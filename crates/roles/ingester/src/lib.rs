@@ -29,7 +29,10 @@ mod flush;
 mod flush_all;
 mod flush_due;
 mod small_heads;
+#[cfg(test)]
+mod test_world;
 mod recovery;
+mod retention;
 mod query;
 mod side_heads;
 mod error;

@@ -10,6 +10,8 @@ flamelake_runtime::metrics! {
         head_full_total: IntCounter = "flamelake_ingester_head_full_total", "Pushes refused because the memory for rows was full.";
         head_bytes: IntGauge = "flamelake_ingester_head_bytes", "Memory used by rows and symbols.";
         head_bytes_max: IntGauge = "flamelake_ingester_head_bytes_max", "Limit of flamelake_ingester_head_bytes.";
+        retained_bytes: IntGauge = "flamelake_ingester_retained_bytes",
+            "The part of flamelake_ingester_head_bytes that is rows which are in blocks too. They leave when memory is short.";
         result_cache_bytes: IntGauge = "flamelake_ingester_result_cache_bytes",
             "Memory used by the sums and trees that are kept between queries.";
         sums_computed: IntCounter = "flamelake_ingester_partition_sums_computed_total",

@@ -1,15 +1,16 @@
 //! Answers a query from the rows that are not yet in the blocks that the querier reads. The request has a *watermark* for each log: the
 //! last segment whose rows are in those blocks. Only later rows count, so each row is read once (docs/design/catalog.md#each-row-once).
+//! The rows of blocks that the request offers count too, if they are still in memory.
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
 use flamelake_model::query::PartialAnswer;
-use flamelake_model::{StatusError, TenantId};
+use flamelake_model::StatusError;
 use flamelake_query_engine::{ProfileSourceError, QueryContext, execute_query_in_context};
 
 use crate::error::IngesterError;
 use crate::head::Head;
-use crate::head::snapshot::{HeadSnapshot, watermark_lookup};
+use crate::head::snapshot::HeadSnapshot;
 use crate::shared::IngesterState;
 
 pub(crate) async fn query(shared: &IngesterState, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
@@ -23,12 +24,11 @@ pub(crate) async fn answer(
     head: &Head,
     request: IngesterQuery,
 ) -> Result<PartialAnswer, StatusError> {
-    let source = snapshot(head, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
-    let head_start = source.start;
+    let snapshot = snapshot(head, &request).map_err(|error| StatusError::from_error_with_code(&error))?;
     let names = PerQuerySymbolTableLookup::new(&request.tenant, shared.symboliser.as_ref());
     let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());
     // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
-    let source = SymbolisedProfileSource::new(&source, &names, &results);
+    let source = SymbolisedProfileSource::new(&snapshot, &names, &results);
     let attempt = async |memory| {
         let context = QueryContext { cache: results.clone(), memory };
         let answer =
@@ -45,7 +45,8 @@ pub(crate) async fn answer(
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
     // Rows of a damaged log are missing from memory, so the answer must say that it may be incomplete.
     answer.stats.excluded.extend(shared.damaged_logs());
-    answer.stats.head_start = Some(head_start);
+    answer.stats.head_start = Some(snapshot.start);
+    answer.stats.answered_blocks.clone_from(&snapshot.answered_blocks);
     Ok(answer)
 }
 
@@ -53,10 +54,6 @@ pub(crate) async fn answer(
 /// flush. The querier then plans again with a newer catalog.
 fn snapshot(head: &Head, request: &IngesterQuery) -> Result<HeadSnapshot, IngesterError> {
     let Some(tenant) = head.tenant(&request.tenant) else { return Ok(HeadSnapshot::empty()) };
-    let stale =
-        |tenant: &TenantId| IngesterError::StaleCatalog { tenant: tenant.clone(), version: request.catalog_version };
-    let through = watermark_lookup(request.watermarks.iter().map(|mark| (mark.log.as_str(), mark.through)));
-    tenant
-        .snapshot(request.catalog_version, &request.query.selection.selector, request.query.scan_time_range(), through)
-        .ok_or_else(|| stale(&request.tenant))
+    let stale = || IngesterError::StaleCatalog { tenant: request.tenant.clone(), version: request.catalog_version };
+    tenant.snapshot(request).ok_or_else(stale)
 }

@@ -18,6 +18,7 @@ use flamelake_pprof::frame::ProfileFrame;
 use futures::{StreamExt, TryStreamExt};
 use tracing::{info, warn};
 
+use crate::retention::drop_retained;
 use crate::error::IngesterError;
 use crate::flush_all::flush_all;
 use crate::head::TenantHead;
@@ -313,7 +314,7 @@ impl ReplayFlusher {
             return Ok(());
         }
         let flushed = flush_all(shared).await;
-        shared.drop_retained();
+        drop_retained(shared);
         match flushed {
             // The flush failed, for example because the disk is full. Continue the replay as long as memory use is at most 25 % above the
             // limit. The rows should roughly fit, because they were all in memory before the crash.

@@ -12,6 +12,7 @@ use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::{SupervisorError, boxed};
 use tracing::{info, warn};
 
+use crate::retention::drop_retained;
 use crate::config::IngesterConfig;
 use crate::deps::IngesterDeps;
 use crate::error::IngesterError;
@@ -279,9 +280,10 @@ async fn maintain(shared: Arc<IngesterState>, side_heads: Arc<SideHeads>) {
         if flush_due(&shared).await {
             shared.cleanup_requested.notify_one();
         }
-        shared.drop_retained();
+        drop_retained(&shared);
         side_heads.drop_idle(shared.clock.monotonic());
         shared.metrics.head_bytes.set(shared.head.memory.used_bytes() as i64);
+        shared.metrics.retained_bytes.set(shared.head.memory.retained_bytes() as i64);
         shared.metrics.dedup_ids.set(shared.dedup.len() as i64);
     }
 }

@@ -236,20 +236,4 @@ impl IngesterState {
         let damaged = std::mem::take(&mut *of.damaged_logs.lock());
         self.damaged_logs.lock().extend(damaged.into_iter().take(DAMAGED_LOGS_MAX));
     }
-
-    /// Frees the in-memory copies of rows that are already in committed blocks. They are kept for `ingester.retain-after-commit`, unless
-    /// memory is low.
-    pub(crate) fn drop_retained(&self) {
-        let now = self.clock.monotonic();
-        let memory = &self.head.memory;
-        let retain = if memory.is_near_full() { Duration::ZERO } else { self.config.retain_after_commit };
-        // Keep unused symbols for two flush intervals. Appending a profile takes about twice as much work if the symbol table is empty.
-        let idle = if memory.is_near_full() { Duration::ZERO } else { self.config.flush_interval * 2 };
-        for tenant in self.head.tenants() {
-            // Limit the committed rows that stay in memory, so that memory does not grow with the push rate. If a query needs rows that
-            // were dropped, the querier plans it again and reads them from blocks.
-            let bytes_max = self.config.flush_bytes.0;
-            tenant.drop_retained(memory, now.saturating_sub(retain), bytes_max, now.saturating_sub(idle));
-        }
-    }
 }

@@ -5,8 +5,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_api::roles::{
-    Allowance, IngesterMembershipSnapshot, IngesterQuery, QueryIngesterLocator, StoreGatewayApi,
+    Allowance, IngesterMembershipSnapshot, QueryIngesterLocator, StoreGatewayApi, StoreGatewayQuery,
 };
 use flamelake_catalog::{CatalogState, WriteAheadLogRange};
 use flamelake_model::merge::ResultSizeLimits;
@@ -14,7 +15,7 @@ use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
 use futures::FutureExt as _;
-use futures::future::{BoxFuture, Either, select};
+use futures::future::{BoxFuture, Either, select, try_join_all};
 use tracing::Instrument as _;
 
 use crate::error::QuerierError;
@@ -242,25 +243,40 @@ impl FanOut {
         ingesters: &AllIngesters,
         plan: BoxFuture<'_, Result<Plan, StatusError>>,
     ) -> Result<PartialAnswer, StatusError> {
-        let plan = plan.await?;
-        let IngesterQuery { query, memory, .. } = &plan.ingesters;
-        let recent = ingesters.query(&plan.ingesters, &plan.marked, view).instrument(span!("ask ingesters"));
-        if plan.gateways.is_none() && plan.narrowed.is_none() {
-            return merge(query, [recent.await?].into_iter().chain(plan.catalog_answer).collect(), memory).await;
+        let mut plan = plan.await?;
+        let requests = [plan.gateways.take(), plan.narrowed.take()].into_iter().flatten();
+        let older = try_join_all(Vec::from_iter(requests.map(|request| self.query_gateways(request))));
+        let (recent, older) = futures::try_join!(self.query_recent_rows(view, ingesters, &plan), older)?;
+        let parts = recent.into_iter().chain(older).map(|(part, _)| part).chain(plan.catalog_answer).collect();
+        merge(&plan.ingesters.query, parts, &plan.ingesters.memory).await
+    }
+
+    /// Queries the ingesters, and then the store-gateways for the offered blocks that the ingesters have declined.
+    async fn query_recent_rows(
+        &self,
+        view: &RequestView,
+        ingesters: &AllIngesters,
+        plan: &Plan,
+    ) -> Result<Vec<(PartialAnswer, MemoryReservation)>, StatusError> {
+        let call = ingesters.query(&plan.ingesters, &plan.marked, view).instrument(span!("ask ingesters"));
+        let (mut answer, charge) = await_and_charge(call, &plan.ingesters.memory).await?;
+        let answered = std::mem::take(&mut answer.stats.answered_blocks);
+        self.metrics.blocks_from_ingesters.inc_by(answered.len() as u64);
+        let mut parts = vec![(answer, charge)];
+        if let Some(request) = plan.request_declined_blocks(&answered) {
+            parts.push(self.query_gateways(request).await?);
         }
-        let committed = Vec::from_iter(plan.gateways.into_iter().chain(plan.narrowed).map(|gateways| {
-            self.metrics.blocks.inc_by(gateways.blocks.len() as u64);
-            let span = span!("ask store-gateways", blocks = gateways.blocks.len());
-            await_and_charge(self.gateways.query(gateways).instrument(span), memory)
-        }));
-        let ((recent, _), committed) =
-            futures::try_join!(await_and_charge(recent, memory), futures::future::try_join_all(committed))?;
-        let parts = [recent]
-            .into_iter()
-            .chain(committed.into_iter().map(|(part, _)| part))
-            .chain(plan.catalog_answer)
-            .collect();
-        merge(query, parts, memory).await
+        Ok(parts)
+    }
+
+    async fn query_gateways(
+        &self,
+        request: StoreGatewayQuery,
+    ) -> Result<(PartialAnswer, MemoryReservation), StatusError> {
+        self.metrics.blocks.inc_by(request.blocks.len() as u64);
+        let span = span!("ask store-gateways", blocks = request.blocks.len());
+        let memory = request.memory.clone();
+        await_and_charge(self.gateways.query(request).instrument(span), &memory).await
     }
 }
 

@@ -46,14 +46,15 @@ impl MarkedIngesters {
     }
 }
 
-/// Returns a copy of the request that has only the watermarks of the named ingester's write-ahead logs.
+/// Returns a copy of the request that has only the watermarks and the blocks of the named ingester's write-ahead logs.
 pub(crate) fn request_for_ingester(ingester: &str, request: &IngesterQuery) -> IngesterQuery {
-    let IngesterQuery { tenant, catalog_version, watermarks, query, memory } = request;
-    let own = watermarks.iter().filter(|mark| mark.log.split_once('/').is_none_or(|(name, _)| name == ingester));
+    let IngesterQuery { tenant, catalog_version, watermarks, offered_blocks, query, memory } = request;
+    let is_own = |log: &str| log.split_once('/').is_none_or(|(name, _)| name == ingester);
     IngesterQuery {
         tenant: tenant.clone(),
         catalog_version: *catalog_version,
-        watermarks: own.cloned().collect(),
+        watermarks: watermarks.iter().filter(|mark| is_own(&mark.log)).cloned().collect(),
+        offered_blocks: offered_blocks.iter().filter(|block| is_own(&block.log)).cloned().collect(),
         query: query.clone(),
         memory: memory.clone(),
     }

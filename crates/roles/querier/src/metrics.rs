@@ -8,6 +8,8 @@ flamelake_runtime::metrics! {
         samples: IntCounter = "flamelake_querier_samples_total", "Samples read for queries.";
         profiles: IntCounter = "flamelake_querier_profiles_total", "Profiles read for queries.";
         blocks: IntCounter = "flamelake_querier_blocks_total", "Blocks requested from store-gateways.";
+        blocks_from_ingesters: IntCounter = "flamelake_querier_blocks_from_ingesters_total",
+            "Blocks that were not requested from store-gateways, because an ingester still had their rows in memory.";
         replans: IntCounterVec = "flamelake_querier_replans_total", "Queries that were planned again because data had moved, by cause.",
             &["cause"];
         partial_answers: IntCounter = "flamelake_querier_partial_answers_total", "Answers that left out damaged or missing data.";

@@ -1,8 +1,9 @@
 //! Plans a query at one version of a tenant's catalog. The plan lists the blocks that may hold matching rows.
 //!
 //! For each write-ahead log, the plan also has the last segment that is stored in blocks, called the watermark. Ingesters answer only for
-//! the rows after that segment.
+//! the rows after that segment, and for the blocks that the plan offers them.
 
+mod offer;
 mod summarised;
 
 use std::sync::Arc;
@@ -67,15 +68,17 @@ pub(crate) struct Plan {
     pub(crate) ingesters: IngesterQuery,
     /// The ingesters that may hold rows of the tenant.
     pub(crate) marked: MarkedIngesters,
-    /// The request for the store-gateways, or `None` if no block can hold a matching row.
+    /// The request for the store-gateways, with the blocks that are not offered to ingesters. `None` if there is no such block.
     pub(crate) gateways: Option<StoreGatewayQuery>,
     /// A separate request for the blocks in which old profiles are stored as one sum per hour. Such sums may have lost a label that the
     /// selector uses. This request therefore selects only the series that still have these labels.
     pub(crate) narrowed: Option<StoreGatewayQuery>,
     /// The part of the answer that comes from the catalog alone, without reading any block.
     pub(crate) catalog_answer: Option<PartialAnswer>,
-    /// An estimate of the rows that the query reads from blocks. Rows in ingesters are not counted, because the ingesters' memory already
-    /// limits their number.
+    /// Whether a block with a missing file is left out as damaged.
+    exclude_missing: bool,
+    /// An estimate of the rows in the planned blocks, whoever answers for them. Unflushed rows are not counted, because the ingesters' memory
+    /// already limits their number.
     rows: u64,
     /// The planned blocks for which the catalog has only a summary, without details per service. The estimate `rows` includes these blocks
     /// only after [`complete`](Self::complete) has run.
@@ -96,6 +99,7 @@ impl Plan {
         let may_match = state.blocks.iter().filter(|(_, block)| filter.may_match(block));
         let mut summarised = Vec::new();
         let mut blocks = Vec::new();
+        let mut offered_blocks = Vec::new();
         let mut catalog_answer = None;
         let mut narrowed = None;
         // This query asks only for the times of the first and the last profile. The catalog has these times for each block, so no
@@ -119,7 +123,9 @@ impl Plan {
                 let lost = Vec::from_iter(
                     selector.matchers().iter().filter(|matcher| block.may_have_dropped_matcher_label(matcher)),
                 );
-                if lost.is_empty() {
+                if let Some(offered) = offer::to_offered_block(block, query) {
+                    offered_blocks.push(offered);
+                } else if lost.is_empty() {
                     blocks.push(ulid.to_string());
                 } else if block.hourly_labels.is_none() {
                     let new = || StoreGatewayQuery {
@@ -142,6 +148,7 @@ impl Plan {
             tenant: tenant.clone(),
             catalog_version: state.version,
             watermarks: watermarks.collect(),
+            offered_blocks,
             query: query.clone(),
             memory: memory.clone(),
         };
@@ -159,6 +166,7 @@ impl Plan {
             gateways,
             narrowed,
             catalog_answer,
+            exclude_missing,
             rows,
             summarised,
         }

@@ -22,7 +22,7 @@ use crate::leaves::LeafMap;
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::shown_functions::{ShownRows, as_hiding_filter, list_hidden_functions};
-use crate::stack_filter::{function_tree, older_stacks_with_trie};
+use crate::stack_filter::{function_tree, shared_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, QueryContext};
 
@@ -198,13 +198,12 @@ impl<'a> PartitionSumReader<'a> {
         let sums = StackSums::with_partial_sums(symbols.stack_count());
         let sums = sum_stacks(source, partition, series_filter, filter, sums, true, &mut sum.stats).await?;
         let mut values = sums.into_parts();
-        // Building the tree of all call paths (the call trie) is expensive, and an ingester keeps receiving new stacks. So reuse a tree
-        // that was built for the older stacks, and put the newer stacks into a second, small tree.
-        if let Some(older) = (!values.is_empty()).then(|| older_stacks_with_trie(&*symbols, &context.cache)).flatten() {
-            let stacks = older.stack_count();
-            let newer = values.extract_if(.., |(stack, _)| *stack >= stacks).collect();
-            let site = resolve_site(&*older, filter);
-            sum.trees.push(build_tree(&*older, &site, filter, std::mem::replace(&mut values, newer)));
+        // Building the tree of call paths (the call trie) is expensive, and an ingester keeps receiving new stacks. So reuse the tree of
+        // an earlier query, and put the stacks that it lacks into a second, small tree.
+        if let Some(shared) = (!values.is_empty()).then(|| shared_trie(&*symbols, &values, &context.cache)).flatten() {
+            let newer = values.extract_if(.., |(stack, _)| !shared.has_stack(*stack)).collect();
+            let site = resolve_site(&*shared, filter);
+            sum.trees.push(build_tree(&*shared, &site, filter, std::mem::replace(&mut values, newer)));
         }
         if !values.is_empty() {
             sum.trees.push(build_tree(&*symbols, &site, filter, values));

@@ -19,13 +19,8 @@ use crate::CacheKey;
 pub enum PartitionContentId {
     /// A block and the number of its partition. These rows and their symbols never change.
     Block(Ulid, u16),
-    /// A partition that is still in an ingester's memory (its head).
-    Head {
-        /// The partition's revision. It changes with every change to the partition, and no other partition has the same value.
-        revision: u64,
-        /// A segment number of the write-ahead log. Only the rows from later segments are part of the partition's contents.
-        above: u64,
-    },
+    /// Rows in an ingester's memory (its head). The key changes with every row that is added to them.
+    Head(CacheKey),
 }
 
 /// The metadata of one partition.

@@ -22,8 +22,8 @@ use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, Quer
 /// Estimated memory of a tree of call paths, in bytes per node. It includes the function names and the table that maps stacks to nodes.
 const NODE_BYTES: usize = 12;
 /// Decides when the cached tree of an ingester's call paths is too outdated to reuse. With 8, the tree is rebuilt once it lacks more than
-/// one eighth of the partition's stacks.
-const GROWTH_SHARE: u32 = 8;
+/// one eighth of a query's stacks.
+const GROWTH_SHARE: usize = 8;
 
 impl Keyed for FilteredCallTree {
     type Key = TrieKey;
@@ -77,33 +77,55 @@ pub(crate) async fn function_tree(
 /// Returns the symbols in a form that includes the tree of all call paths (a call trie). That is `symbols` itself if it has this tree, and
 /// otherwise a cached or newly built copy.
 pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCacheHandle) -> Arc<dyn SymbolSource> {
-    if symbols.trie().is_some() { symbols } else { copy_with_trie(&*symbols, symbols.stack_count(), cache) }
-}
-
-/// Returns a copy of an ingester's symbols that includes the tree of all call paths. Unlike with [`with_trie`], the copy may be an older
-/// one from the cache, which lacks the newest stacks. Most pushes add stacks, and rebuilding the tree for each query would be too
-/// expensive.
-///
-/// Returns `None` if the symbols already have that tree, or if the tree is too large to cache.
-pub(crate) fn older_stacks_with_trie(
-    symbols: &dyn SymbolSource,
-    cache: &QueryCacheHandle,
-) -> Option<Arc<dyn SymbolSource>> {
-    symbols.table_id().filter(|_| symbols.trie().is_none())?;
-    let stacks = symbols.stack_count();
-    let nodes = symbols.function_node_count() as usize;
-    cache.can_hold(nodes * NODE_BYTES).then(|| copy_with_trie(symbols, stacks - stacks / GROWTH_SHARE, cache))
-}
-
-fn copy_with_trie(symbols: &dyn SymbolSource, stacks_min: u32, cache: &QueryCacheHandle) -> Arc<dyn SymbolSource> {
-    let key = symbols.table_id().map(|id| TrieKey { symbols: id, stacks: None, granularity: None });
-    let known = key.as_ref().and_then(|key| cache.get::<FilteredCallTree>(key));
-    if let Some(tree) = known.filter(|tree| tree.stack_count() >= stacks_min) {
-        return tree;
+    if symbols.trie().is_some() {
+        return symbols;
     }
-    let tree = Arc::new(FilteredCallTree::unfiltered(symbols));
-    if let Some(key) = &key {
-        cache.try_insert(key, &tree);
+    let stacks = 0..symbols.stack_count();
+    let known = find_trie(&*symbols, cache).filter(|tree| stacks.clone().all(|stack| tree.has_stack(stack)));
+    known.unwrap_or_else(|| build_trie(&*symbols, stacks, cache))
+}
+
+/// Returns a tree of an ingester's call paths that has most of the stacks in `values`. Most pushes add stacks, and rebuilding the tree for
+/// each query would be too expensive. It has only the stacks that queries have needed, so earlier versions of a service cost nothing.
+///
+/// Returns `None` if the symbols already have such a tree, or if the tree is too large to cache.
+pub(crate) fn shared_trie(
+    symbols: &dyn SymbolSource,
+    values: &[(u32, i64)],
+    cache: &QueryCacheHandle,
+) -> Option<Arc<FilteredCallTree>> {
+    let nodes = symbols.function_node_count() as usize;
+    if symbols.table_id().is_none() || symbols.trie().is_some() || !cache.can_hold(nodes * NODE_BYTES) {
+        return None;
+    }
+    let needed = values.iter().map(|(stack, _)| *stack);
+    let Some(known) = find_trie(symbols, cache) else { return Some(build_trie(symbols, needed, cache)) };
+    let missing = needed.clone().filter(|stack| !known.has_stack(*stack)).count();
+    if missing <= values.len() / GROWTH_SHARE {
+        return Some(known);
+    }
+    let earlier = (0..known.stack_count()).filter(|stack| known.has_stack(*stack));
+    Some(build_trie(symbols, earlier.chain(needed), cache))
+}
+
+fn unfiltered_key(symbols: &dyn SymbolSource) -> Option<TrieKey> {
+    Some(TrieKey { symbols: symbols.table_id()?, stacks: None, granularity: None })
+}
+
+fn find_trie(symbols: &dyn SymbolSource, cache: &QueryCacheHandle) -> Option<Arc<FilteredCallTree>> {
+    cache.get::<FilteredCallTree>(&unfiltered_key(symbols)?)
+}
+
+fn build_trie(
+    symbols: &dyn SymbolSource,
+    stacks: impl Iterator<Item = u32>,
+    cache: &QueryCacheHandle,
+) -> Arc<FilteredCallTree> {
+    // `stacks` may come from the tree of a concurrent query, which has seen newer symbols.
+    let stack_count = symbols.stack_count();
+    let tree = Arc::new(FilteredCallTree::unfiltered(symbols, stacks.filter(|stack| *stack < stack_count)));
+    if let Some(key) = unfiltered_key(symbols) {
+        cache.try_insert(&key, &tree);
     }
     tree
 }

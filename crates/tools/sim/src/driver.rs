@@ -201,6 +201,7 @@ impl Driver {
             process.kill();
         }
         let took = self.world.now();
+        let answered_blocks = self.world.answered_blocks();
         let stand_in_answers = self.world.stand_in_answers();
         let written = self.world.objects.lock().written;
         if written.repairs > 0 && !self.ledger.lock().has_mistake {
@@ -222,6 +223,7 @@ impl Driver {
             answered: ledger.answered,
             unanswered: ledger.unanswered,
             stand_in_answers,
+            answered_blocks,
             written,
         }
     }

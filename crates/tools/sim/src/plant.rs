@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_api::roles::{
-    AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
+    AppendRequest, FlushedBlock, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterQuery, IngesterQueryApi,
 };
 use flamelake_catalog::{CatalogError, CatalogState, CatalogStore, Commit, StoredCommit, UnflushedRowsMarker};
 use flamelake_journal::log::{ReplayableLog, SegmentPutError, SegmentStream, WritableLog};
@@ -45,11 +46,13 @@ pub enum PlantedBug {
     /// An ingester fails to record in the catalog that its write-ahead log holds unflushed rows of the tenant. Its commit omits that entry,
     /// the `UnflushedRowsMarker`.
     MissingMark,
+    /// An ingester answers for every block that it was ever offered, even if a merge or a delete has replaced it since.
+    AnswerForReplacedBlocks,
 }
 
 impl PlantedBug {
     /// All variants except [`Self::Nothing`].
-    pub const ALL: [Self; 7] = [
+    pub const ALL: [Self; 8] = [
         Self::AcknowledgeBeforeDurable,
         Self::CommitWithoutCovered,
         Self::IgnoreWatermarks,
@@ -57,6 +60,7 @@ impl PlantedBug {
         Self::SweepByAge,
         Self::RetentionWithoutGrace,
         Self::MissingMark,
+        Self::AnswerForReplacedBlocks,
     ];
 
     pub(crate) fn retention_grace(self) -> Duration {
@@ -99,7 +103,12 @@ impl PlantedBug {
     }
 
     pub(crate) fn wrap_ingester(self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
-        if self == Self::IgnoreWatermarks { Arc::new(WatermarkIgnoringIngester(ingester)) } else { ingester }
+        match self {
+            Self::IgnoreWatermarks | Self::AnswerForReplacedBlocks => {
+                Arc::new(PlantedIngester { inner: ingester, plant: self, offered: Mutex::default() })
+            }
+            _ => ingester,
+        }
     }
 }
 
@@ -261,33 +270,45 @@ impl ReplayableLog for LaggingLog {
     }
 }
 
-struct WatermarkIgnoringIngester(Arc<dyn IngesterApi>);
+/// An ingester that gets queries with wrong watermarks or wrong blocks.
+struct PlantedIngester {
+    inner: Arc<dyn IngesterApi>,
+    plant: PlantedBug,
+    offered: Mutex<Vec<FlushedBlock>>,
+}
 
 #[async_trait]
-impl IngesterAppendApi for WatermarkIgnoringIngester {
+impl IngesterAppendApi for PlantedIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        self.0.append(request).await
+        self.inner.append(request).await
     }
 }
 
 #[async_trait]
-impl IngesterQueryApi for WatermarkIgnoringIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        self.0.query(IngesterQuery { watermarks: Vec::new(), ..request }).await
+impl IngesterQueryApi for PlantedIngester {
+    async fn query(&self, mut request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        if self.plant == PlantedBug::IgnoreWatermarks {
+            request.watermarks.clear();
+        } else {
+            let mut offered = self.offered.lock();
+            offered.append(&mut request.offered_blocks);
+            request.offered_blocks.clone_from(&offered);
+        }
+        self.inner.query(request).await
     }
 
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        self.0.query_for(missing, request).await
+        self.inner.query_for(missing, request).await
     }
 }
 
 #[async_trait]
-impl IngesterAdminApi for WatermarkIgnoringIngester {
+impl IngesterAdminApi for PlantedIngester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
-        self.0.flush(tenant).await
+        self.inner.flush(tenant).await
     }
 
     async fn purge_log(&self) -> Result<(), StatusError> {
-        self.0.purge_log().await
+        self.inner.purge_log().await
     }
 }

@@ -170,8 +170,15 @@ impl IngesterAppendApi for RemoteIngester {
 
 #[async_trait]
 impl IngesterQueryApi for RemoteIngester {
-    async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        self.call("query", |ingester| async move { ingester.query(request).await }).await
+    async fn query(&self, mut request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+        let world = &self.remote.world;
+        // An older release ignores the field.
+        if world.is_old_version(&self.to) {
+            request.offered_blocks.clear();
+        }
+        let answer = self.call("query", |ingester| async move { ingester.query(request).await }).await?;
+        world.record_answered_blocks(answer.stats.answered_blocks.len());
+        Ok(answer)
     }
 
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {

@@ -31,6 +31,8 @@ pub struct SimulationReport {
     pub unanswered: u64,
     /// How often an ingester answered a query in place of an unreachable ingester, by reading that ingester's write-ahead log.
     pub stand_in_answers: u64,
+    /// How often an ingester answered for a block from its memory.
+    pub answered_blocks: u64,
     /// Counts of the catalog commits of the run, by kind.
     pub written: CatalogCommitCounts,
 }

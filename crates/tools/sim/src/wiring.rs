@@ -159,7 +159,8 @@ impl ProcessContext {
             head_bytes_max: ByteSize(64 << 20),
             flush_interval: Duration::from_secs(15),
             small_flush_interval: Duration::from_secs(30),
-            retain_after_commit: Duration::from_secs(4),
+            // With the short time, ingesters often refuse outdated plans. With the long one, they answer for their blocks.
+            retain_after_commit: Duration::from_secs(if self.world.seed() % 5 == 4 { 4 } else { 90 }),
             ..IngesterConfig::default()
         };
         let deps = IngesterDeps {

@@ -65,6 +65,7 @@ pub(crate) struct World {
     pub(crate) retention: Mutex<Duration>,
     seed: u64,
     stand_in_answers: AtomicU64,
+    answered_blocks: AtomicU64,
 }
 
 struct State {
@@ -114,6 +115,7 @@ impl World {
             retention: Mutex::new(RETENTION),
             seed,
             stand_in_answers: AtomicU64::new(0),
+ answered_blocks: AtomicU64::new(0),
         })
     }
 
@@ -122,7 +124,7 @@ impl World {
     }
 
     /// Returns true if the process `name` simulates an older release, in which an ingester cannot answer queries in place of an unreachable
-    /// one.
+    /// one, nor answer for blocks.
     pub(crate) fn is_old_version(&self, name: &str) -> bool {
         let sum: u64 = name.bytes().map(u64::from).sum();
         (self.seed / 2 + sum).is_multiple_of(6)
@@ -137,6 +139,15 @@ impl World {
     /// Returns how often an ingester has answered a query in place of an unreachable one.
     pub(crate) fn stand_in_answers(&self) -> u64 {
         self.stand_in_answers.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn record_answered_blocks(&self, count: usize) {
+        self.answered_blocks.fetch_add(count as u64, Ordering::Relaxed);
+    }
+
+    /// Returns how often an ingester has answered for a block from its memory.
+    pub(crate) fn answered_blocks(&self) -> u64 {
+        self.answered_blocks.load(Ordering::Relaxed)
     }
 
     /// Returns the simulated time since the start of the run, independent of the clock of any process.

@@ -71,7 +71,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Reads four varints if each has at most two bytes. It does not branch on their lengths, which the CPU cannot predict.
     #[inline(always)]
-    pub(crate) fn try_read_four_short_varints(&mut self) -> Option<[u64; 4]> {
+    pub fn try_read_four_short_varints(&mut self) -> Option<[u64; 4]> {
         let word = u64::from_le_bytes(*self.rest.first_chunk()?);
         let more = word & 0x8080_8080_8080_8080;
         if more & more << 8 != 0 {

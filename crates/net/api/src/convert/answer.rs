@@ -270,6 +270,7 @@ impl From<QueryStats> for v1::QueryStats {
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
             head_start_ns: stats.head_start.map(|start| start.0),
+            answered_blocks: stats.answered_blocks,
         }
     }
 }
@@ -282,6 +283,7 @@ impl From<v1::QueryStats> for QueryStats {
             excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
             head_start: stats.head_start_ns.map(TimestampNs),
+            answered_blocks: stats.answered_blocks,
         }
     }
 }

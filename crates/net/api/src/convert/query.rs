@@ -15,7 +15,7 @@ use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 use crate::flamelake::query::v1::partial_query::Kind;
 use crate::flamelake::{ingester, storegateway};
-use crate::roles::{IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
+use crate::roles::{FlushedBlock, IngesterQuery, StoreGatewayQuery, WalFlushWatermark};
 
 impl From<&Query> for v1::PartialQuery {
     fn from(query: &Query) -> Self {
@@ -172,10 +172,12 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
 impl From<&IngesterQuery> for ingester::v1::QueryRequest {
     fn from(request: &IngesterQuery) -> Self {
         let mark = |mark: &WalFlushWatermark| ingester::v1::Watermark { log: mark.log.clone(), through: mark.through };
+        let block = |block: &FlushedBlock| ingester::v1::FlushedBlock { id: block.id.clone(), log: block.log.clone() };
         Self {
             tenant: request.tenant.to_string(),
             catalog_version: request.catalog_version,
             watermarks: request.watermarks.iter().map(mark).collect(),
+            offered_blocks: request.offered_blocks.iter().map(block).collect(),
             query: Some((&request.query).into()),
         }
     }
@@ -186,10 +188,12 @@ impl TryFrom<ingester::v1::QueryRequest> for IngesterQuery {
 
     fn try_from(request: ingester::v1::QueryRequest) -> Result<Self, StatusError> {
         let mark = |mark: ingester::v1::Watermark| WalFlushWatermark { log: mark.log, through: mark.through };
+        let block = |block: ingester::v1::FlushedBlock| FlushedBlock { id: block.id, log: block.log };
         Ok(Self {
             tenant: parse_tenant_id(&request.tenant)?,
             catalog_version: request.catalog_version,
             watermarks: request.watermarks.into_iter().map(mark).collect(),
+            offered_blocks: request.offered_blocks.into_iter().map(block).collect(),
             query: request.query.ok_or_else(|| missing("query"))?.try_into()?,
             memory: QueryMemoryAccount::default(),
         })

@@ -58,8 +58,17 @@ pub struct WalFlushWatermark {
     pub through: u64,
 }
 
+/// A block as an ingester has written it. No merge or delete has replaced it, so that ingester may still have the same rows in memory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FlushedBlock {
+    /// The block's id.
+    pub id: String,
+    /// A write-ahead log from which its rows came, in the form `<ingester>/<epoch>`.
+    pub log: String,
+}
+
 /// A query for the profiles that an ingester holds in memory. Profiles that are already stored in blocks must not be counted twice. So the
-/// ingester reads only those after the write-ahead log positions in `watermarks`.
+/// ingester reads only those after the write-ahead log positions in `watermarks`, and those of `offered_blocks`.
 #[derive(Clone, Debug)]
 pub struct IngesterQuery {
     /// The tenant whose data is read.
@@ -70,6 +79,9 @@ pub struct IngesterQuery {
     /// For each write-ahead log, the last position whose rows are stored in blocks, according to version `catalog_version` of the catalog.
     /// The list covers at least the logs that the query reads. A log without an entry has no rows in blocks.
     pub watermarks: Vec<WalFlushWatermark>,
+    /// Blocks of the query that nobody has read yet. The ingester adds the rows of those that it still has in memory, and names them in its
+    /// answer (docs/design/last-hour.md).
+    pub offered_blocks: Vec<FlushedBlock>,
     /// What to compute from the rows.
     pub query: Query,
     /// The memory of the attempt that this query is a part of. It stays within the process: for a query from another one, the role that

@@ -163,6 +163,7 @@ fn queries_survive() {
             tenant: TenantId::parse("t").unwrap(),
             catalog_version: 12,
             watermarks: vec![WalFlushWatermark { log: "one/X".to_owned(), through: 3 }],
+ offered_blocks: vec![flamelake_api::roles::FlushedBlock { id: "01JD00000000000000000000AA".to_owned(), log: "one/e".to_owned() }],
             query,
             memory: QueryMemoryAccount::default(),
         };
@@ -301,6 +302,7 @@ fn answer(result: PartialResult) -> PartialAnswer {
             excluded: vec!["X: cut".to_owned()],
             ring_epoch: 7,
             head_start: Some(flamelake_model::TimestampNs(-5)),
+            answered_blocks: vec!["01JD00000000000000000000AA".to_owned()],
         },
     }
 }

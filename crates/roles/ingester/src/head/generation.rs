@@ -61,7 +61,8 @@ impl PartitionSymbols {
     fn intern(&self, frame: &ProfileFrame, stacks: &mut Vec<u32>) {
         let mut table = self.table.lock();
         table.intern_profile_symbols(frame, stacks);
-        let bytes = TABLE_BYTES + table.memory_bytes() as u64;
+        // `LiveSymbols` needs one more byte for each stack.
+        let bytes = TABLE_BYTES + table.memory_bytes() as u64 + u64::from(table.stack_count());
         self.account.resize(self.counted_bytes.swap(bytes, Ordering::Relaxed), bytes);
     }
 }
@@ -77,7 +78,8 @@ fn new_revision() -> u64 {
 pub(crate) struct PartitionHead {
     pub(crate) service_name: Arc<str>,
     pub(crate) symbols: Arc<PartitionSymbols>,
-    pub(crate) series: Vec<SeriesHead>,
+    /// Shared with snapshots. A push copies the list only while a query reads it.
+    pub(crate) series: Arc<Vec<SeriesHead>>,
     /// Changes whenever a profile is added to these rows. It is part of the key of cached query results, so outdated results are never
     /// reused.
     pub(crate) revision: u64,
@@ -93,7 +95,8 @@ pub(crate) struct PartitionHead {
 /// Buffers of [`PartitionHead::append`], reused from frame to frame.
 #[derive(Debug, Default)]
 pub(crate) struct AppendBuffers {
-    stacks: Vec<u32>,
+    /// The id in the symbol table of each stack of the last profile.
+    pub(super) stacks: Vec<u32>,
     /// The stack id in the upper 32 bits and the sample index in the lower 32 bits, because one integer sorts faster than a pair.
     order: Vec<u64>,
     /// The entries of `order` for the samples that have a non-zero value. It is refilled for each sample type.
@@ -109,7 +112,7 @@ impl PartitionHead {
         Self {
             service_name,
             symbols,
-            series: Vec::new(),
+            series: Arc::default(),
             revision: new_revision(),
             by_labels: HashMap::default(),
             by_fingerprint: HashMap::default(),
@@ -142,7 +145,7 @@ impl PartitionHead {
                     scratch.is_empty[column] = false;
                     let fingerprint = series_fingerprint(frame, group, column);
                     let at = self.find_or_add_series(fingerprint, || series_labels(frame, group, column), &mut growth);
-                    growth += self.series[at as usize].append(seq, &scratch.new) as u64;
+                    growth += Arc::make_mut(&mut self.series)[at as usize].append(seq, &scratch.new) as u64;
                 }
             }
         }
@@ -170,7 +173,7 @@ impl PartitionHead {
                 || empty_profile::with_empty_profile_marker(&series_labels(frame, &shared, column)),
                 growth,
             );
-            *growth += self.series[at as usize].append(seq, &scratch.new) as u64;
+            *growth += Arc::make_mut(&mut self.series)[at as usize].append(seq, &scratch.new) as u64;
         }
     }
 
@@ -186,7 +189,7 @@ impl PartitionHead {
             }
             let series = SeriesHead::new(labels.clone());
             *growth += series.base_bytes() as u64;
-            self.series.push(series);
+            Arc::make_mut(&mut self.series).push(series);
             self.series.len() as u32 - 1
         });
         self.by_fingerprint.insert(fingerprint, at);
@@ -275,6 +278,11 @@ impl Generation {
             bytes: 0,
             partitions: BTreeMap::new(),
         }
+    }
+
+    pub(crate) fn count_rows(&self) -> u64 {
+        let series = self.partitions.values().flat_map(|partition| partition.series.iter());
+        series.flat_map(|series| &series.chunks).map(|chunk| chunk.profiles.len() as u64).sum()
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -13,12 +13,14 @@ use crate::error::IngesterError;
 pub(crate) struct MemoryAccount {
     held: AtomicU64,
     reserved: AtomicU64,
+    /// The part of `held` that is rows which are in blocks too.
+    retained: AtomicU64,
     max: u64,
 }
 
 impl MemoryAccount {
     pub(crate) fn new(max: u64) -> Arc<Self> {
-        Arc::new(Self { held: AtomicU64::new(0), reserved: AtomicU64::new(0), max })
+        Arc::new(Self { held: AtomicU64::new(0), reserved: AtomicU64::new(0), retained: AtomicU64::new(0), max })
     }
 
     /// Reserves memory, or fails with the current usage if the limit would be exceeded.
@@ -35,6 +37,20 @@ impl MemoryAccount {
 
     pub(crate) fn shrink(&self, bytes: u64) {
         let _ = self.held.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |held| Some(held.saturating_sub(bytes)));
+    }
+
+    /// Records that rows of this size are now in blocks, and stay in memory only for queries.
+    pub(crate) fn retain(&self, bytes: u64) {
+        self.retained.fetch_add(bytes, Ordering::Relaxed);
+    }
+
+    pub(crate) fn release_retained(&self, bytes: u64) {
+        self.retained.fetch_sub(bytes, Ordering::Relaxed);
+        self.shrink(bytes);
+    }
+
+    pub(crate) fn retained_bytes(&self) -> u64 {
+        self.retained.load(Ordering::Relaxed)
     }
 
     /// The bytes of rows and symbols in memory, including rows that are already in blocks and are kept only for queries.
@@ -58,7 +74,7 @@ impl MemoryAccount {
         self.max / 4 * 3
     }
 
-    /// Returns how many bytes flushes should release when memory is low. The goal is to get down to five eighths of the limit, so that the
+    /// Returns how many bytes should be released when memory is low. The goal is to get down to five eighths of the limit, so that the
     /// next push does not cause another shortage.
     ///
     /// Memory can also be low only because running pushes have reserved much of it. The result is then 1, so that a flush still starts.

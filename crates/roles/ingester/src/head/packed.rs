@@ -32,10 +32,21 @@ pub(super) fn unpack(bytes: &[u8], stacks: &mut Vec<u32>, values: &mut Vec<i64>)
     let mut bytes = ProtobufReader::new(bytes);
     let unit = bytes.varint().unwrap_or(1) as i64;
     let mut stack = 0_u32;
-    while let (Ok(distance), Ok(value)) = (bytes.varint(), bytes.varint()) {
+    let mut add = |distance: u64, value: u64| {
         stack = stack.wrapping_add(distance as u32);
         stacks.push(stack);
         values.push(value as i64 * unit);
+    };
+    loop {
+        // Most varints have one or two bytes, in no pattern that the CPU could predict.
+        if let Some([distance, value, next_distance, next_value]) = bytes.try_read_four_short_varints() {
+            add(distance, value);
+            add(next_distance, next_value);
+        } else if let (Ok(distance), Ok(value)) = (bytes.varint(), bytes.varint()) {
+            add(distance, value);
+        } else {
+            return;
+        }
     }
 }
 
@@ -59,6 +70,8 @@ mod tests {
             round_trip(&[u32::MAX, 0, 0], &[first, second, first]);
         }
         round_trip(&[], &[]);
+        let stacks = Vec::from_iter((0..40).map(|number: u32| number.pow(4)));
+        round_trip(&stacks, &Vec::from_iter((0..40).map(|number: i64| (number % 7).pow(6) + 1)));
     }
 
     #[test]

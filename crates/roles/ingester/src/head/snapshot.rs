@@ -1,17 +1,19 @@
-//! An immutable view of the in-memory rows that a query reads, as one [`ProfileSource`]. It leaves out the rows that the query already
-//! reads from blocks.
+//! An immutable view of the in-memory rows that a query reads, as one [`ProfileSource`]. It leaves out the rows that the query reads from
+//! store-gateways.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
+use flamelake_api::roles::IngesterQuery;
+use flamelake_model::query::{Query, Reads};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
-use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TimestampNs, label_name};
-use flamelake_query_engine::{PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
+use flamelake_query_engine::{CacheKey, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolDetailLevel;
 use flamelake_symbols::SymbolSource;
-use hashbrown::HashMap;
+use hashbrown::{HashMap, HashSet};
 
 use super::TenantHead;
 use super::generation::{Generation, PartitionHead, PartitionSymbols};
@@ -20,90 +22,131 @@ use super::rows::{Chunk, SeriesHead};
 /// The rows of one tenant that a query reads. It shares its chunks with the ingester's live data, and is scanned outside the tenant's lock.
 pub(crate) struct HeadSnapshot {
     partitions: Vec<SnapshotPartition>,
-    /// The selected services have no row before this time, not even outside the query's range.
+    /// No other query of the same catalog version would get a row of the selected services before this time.
     pub(crate) start: TimestampNs,
+    /// The ids of the offered blocks whose rows are in this snapshot.
+    pub(crate) answered_blocks: Vec<String>,
+    descriptions: OnceLock<Vec<PartitionInfo>>,
 }
 
+/// Rows of one service that share a symbol table. Its series are those of all pieces, one after the other, so labels can repeat.
 struct SnapshotPartition {
-    info: PartitionInfo,
+    service_name: Arc<str>,
+    symbols: Arc<PartitionSymbols>,
+    profile_types: BTreeSet<Arc<str>>,
+    min_time_ns: i64,
+    max_time_ns: i64,
+    pieces: Vec<Piece>,
+    entries: OnceLock<Arc<[SeriesLabelsAndTimeRange]>>,
+}
+
+/// The rows of one service in one generation.
+struct Piece {
+    series: Arc<Vec<SeriesHead>>,
+    /// The number of its first series within the partition.
+    first_series: usize,
+    revision: u64,
     /// Rows up to this log segment are read from blocks, so they are skipped here. 0 = no rows are skipped.
     above: u64,
-    series: Vec<SeriesHead>,
-    entries: OnceLock<Arc<[SeriesLabelsAndTimeRange]>>,
-    symbols: Arc<PartitionSymbols>,
 }
 
 impl TenantHead {
-    /// Takes a snapshot of the in-memory rows that a query does not read from blocks. For each log, these are the rows after segment
-    /// `through(log)`. Services that `selector` excludes, or without rows in the time range `rows`, are left out, because their series would
-    /// be copied under the lock that pushes need. Returns `None` if some of the needed rows are no longer in memory.
-    pub(crate) fn snapshot(
-        &self,
-        catalog_version: u64,
-        selector: &Selector,
-        rows: (TimestampNs, TimestampNs),
-        through: impl Fn(&str) -> u64,
-    ) -> Option<HeadSnapshot> {
+    /// Takes a snapshot of the rows after the request's watermarks, and of the offered blocks that are still in memory. Returns `None` if
+    /// the watermarks are outdated.
+    pub(crate) fn snapshot(&self, request: &IngesterQuery) -> Option<HeadSnapshot> {
+        let watermarks = HashMap::<_, _>::from_iter(request.watermarks.iter().map(|mark| (&mark.log, mark.through)));
+        let through = |log: &String| watermarks.get(log).copied().unwrap_or_default();
+        let offered = HashSet::<_>::from_iter(request.offered_blocks.iter().map(|block| &block.id));
+        let mut builder = SnapshotBuilder::new(&request.query);
+
         let state = self.state.lock();
-        if catalog_version < state.first_version || state.dropped.iter().any(|(log, dropped)| through(log) < *dropped) {
+        let is_outdated = state.oldest_watermarks.iter().any(|(log, oldest)| through(log) < *oldest);
+        if request.catalog_version < state.first_version || is_outdated {
             return None;
         }
-        let flushing = state.flushing.iter().map(Arc::as_ref);
-        let retained = state.retained.iter().map(|retained| retained.generation.as_ref());
-        let mut snapshot = HeadSnapshot::empty();
-        for generation in state.open.values().chain(flushing).chain(retained) {
-            let through = through(&generation.log);
-            if generation.to > through {
-                add_partitions(&mut snapshot, generation, selector, through, rows);
+        state.open.values().for_each(|generation| builder.add_rows_above(generation, through(&generation.log)));
+        let flushing = state.flushing.clone();
+        let retained = state.retained.clone();
+        // The other generations no longer change, and pushes need the lock.
+        drop(state);
+
+        flushing.iter().for_each(|generation| builder.add_rows_above(generation, through(&generation.log)));
+        for flush in retained {
+            let answered = flush.block.as_ref().filter(|block| offered.contains(block));
+            builder.snapshot.answered_blocks.extend(answered.cloned());
+            for generation in &flush.generations {
+                builder.add_rows_above(generation, if answered.is_some() { 0 } else { through(&generation.log) });
+                if flush.block.is_some() && answered.is_none() {
+                    builder.lower_start(generation);
+                }
             }
         }
-        Some(snapshot)
+        Some(builder.snapshot)
     }
 }
 
-fn add_partitions(
-    out: &mut HeadSnapshot,
-    generation: &Generation,
-    selector: &Selector,
-    through: u64,
-    rows: (TimestampNs, TimestampNs),
-) {
-    let above = if through <= generation.from { 0 } else { through };
-    for partition in generation.partitions.values() {
-        let is_selected = selector.may_match_series_with_label(label_name::SERVICE_NAME, &partition.service_name);
-        if !is_selected {
-            continue;
-        }
-        out.start = out.start.min(TimestampNs(partition.min_time_ns));
-        let is_in_range = rows.0.0 <= partition.max_time_ns && partition.min_time_ns <= rows.1.0;
-        if is_in_range && partition.has_rows_above(above) {
-            out.partitions.push(SnapshotPartition {
-                info: info(partition, out.partitions.len() as u32, above),
-                above,
-                series: partition.series.clone(),
-                entries: OnceLock::new(),
-                symbols: Arc::clone(&partition.symbols),
-            });
-        }
-    }
+/// Collects the services and times that a query selects.
+struct SnapshotBuilder<'a> {
+    query: &'a Query,
+    /// Whether the generations of a service become one partition, so that their samples add up into one tree. Otherwise each is a
+    /// partition, as in blocks.
+    joins_generations: bool,
+    /// The index of the partition for the address of each symbol table.
+    by_symbols: HashMap<usize, usize>,
+    snapshot: HeadSnapshot,
 }
 
-fn info(partition: &PartitionHead, part: u32, above: u64) -> PartitionInfo {
-    PartitionInfo {
-        part,
-        rows_id: Some(PartitionContentId::Head { revision: partition.revision, above }),
-        service_name: Arc::clone(&partition.service_name),
-        profile_types: partition.profile_types.iter().cloned().collect(),
-        native_build_ids: partition.symbols.native_build_ids(),
-        min_time: TimestampNs(partition.min_time_ns),
-        max_time: TimestampNs(partition.max_time_ns),
+impl<'a> SnapshotBuilder<'a> {
+    fn new(query: &'a Query) -> Self {
+        let joins_generations = matches!(query.reads(), Reads::Sums(_) | Reads::SumsOverTime(_));
+        Self { query, joins_generations, by_symbols: HashMap::new(), snapshot: HeadSnapshot::empty() }
+    }
+
+    fn select<'g>(&self, generation: &'g Generation) -> impl Iterator<Item = &'g PartitionHead> + use<'a, 'g> {
+        let selector = &self.query.selection.selector;
+        let partitions = generation.partitions.values();
+        partitions.filter(|head| selector.may_match_series_with_label(label_name::SERVICE_NAME, &head.service_name))
+    }
+
+    /// Records that another query could get rows of this generation.
+    fn lower_start(&mut self, generation: &Generation) {
+        let times = self.select(generation).map(|head| TimestampNs(head.min_time_ns));
+        self.snapshot.start = times.fold(self.snapshot.start, TimestampNs::min);
+    }
+
+    /// Adds the rows of the log segments after `through`.
+    fn add_rows_above(&mut self, generation: &Generation, through: u64) {
+        if generation.to <= through {
+            return;
+        }
+        let above = if through <= generation.from { 0 } else { through };
+        let (from, to) = self.query.scan_time_range();
+        for head in self.select(generation) {
+            self.snapshot.start = self.snapshot.start.min(TimestampNs(head.min_time_ns));
+            let is_in_range = from.0 <= head.max_time_ns && head.min_time_ns <= to.0;
+            if is_in_range && head.has_rows_above(above) {
+                self.find_or_add_partition(head).add_piece(head, above);
+            }
+        }
+    }
+
+    fn find_or_add_partition(&mut self, head: &PartitionHead) -> &mut SnapshotPartition {
+        let partitions = &mut self.snapshot.partitions;
+        let mut at = partitions.len();
+        if self.joins_generations {
+            at = *self.by_symbols.entry(Arc::as_ptr(&head.symbols).addr()).or_insert(at);
+        }
+        if at == partitions.len() {
+            partitions.push(SnapshotPartition::new(head));
+        }
+        &mut partitions[at]
     }
 }
 
 impl HeadSnapshot {
     /// Returns a snapshot without rows, for a tenant that this ingester has never seen.
     pub(crate) fn empty() -> Self {
-        Self { partitions: Vec::new(), start: TimestampNs(i64::MAX) }
+        Self { partitions: Vec::new(), start: TimestampNs(i64::MAX), answered_blocks: Vec::new(), descriptions: OnceLock::new() }
     }
 
     fn partition(&self, part: u32) -> Result<&SnapshotPartition, ProfileSourceError> {
@@ -118,12 +161,14 @@ impl ProfileSource for HeadSnapshot {
     }
 
     fn partitions(&self) -> Vec<PartitionInfo> {
-        self.partitions.iter().map(|partition| partition.info.clone()).collect()
+        let describe = || self.partitions.iter().zip(0..).map(|(partition, part)| partition.describe(part)).collect();
+        self.descriptions.get_or_init(describe).clone()
     }
 
     async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
         let partition = self.partition(part)?;
-        Ok(Arc::clone(partition.entries.get_or_init(|| partition.series.iter().map(entry).collect())))
+        let series = partition.pieces.iter().flat_map(|piece| piece.series.iter());
+        Ok(Arc::clone(partition.entries.get_or_init(|| series.map(entry).collect())))
     }
 
     async fn profiles(
@@ -182,6 +227,39 @@ fn entry(series: &SeriesHead) -> SeriesLabelsAndTimeRange {
 }
 
 impl SnapshotPartition {
+    fn new(head: &PartitionHead) -> Self {
+        Self {
+            service_name: Arc::clone(&head.service_name),
+            symbols: Arc::clone(&head.symbols),
+            profile_types: BTreeSet::new(),
+            min_time_ns: i64::MAX,
+            max_time_ns: i64::MIN,
+            pieces: Vec::new(),
+            entries: OnceLock::new(),
+        }
+    }
+
+    fn add_piece(&mut self, head: &PartitionHead, above: u64) {
+        self.profile_types.extend(head.profile_types.iter().cloned());
+        self.min_time_ns = self.min_time_ns.min(head.min_time_ns);
+        self.max_time_ns = self.max_time_ns.max(head.max_time_ns);
+        let first_series = self.pieces.last().map_or(0, |last| last.first_series + last.series.len());
+        self.pieces.push(Piece { series: Arc::clone(&head.series), first_series, revision: head.revision, above });
+    }
+
+    fn describe(&self, part: u32) -> PartitionInfo {
+        let contents = Vec::from_iter(self.pieces.iter().map(|piece| (piece.revision, piece.above)));
+        PartitionInfo {
+            part,
+            rows_id: Some(PartitionContentId::Head(CacheKey::from_inputs(&contents))),
+            service_name: Arc::clone(&self.service_name),
+            profile_types: self.profile_types.iter().cloned().collect(),
+            native_build_ids: self.symbols.native_build_ids(),
+            min_time: TimestampNs(self.min_time_ns),
+            max_time: TimestampNs(self.max_time_ns),
+        }
+    }
+
     /// Finds the profiles that the query needs: those in the time range that it does not already read from blocks. Calls `run` once for
     /// each stretch of such profiles that are adjacent in a chunk.
     fn runs(
@@ -192,11 +270,12 @@ impl SnapshotPartition {
         mut run: impl FnMut(u32, &Chunk, std::ops::Range<usize>),
     ) {
         for series in series {
-            let Some(head) = self.series.get(*series as usize) else { continue };
+            let piece = &self.pieces[self.pieces.partition_point(|piece| piece.first_series <= *series as usize) - 1];
+            let Some(head) = piece.series.get(*series as usize - piece.first_series) else { continue };
             for chunk in &head.chunks {
                 let seen = |at: usize| {
                     let time = chunk.profiles[at].time_ns;
-                    from.0 <= time && time <= to.0 && chunk.seqs[at] > self.above
+                    from.0 <= time && time <= to.0 && chunk.seqs[at] > piece.above
                 };
                 let mut at = 0;
                 while at < chunk.profiles.len() {
@@ -251,10 +330,4 @@ fn batch<'a>(
         spans: if columns.spans && !chunk.spans.is_empty() { &chunk.spans[samples.clone()] } else { &[] },
         traces: if columns.traces && !chunk.traces.is_empty() { &chunk.traces[samples] } else { &[] },
     }
-}
-
-/// Builds a lookup from log name to watermark (the last log segment that is stored in blocks). It returns 0 for a log that is not listed.
-pub(crate) fn watermark_lookup<'a>(watermarks: impl IntoIterator<Item = (&'a str, u64)>) -> impl Fn(&str) -> u64 {
-    let by_log: HashMap<String, u64> = watermarks.into_iter().map(|(log, through)| (log.to_owned(), through)).collect();
-    move |log| by_log.get(log).copied().unwrap_or_default()
 }

@@ -4,7 +4,11 @@ use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use flamelake_model::{TenantId, TimestampNs};
+use flamelake_api::roles::IngesterQuery;
+use flamelake_model::query::{Query, Selection, kind};
+use flamelake_model::selector::Selector;
+use flamelake_model::{TenantId, TimeRange, TimestampMs};
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::ProfileSource;
 use flamelake_testkit::ProfileFrameBuilder;
@@ -14,7 +18,6 @@ use super::memory::MemoryAccount;
 use super::{Arc, Head, TenantHead};
 
 const LOG: &str = "one/01JD00000000000000000000AA";
-const ALWAYS: (TimestampNs, TimestampNs) = (TimestampNs(i64::MIN), TimestampNs(i64::MAX));
 
 fn head() -> (Head, Arc<TenantHead>) {
     let head = Head::new(MemoryAccount::new(1 << 30), 10, 1 << 20);
@@ -62,21 +65,26 @@ fn a_first_segment_that_panics_keeps_its_log() {
 #[test]
 fn the_symbols_of_earlier_versions_leave_memory() {
     const STACKS: u64 = 3000;
-    // Returns the most stacks that the service's table has at one of twelve flushes, and how often it had been replaced by then.
-    let count_most_stacks = |version_at: fn(u64) -> u64| {
+    // Returns the most stacks that the service's table has at one of twelve flushes, and how often it had been replaced by then. Each
+    // flush has other stacks than those with another number.
+    let count_most_stacks = |number_at: fn(u64) -> u64, retained_flushes: u64| {
         let (head, tenant) = head();
         let flush = |seq: u64| {
-            let stacks = (0..STACKS).map(|stack| format!("v{}_{stack}", version_at(seq)));
+            let stacks = (0..STACKS).map(|stack| format!("v{}_{stack}", number_at(seq)));
             let empty = ProfileFrameBuilder::cpu("api").id_from_number(seq.into()).time_ns(1).start_series(&[]);
             apply(&head, &tenant, seq, &[stacks.fold(empty, |frame, stack| frame.add_sample(&stack, &[1])).build()]);
-            let generation = tenant.close_generations().pop().unwrap();
-            let ((_, rollovers), partition) = generation.partitions.first_key_value().unwrap();
+            let generations = tenant.close_generations();
+            tenant.mark_committed(&head.memory, &generations, None, seq, Duration::from_secs(seq));
+            tenant.drop_retained(&head.memory, Duration::from_secs(seq.saturating_sub(retained_flushes)));
+            let ((_, rollovers), partition) = generations[0].partitions.first_key_value().unwrap();
             (partition.symbols.stack_count(), *rollovers)
         };
         (1..=12).map(flush).max().unwrap()
     };
-    assert_eq!(count_most_stacks(|_| 0), (STACKS + 1, 0), "a service without deploys keeps its table");
-    assert_eq!(count_most_stacks(|seq| seq).0, 2 * STACKS + 1);
+    assert_eq!(count_most_stacks(|_| 0, 0), (STACKS + 1, 0), "a service without deploys keeps its table");
+    assert_eq!(count_most_stacks(|seq| seq, 0).0, 2 * STACKS + 1);
+    assert_eq!(count_most_stacks(|seq| seq, 4).0, 8 * STACKS + 1, "five of eight versions have rows in memory");
+    assert_eq!(count_most_stacks(|seq| seq % 4, 4), (4 * STACKS + 1, 0), "rare stacks are no deploy");
 }
 
 /// Blocks number their partitions with 16 bits. A head may have more partitions, and each index must still find the right one.
@@ -87,7 +95,16 @@ async fn more_partitions_than_a_block_can_number() {
     let frames: Vec<ProfileFrame> =
         (0..SERVICES).map(|number| frame(&format!("s{number}"), u128::from(number) + 1)).collect();
     apply(&head, &tenant, 2, &frames);
-    let snapshot = tenant.snapshot(u64::MAX, &flamelake_model::selector::Selector::all(), ALWAYS, |_| 0).unwrap();
+    let range = TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap();
+    let request = IngesterQuery {
+        tenant: TenantId::anonymous(),
+        catalog_version: u64::MAX,
+        watermarks: Vec::new(),
+        offered_blocks: Vec::new(),
+        query: Query::new(Selection { profile_type: None, selector: Selector::all(), range }, kind::LabelNames),
+        memory: QueryMemoryAccount::default(),
+    };
+    let snapshot = tenant.snapshot(&request).unwrap();
     let partitions = snapshot.partitions();
     assert_eq!(partitions.len(), SERVICES as usize);
     for partition in partitions {
@@ -98,8 +115,9 @@ async fn more_partitions_than_a_block_can_number() {
 
 /// Commits all rows, and drops them and their symbols.
 fn flush_and_drop(head: &Head, tenant: &TenantHead) {
-    tenant.mark_committed(&tenant.close_generations(), 1, Duration::ZERO);
-    tenant.drop_retained(&head.memory, Duration::ZERO, 0, Duration::ZERO);
+    tenant.mark_committed(&head.memory, &tenant.close_generations(), None, 1, Duration::ZERO);
+    tenant.drop_retained(&head.memory, Duration::ZERO);
+    tenant.drop_idle_symbols(Duration::ZERO);
 }
 
 #[test]
@@ -139,7 +157,7 @@ fn a_service_that_never_pauses_releases_its_old_symbols_when_memory_is_short() {
     for seq in [3, 4] {
         let flushed = tenant.close_generations();
         apply(&head, &tenant, seq, &[frame("api", u128::from(seq))]);
-        tenant.mark_committed(&flushed, seq, Duration::ZERO);
+        tenant.mark_committed(&head.memory, &flushed, None, seq, Duration::ZERO);
         drop(flushed);
         tenant.release_memory(&head.memory);
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_api::roles::{
-    AppendRequest, Budget, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
+    AppendRequest, Budget, FlushedBlock, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
     WalFlushWatermark,
 };
 use flamelake_block::reader::BlockReader;
@@ -16,7 +16,7 @@ use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, JournalError, LogStore, open_log_store};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, PartialResult, Query, Selection, kind,
+    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, PartialAnswer, PartialResult, Query, Selection, kind,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
@@ -103,7 +103,7 @@ impl World {
         assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
     }
 
-    /// Queries the head and all blocks, as a querier would.
+    /// Queries the head and all blocks, as a querier would. The ingester is offered about half of the blocks.
     async fn query_all(&self, query: &Query) -> Vec<PartialResult> {
         let state = self.catalog.load(&tenant()).await.unwrap();
         let watermarks = state
@@ -111,15 +111,18 @@ impl World {
             .iter()
             .map(|(log, through)| WalFlushWatermark { log: log.clone(), through: *through })
             .collect();
+        let offered = state.blocks.keys().skip(state.version as usize % 2).step_by(2);
         let request = IngesterQuery {
             tenant: tenant(),
             catalog_version: state.version,
             watermarks,
+ offered_blocks: offered.map(|id| FlushedBlock { id: id.to_string(), log: String::new() }).collect(),
             query: query.clone(),
             memory: QueryMemoryAccount::default(),
         };
-        let mut parts = vec![self.ingester().query(request).await.unwrap().result];
-        for ulid in state.blocks.keys() {
+        let PartialAnswer { result, stats } = self.ingester().query(request).await.unwrap();
+        let mut parts = vec![result];
+        for ulid in state.blocks.keys().filter(|id| !stats.answered_blocks.contains(&id.to_string())) {
             let reader = BlockReader::open(self.bucket.clone(), &tenant(), *ulid).await.unwrap();
             parts.push(execute_query(&reader, query).await.unwrap().result);
         }

@@ -112,7 +112,10 @@ impl FakeSource {
 impl IngesterQueryApi for FakeSource {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let marks = request.watermarks.iter().map(|mark| format!("{}={}", mark.log, mark.through)).collect::<Vec<_>>();
-        self.answer(format!("{} v{} {}", request.tenant, request.catalog_version, marks.join(",")))
+        let mut answer = self.answer(format!("{} v{} {}", request.tenant, request.catalog_version, marks.join(",")))?;
+        // The ingester has the rows of only the first block that it is offered.
+        answer.stats.answered_blocks.extend(request.offered_blocks.first().map(|block| block.id.clone()));
+        Ok(answer)
     }
 
     async fn query_for(&self, _missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
@@ -193,6 +196,25 @@ async fn both_sides_are_asked_on_one_version() {
     assert_eq!(found, ["block", "head"]);
     assert_eq!(ingesters.asked(), ["t v1 ingester-0/e=10"]);
     assert_eq!(gateways.asked(), [format!("t {}", ulid(1))]);
+}
+
+#[tokio::test]
+async fn store_gateways_read_the_blocks_that_no_ingester_has_answered_for() {
+    let mut catalog = state(1);
+    // Block 1 was merged, and block 2 rewritten by a delete. An ingester has written the other two.
+    for (number, level, sources) in [(1, 1, 2), (2, 0, 1), (3, 0, 0), (4, 0, 0)] {
+        let mut block = Arc::unwrap_or_clone(state(number).blocks.pop_first().unwrap().1);
+        block.level = level;
+        block.sources = vec![Ulid::nil(); sources];
+        block.log_ranges = vec![WriteAheadLogRange::new("ingester-0/e", number, number + 1)].into();
+        catalog.blocks.insert(block.ulid, Arc::new(block));
+    }
+    let catalog = Arc::new(catalog);
+    let gateways = FakeSource::steady("block");
+    let seen = CachedCatalog { known: Arc::clone(&catalog), newest: Arc::clone(&catalog) };
+    ask_on(seen, "t", &FakeSource::steady("head"), &gateways, &everything()).await.unwrap();
+    let asked = BTreeSet::from_iter(gateways.asked());
+    assert_eq!(asked, [format!("t {},{}", ulid(1), ulid(2)), format!("t {}", ulid(4))].into());
 }
 
 #[tokio::test]

@@ -61,7 +61,7 @@ impl Plan {
     }
 
     /// Lists the services or profile types in the blocks for which the catalog has only a summary. It gets them from each block's list of
-    /// partitions. Each block whose list could be read is removed from the request to the store-gateways.
+    /// partitions. Each block whose list could be read is removed from the requests.
     async fn list_services(
         &mut self,
         catalog: &dyn Catalog,
@@ -95,6 +95,7 @@ impl Plan {
         let result = run_blocking(move || list(&services, &names, wants_values)).await??;
         self.catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
         self.gateways.iter_mut().for_each(|gateways| gateways.blocks.retain(|block| !answered.contains(block)));
+        self.ingesters.offered_blocks.retain(|block| !answered.contains(&block.id));
         self.gateways.take_if(|gateways| gateways.blocks.is_empty());
         Ok(())
     }

@@ -15,6 +15,8 @@ use super::StackFilterLocationMatcher;
 use super::locations::{NAMED, STARTS, UNNAMED, slot};
 use crate::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, unsymbolised_frame_name};
 
+/// The node of a stack for which the tree was not built.
+const LEFT_OUT: u32 = u32::MAX;
 const NO_FILE: &str = "(no file)";
 const NO_LOCATIONS: &str = "filtered symbols have only the detail of functions";
 
@@ -82,17 +84,23 @@ impl FilteredCallTree {
         Self { stack_nodes, trie: Arc::new(trie) }
     }
 
-    /// Builds the function tree without removing any frames. This provides a [`CallTrie`] (the tree of call paths in preorder) for symbols
-    /// that do not store one.
-    pub fn unfiltered(symbols: &dyn SymbolSource) -> Self {
+    /// Builds the function tree of some stacks without removing any frames. This provides a [`CallTrie`] (the tree of call paths in preorder)
+    /// for symbols that do not store one. Only `stacks` may be looked up in the result.
+    pub fn unfiltered(symbols: &dyn SymbolSource, stacks: impl Iterator<Item = u32>) -> Self {
+        let mut ends = Vec::from_iter(stacks.map(|stack| (stack, i64::from(stack))));
+        symbols.replace_by_function_nodes(&mut ends);
+        let nodes = symbols.function_node_count() as usize;
         let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
-        let nodes = Vec::from_iter(
-            (0..symbols.function_node_count()).map(|node| if node == 0 { (0, 0) } else { describe(node) }),
-        );
-        let mut ends = Vec::from_iter((0..symbols.stack_count()).map(|stack| (symbols.function_node(stack), ())));
-        let trie =
-            CallTrie::from_tree_subset(&mut ends, nodes.len(), |node| nodes[node as usize], |name| symbols.name(name));
-        Self { stack_nodes: ends.into_iter().map(|(node, ())| node).collect(), trie: Arc::new(trie) }
+        let trie = CallTrie::from_tree_subset(&mut ends, nodes, describe, |name| symbols.name(name));
+        let mut stack_nodes = vec![LEFT_OUT; symbols.stack_count() as usize];
+        ends.into_iter().for_each(|(node, stack)| stack_nodes[stack as usize] = node);
+        Self { stack_nodes, trie: Arc::new(trie) }
+    }
+
+    /// Whether the tree was built for this stack.
+    #[inline]
+    pub fn has_stack(&self, stack: u32) -> bool {
+        self.stack_nodes.get(stack as usize).is_some_and(|node| *node != LEFT_OUT)
     }
 }
 

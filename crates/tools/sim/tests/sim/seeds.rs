@@ -13,6 +13,7 @@ fn promises_are_kept() {
     assert!(stand_in_answers > seeds(), "ingesters answered for each other only {stand_in_answers} times");
     let runs_with =
         |count: fn(&SimulationReport) -> u64| reports.iter().filter(|report| count(report) > 0).count() as u64;
+    assert!(runs_with(|report| report.answered_blocks) > seeds() / 2, "too few runs answer for blocks from memory");
     assert!(runs_with(|report| report.written.upgrades) > seeds() / 10, "too few runs upgrade catalogs to format 2");
     assert!(
         runs_with(|report| report.written.further_splits) > seeds() / 20,

@@ -157,7 +157,7 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialAnswer {
     let excluded = if id == 0 { vec![format!("block {name}")] } else { Vec::new() };
     PartialAnswer {
         result,
-        stats: QueryStats { samples: 1, profiles: 2, excluded, ring_epoch: u64::from(at), head_start: None },
+        stats: QueryStats { samples: 1, profiles: 2, excluded, ring_epoch: u64::from(at), ..QueryStats::default() },
     }
 }
 

@@ -188,6 +188,8 @@ pub struct QueryStats {
     /// Set in the answer of one ingester: its head has no profile of the selected services before this time, whatever the query's range.
     /// A merged answer does not have it.
     pub head_start: Option<TimestampNs>,
+    /// The ids of the offered blocks for which ingesters have answered from their memory. Nobody else may read them for this query.
+    pub answered_blocks: Vec<String>,
 }
 
 impl QueryStats {
@@ -200,6 +202,7 @@ impl QueryStats {
         self.excluded.dedup();
         self.ring_epoch = self.ring_epoch.max(other.ring_epoch);
         self.head_start = None;
+        self.answered_blocks.extend(other.answered_blocks);
     }
 }
 

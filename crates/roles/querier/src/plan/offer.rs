@@ -1,0 +1,45 @@
+//! Offers recently flushed blocks to the ingesters that wrote them, which may still have their rows in memory (docs/design/last-hour.md).
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use std::collections::HashSet;
+
+use flamelake_api::roles::{FlushedBlock, IngesterQuery, StoreGatewayQuery};
+use flamelake_catalog::BlockMeta;
+use flamelake_model::query::{Query, Reads};
+
+use super::Plan;
+
+/// Returns `None` if only a store-gateway can answer `query` for this block.
+pub(super) fn to_offered_block(block: &BlockMeta, query: &Query) -> Option<FlushedBlock> {
+    let is_flushed = block.level == 0 && block.sources.is_empty() && !block.is_hourly;
+    let range = block.log_ranges.first().filter(|_| is_flushed && is_same_in_memory(query.reads()))?;
+    Some(FlushedBlock { id: block.ulid.to_string(), log: range.log.clone() })
+}
+
+/// Whether the rows in an ingester's memory give the same answer as their block.
+fn is_same_in_memory(reads: Reads<'_>) -> bool {
+    match reads {
+        // All rows of a service share one symbol table there, so it also has the names of other blocks, even of deleted ones.
+        Reads::FunctionNames => false,
+        Reads::Metadata | Reads::Labels { .. } | Reads::Totals | Reads::Pushes(_) => true,
+        Reads::SpanIds | Reads::StacksOfEachProfile | Reads::Sums(_) | Reads::SumsOverTime(_) => true,
+    }
+}
+
+impl Plan {
+    /// Builds the request for the offered blocks that no ingester has answered for. Returns `None` if there are none.
+    pub(crate) fn request_declined_blocks(&self, answered: &[String]) -> Option<StoreGatewayQuery> {
+        let IngesterQuery { tenant, offered_blocks, query, memory, .. } = &self.ingesters;
+        let answered = HashSet::<&String>::from_iter(answered);
+        let offered = offered_blocks.iter().map(|block| &block.id);
+        let blocks = Vec::from_iter(offered.filter(|id| !answered.contains(id)).cloned());
+        (!blocks.is_empty()).then(|| StoreGatewayQuery {
+            tenant: tenant.clone(),
+            blocks,
+            query: query.clone(),
+            exclude_missing: self.exclude_missing,
+            memory: memory.clone(),
+        })
+    }
+}
