@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Context as _;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// A random duration between 0.3 and 1.7 times `mean`.

@@ -10,7 +10,7 @@ use flamelake_integration_tests::faults::random_duration_around;
 use flamelake_integration_tests::ledger::BackgroundPushers;
 use flamelake_integration_tests::{Server, ServerOptions};
 use flamelake_testkit::seeded_rng;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 /// Roughly how long the server runs after each start.

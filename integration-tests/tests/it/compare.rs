@@ -15,7 +15,7 @@ const SECOND: i64 = 1_000_000_000;
 const PROFILES: i64 = 60;
 
 /// Folded stacks of ten functions, where the cost of `f0` is multiplied by `factor`. Every cost has up to 5 % of noise.
-fn folded(random: &mut impl rand::Rng, factor: f64) -> String {
+fn folded(random: &mut impl rand::RngExt, factor: f64) -> String {
     let cost = |number: u32, noise: f64| {
         let factor = if number == 0 { factor } else { 1.0 };
         (1e9 * factor * noise / f64::from(number + 2)) as i64

@@ -11,7 +11,7 @@ use flamelake_integration_tests::answers::{CPU, TimeRange, decode_flame_graph};
 use flamelake_integration_tests::faults::{copy_folder, list_files, newest_log_file};
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
 use flamelake_testkit::seeded_rng;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use serde_json::{Value, json};
 

@@ -20,7 +20,7 @@ const PROFILES: i64 = 60;
 const BYTES_MAX: usize = 30 * 1024;
 
 /// Generates the stacks of a service: requests that pass through handlers to about forty functions. Every cost has up to 5 % of noise.
-fn stacks(service: &str, random: &mut impl rand::Rng, is_worse: bool) -> Vec<(String, i64)> {
+fn stacks(service: &str, random: &mut impl rand::RngExt, is_worse: bool) -> Vec<(String, i64)> {
     let mut cost = |whole: i64| (whole as f64 * random.random_range(0.95..1.05)) as i64;
     let root = "runtime.main:250;net/http.(*conn).serve:1995;net/http.HandlerFunc.ServeHTTP:2136";
     let mut stacks = Vec::new();

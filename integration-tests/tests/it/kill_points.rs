@@ -8,7 +8,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::ledger::BackgroundPushers;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 use flamelake_testkit::seeded_rng;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use crate::backup::damage::{Damage, MergedDay, list_backed_up};

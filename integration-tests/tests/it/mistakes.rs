@@ -9,7 +9,7 @@ use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total
 use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 use flamelake_testkit::{seeded_rng, tools};
-use rand::Rng as _;
+use rand::RngExt as _;
 
 use crate::admin::admin;
 use crate::delete::{delete, wait_for_receipt};

@@ -11,7 +11,7 @@ use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, w
 use flamelake_testkit::profile::gunzip;
 use flamelake_testkit::{ProfileBuilder, seeded_rng, test_iteration_count};
 use prost::Message as _;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use serde_json::Value;

@@ -6,7 +6,7 @@
 use std::fmt;
 
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 use crate::ConfigError;
 
@@ -36,10 +36,10 @@ pub(crate) struct Document {
 impl Document {
     pub(crate) fn parse(text: &str, origin: &str) -> Result<Self, ConfigError> {
         let parse = || {
-            let mut root: Node = serde_yaml_ng::from_str(text)?;
-            SpellingVisitor(&mut root).deserialize(serde_yaml_ng::Deserializer::from_str(text))?;
+            let mut root: Node = yaml_serde::from_str(text)?;
+            SpellingVisitor(&mut root).deserialize(yaml_serde::Deserializer::from_str(text))?;
             let mut merged = Vec::new();
-            root.merge(&mut merged).map_err(serde_yaml_ng::Error::custom)?;
+            root.merge(&mut merged).map_err(yaml_serde::Error::custom)?;
             // Ignore top-level keys that start with `x-`. By convention, they only hold YAML anchors for use elsewhere in the file.
             if let Node::Map(entries) = &mut root {
                 entries.retain(|(key, _)| !key.starts_with("x-"));

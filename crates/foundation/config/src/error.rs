@@ -53,7 +53,7 @@ pub enum ConfigError {
         origin: String,
         /// The parser's error, with the position.
         #[source]
-        source: serde_yaml_ng::Error,
+        source: yaml_serde::Error,
     },
     /// Valid YAML with the wrong structure, such as a list in place of a block.
     #[error("{path} in {origin} is {found}, expected {expected}")]

@@ -46,7 +46,7 @@ impl ConfigValueType for ConfiguredRecordingRules {
         if text.trim().is_empty() {
             return Some(Self::default());
         }
-        let config: Vec<RuleConfig> = serde_yaml_ng::from_value(parse_rules(text, &[])?).ok()?;
+        let config: Vec<RuleConfig> = yaml_serde::from_value(parse_rules(text, &[])?).ok()?;
         Self::new(config.into_iter().map(RecordingRuleSpec::from)).ok()
     }
 

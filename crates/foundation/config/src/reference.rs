@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use serde_yaml_ng::{Mapping, Value};
+use yaml_serde::{Mapping, Value};
 
 use crate::{ConfigKeySpec, ConfigSection, ConfiguredValues, mask_url_credentials};
 
@@ -133,15 +133,15 @@ pub fn render_config_as_yaml<S: ConfigSection>(
     if root.is_empty() {
         return "# everything is at its default\n".to_owned();
     }
-    serde_yaml_ng::to_string(&root).unwrap_or_else(|error| format!("# cannot be shown: {error}\n"))
+    yaml_serde::to_string(&root).unwrap_or_else(|error| format!("# cannot be shown: {error}\n"))
 }
 
 fn to_yaml(text: &str, spec: &ConfigKeySpec) -> Value {
     match spec.kind {
         // Write a structured value as a YAML block and not as a string. In a string, `${…}` would be expanded as an environment variable
         // when the output is loaded again.
-        _ if spec.structured && !text.is_empty() => serde_yaml_ng::from_str(text).unwrap_or_else(|_| Value::from(text)),
-        "bool" | "number" | "decimal" => serde_yaml_ng::from_str(text).unwrap_or_else(|_| Value::from(text)),
+        _ if spec.structured && !text.is_empty() => yaml_serde::from_str(text).unwrap_or_else(|_| Value::from(text)),
+        "bool" | "number" | "decimal" => yaml_serde::from_str(text).unwrap_or_else(|_| Value::from(text)),
         "list" if !text.contains("${") => {
             Value::Sequence(text.split(',').filter(|part| !part.is_empty()).map(Value::from).collect())
         }

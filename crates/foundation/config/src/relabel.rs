@@ -1,7 +1,7 @@
 //! Relabelling rules as a configuration value: a list in YAML, or JSON in a flag.
 
 use flamelake_model::relabel::{RelabelConfig, RelabelRules};
-use serde_yaml_ng::Value;
+use yaml_serde::Value;
 
 use crate::ConfigValueType;
 use crate::yaml::parse_rules;
@@ -23,7 +23,7 @@ impl ConfigValueType for RelabelRules {
                 action.make_ascii_lowercase();
             }
         }
-        Self::new(serde_yaml_ng::from_value::<Vec<RelabelConfig>>(rules).ok()?).ok()
+        Self::new(yaml_serde::from_value::<Vec<RelabelConfig>>(rules).ok()?).ok()
     }
 
     fn to_text(&self) -> String {

@@ -14,7 +14,7 @@ impl ConfigValueType for UsageGroups {
         if text.trim().is_empty() {
             return Some(Self::default());
         }
-        Self::new(serde_yaml_ng::from_str(text).ok()?).ok()
+        Self::new(yaml_serde::from_str(text).ok()?).ok()
     }
 
     fn to_text(&self) -> String {
@@ -35,7 +35,7 @@ impl ConfigValueType for UsageGroupSamplingRules {
         if text.trim().is_empty() {
             return Some(Self::default());
         }
-        serde_yaml_ng::from_value(parse_with_underscores(text)?).ok().filter(Self::is_valid)
+        yaml_serde::from_value(parse_with_underscores(text)?).ok().filter(Self::is_valid)
     }
 
     fn to_text(&self) -> String {

@@ -1,6 +1,6 @@
 //! Flattens a YAML document into dotted keys and their values as text.
 
-use serde_yaml_ng::{Mapping, Value};
+use yaml_serde::{Mapping, Value};
 
 use crate::document::{Document, Node};
 use crate::environment::ExpandError;
@@ -110,7 +110,7 @@ impl Reader<'_> {
 
 /// Parses a structured value, and gives its keys underscores.
 pub(crate) fn parse_with_underscores(text: &str) -> Option<Value> {
-    put_underscores(serde_yaml_ng::from_str(text).ok()?)
+    put_underscores(yaml_serde::from_str(text).ok()?)
 }
 
 /// Like [`parse_with_underscores`], for rules whose fields are text except for `number_keys`. As in Prometheus, `true` and `1.10` do not

@@ -39,7 +39,7 @@ async fn try_open(config: RingConfig) -> Result<Ring, RingError> {
 async fn join(ring: &Ring, id: &str) -> LocalMemberRegistration {
     let instance = MemberIdentity {
         id: MemberId::parse(id).unwrap(),
-        incarnation: Ulid::new(),
+        incarnation: Ulid::generate(),
         roles: vec![ClusterRole::Ingester],
         address: format!("{id}:9095"),
         zone: "z".to_owned(),

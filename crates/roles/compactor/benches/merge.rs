@@ -25,7 +25,7 @@ use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;
 use prometheus::Registry;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// The benchmark uses the same allocator as the server.
 #[global_allocator]

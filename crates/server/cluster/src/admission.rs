@@ -224,7 +224,7 @@ mod tests {
             tenant: TenantId::anonymous(),
             catalog_version: 0,
             watermarks: Vec::new(),
- offered_blocks: Vec::new(),
+            offered_blocks: Vec::new(),
             query: Query::new(selection, kind::LabelNames),
             memory: QueryMemoryAccount::default(),
         };

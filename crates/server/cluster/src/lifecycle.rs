@@ -194,7 +194,7 @@ mod tests {
         let config = ClusterConfig { is_alone: false, leaves_at_stop, commit_within: second, lease_ttl: second };
         let instance = MemberIdentity {
             id: MemberId::parse("a").unwrap(),
-            incarnation: Ulid::new(),
+            incarnation: Ulid::generate(),
             roles: vec![ClusterRole::Querier],
             address: "127.0.0.1:1".to_owned(),
             zone: String::new(),

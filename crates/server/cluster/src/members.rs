@@ -373,7 +373,7 @@ mod tests {
 
         let instance = MemberIdentity {
             id: MemberId::parse("back").unwrap(),
-            incarnation: Ulid::new(),
+            incarnation: Ulid::generate(),
             roles: vec![ClusterRole::Ingester, ClusterRole::StoreGateway],
             address: "127.0.0.1:1".to_owned(),
             zone: String::new(),

@@ -213,7 +213,7 @@ mod tests {
         let ring = Ring::open_with_member_store(Arc::new(store.clone()), RingConfig::default(), deps).await.unwrap();
         let instance = MemberIdentity {
             id: MemberId::parse("a").unwrap(),
-            incarnation: Ulid::new(),
+            incarnation: Ulid::generate(),
             roles: vec![ClusterRole::Ingester],
             address: "127.0.0.1:1".to_owned(),
             zone: String::new(),

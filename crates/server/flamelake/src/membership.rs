@@ -29,7 +29,7 @@ pub(crate) async fn open(process: &Process) -> anyhow::Result<Cluster> {
     };
     let instance = MemberIdentity {
         id: member_id(&settings.ring)?,
-        incarnation: Ulid::new(),
+        incarnation: Ulid::generate(),
         roles: roles.to_vec(),
         address: address(settings)?,
         zone: settings.ring.instance_zone.clone(),

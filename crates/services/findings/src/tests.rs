@@ -1,4 +1,4 @@
-//! Tests the bookkeeping with two processes on one bucket. `integration-tests/tests/it/findings.rs` tests the watch with real profiles.
+//! Tests the bookkeeping with two processes on one bucket. `integration-tests/tests/it/causes/findings.rs` tests the watch with real profiles.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

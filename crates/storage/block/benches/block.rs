@@ -14,7 +14,7 @@ use flamelake_object_storage::Bucket;
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable};
 use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const SERIES: usize = 20;
 /// Profiles per series at the base size `n`.

@@ -178,7 +178,7 @@ impl CatalogStore {
     /// catalog repair prefers the new block to the replaced ones.
     pub fn generate_replacement_block_id(&self, state: &CatalogState, replaced_blocks: &[Ulid]) -> Ulid {
         let now_ms = u64::try_from(self.now_ms()).unwrap_or(0);
-        let after = replaced_blocks.iter().copied().fold(state.floor, Ulid::max);
+        let after = replaced_blocks.iter().copied().fold(state.floor, Ord::max);
         Ulid::from_parts(now_ms.max(after.timestamp_ms() + 1), self.inner.clock.random())
     }
 

@@ -18,7 +18,7 @@ use flamelake_object_storage::Bucket;
 use flamelake_query_engine::execute_query;
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::{ProfileFrameBuilder, seeded_rng};
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";

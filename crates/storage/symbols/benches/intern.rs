@@ -7,7 +7,7 @@ use flamelake_pprof::frame::ProfileFrame;
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 /// Builds a profile frame with this number of stacks, about 20 calls deep, from 600 functions.
 fn frame(stacks: usize) -> ProfileFrame {

@@ -11,7 +11,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use anyhow::{Context as _, ensure};
-use rand::Rng;
+use rand::RngExt;
 use rand::distr::Distribution as _;
 use rand::distr::weighted::WeightedIndex;
 
@@ -47,7 +47,7 @@ impl CpuPopulation {
     ///
     /// A recorded stack is sampled in proportion to its value in the recording. If the recording has several sample types, the last one is
     /// used.
-    pub(crate) fn new(recording: Recording, size: usize, rng: &mut impl Rng) -> anyhow::Result<Self> {
+    pub(crate) fn new(recording: Recording, size: usize, rng: &mut impl RngExt) -> anyhow::Result<Self> {
         let weighed =
             recording.stacks.iter().map(|(stack, values)| (stack.clone(), values.last().map_or(0, |last| *last)));
         let mut weighed: Vec<_> = weighed.filter(|(_, weight)| *weight > 0).collect();
@@ -78,7 +78,7 @@ impl CpuPopulation {
     }
 
     /// Generates the samples of one CPU profile. Each stack has two values: its number of samples and its CPU time in nanoseconds.
-    pub(crate) fn sample(&self, rng: &mut impl Rng) -> Samples<'_> {
+    pub(crate) fn sample(&self, rng: &mut impl RngExt) -> Samples<'_> {
         let count = (CPU_SAMPLES * log_normal(0.5, rng)).ceil() as usize;
         let hits = count_hits(&self.weights, count, rng);
         hits.into_iter().map(|(at, hits)| (&self.stacks[at], vec![hits, hits * CPU_PERIOD_NS])).collect()
@@ -105,7 +105,7 @@ impl HeapPopulation {
     }
 
     /// Generates the samples of one heap profile: new random allocations, and the recorded memory in use varied by about 20%.
-    pub(crate) fn sample(&self, rng: &mut impl Rng) -> Samples<'_> {
+    pub(crate) fn sample(&self, rng: &mut impl RngExt) -> Samples<'_> {
         let hits = count_hits(&self.allocated_bytes, HEAP_SAMPLES, rng);
         let mut samples = Vec::new();
         for (at, (stack, recorded)) in self.recording.stacks.iter().enumerate() {
@@ -124,7 +124,7 @@ impl HeapPopulation {
 
 /// Adds new stacks to `stacks` until there are `size` distinct ones, or no more are found. A new stack joins the callers of one recorded
 /// stack with the callees of another, at a location that both contain.
-fn grow(stacks: &mut Vec<Stack>, size: usize, locations: usize, rng: &mut impl Rng) {
+fn grow(stacks: &mut Vec<Stack>, size: usize, locations: usize, rng: &mut impl RngExt) {
     let recorded = stacks.len();
     let mut occurrences = vec![Vec::new(); locations];
     for (at, stack) in stacks.iter().enumerate() {
@@ -150,7 +150,7 @@ fn grow(stacks: &mut Vec<Stack>, size: usize, locations: usize, rng: &mut impl R
 }
 
 /// Takes `count` samples, and returns how often each index was hit.
-fn count_hits(weights: &WeightedIndex<f64>, count: usize, rng: &mut impl Rng) -> BTreeMap<usize, i64> {
+fn count_hits(weights: &WeightedIndex<f64>, count: usize, rng: &mut impl RngExt) -> BTreeMap<usize, i64> {
     let mut hits = BTreeMap::new();
     for _ in 0..count {
         *hits.entry(weights.sample(rng)).or_default() += 1;
@@ -159,7 +159,7 @@ fn count_hits(weights: &WeightedIndex<f64>, count: usize, rng: &mut impl Rng) ->
 }
 
 /// Returns a log-normal random factor with median 1, whose logarithm has the standard deviation `sigma`. It uses the Box-Muller transform.
-fn log_normal(sigma: f64, rng: &mut impl Rng) -> f64 {
+fn log_normal(sigma: f64, rng: &mut impl RngExt) -> f64 {
     let radius = (-2.0 * (1.0 - rng.random::<f64>()).ln()).sqrt();
     (sigma * radius * (std::f64::consts::TAU * rng.random::<f64>()).cos()).exp()
 }

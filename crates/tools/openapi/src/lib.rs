@@ -12,7 +12,7 @@ use crate::routes::Route;
 
 /// Builds the document. It fails if a route names a type that does not exist.
 pub fn build_openapi_document() -> anyhow::Result<Value> {
-    let mut document: Value = serde_yaml_ng::from_str(include_str!("../routes.yaml"))?;
+    let mut document: Value = yaml_serde::from_str(include_str!("../routes.yaml"))?;
     let mut schemas = types::describe_types();
     let mut paths = json!({});
     let methods = messages::describe_messages(&mut schemas)?;

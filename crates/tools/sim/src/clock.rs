@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use flamelake_runtime::clock::Clock;
 use parking_lot::Mutex;
-use rand::Rng;
+use rand::RngExt;
 use tokio::sync::oneshot;
 
 use crate::world::{EPOCH_NS, Event, ProcessId, World};

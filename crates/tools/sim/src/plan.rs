@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use flamelake_model::DAY_MS;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 

@@ -9,7 +9,7 @@ use flamelake_api::roles::{ClusterMemberClient, IngesterMembershipSnapshot, Inge
 use flamelake_config::ByteSize;
 use flamelake_distributor::DistributorConfig;
 use flamelake_model::StatusError;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::world::World;
 

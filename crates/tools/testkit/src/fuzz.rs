@@ -3,7 +3,7 @@
 //! A fuzz target is a test whose name starts with `fuzz_`. A normal test run tries the same fixed number of inputs every time. `make fuzz`
 //! sets `FLAMELAKE_FUZZ_INPUTS` and a fresh `FLAMELAKE_SEED` to run for longer. A failing input is printed in hex, along with the seed.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::seed::seeded_rng;

@@ -8,7 +8,7 @@ use flamelake_model::Labels;
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::{InputTreeNode, Tree};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use crate::compare::{
     Comparison, ComparisonParameters, ComparisonRowScope, ComparisonSideCosts, ComparisonTable, ProcessCost,

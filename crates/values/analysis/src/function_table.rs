@@ -200,7 +200,7 @@ mod tests {
     use flamelake_model::top_k::TrieSum;
     use flamelake_model::tree::Tree;
     use rand::rngs::StdRng;
-    use rand::{Rng, SeedableRng};
+    use rand::{RngExt, SeedableRng};
 
     use super::*;
     use crate::report::tests::cores;

@@ -11,7 +11,7 @@ use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, push_request, wait_until};
 use flamelake_testkit::ProfileBuilder;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 use tempfile::TempDir;
 
 use super::{StorageSettings, delete_now, expect_refusal, folder, run};

@@ -6,7 +6,7 @@ use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Client, push_request};
 use flamelake_testkit::ProfileBuilder;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 pub(super) const SERVE: &str = "net/http.(*conn).serve;net/http.HandlerFunc.ServeHTTP";
 /// The usual stacks of a request, with their shares of the CPU time.

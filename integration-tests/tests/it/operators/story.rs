@@ -3,7 +3,7 @@
 
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom as _, IteratorRandom as _};
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::model::{AGES_DAYS, Model, Name, Profile, RestoreSource, Retention, Selection, TENANTS, Tenant};
 

@@ -1,7 +1,6 @@
 //! Shares stay fair while members come and go, and only the joiner gains keys.
 
 use proptest::prelude::*;
-use rand::Rng as _;
 use rand::seq::IndexedRandom as _;
 
 use super::*;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use flamelake_compactor::{MergeInputs, MergeOutcome};
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use flamelake_testkit::seeded_rng;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use crate::world::{World, block_of_many, random_block};

@@ -30,7 +30,7 @@ use flamelake_symbols::SymbolTable;
 use flamelake_testkit::ProfileFrameBuilder;
 use object_store::memory::InMemory;
 use prometheus::Registry;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 pub(crate) const TYPES: [&str; 2] =

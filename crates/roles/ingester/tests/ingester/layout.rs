@@ -28,7 +28,7 @@ use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder, seeded_rng};
 use prometheus::Registry;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 const TYPE: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";

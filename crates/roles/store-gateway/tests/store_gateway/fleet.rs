@@ -33,7 +33,7 @@ use flamelake_symbols::SymbolTable;
 use flamelake_testkit::{FakeClock, ProfileFrameBuilder, seeded_rng};
 use object_store::memory::InMemory;
 use prometheus::Registry;
-use rand::Rng;
+use rand::RngExt;
 use rand::seq::IndexedRandom as _;
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -354,7 +354,7 @@ async fn half_the_memory_costs_at_most_two_and_a_half_times_the_work_also_beyond
     assert!(work.windows(2).all(grows_slowly), "stacks summed and bytes sent: {work:?}");
 }
 
-fn random_filter(random: &mut impl Rng) -> SampleFilter {
+fn random_filter(random: &mut impl RngExt) -> SampleFilter {
     let mut filter = SampleFilter::default();
     match random.random_range(0..9) {
         0 => filter.call_site = vec!["main".to_owned(), format!("lib.f{}", random.random_range(0..2))],

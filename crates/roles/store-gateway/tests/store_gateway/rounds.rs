@@ -32,7 +32,7 @@ use flamelake_symbols::SymbolTable;
 use flamelake_testkit::{ProfileFrameBuilder, seeded_rng};
 use object_store::memory::InMemory;
 use prometheus::Registry;
-use rand::Rng as _;
+use rand::RngExt as _;
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const LATENCY: Duration = Duration::from_millis(30);

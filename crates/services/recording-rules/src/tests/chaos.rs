@@ -14,7 +14,7 @@ async fn no_window_is_missing_and_none_has_two_values() {
     }
 }
 
-async fn run_scenario(rng: &mut impl rand::Rng) {
+async fn run_scenario(rng: &mut impl rand::RngExt) {
     let world = World::new(RecordingRulesConfig::default());
     let start = world.now_ms();
     world.rules().upsert(&tenant("a"), rule("m", "some")).await.unwrap();

@@ -14,7 +14,7 @@ use flamelake_pprof::frame::Mapping;
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable};
 use flamelake_testkit::ProfileFrameBuilder;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 pub(crate) const ULID: Ulid = Ulid(0x0198_0000_0000_0000_0000_0000_0000_0001);
 

@@ -13,7 +13,7 @@ use object_store::memory::InMemory;
 use prometheus::Registry;
 use proptest::prelude::*;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 const LOG: &str = "one/01ARZ3NDEKTSV4RRFFQ69G5FAV";
 /// Number of rows in the log.

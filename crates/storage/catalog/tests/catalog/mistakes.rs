@@ -17,7 +17,7 @@ use flamelake_runtime::clock::{Clock as _, SystemClock};
 use flamelake_testkit::{FakeClock, seeded_rng};
 use object_store::memory::InMemory;
 use prometheus::Registry;
-use rand::Rng;
+use rand::RngExt;
 
 const LOG: &str = "one/01ARZ3NDEKTSV4RRFFQ69G5FAV";
 const HOUR: Duration = Duration::from_secs(3600);

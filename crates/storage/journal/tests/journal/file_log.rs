@@ -254,7 +254,7 @@ async fn a_covered_log_leaves_nothing() {
     let (journal, _) = start_test_journal(&store).await;
     let mut rng = flamelake_testkit::seeded_rng("a_covered_log_leaves_nothing");
     for _ in 0..8 {
-        let noise: String = (0..200_000).map(|_| rand::Rng::random_range(&mut rng, '!'..'~')).collect();
+        let noise: String = (0..200_000).map(|_| rand::RngExt::random_range(&mut rng, '!'..'~')).collect();
         journal.append(log_entry_from_text("a", &noise)).await.unwrap();
     }
     let folder = dir.path().join(journal.log_name());

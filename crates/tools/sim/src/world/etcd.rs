@@ -15,7 +15,7 @@ use flamelake_ring::{
 };
 use flamelake_runtime::clock::SharedClock;
 use futures::StreamExt;
-use rand::Rng;
+use rand::RngExt;
 
 use crate::step::EtcdFault;
 use crate::world::{ETCD, Event, ProcessId, World};

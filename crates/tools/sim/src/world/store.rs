@@ -14,7 +14,7 @@ use object_store::{
     CopyOptions, Error, GetOptions, GetResult, GetResultPayload, ListResult, MultipartUpload, ObjectMeta, ObjectStore,
     PutMode, PutMultipartOptions, PutOptions, PutPayload, PutResult, Result,
 };
-use rand::Rng;
+use rand::RngExt;
 
 use crate::report::CatalogCommitCounts;
 use crate::world::{Event, ProcessId, STORE, World};

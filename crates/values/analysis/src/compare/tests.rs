@@ -9,7 +9,7 @@ mod releases;
 mod verdicts;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use self::fleet::{SimulatedFleet, compare_fleets, normal, poisson};
 use super::*;

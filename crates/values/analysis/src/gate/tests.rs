@@ -5,7 +5,7 @@ use flamelake_model::package::{CodeOrigin, FunctionSymbol};
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 use crate::recorded_runs::{self, read_recording, to_trees};

@@ -13,7 +13,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{HOUR_MS, Labels};
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 

@@ -5,7 +5,6 @@ mod work;
 use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
-use rand::Rng as _;
 
 pub(super) use self::work::count_visit;
 use super::*;

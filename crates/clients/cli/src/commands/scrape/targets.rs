@@ -119,7 +119,7 @@ fn parse(text: &str) -> anyhow::Result<Vec<Entry>> {
         lines.iter().any(|line| !line.trim().is_empty()),
         "the file lists no targets: add the addresses of the programs to scrape"
     );
-    Ok(serde_yaml_ng::from_str::<Entries>(&lines.join("\n"))?.0)
+    Ok(yaml_serde::from_str::<Entries>(&lines.join("\n"))?.0)
 }
 
 /// Lists the targets from the command line and from the targets file. Labels and credentials from the command line are

@@ -1,7 +1,7 @@
 //! Builds the observations of a side from known costs, and draws the random numbers of the simulations.
 
 use flamelake_model::tree::Tree;
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::compare::{

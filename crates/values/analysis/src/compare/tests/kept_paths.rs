@@ -1,7 +1,7 @@
 //! Tests that the call paths which an earlier comparison has left change no result.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 use serde_json::Value;
 
 use super::OPTIONS;

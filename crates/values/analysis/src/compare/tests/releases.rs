@@ -1,7 +1,7 @@
 //! Simulates releases of a service whose pods differ and whose mix of requests changes all the time.
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::OPTIONS;
 use super::fleet::{SimulatedFleet, compare_fleets, normal, poisson};

@@ -3,7 +3,7 @@
 
 use flamelake_model::coverage::merge_adjacent_summaries;
 use rand::rngs::StdRng;
-use rand::{Rng as _, SeedableRng as _};
+use rand::{RngExt as _, SeedableRng as _};
 
 use super::*;
 
