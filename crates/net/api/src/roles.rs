@@ -17,9 +17,9 @@ pub mod meter;
 pub use self::budget::{Budget, CoreUser};
 pub use self::derived::{BlockThatMayLoseProfiles, ProfileRemovalListener};
 pub use self::ingester::{
-    AppendRequest, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
+    AppendRequest, FlushedBlock, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
     IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, ProfileToAppend, PushRouter, QueryIngesterLocator,
-    FlushedBlock, StandaloneIngester, WalFlushWatermark,
+    StandaloneIngester, WalFlushWatermark,
 };
 pub use self::member::ClusterMemberClient;
 pub use self::own_code::OwnCodeRuleStore;

@@ -17,12 +17,12 @@ use flamelake_pprof::frame::ProfileFrame;
 use tracing::Instrument as _;
 use tracing::field::Empty;
 
-use crate::retention::reserve_memory;
 use crate::decoded_frames::DecodedFrames;
 use crate::dedup::{DedupStatus, PushTicket, wait_for_outcome};
 use crate::error::IngesterError;
 use crate::head::memory::Reservation;
 use crate::marks::{self, MarkGuard};
+use crate::retention::reserve_memory;
 use crate::shared::IngesterState;
 
 /// Upper estimate of how many bytes of memory one byte of an encoded profile needs once its rows are stored. Varints become fixed-width

@@ -15,11 +15,11 @@ use futures::future::try_join_all;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span, debug, info, warn};
 
-use crate::retention::answers_for_blocks;
 use crate::encode::{encode_blocks, log_ranges};
 use crate::error::IngesterError;
 use crate::head::generation::Generation;
 use crate::head::{FlushRetry, TenantHead};
+use crate::retention::answers_for_blocks;
 use crate::shared::IngesterState;
 
 /// Maximum number of attempts when a commit conflicts with other commits. After that, the flush fails and is retried later.
@@ -120,7 +120,9 @@ async fn commit_blocks(
                 }
                 return Ok(FlushOutcome { version: state.version, block });
             }
-            CatalogCommitOutcome::AlreadyDone(state) => return Ok(FlushOutcome { version: state.version, block: None }),
+            CatalogCommitOutcome::AlreadyDone(state) => {
+                return Ok(FlushOutcome { version: state.version, block: None });
+            }
             // The commit was refused. Either a block id is older than the oldest that the catalog still accepts, or another process has
             // committed some of these rows meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
             other => {

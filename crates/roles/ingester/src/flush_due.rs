@@ -12,9 +12,9 @@ use flamelake_model::TenantId;
 use futures::StreamExt;
 use tracing::warn;
 
-use crate::retention::drop_retained;
 use crate::flush_all::flush_each;
 use crate::head::TenantHead;
+use crate::retention::drop_retained;
 use crate::shared::IngesterState;
 use crate::small_heads::{DeferralBudget, limit_to_current_day, may_hold_duplicates};
 

@@ -32,9 +32,9 @@ use tracing::Span;
 
 use self::generation::{AppendBuffers, Generation, PARTITION_BYTES, PartitionHead};
 use self::live_symbols::LiveSymbols;
-use self::retained::RetainedFlush;
 use self::mark::TenantMark;
 use self::memory::{MemoryAccount, SymbolAccount};
+use self::retained::RetainedFlush;
 use crate::error::IngesterError;
 
 /// Delay after a failed flush. It doubles with each further failure.

@@ -4,8 +4,8 @@
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_debuginfo::{PerQuerySymbolTableLookup, SymbolisedProfileSource};
-use flamelake_model::query::PartialAnswer;
 use flamelake_model::StatusError;
+use flamelake_model::query::PartialAnswer;
 use flamelake_query_engine::{ProfileSourceError, QueryContext, execute_query_in_context};
 
 use crate::error::IngesterError;

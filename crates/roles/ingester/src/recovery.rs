@@ -18,10 +18,10 @@ use flamelake_pprof::frame::ProfileFrame;
 use futures::{StreamExt, TryStreamExt};
 use tracing::{info, warn};
 
-use crate::retention::drop_retained;
 use crate::error::IngesterError;
 use crate::flush_all::flush_all;
 use crate::head::TenantHead;
+use crate::retention::drop_retained;
 use crate::shared::IngesterState;
 
 /// Maximum number of tenants whose catalogs and blocks are read concurrently.

@@ -12,7 +12,6 @@ use flamelake_model::{StatusError, TenantId};
 use flamelake_runtime::{SupervisorError, boxed};
 use tracing::{info, warn};
 
-use crate::retention::drop_retained;
 use crate::config::IngesterConfig;
 use crate::deps::IngesterDeps;
 use crate::error::IngesterError;
@@ -23,6 +22,7 @@ use crate::head::memory::default_bytes_max;
 use crate::keep_log::open_and_maintain;
 use crate::metrics::Metrics;
 use crate::recovery::{self, LogOwner};
+use crate::retention::drop_retained;
 use crate::shared::IngesterState;
 use crate::side_heads::SideHeads;
 use crate::{append, keep_marks, query};

@@ -26,6 +26,7 @@ pub(crate) struct World {
     pub(crate) clock: FakeClock,
     /// The number of pushed profiles, from which the next one gets its id.
     pub(crate) pushes: u128,
+    pub(crate) profile_time_ns: i64,
 }
 
 impl World {
@@ -55,7 +56,7 @@ impl World {
         let shared =
             Arc::new(IngesterState::new(IngesterConfig::default(), head_bytes_max, log_bytes_max, &deps, metrics));
         drop(open_and_maintain(&shared, deps.logs, "one", journal, deps.registrar).await.unwrap());
-        Self { shared, clock, pushes: 0 }
+        Self { shared, clock, pushes: 0, profile_time_ns: 1 }
     }
 
     /// Pushes one profile for each of a tenant's services.
@@ -67,7 +68,7 @@ impl World {
                 .folded_stacks("main;work 1")
                 .id_from_number(self.pushes);
             let mut bytes = Vec::new();
-            frame.time_ns(1).build().encode(&mut bytes);
+            frame.time_ns(self.profile_time_ns).build().encode(&mut bytes);
             frames.push(bytes.into());
         }
         let request = AppendRequest::new(TenantId::parse(tenant).unwrap(), frames);

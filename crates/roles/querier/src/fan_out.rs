@@ -5,7 +5,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_runtime::query_memory::MemoryReservation;
 use flamelake_api::roles::{
     Allowance, IngesterMembershipSnapshot, QueryIngesterLocator, StoreGatewayApi, StoreGatewayQuery,
 };
@@ -14,6 +13,7 @@ use flamelake_model::merge::ResultSizeLimits;
 use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_runtime::query_memory::MemoryReservation;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either, select, try_join_all};
 use tracing::Instrument as _;

@@ -77,8 +77,8 @@ pub(crate) struct Plan {
     pub(crate) catalog_answer: Option<PartialAnswer>,
     /// Whether a block with a missing file is left out as damaged.
     exclude_missing: bool,
-    /// An estimate of the rows in the planned blocks, whoever answers for them. Unflushed rows are not counted, because the ingesters' memory
-    /// already limits their number.
+    /// An estimate of the rows in the planned blocks, also in those that ingesters answer for. Unflushed rows are not counted,
+    /// because the ingesters' memory already limits their number.
     rows: u64,
     /// The planned blocks for which the catalog has only a summary, without details per service. The estimate `rows` includes these blocks
     /// only after [`complete`](Self::complete) has run.

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use flamelake_model::query::{Query, QueryStats, kind};
+use flamelake_model::query::{FunctionSelector, Query, QueryStats, kind};
 use flamelake_model::table::{FunctionTable, RowsBuilder};
+use flamelake_model::top_k::CallTrie;
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::partition_sum::PartitionSumReader;
@@ -25,11 +26,13 @@ pub(crate) async fn query_table(
         if let Some(shown) = sums.read_shown_functions(&partition).await? {
             stats.merge(shown.stats.clone());
             for part in &shown.parts {
+                prefetch_names(part.trie(), kind);
                 rows.start_run();
                 part.visit(&kind.functions, |name, values| rows.add(name, values));
             }
         } else {
             for tree in sums.read_trees(&partition, stats).await? {
+                prefetch_names(tree.trie(), kind);
                 rows.start_run();
                 tree.visit_rows(&kind.functions, |name, values| rows.add(name, values));
             }
@@ -43,4 +46,13 @@ pub(crate) async fn query_table(
     table.add_rows(None, rows.finish());
     bounds::check_function_points(table.count_rows())?;
     Ok(table)
+}
+
+/// Loads the names of a trie into the CPU's cache, in the order in which they are stored. Rows are visited in the order of their names, and
+/// in a head's trie, each would then wait for memory.
+fn prefetch_names(trie: &CallTrie, kind: &kind::Table) {
+    if !matches!(kind.functions, FunctionSelector::Names(_)) {
+        let first_bytes = (0..trie.name_count() as u32).filter_map(|name| trie.name_text(name).bytes().next());
+        std::hint::black_box(first_bytes.fold(0, |all, byte| all ^ byte));
+    }
 }

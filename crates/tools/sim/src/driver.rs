@@ -7,10 +7,8 @@ use std::io::Write;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
-use bytes::Bytes;
 use flamelake_api::roles::AppendRequest;
 use flamelake_model::TenantId;
-use flamelake_testkit::ProfileFrameBuilder;
 use http::StatusCode;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
@@ -492,7 +490,7 @@ impl Driver {
         let mut encoded = Vec::new();
         for (number, service) in frames {
             let name = self.ledger.lock().record_push(&self.world, tenant, *number, service);
-            encoded.push(frame(Layout(self.world.seed()), &name, *number, service));
+            encoded.push(Layout(self.world.seed()).encode_profile(&name, *number, service));
             names.push(name);
         }
         let world = Arc::clone(&self.world);
@@ -689,14 +687,4 @@ impl Driver {
             _ => self.done = true,
         }
     }
-}
-
-/// Encodes a profile with one stack of two functions. The leaf function is called `name`, which identifies this profile in query results.
-fn frame(layout: Layout, name: &str, number: u32, service: &str) -> Bytes {
-    let frame = ProfileFrameBuilder::cpu(&layout.service(service, number))
-        .folded_stacks(&format!("main;{name} 1"))
-        .id_from_number(u128::from(number));
-    let mut bytes = Vec::new();
-    frame.time_ns(layout.time_ns(number)).build().encode(&mut bytes);
-    bytes.into()
 }

@@ -4,8 +4,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use flamelake_compactor::{CompactorConfig, CompactorIndexAndCount, TenantOwnership};
 use flamelake_model::TenantId;
+use flamelake_testkit::ProfileFrameBuilder;
 
 use crate::release::Release;
 use crate::world::{EPOCH_NS, World};
@@ -23,6 +25,16 @@ impl Layout {
     /// than one block may hold. The number of shards then grows with the tenant's number of services.
     pub(crate) fn has_shards(self) -> bool {
         self.0 % 5 < 3
+    }
+
+    /// Encodes a profile with one stack of two functions. The leaf function is called `name`, which identifies this profile in query results.
+    pub(crate) fn encode_profile(self, name: &str, number: u32, service: &str) -> Bytes {
+        let frame = ProfileFrameBuilder::cpu(&self.service(service, number))
+            .folded_stacks(&format!("main;{name} 1"))
+            .id_from_number(u128::from(number));
+        let mut bytes = Vec::new();
+        frame.time_ns(self.time_ns(number)).build().encode(&mut bytes);
+        bytes.into()
     }
 
     pub(crate) fn has_two_compactors(self) -> bool {

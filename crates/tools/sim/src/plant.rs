@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use parking_lot::Mutex;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_api::roles::{
@@ -19,6 +18,7 @@ use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt, stream};
+use parking_lot::Mutex;
 use ulid::Ulid;
 
 use crate::mistake::{ORPHAN_GRACE, RETENTION_GRACE};

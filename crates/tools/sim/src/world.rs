@@ -115,7 +115,7 @@ impl World {
             retention: Mutex::new(RETENTION),
             seed,
             stand_in_answers: AtomicU64::new(0),
- answered_blocks: AtomicU64::new(0),
+            answered_blocks: AtomicU64::new(0),
         })
     }
 

@@ -79,8 +79,8 @@ pub struct IngesterQuery {
     /// For each write-ahead log, the last position whose rows are stored in blocks, according to version `catalog_version` of the catalog.
     /// The list covers at least the logs that the query reads. A log without an entry has no rows in blocks.
     pub watermarks: Vec<WalFlushWatermark>,
-    /// Blocks of the query that nobody has read yet. The ingester adds the rows of those that it still has in memory, and names them in its
-    /// answer (docs/design/last-hour.md).
+    /// Blocks of the query that no member has read yet. The ingester adds the rows of those that it still has in memory, and names them
+    /// in its answer (docs/design/last-hour.md).
     pub offered_blocks: Vec<FlushedBlock>,
     /// What to compute from the rows.
     pub query: Query,

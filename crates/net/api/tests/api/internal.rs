@@ -163,7 +163,10 @@ fn queries_survive() {
             tenant: TenantId::parse("t").unwrap(),
             catalog_version: 12,
             watermarks: vec![WalFlushWatermark { log: "one/X".to_owned(), through: 3 }],
- offered_blocks: vec![flamelake_api::roles::FlushedBlock { id: "01JD00000000000000000000AA".to_owned(), log: "one/e".to_owned() }],
+            offered_blocks: vec![flamelake_api::roles::FlushedBlock {
+                id: "01JD00000000000000000000AA".to_owned(),
+                log: "one/e".to_owned(),
+            }],
             query,
             memory: QueryMemoryAccount::default(),
         };

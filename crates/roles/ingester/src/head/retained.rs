@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use flamelake_block::meta::BlockMeta;
 
-use super::{TenantHead, TenantState};
 use super::generation::Generation;
 use super::memory::MemoryAccount;
+use super::{TenantHead, TenantState};
 
 /// The generations that one flush has committed.
 #[derive(Clone, Debug)]

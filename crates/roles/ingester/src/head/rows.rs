@@ -2,6 +2,7 @@
 //!
 //! Invariant: all samples of a profile are in one chunk.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use flamelake_model::Labels;
@@ -116,6 +117,16 @@ pub(crate) struct SeriesHead {
 impl SeriesHead {
     pub(crate) fn new(labels: Labels) -> Self {
         Self { labels, chunks: Vec::new(), min_time_ns: i64::MAX, max_time_ns: i64::MIN }
+    }
+
+    /// Returns the times of the first and the last profile within `times`. Without such profiles, the span overlaps no range.
+    pub(crate) fn time_span_within(&self, times: &RangeInclusive<i64>) -> [i64; 2] {
+        if times.contains(&self.min_time_ns) && times.contains(&self.max_time_ns) {
+            return [self.min_time_ns, self.max_time_ns];
+        }
+        let all = self.chunks.iter().flat_map(|chunk| &chunk.profiles).map(|row| row.time_ns);
+        let widen = |[first, last]: [i64; 2], time: i64| [first.min(time), last.max(time)];
+        all.filter(|time| times.contains(time)).fold([i64::MAX, i64::MIN], widen)
     }
 
     /// Appends a profile. Returns the number of bytes by which the series grew.

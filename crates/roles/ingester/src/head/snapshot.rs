@@ -2,11 +2,12 @@
 //! store-gateways.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, OnceLock};
 
 use async_trait::async_trait;
 use flamelake_api::roles::IngesterQuery;
-use flamelake_model::query::{Query, Reads};
+use flamelake_model::query::Query;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::{StatusError, TimestampNs, label_name};
 use flamelake_query_engine::{CacheKey, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
@@ -29,7 +30,7 @@ pub(crate) struct HeadSnapshot {
     descriptions: OnceLock<Vec<PartitionInfo>>,
 }
 
-/// Rows of one service that share a symbol table. Its series are those of all pieces, one after the other, so labels can repeat.
+/// Rows of one service that share a symbol table.
 struct SnapshotPartition {
     service_name: Arc<str>,
     symbols: Arc<PartitionSymbols>,
@@ -37,14 +38,23 @@ struct SnapshotPartition {
     min_time_ns: i64,
     max_time_ns: i64,
     pieces: Vec<Piece>,
-    entries: OnceLock<Arc<[SeriesLabelsAndTimeRange]>>,
+    /// The time span of each series covers only its rows in this range. The key of a cached sum has that span, so the sum stays valid while a
+    /// moving range neither gains nor loses a profile.
+    times: RangeInclusive<i64>,
+    /// Built when the query first reads the partition.
+    series: OnceLock<JoinedSeries>,
+}
+
+/// The series of a partition. Each has rows in one or more pieces.
+struct JoinedSeries {
+    entries: Arc<[SeriesLabelsAndTimeRange]>,
+    /// The index of a series in `entries`, of a piece, and of the series within that piece. Sorted.
+    places: Vec<(u32, usize, usize)>,
 }
 
 /// The rows of one service in one generation.
 struct Piece {
     series: Arc<Vec<SeriesHead>>,
-    /// The number of its first series within the partition.
-    first_series: usize,
     revision: u64,
     /// Rows up to this log segment are read from blocks, so they are skipped here. 0 = no rows are skipped.
     above: u64,
@@ -88,8 +98,8 @@ impl TenantHead {
 /// Collects the services and times that a query selects.
 struct SnapshotBuilder<'a> {
     query: &'a Query,
-    /// Whether the generations of a service become one partition, so that their samples add up into one tree. Otherwise each is a
-    /// partition, as in blocks.
+    /// Whether the generations of a service become one partition, so that their samples add up into one tree. A query of labels
+    /// goes by the time span of each series, so it gets the same partitions as from blocks.
     joins_generations: bool,
     /// The index of the partition for the address of each symbol table.
     by_symbols: HashMap<usize, usize>,
@@ -98,7 +108,7 @@ struct SnapshotBuilder<'a> {
 
 impl<'a> SnapshotBuilder<'a> {
     fn new(query: &'a Query) -> Self {
-        let joins_generations = matches!(query.reads(), Reads::Sums(_) | Reads::SumsOverTime(_));
+        let joins_generations = query.reads().has_values();
         Self { query, joins_generations, by_symbols: HashMap::new(), snapshot: HeadSnapshot::empty() }
     }
 
@@ -133,11 +143,14 @@ impl<'a> SnapshotBuilder<'a> {
     fn find_or_add_partition(&mut self, head: &PartitionHead) -> &mut SnapshotPartition {
         let partitions = &mut self.snapshot.partitions;
         let mut at = partitions.len();
+        let mut times = i64::MIN..=i64::MAX;
         if self.joins_generations {
+            let (from, to) = self.query.scan_time_range();
+            times = from.0..=to.0;
             at = *self.by_symbols.entry(Arc::as_ptr(&head.symbols).addr()).or_insert(at);
         }
         if at == partitions.len() {
-            partitions.push(SnapshotPartition::new(head));
+            partitions.push(SnapshotPartition::new(head, times));
         }
         &mut partitions[at]
     }
@@ -146,7 +159,12 @@ impl<'a> SnapshotBuilder<'a> {
 impl HeadSnapshot {
     /// Returns a snapshot without rows, for a tenant that this ingester has never seen.
     pub(crate) fn empty() -> Self {
-        Self { partitions: Vec::new(), start: TimestampNs(i64::MAX), answered_blocks: Vec::new(), descriptions: OnceLock::new() }
+        Self {
+            partitions: Vec::new(),
+            start: TimestampNs(i64::MAX),
+            answered_blocks: Vec::new(),
+            descriptions: OnceLock::new(),
+        }
     }
 
     fn partition(&self, part: u32) -> Result<&SnapshotPartition, ProfileSourceError> {
@@ -166,9 +184,7 @@ impl ProfileSource for HeadSnapshot {
     }
 
     async fn series(&self, part: u32) -> Result<Arc<[SeriesLabelsAndTimeRange]>, ProfileSourceError> {
-        let partition = self.partition(part)?;
-        let series = partition.pieces.iter().flat_map(|piece| piece.series.iter());
-        Ok(Arc::clone(partition.entries.get_or_init(|| series.map(entry).collect())))
+        Ok(Arc::clone(&self.partition(part)?.series().entries))
     }
 
     async fn profiles(
@@ -218,16 +234,36 @@ impl ProfileSource for HeadSnapshot {
     }
 }
 
-fn entry(series: &SeriesHead) -> SeriesLabelsAndTimeRange {
-    SeriesLabelsAndTimeRange {
-        labels: series.labels.clone(),
-        min_time: TimestampNs(series.min_time_ns),
-        max_time: TimestampNs(series.max_time_ns),
+impl JoinedSeries {
+    fn new(pieces: &[Piece], times: &RangeInclusive<i64>) -> Self {
+        let mut entries: Vec<SeriesLabelsAndTimeRange> = Vec::new();
+        let mut places = Vec::new();
+        let mut by_labels = HashMap::new();
+        for (piece, Piece { series, .. }) in pieces.iter().enumerate() {
+            for (within, series) in series.iter().enumerate() {
+                let [min_time, max_time] = series.time_span_within(times).map(TimestampNs);
+                let new = entries.len();
+                let at = if pieces.len() == 1 { new } else { *by_labels.entry(&series.labels).or_insert(new) };
+                if at == new {
+                    entries.push(SeriesLabelsAndTimeRange { labels: series.labels.clone(), min_time, max_time });
+                }
+                entries[at].min_time = entries[at].min_time.min(min_time);
+                entries[at].max_time = entries[at].max_time.max(max_time);
+                places.push((at as u32, piece, within));
+            }
+        }
+        places.sort_unstable();
+        Self { entries: entries.into(), places }
+    }
+
+    fn places_of(&self, series: u32) -> impl Iterator<Item = &(u32, usize, usize)> {
+        let first = self.places.partition_point(|(other, ..)| *other < series);
+        self.places[first..].iter().take_while(move |(other, ..)| *other == series)
     }
 }
 
 impl SnapshotPartition {
-    fn new(head: &PartitionHead) -> Self {
+    fn new(head: &PartitionHead, times: RangeInclusive<i64>) -> Self {
         Self {
             service_name: Arc::clone(&head.service_name),
             symbols: Arc::clone(&head.symbols),
@@ -235,7 +271,8 @@ impl SnapshotPartition {
             min_time_ns: i64::MAX,
             max_time_ns: i64::MIN,
             pieces: Vec::new(),
-            entries: OnceLock::new(),
+            times,
+            series: OnceLock::new(),
         }
     }
 
@@ -243,8 +280,13 @@ impl SnapshotPartition {
         self.profile_types.extend(head.profile_types.iter().cloned());
         self.min_time_ns = self.min_time_ns.min(head.min_time_ns);
         self.max_time_ns = self.max_time_ns.max(head.max_time_ns);
-        let first_series = self.pieces.last().map_or(0, |last| last.first_series + last.series.len());
-        self.pieces.push(Piece { series: Arc::clone(&head.series), first_series, revision: head.revision, above });
+        // Older rows come first, because queries are quicker with profiles in the order of time.
+        let at = self.pieces.partition_point(|piece| piece.revision < head.revision);
+        self.pieces.insert(at, Piece { series: Arc::clone(&head.series), revision: head.revision, above });
+    }
+
+    fn series(&self) -> &JoinedSeries {
+        self.series.get_or_init(|| JoinedSeries::new(&self.pieces, &self.times))
     }
 
     fn describe(&self, part: u32) -> PartitionInfo {
@@ -269,9 +311,9 @@ impl SnapshotPartition {
         to: TimestampNs,
         mut run: impl FnMut(u32, &Chunk, std::ops::Range<usize>),
     ) {
-        for series in series {
-            let piece = &self.pieces[self.pieces.partition_point(|piece| piece.first_series <= *series as usize) - 1];
-            let Some(head) = piece.series.get(*series as usize - piece.first_series) else { continue };
+        for (series, piece, within) in series.iter().flat_map(|series| self.series().places_of(*series)) {
+            let piece = &self.pieces[*piece];
+            let head = &piece.series[*within];
             for chunk in &head.chunks {
                 let seen = |at: usize| {
                     let time = chunk.profiles[at].time_ns;

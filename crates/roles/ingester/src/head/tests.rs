@@ -8,9 +8,9 @@ use flamelake_api::roles::IngesterQuery;
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{TenantId, TimeRange, TimestampMs};
-use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_pprof::frame::ProfileFrame;
 use flamelake_query_engine::ProfileSource;
+use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_testkit::ProfileFrameBuilder;
 
 use super::generation::AppendBuffers;

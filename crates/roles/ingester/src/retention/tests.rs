@@ -73,6 +73,22 @@ async fn the_last_hour_of_a_service_is_one_sum() {
 }
 
 #[tokio::test]
+async fn a_sum_is_reused_while_a_moving_range_has_the_same_profiles() {
+    let mut world = World::new(GIB, GIB).await;
+    for time_ms in [10, 20, 30, 40] {
+        world.profile_time_ns = TimestampMs(time_ms).to_ns().0;
+        world.push("t", 1).await;
+    }
+    flush_all(&world.shared).await.unwrap();
+    let mut request = world.plan("t").await;
+    for (from_ms, profiles, sums) in [(11, 2, 1), (14, 2, 1), (20, 3, 2), (21, 2, 3), (41, 0, 3)] {
+        request.query.selection.range = TimeRange::new(TimestampMs(from_ms), TimestampMs(from_ms + 25)).unwrap();
+        assert_eq!(world.ask(&request).await, Ok((1, profiles)), "from {from_ms}");
+        assert_eq!(world.shared.metrics.sums_computed.get(), sums, "from {from_ms}");
+    }
+}
+
+#[tokio::test]
 async fn only_offered_blocks_are_answered() {
     let mut world = World::new(GIB, GIB).await;
     world.push_and_flush("t", 2).await;

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use flamelake_api::roles::{
-    AppendRequest, Budget, FlushedBlock, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery, IngesterQueryApi as _,
-    WalFlushWatermark,
+    AppendRequest, Budget, FlushedBlock, IngesterAdminApi as _, IngesterAppendApi as _, IngesterQuery,
+    IngesterQueryApi as _, WalFlushWatermark,
 };
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::{CatalogConfig, CatalogStore};
@@ -16,7 +16,8 @@ use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, JournalError, LogStore, open_log_store};
 use flamelake_model::query::{
-    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, PartialAnswer, PartialResult, Query, Selection, kind,
+    ExemplarKind, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, PartialAnswer, PartialResult, Query,
+    Selection, kind,
 };
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
@@ -116,7 +117,7 @@ impl World {
             tenant: tenant(),
             catalog_version: state.version,
             watermarks,
- offered_blocks: offered.map(|id| FlushedBlock { id: id.to_string(), log: String::new() }).collect(),
+            offered_blocks: offered.map(|id| FlushedBlock { id: id.to_string(), log: String::new() }).collect(),
             query: query.clone(),
             memory: QueryMemoryAccount::default(),
         };

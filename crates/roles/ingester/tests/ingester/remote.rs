@@ -77,7 +77,10 @@ fn query_request() -> IngesterQuery {
         tenant: tenant(),
         catalog_version: 0,
         watermarks: Vec::new(),
- offered_blocks: vec![flamelake_api::roles::FlushedBlock { id: "01JD00000000000000000000AA".to_owned(), log: "one/e".to_owned() }],
+        offered_blocks: vec![flamelake_api::roles::FlushedBlock {
+            id: "01JD00000000000000000000AA".to_owned(),
+            log: "one/e".to_owned(),
+        }],
         query,
         memory: QueryMemoryAccount::default(),
     }

@@ -85,7 +85,7 @@ impl Process {
             tenant: tenant(),
             catalog_version: state.version,
             watermarks,
- offered_blocks: Vec::new(),
+            offered_blocks: Vec::new(),
             query,
             memory: QueryMemoryAccount::default(),
         }

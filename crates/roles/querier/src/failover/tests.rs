@@ -137,7 +137,7 @@ async fn ask(own: Behaviour, is_there: bool, stand_ins: &[Behaviour]) -> (String
         tenant,
         catalog_version: 1,
         watermarks: Vec::new(),
- offered_blocks: Vec::new(),
+        offered_blocks: Vec::new(),
         query,
         memory: QueryMemoryAccount::default(),
     };

@@ -114,7 +114,7 @@ async fn ask_ingesters(members: Arc<Members>) -> Result<(String, u64), StatusErr
         tenant,
         catalog_version: 1,
         watermarks: Vec::new(),
- offered_blocks: Vec::new(),
+        offered_blocks: Vec::new(),
         query: query(),
         memory: QueryMemoryAccount::default(),
     };
@@ -169,7 +169,7 @@ async fn partial_results_name_who_was_not_reached() {
         tenant: TenantId::parse("t").unwrap(),
         catalog_version: 1,
         watermarks: Vec::new(),
- offered_blocks: Vec::new(),
+        offered_blocks: Vec::new(),
         query: query(),
         memory: QueryMemoryAccount::default(),
     };
@@ -225,7 +225,7 @@ async fn ask_marked(marked: MarkedIngesters) -> String {
         tenant: TenantId::anonymous(),
         catalog_version: 1,
         watermarks: Vec::new(),
- offered_blocks: Vec::new(),
+        offered_blocks: Vec::new(),
         query: query(),
         memory: QueryMemoryAccount::default(),
     };
@@ -257,7 +257,7 @@ fn an_ingester_gets_only_its_own_watermarks() {
         tenant: TenantId::anonymous(),
         catalog_version: 1,
         watermarks,
- offered_blocks: Vec::new(),
+        offered_blocks: Vec::new(),
         query: query(),
         memory: QueryMemoryAccount::default(),
     };
@@ -277,7 +277,7 @@ async fn a_request_does_not_ask_an_ingester_twice_for_times_before_its_head() {
             tenant: tenant.clone(),
             catalog_version,
             watermarks: Vec::new(),
- offered_blocks: Vec::new(),
+            offered_blocks: Vec::new(),
             query,
             memory: QueryMemoryAccount::default(),
         };

@@ -28,7 +28,7 @@ fn is_same_in_memory(reads: Reads<'_>) -> bool {
 }
 
 impl Plan {
-    /// Builds the request for the offered blocks that no ingester has answered for. Returns `None` if there are none.
+    /// Builds the request for the offered blocks that no ingester has answered for. Returns `None` if there are no such blocks.
     pub(crate) fn request_declined_blocks(&self, answered: &[String]) -> Option<StoreGatewayQuery> {
         let IngesterQuery { tenant, offered_blocks, query, memory, .. } = &self.ingesters;
         let answered = HashSet::<&String>::from_iter(answered);

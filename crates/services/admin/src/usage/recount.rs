@@ -1,7 +1,7 @@
 //! Updates the stored records of a tenant's usage per month. Any process can safely do this at any time.
 
-use std::sync::Arc;
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{BlockThatMayLoseProfiles, ProfileRemovalListener};
@@ -123,7 +123,8 @@ impl AdminService {
                 let before = &before;
                 let count_month = |state: Arc<CatalogState>| async move {
                     if self.deps.directory.life_of(tenant) != *life {
-                        let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
+                        let why =
+                            format!("the tenant {tenant} was recreated while its usage was being counted: try again");
                         return Err(StatusError::unavailable(why));
                     }
                     self.count_month(life, &state, month, count, before.clone()).await
@@ -240,10 +241,12 @@ mod tests {
     /// The catalog lists a block without files. Returns whether the count is an estimate.
     async fn count_missing_block(is_removed_meanwhile: bool) -> bool {
         let bucket = Bucket::in_memory();
-        let catalog = CatalogStore::new(bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
+        let catalog =
+            CatalogStore::new(bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
         let (catalog, tenant) = (&catalog, &TenantId::anonymous());
         let ulid = catalog.generate_block_id(&CatalogState::default());
-        let block = BlockMeta { version: FIRST_BLOCK_VERSION, ulid, tenant: tenant.to_string(), ..BlockMeta::default() };
+        let block =
+            BlockMeta { version: FIRST_BLOCK_VERSION, ulid, tenant: tenant.to_string(), ..BlockMeta::default() };
         catalog.commit(tenant, Commit { add: vec![Arc::new(block)], ..Commit::default() }).await.unwrap();
         let counter = BlockCounter { bucket: &bucket, catalog };
         let count = |state: Arc<CatalogState>| async move {

@@ -188,7 +188,7 @@ pub struct QueryStats {
     /// Set in the answer of one ingester: its head has no profile of the selected services before this time, whatever the query's range.
     /// A merged answer does not have it.
     pub head_start: Option<TimestampNs>,
-    /// The ids of the offered blocks for which ingesters have answered from their memory. Nobody else may read them for this query.
+    /// The ids of the offered blocks for which ingesters have answered from their memory. No other member may read them for this query.
     pub answered_blocks: Vec<String>,
 }
 

@@ -95,7 +95,7 @@ impl Process {
             tenant: tenant(),
             catalog_version: state.version,
             watermarks,
- offered_blocks: Vec::new(),
+            offered_blocks: Vec::new(),
             query: query.clone(),
             memory: QueryMemoryAccount::default(),
         };
