@@ -14,7 +14,16 @@ use tokio::task::{JoinError, JoinHandle};
 /// # Panics
 /// If called outside a runtime.
 pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> BlockingTask<T> {
-    BlockingTask(spawn_erased(Box::new(move || Box::new(work()))), PhantomData)
+    spawn_blocking_unless(false, work)
+}
+
+/// Like [`spawn_blocking`], but work that `is_quick` runs as an ordinary task, usually on the caller's thread. A handover to another thread
+/// costs system calls, and leaves the data behind in the caches of the first core.
+pub fn spawn_blocking_unless<T: Send + 'static>(
+    is_quick: bool,
+    work: impl FnOnce() -> T + Send + 'static,
+) -> BlockingTask<T> {
+    BlockingTask(spawn_erased(is_quick, Box::new(move || Box::new(work()))), PhantomData)
 }
 
 type AnyOutput = Box<dyn Any + Send>;
@@ -33,10 +42,11 @@ impl<T: 'static> Future for BlockingTask<T> {
 
 /// Spawns type-erased work. Tokio's task code is compiled once per task type, so using a single type saves compile time and binary size.
 #[expect(clippy::disallowed_methods, reason = "all other code calls this function instead")]
-fn spawn_erased(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> JoinHandle<AnyOutput> {
-    match Handle::current().runtime_flavor() {
-        RuntimeFlavor::CurrentThread => tokio::spawn(async move { work() }),
-        _ => tokio::task::spawn_blocking(work),
+fn spawn_erased(is_quick: bool, work: Box<dyn FnOnce() -> AnyOutput + Send>) -> JoinHandle<AnyOutput> {
+    if is_quick || Handle::current().runtime_flavor() == RuntimeFlavor::CurrentThread {
+        tokio::spawn(async move { work() })
+    } else {
+        tokio::task::spawn_blocking(work)
     }
 }
 
@@ -55,5 +65,6 @@ mod tests {
     async fn elsewhere_it_has_a_thread_of_its_own() {
         let worker = tokio::spawn(async { std::thread::current().id() }).await.unwrap();
         assert_ne!(spawn_blocking(|| std::thread::current().id()).await.unwrap(), worker);
+        assert_eq!(spawn_blocking_unless(true, || std::thread::current().id()).await.unwrap(), worker);
     }
 }

@@ -24,7 +24,7 @@ mod signals;
 /// awaits. Put it on large async functions that other crates call.
 pub use async_recursion::async_recursion as boxed;
 pub use backoff::Backoff;
-pub use blocking::{BlockingTask, spawn_blocking};
+pub use blocking::{BlockingTask, spawn_blocking, spawn_blocking_unless};
 pub use causes::format_error_chain;
 pub use cores::usable_cpu_cores;
 pub use failure::SupervisorError;

@@ -17,6 +17,9 @@ pub struct ServerConfig {
     pub connection_age_max: Option<Duration>,
     /// The maximum number of concurrent requests on one HTTP/2 connection.
     pub streams_max: u32,
+    /// The largest HTTP/2 frame that clients may send. A client needs one system call for each frame, and a connection keeps a buffer for
+    /// the largest one that it has received.
+    pub frame_bytes_max: u32,
     /// How long a connection may take to send the headers of its first or next request, including idle time.
     pub header_read_timeout: Duration,
     /// How long a request may stall in the middle of its body.
@@ -46,6 +49,7 @@ impl Default for ServerConfig {
             connections_bytes_max: 1 << 30,
             connection_age_max: None,
             streams_max: 1_024,
+            frame_bytes_max: 16 << 10,
             header_read_timeout: Duration::from_secs(120),
             body_idle_timeout: Duration::from_secs(30),
             body_timeout: Duration::from_secs(300),

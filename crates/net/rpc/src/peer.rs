@@ -19,6 +19,8 @@ use tonic::{Request, Status};
 use crate::code::{from_grpc_status, to_grpc_status};
 use crate::tls::{PeerTlsConfig, PeerTlsConnector};
 
+/// The largest HTTP/2 frame between members. Most pushes fit into one, and are then sent with one system call.
+pub const PEER_FRAME_BYTES_MAX: u32 = 256 << 10;
 /// The protocol version that this program sends.
 const PROTOCOL: u32 = 1;
 /// The oldest protocol version that this program accepts.
@@ -115,6 +117,7 @@ impl PeerChannels {
             .http2_keep_alive_interval(config.keep_alive_interval)
             .keep_alive_timeout(config.keep_alive_interval)
             .keep_alive_while_idle(true)
+            .max_frame_size(PEER_FRAME_BYTES_MAX)
             .initial_stream_window_size(1 << 20)
             .initial_connection_window_size(4 << 20);
         let channel = |_| match &self.tls {

@@ -13,9 +13,9 @@ use crate::labels;
 use crate::prepare::{PrepareProgress, PreparedProfile, Preparer};
 use crate::request::{ProfileJob, Request};
 
-/// Profiles up to this size are decoded on the calling thread. That takes about 0.2 ms, which is less than a handover to another thread and
-/// back costs under load.
-const INLINE_BYTES_MAX: u64 = 64 << 10;
+/// Profiles up to this size are decoded on the calling thread. That takes up to 3 ms, and no more threads decode than there are cores.
+/// The process has one async thread more than that, so connections are still served.
+const INLINE_BYTES_MAX: u64 = 512 << 10;
 
 /// Request bodies up to this size are decoded on the calling thread. It is lower than `INLINE_BYTES_MAX`, because bodies may be compressed.
 const INLINE_BODY_BYTES_MAX: u64 = 4 << 10;

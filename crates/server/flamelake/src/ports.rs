@@ -11,6 +11,7 @@ use flamelake_auth::AccessGuard;
 use flamelake_cluster::ProcessLifecycle;
 use flamelake_config::ConfiguredValues;
 use flamelake_ring::ClusterRole;
+use flamelake_rpc::peer::PEER_FRAME_BYTES_MAX;
 use flamelake_rpc::{
     AllowedHosts, MethodDeclaration, PathPrefix, RouteLimits, RouterBuilder, RpcRouter, Server, ServerConfig,
     ServerMetrics, ServiceHealth,
@@ -96,7 +97,7 @@ impl Ports {
         let host = &settings.http_listen_address;
         let port = settings.http_listen_port;
         let public = Server::bind_host(host, port, public, metrics.clone()).await?.with_tls(tls.http.clone());
-        let internal = config("internal", internal_parts);
+        let internal = ServerConfig { frame_bytes_max: PEER_FRAME_BYTES_MAX, ..config("internal", internal_parts) };
         let internal = bind(&settings.grpc_listen_address, internal_port, internal, &metrics).await?;
         let internal = internal.map(|port| port.with_tls(tls.grpc.clone()));
         let admin = config("admin", admin_parts);

@@ -25,7 +25,7 @@ use crate::single::Ownership;
 use crate::target::Roles;
 use crate::tls::Tls;
 use crate::wiring::{self, BuiltRoles};
-use crate::{certificates, check, disks, guard, membership, memory, private_folders, self_profiling};
+use crate::{allocator, certificates, check, disks, guard, membership, memory, private_folders, self_profiling};
 
 /// The conditions that a process can be waiting for, as `/ready` names them.
 const RING: &str = "ring (etcd)";
@@ -52,6 +52,10 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     let Process { settings, clock, registry, .. } = &process;
     let state = State::new();
     let mut lifecycle = ProcessLifecycle::new(Arc::clone(clock));
+    let tuning = allocator::follow_memory_use(settings.memory_limit.0, Arc::clone(clock));
+    lifecycle.spawn_background_task("allocator", |stop| async move {
+        stop.run_until_cancelled(tuning).await;
+    });
 
     // 1. Open the ports, which report the progress of the startup.
     let admin = StatusState {

@@ -35,6 +35,8 @@ use uncovered::UncoveredBytes;
 const PERMIT_BYTES: usize = 1024;
 /// Maximum size of a single entry.
 const ENTRY_BYTES_MAX: usize = BODY_BYTES_MAX / 2;
+/// A segment of up to this size is encoded and applied on async threads. Each step takes a few milliseconds, and runs for one segment at a time.
+const INLINE_BYTES_MAX: usize = 1 << 20;
 /// Maximum number of written segments that wait to be loaded into the ingester's memory.
 const APPLY_QUEUE: usize = 4;
 
@@ -60,7 +62,7 @@ pub trait CommittedEntryListener: Send + Sync + 'static {
     /// sync has ended it.
     fn epoch_began(&self, _log_name: &str) {}
 
-    /// Receives the entries of the log segment with the number `seq`. It is called once per segment, in order, on a blocking thread. At
+    /// Receives the entries of the log segment with the number `seq`. It is called once per segment, in order, and may compute for long. At
     /// that point the segment is durable, but its pushes are not yet acknowledged.
     fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<DecodedEntryPayload>)>);
 }

@@ -25,8 +25,10 @@ const CODEC_STORED: u8 = 0;
 const CODEC_LZ4: u8 = 1;
 /// The highest compression ratio that LZ4 can reach.
 const LZ4_RATIO_MAX: usize = 255;
-/// The encoder keeps its buffers for reuse, unless it has just encoded a body larger than this.
-const KEPT_BYTES_MAX: usize = 2 << 20;
+/// The encoder keeps buffers of this size for reuse. It keeps larger ones only as long as the segments fill a quarter of them.
+const KEPT_BYTES: usize = 2 << 20;
+/// Larger buffers than this are never kept.
+const KEPT_BYTES_MAX: usize = 8 << 20;
 
 /// The encoded profiles of one push for one tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -230,7 +232,7 @@ impl Packer {
         bytes.put_bytes(0, HEADER_BYTES);
         bytes.put_slice(body);
         let raw_bytes = u32::try_from(raw.len()).expect("bounded by the caller");
-        if raw.len() > KEPT_BYTES_MAX {
+        if raw.capacity() > (4 * raw.len()).clamp(KEPT_BYTES, KEPT_BYTES_MAX) {
             *self = Self::default();
         }
         PackedBody { bytes, raw_bytes, codec }

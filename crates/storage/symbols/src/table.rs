@@ -1,7 +1,7 @@
 //! The growing symbol table of one service in an ingester's memory.
 //!
-//! A known location or stack is found by its fingerprint, a 128-bit hash of its content. Strings are interned only for a new location, and
-//! the tree of stacks is walked only for a new stack.
+//! A known location or stack is found by its fingerprint, a 128-bit hash of its content. Only a new stack needs its locations looked up, and
+//! the tree of stacks walked. Only a new location needs its strings interned.
 
 mod absorb;
 mod children;
@@ -22,8 +22,6 @@ use crate::{FunctionAndLineNumber, SymbolTableSnapshot};
 const ROOT: u32 = 0;
 /// Maximum number of build ids that a partition records for later symbolisation.
 pub const UNSYMBOLISED_BUILD_IDS_MAX: usize = 1024;
-/// Number of stacks that are interned together, chosen so that their locations fit in the CPU's L1 cache.
-const BATCH_STACKS: usize = 64;
 /// Marks an id of an incoming profile that has not been translated to an id of the table yet.
 const UNKNOWN: u32 = u32::MAX;
 
@@ -94,10 +92,18 @@ impl SymbolTable {
     /// The cost is linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
     pub fn intern_profile_symbols(&mut self, encoded_profile: &ProfileFrame, stack_ids_out: &mut Vec<u32>) {
         self.scratch.start(encoded_profile);
-        self.intern_locations(encoded_profile);
+        for location in &encoded_profile.locations {
+            self.scratch.mapping(encoded_profile, location.mapping, &mut self.rows, &mut self.index);
+        }
+        let locations = fingerprint::of_locations(encoded_profile, &self.scratch.mappings);
+        let stacks = fingerprint::of_stacks(encoded_profile, &locations);
         stack_ids_out.clear();
-        stack_ids_out.reserve(encoded_profile.stack_ends.len());
-        self.intern_stacks(encoded_profile, stack_ids_out);
+        self.index.stack_fingerprints.find_all(&stacks, stack_ids_out);
+        let new_stacks = Vec::from_iter((0..).zip(&*stack_ids_out).filter(|(_, id)| **id == UNKNOWN).map(|(at, _)| at));
+        self.intern_locations(encoded_profile, &new_stacks, &locations);
+        for stack in new_stacks {
+            stack_ids_out[stack as usize] = self.intern_stack(encoded_profile, stack, stacks[stack as usize]);
+        }
     }
 
     /// Returns an immutable view of the current table. This is cheap because chunks are shared, and the view never blocks the writer.
@@ -122,55 +128,35 @@ impl SymbolTable {
         size_of::<Self>() + self.rows.memory_bytes() + self.index.memory_bytes() + self.scratch.memory_bytes()
     }
 
-    fn intern_locations(&mut self, frame: &ProfileFrame) {
+    /// Finds or adds the locations of some of a profile's stacks. `prints` has the fingerprints of all its locations.
+    fn intern_locations(&mut self, frame: &ProfileFrame, stacks: &[u32], prints: &[Fingerprint]) {
         let Self { rows, index, scratch } = self;
-        for location in &frame.locations {
-            scratch.mapping(frame, location.mapping, rows, index);
+        let mut is_needed = vec![false; prints.len()];
+        for stack in stacks {
+            frame.locations_of_stack(*stack).iter().for_each(|at| is_needed[*at as usize] = true);
         }
-        let prints = fingerprint::of_locations(frame, &scratch.mappings);
-        index.location_fingerprints.find_all(&prints, &mut scratch.locations);
-        for (at, (location, print)) in frame.locations.iter().zip(prints).enumerate() {
-            if scratch.locations[at] == UNKNOWN {
+        let needed = Vec::from_iter((0..prints.len()).filter(|at| is_needed[*at]));
+        let mut ids = Vec::new();
+        index.location_fingerprints.find_all(&Vec::from_iter(needed.iter().map(|at| prints[*at])), &mut ids);
+        for (at, mut id) in needed.into_iter().zip(ids) {
+            if id == UNKNOWN {
+                let location = &frame.locations[at];
                 let mapping = scratch.mappings[location.mapping as usize];
                 scratch.lines(frame, frame.location_lines(location), rows, index);
-                let id = index.location(rows, mapping, location.address, location.is_folded, &scratch.lines);
-                index.location_fingerprints.insert(print, id);
-                scratch.locations[at] = id;
+                id = index.location(rows, mapping, location.address, location.is_folded, &scratch.lines);
+                index.location_fingerprints.insert(prints[at], id);
             }
+            scratch.locations[at] = id;
         }
     }
 
-    /// Adds the stacks of one profile to the table, in batches. Three separate loops translate a batch's location ids, hash its stacks and
-    /// look them up. That way, the CPU does not wait for one step's result before it starts on the next stack.
-    fn intern_stacks(&mut self, frame: &ProfileFrame, out: &mut Vec<u32>) {
+    /// Finds or adds a stack whose locations are interned.
+    fn intern_stack(&mut self, frame: &ProfileFrame, stack: u32, print: Fingerprint) -> u32 {
         let Self { rows, index, scratch } = self;
-        let ids = &scratch.locations[..];
-        let mut translated = Vec::<[u8; 4]>::new();
-        let mut prints = Vec::<Fingerprint>::new();
-        let mut start = 0;
-        for ends in frame.stack_ends.chunks(BATCH_STACKS) {
-            let first = start;
-            let locations = &frame.stack_locations[first..ends[ends.len() - 1] as usize];
-            translated.clear();
-            // Process eight locations at a time, because the compiler does not unroll a loop with bounds checks.
-            let id = |location: u32| ids[location as usize].to_le_bytes();
-            let (eights, rest) = locations.as_chunks::<8>();
-            translated.extend(eights.iter().flat_map(|eight| eight.map(id)));
-            translated.extend(rest.iter().copied().map(id));
-            prints.extend(ends.iter().map(|end| {
-                let stack = std::mem::replace(&mut start, *end as usize) - first..*end as usize - first;
-                fingerprint::of(translated[stack].as_flattened())
-            }));
-            let done = out.len();
-            index.stack_fingerprints.find_all(&prints, out);
-            for (stack, print) in (done..).zip(prints.drain(..)) {
-                if out[stack] == UNKNOWN {
-                    let from_root = frame.locations_of_stack(stack as u32).iter().rev();
-                    out[stack] = from_root.fold(ROOT, |node, at| index.stack_child(rows, node, ids[*at as usize]));
-                    index.stack_fingerprints.insert(print, out[stack]);
-                }
-            }
-        }
+        let from_root = frame.locations_of_stack(stack).iter().rev();
+        let id = from_root.fold(ROOT, |node, at| index.stack_child(rows, node, scratch.locations[*at as usize]));
+        index.stack_fingerprints.insert(print, id);
+        id
     }
 }
 
@@ -323,8 +309,7 @@ impl Scratch {
         reset(&mut self.strings, frame.strings.len());
         reset(&mut self.functions, frame.functions.len());
         reset(&mut self.mappings, frame.mappings.len());
-        self.locations.clear();
-        self.locations.reserve(frame.locations.len());
+        reset(&mut self.locations, frame.locations.len());
     }
 
     fn string(&mut self, frame: &ProfileFrame, at: u32, rows: &mut Rows, index: &mut Index) -> u32 {

@@ -2,10 +2,9 @@
 
 pub(crate) mod truncated;
 
-use hashbrown::{HashMap, HashTable};
+use hashbrown::{HashMap, HashSet};
 use memchr::{memchr, memmem};
 
-use crate::id_map::ABSENT;
 use crate::scan::{ScannedProfile, Span};
 use crate::texts::StringBuffers;
 
@@ -27,16 +26,19 @@ pub(crate) fn remove_type_parameters(profile: &mut ScannedProfile, message: &[u8
     if !may_have_groups(&profile.strings, message) {
         return;
     }
+    let finder = memmem::Finder::new(OPEN);
     let mut originals: HashMap<i64, Span, State> = HashMap::default();
+    let mut generic_names = TextFilter::default();
     for (at, span) in (0..).zip(&mut profile.strings) {
         let text = StringBuffers { message, rewritten }.get(*span);
         if memchr(b'[', text).is_none() {
             continue;
         }
-        let Some(clean) = without_type_parameters(text) else { continue };
+        let Some(clean) = without_type_parameters(&finder, text) else { continue };
         let start = message.len() + rewritten.len();
         let Ok(start) = u32::try_from(start) else { return };
         originals.insert(at, std::mem::replace(span, Span { start, len: clean.len() as u32 }));
+        generic_names.insert(&clean);
         rewritten.extend_from_slice(&clean);
     }
     if originals.is_empty() {
@@ -47,7 +49,34 @@ pub(crate) fn remove_type_parameters(profile: &mut ScannedProfile, message: &[u8
     if profile.sample_types.iter().any(|column| text(column.kind) == Some(b"cpu")) {
         keep_full_names(profile, &originals);
     }
-    merge_equal(profile, texts);
+    let merged = merge_functions(profile, texts, &generic_names);
+    if !merged.is_empty() {
+        merge_locations(profile, &merged);
+    }
+}
+
+/// A set of texts that can report a text which it does not have. It reads only a few bytes of each, so it is much cheaper than hashing.
+struct TextFilter([bool; 4096]);
+
+impl Default for TextFilter {
+    fn default() -> Self {
+        Self([false; 4096])
+    }
+}
+
+impl TextFilter {
+    fn insert(&mut self, text: &[u8]) {
+        self.0[Self::find_slot(text)] = true;
+    }
+
+    fn may_contain(&self, text: &[u8]) -> bool {
+        self.0[Self::find_slot(text)]
+    }
+
+    fn find_slot(text: &[u8]) -> usize {
+        let end = text.last_chunk().map_or(0, |end| u32::from_le_bytes(*end));
+        (end.wrapping_add(text.len() as u32).wrapping_mul(0x9e37_79b1) >> 20) as usize
+    }
 }
 
 /// Stores each function's full name, with type arguments, as its system name. `originals` holds the
@@ -79,10 +108,10 @@ fn may_have_groups(strings: &[Span], message: &[u8]) -> bool {
 
 /// Removes the lists of type arguments, `[go.shape.…]`, from a string. `None` if there is nothing to remove. If a list lacks its closing
 /// bracket, it and everything after it are left unchanged.
-fn without_type_parameters(text: &[u8]) -> Option<Vec<u8>> {
+fn without_type_parameters(finder: &memmem::Finder<'_>, text: &[u8]) -> Option<Vec<u8>> {
     let mut clean: Option<Vec<u8>> = None;
     let mut rest = text;
-    while let Some(open) = memmem::find(rest, OPEN) {
+    while let Some(open) = finder.find(rest) {
         let Some(len) = group_len(&rest[open..]) else { break };
         clean.get_or_insert_default().extend_from_slice(&rest[..open]);
         rest = &rest[open + len..];
@@ -108,58 +137,48 @@ fn group_len(text: &[u8]) -> Option<usize> {
     None
 }
 
-/// Deduplicates strings, then functions, then locations. References to a duplicate are redirected to its first occurrence.
-fn merge_equal(profile: &mut ScannedProfile, texts: StringBuffers<'_>) {
-    let canonical = equal_strings(profile, texts);
-    profile
-        .remap_strings(|at| usize::try_from(at).ok().and_then(|at| canonical.get(at)).map_or(at, |at| i64::from(*at)));
-    merge_functions(profile);
-    merge_locations(profile);
-}
-
-/// For each string, the index of its first occurrence.
-fn equal_strings(profile: &ScannedProfile, texts: StringBuffers<'_>) -> Vec<u32> {
-    let state = State::default();
-    let text = |at: u32| texts.get(profile.strings[at as usize]);
-    let hash = |text: &[u8]| std::hash::BuildHasher::hash_one(&state, text);
-    let mut table: HashTable<u32> = HashTable::with_capacity(profile.strings.len());
-    (0..profile.strings.len() as u32)
-        .map(|at| {
-            *table.entry(hash(text(at)), |other| text(*other) == text(at), |at| hash(text(*at))).or_insert(at).get()
-        })
-        .collect()
-}
-
-fn merge_functions(profile: &mut ScannedProfile) {
-    let mut first: HashMap<(i64, i64, i64, i64), u64, State> =
-        HashMap::with_capacity_and_hasher(profile.functions.len(), State::default());
+/// Merges the functions with one of `generic_names` that have become equal. Returns the ids of the functions that others were merged into.
+fn merge_functions(
+    profile: &mut ScannedProfile,
+    texts: StringBuffers<'_>,
+    generic_names: &TextFilter,
+) -> HashSet<u64, State> {
+    let text = |at: i64| profile.strings.get(at as usize).map_or(&[][..], |span| texts.get(*span));
+    let mut first: HashMap<([&[u8]; 3], i64), u64, State> = HashMap::default();
     let mut moved: HashMap<u64, u64, State> = HashMap::default();
-    profile.functions.retain(|f| {
-        let kept = *first.entry((f.name, f.system_name, f.filename, f.start_line)).or_insert(f.id);
-        if kept != f.id {
-            moved.insert(f.id, kept);
+    profile.functions.retain(|function| {
+        // A function without a name is shown with its system name.
+        let shown = if function.name == 0 { function.system_name } else { function.name };
+        if !generic_names.may_contain(text(shown)) {
+            return true;
         }
-        kept == f.id
+        let key = ([function.name, function.system_name, function.filename].map(text), function.start_line);
+        let kept = *first.entry(key).or_insert(function.id);
+        if kept != function.id {
+            moved.insert(function.id, kept);
+        }
+        kept == function.id
     });
     if !moved.is_empty() {
         for line in &mut profile.lines {
             line.function_id = *moved.get(&line.function_id).unwrap_or(&line.function_id);
         }
     }
+    moved.into_values().collect()
 }
 
-fn merge_locations(profile: &mut ScannedProfile) {
-    let state = State::default();
-    let locations = &profile.locations;
-    let lines = &profile.lines;
-    let key = |at: u32| {
-        let l = &locations[at as usize];
-        (l.mapping_id, l.address, l.is_folded, &lines[l.lines()])
-    };
-    let hash = |at: u32| std::hash::BuildHasher::hash_one(&state, key(at));
-    let mut table: HashTable<u32> = HashTable::with_capacity(locations.len());
-    let canonical: Vec<u32> = (0..locations.len() as u32)
-        .map(|at| *table.entry(hash(at), |other| key(*other) == key(at), |at| hash(*at)).or_insert(at).get())
-        .collect();
-    profile.stack_locations.iter_mut().for_each(|at| *at = canonical.get(*at as usize).copied().unwrap_or(ABSENT));
+/// Redirects each reference to a location in one of `functions` to the first location that is equal to it.
+fn merge_locations(profile: &mut ScannedProfile, functions: &HashSet<u64, State>) {
+    let mut first: HashMap<_, u32, State> = HashMap::default();
+    let mut moved: HashMap<u32, u32, State> = HashMap::default();
+    for (at, location) in (0..).zip(&profile.locations) {
+        let lines = &profile.lines[location.lines()];
+        if lines.iter().any(|line| functions.contains(&line.function_id)) {
+            let kept = *first.entry((location.mapping_id, location.address, location.is_folded, lines)).or_insert(at);
+            moved.extend((kept != at).then_some((at, kept)));
+        }
+    }
+    if !moved.is_empty() {
+        profile.stack_locations.iter_mut().for_each(|at| *at = *moved.get(at).unwrap_or(at));
+    }
 }

@@ -196,31 +196,6 @@ impl ScannedProfile {
             + self.strings.capacity()
     }
 
-    /// Replaces every string index in the profile with the result of `to`.
-    pub(crate) fn remap_strings(&mut self, to: impl Fn(i64) -> i64) {
-        let value_types = self.sample_types.iter_mut().chain([&mut self.period_type]);
-        for value_type in value_types {
-            value_type.kind = to(value_type.kind);
-            value_type.unit = to(value_type.unit);
-        }
-        for mapping in &mut self.mappings {
-            mapping.filename = to(mapping.filename);
-            mapping.build_id = to(mapping.build_id);
-        }
-        for function in &mut self.functions {
-            function.name = to(function.name);
-            function.system_name = to(function.system_name);
-            function.filename = to(function.filename);
-        }
-        for label in &mut self.labels {
-            label.key = text_index(to(label.key.into()));
-            label.str = text_index(to(label.str.into()));
-        }
-        for own in [&mut self.default_sample_type, &mut self.drop_frames, &mut self.keep_frames] {
-            *own = to(*own);
-        }
-    }
-
     fn clear(&mut self) {
         // Destructure without `..`, so that a new field cannot be forgotten and keep data from the previous profile.
         let Self {

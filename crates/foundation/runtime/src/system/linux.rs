@@ -1,7 +1,10 @@
 //! Reads the facts about the machine and this process from Linux's `/proc` and cgroups.
 
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
-use std::{fs, io};
+use std::sync::LazyLock;
 
 use procfs::process::{LimitValue, Process};
 
@@ -19,10 +22,16 @@ fn machine_bytes() -> Option<u64> {
 
 /// The resident memory of the process that is not backed by files. `None` if the system does not report it.
 ///
-/// The check of the memory limit calls this often. So it searches `/proc/self/status` for one line and does not parse the whole file.
+/// The check of the memory limit calls this often. So it reads the shortest file that has the numbers, and keeps that file open.
 pub fn resident_bytes() -> Option<u64> {
-    let status = fs::read_to_string("/proc/self/status").ok()?;
-    kib(&status, "RssAnon:").or_else(|| kib(&status, "VmRSS:"))
+    static STATM: LazyLock<Option<File>> = LazyLock::new(|| File::open("/proc/self/statm").ok());
+    let mut line = [0; 256];
+    let len = STATM.as_ref()?.read_at(&mut line, 0).ok()?;
+    // The numbers are pages: all that are mapped, the resident ones, and those of them that files back.
+    let mut pages = str::from_utf8(&line[..len]).ok()?.split(' ').skip(1).map(str::parse::<u64>);
+    let resident = pages.next()?.ok()?;
+    let of_files = pages.next()?.ok()?;
+    Some(resident.saturating_sub(of_files) * procfs::page_size())
 }
 
 /// The soft limit of open files. `None` if it is unlimited or not reported.

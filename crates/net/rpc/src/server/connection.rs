@@ -189,6 +189,7 @@ async fn serve_http2(client: &Arc<Client>, stream: ClientStream) {
     builder
         .timer(TokioTimer::new())
         .max_concurrent_streams(config.streams_max)
+        .max_frame_size(config.frame_bytes_max)
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .keep_alive_interval(config.keep_alive_interval)

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use tokio::sync::mpsc;
 
-use super::{CommittedEntryListener, PendingPush};
+use super::{CommittedEntryListener, INLINE_BYTES_MAX, PendingPush};
 use crate::JournalError;
 
 /// A message from the task that writes the log to the task that loads segments into memory. It says that a new log has begun, or that a
@@ -31,8 +31,9 @@ async fn apply_segment(apply: &Arc<dyn CommittedEntryListener>, log: String, seq
         entries.extend(Some((entry, attachment)).filter(|(entry, _)| !entry.frames.is_empty()));
         acknowledge.push((done, (bytes_permit, slot_permit)));
     }
+    let is_small = entries.iter().map(|(entry, _)| entry.encoded_len()).sum::<usize>() <= INLINE_BYTES_MAX;
     let head = Arc::clone(apply);
-    let applied = flamelake_runtime::spawn_blocking(move || head.apply(seq, entries)).await;
+    let applied = flamelake_runtime::spawn_blocking_unless(is_small, move || head.apply(seq, entries)).await;
     let result = match applied {
         Ok(()) => Ok(seq),
         Err(error) => {

@@ -13,12 +13,10 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use super::fair_queue::FairQueue;
-use super::{PendingPush, Shared};
+use super::{INLINE_BYTES_MAX, PendingPush, Shared};
 use crate::JournalEntry;
 use crate::segment::{PackedBody, Packer};
 
-/// Groups up to this size are encoded inline, because handing them to another thread would cost more.
-const PACK_INLINE_BYTES: usize = 64 << 10;
 /// Upper limit of `log.flush-bytes`. Larger groups would not fit in a segment.
 const FLUSH_BYTES_MAX: usize = 64 << 20;
 
@@ -134,7 +132,7 @@ async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) ->
     // segment, because callers send them only to force a write.
     let entries = waiting.iter().map(|waiting| waiting.entry.clone());
     let entries: Vec<JournalEntry> = entries.filter(|entry| !entry.frames.is_empty()).collect();
-    if bytes <= PACK_INLINE_BYTES {
+    if bytes <= INLINE_BYTES_MAX {
         let packed = packer.pack(ingester, &entries);
         return (waiting, packed);
     }

@@ -4,7 +4,7 @@
 //! function, and no row of the table is read. With 128 bits, collisions are rare enough to skip the equality check; 64 bits would not be
 //! enough.
 
-use flamelake_pprof::frame::{Function, Line, Location, ProfileFrame};
+use flamelake_pprof::frame::{Line, Location, ProfileFrame};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::UNKNOWN;
@@ -12,9 +12,12 @@ use super::UNKNOWN;
 /// A 128-bit hash. It is stored as bytes, because the alignment of a `u128` would make an entry of [`FingerprintIndex`] 60 % larger.
 pub(super) type Fingerprint = [u8; 16];
 
+/// Odd numbers, so that multiplying a hash by one of them loses no bit.
+const ODD_FACTORS: [u128; 3] = [1, 0x9e37_79b9_7f4a_7c13, 0xc2b2_ae3d_27d4_eb4f];
+
 /// Computes the fingerprint of some bytes.
 #[inline(always)]
-pub(super) fn of(bytes: &[u8]) -> Fingerprint {
+fn of(bytes: &[u8]) -> Fingerprint {
     xxh3_128(bytes).to_le_bytes()
 }
 
@@ -26,24 +29,41 @@ fn pair(low: u64, high: u64) -> [u8; 16] {
 /// Computes the 128-bit content hash of each location in one encoded profile (`frame`). `mappings` translates the profile's mapping ids to
 /// those of the symbol table.
 pub(super) fn of_locations(frame: &ProfileFrame, mappings: &[u32]) -> Vec<Fingerprint> {
-    let strings: Vec<Fingerprint> = frame.strings.iter().map(|text| of(text.as_bytes())).collect();
-    let functions: Vec<Fingerprint> = (frame.functions.iter())
-        .map(|&Function { name, system_name, filename, start_line }| {
-            let [name, system_name, filename] = [name, system_name, filename].map(|at| strings[at as usize]);
-            of([name, system_name, filename, pair(start_line as u64, 0)].as_flattened())
-        })
-        .collect();
+    let strings: Vec<u128> = frame.strings.iter().map(|text| xxh3_128(text.as_bytes())).collect();
+    // The hashes of strings are random already, so a sum with a different factor for each is as good as hashing them again.
+    let function_texts = Vec::from_iter(frame.functions.iter().map(|function| {
+        let texts = [function.name, function.system_name, function.filename].map(|at| strings[at as usize]);
+        let terms = texts.into_iter().zip(ODD_FACTORS).map(|(text, factor)| text.wrapping_mul(factor));
+        terms.fold(0, u128::wrapping_add).to_le_bytes()
+    }));
     let of_location = |location: &Location| {
         let place =
             pair(location.address, u64::from(mappings[location.mapping as usize]) << 1 | u64::from(location.is_folded));
         match frame.location_lines(location) {
             [] => of(&place),
             lines => lines.iter().fold(place, |before, &Line { function, line }| {
-                of([before, functions[function as usize], pair(line as u64, 0)].as_flattened())
+                let numbers = pair(line as u64, frame.functions[function as usize].start_line as u64);
+                of([before, function_texts[function as usize], numbers].as_flattened())
             }),
         }
     };
     frame.locations.iter().map(of_location).collect()
+}
+
+/// Computes the fingerprint of each stack of a profile from those of its locations.
+pub(super) fn of_stacks(frame: &ProfileFrame, locations: &[Fingerprint]) -> Vec<Fingerprint> {
+    let print = |location: u32| u128::from_le_bytes(locations[location as usize]);
+    // The fingerprints are random already, so each step only has to lose no bit and to depend on the order.
+    let mix = |before: u128, more: u128| (before.rotate_left(64) ^ more).wrapping_mul(ODD_FACTORS[1]);
+    let of_stack = |stack: u32| {
+        let stack = frame.locations_of_stack(stack);
+        // Each step waits for the one before, so it takes two locations.
+        let (pairs, last) = stack.as_chunks();
+        let pair = |[one, other]: &[u32; 2]| print(*one).wrapping_add(print(*other).wrapping_mul(ODD_FACTORS[2]));
+        let parts = pairs.iter().map(pair).chain(last.iter().copied().map(print));
+        parts.fold(stack.len() as u128, mix).to_le_bytes()
+    };
+    (0..frame.stack_ends.len() as u32).map(of_stack).collect()
 }
 
 /// A hash table from fingerprints to ids, with linear probing. The tables of many services do not fit in the CPU's
@@ -122,6 +142,19 @@ mod tests {
             of_locations(&alone, &[0])[0],
             of_locations(&second, &[0])[second.locations_of_stack(0)[1] as usize]
         );
+    }
+
+    #[test]
+    fn all_short_stacks_of_three_functions_differ() {
+        let mut stacks = vec!["a".to_owned()];
+        for at in 0..1 + 3 + 9 + 27 + 81 + 243 {
+            stacks.extend(["a", "b", "c"].map(|name| format!("{};{name}", stacks[at])));
+        }
+        let empty = ProfileFrameBuilder::cpu("shop").start_series(&[]);
+        let frame = stacks.iter().fold(empty, |frame, stack| frame.add_sample(stack, &[1])).build();
+        let prints = of_stacks(&frame, &of_locations(&frame, &[0]));
+        // The index finds a slot by the lower half.
+        assert_eq!(HashSet::<u64>::from_iter(prints.into_iter().map(hash)).len(), stacks.len());
     }
 
     #[test]

@@ -300,8 +300,9 @@ impl FrameWriter {
         let lines_start = frame.lines.len() as u32;
         for line in raw.lines() {
             let function = source.normalised.line_functions[line];
-            // Skip the line if its function is unknown or empty.
-            if function == ABSENT || is_empty(source, &source.profile.functions[function as usize]) {
+            // Skip the line if its function is unknown or empty. A function that was written already is not empty.
+            let Some(&written) = self.functions.get(function as usize) else { continue };
+            if written == ABSENT && is_empty(source, &source.profile.functions[function as usize]) {
                 continue;
             }
             let function = self.function(source, function as usize, frame);
