@@ -52,18 +52,24 @@ impl<'a> ReadPlan<'a> {
 
     /// Reads an instance and returns its wanted numeric fields, in the order in which the plan lists them. A missing field is 0, and a
     /// float is returned as its bits.
+    #[inline(always)]
     pub(crate) fn numbers<const N: usize>(&self, reader: &mut Reader<'_>) -> Result<[i64; N], FormatError> {
+        let Some(plain) = &self.numbers else { return self.numbers_among_other_fields(reader) };
         let mut numbers = [0; N];
-        if let Some(plain) = &self.numbers {
-            reader.steps(plain.len())?;
-            for step in plain {
-                let number = if step.is_byte { i64::from(reader.byte()?) } else { reader.varint()? };
-                if let Some(slot) = numbers.get_mut(usize::from(step.slot)) {
-                    *slot = number;
-                }
+        reader.steps(plain.len())?;
+        for step in plain {
+            let number = if step.is_byte { i64::from(reader.byte()?) } else { reader.varint()? };
+            if let Some(slot) = numbers.get_mut(usize::from(step.slot)) {
+                *slot = number;
             }
-            return Ok(numbers);
         }
+        Ok(numbers)
+    }
+
+    /// Like [`numbers`](Self::numbers), for a class that also has fields other than integers.
+    #[inline(never)]
+    fn numbers_among_other_fields<const N: usize>(&self, reader: &mut Reader<'_>) -> Result<[i64; N], FormatError> {
+        let mut numbers = [0; N];
         self.each(reader, |slot, field, reader| {
             match field.kind {
                 Kind::Byte if !field.is_array => {

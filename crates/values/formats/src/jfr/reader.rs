@@ -19,6 +19,7 @@ pub(crate) struct Reader<'a> {
 const VALUES_MAX: usize = 1 << 18;
 
 /// Returns the error for a damaged recording. `what` describes the damage.
+#[cold]
 pub(crate) fn invalid_recording<T>(what: &str) -> Result<T, FormatError> {
     Err(FormatError::malformed(format!("the JFR recording is broken: {what}")))
 }
@@ -40,13 +41,14 @@ impl<'a> Reader<'a> {
 
     /// Records that one more field value is being read. Fails if that exceeds a limit on the number of values, which protects against
     /// damaged files.
+    #[inline(always)]
     pub(crate) fn step(&mut self) -> Result<(), FormatError> {
         self.steps(1)
     }
 
     /// Records that `values` more field values are being read. Fails if that exceeds a limit on the number of values, which protects
     /// against damaged files.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn steps(&mut self, values: usize) -> Result<(), FormatError> {
         self.values += values;
         if self.values > VALUES_MAX {
@@ -75,7 +77,7 @@ impl<'a> Reader<'a> {
 
     /// Reads a JFR varint: seven bits per byte, lowest first. Unlike in protobuf's varints, a ninth byte is the last and contributes all
     /// eight bits.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn varint(&mut self) -> Result<i64, FormatError> {
         match *self.rest {
             [first, ref rest @ ..] if first < 0x80 => {
@@ -91,6 +93,7 @@ impl<'a> Reader<'a> {
         }
     }
 
+    #[inline(never)]
     fn long_varint(&mut self) -> Result<i64, FormatError> {
         let mut value = 0_u64;
         for (at, byte) in self.rest.iter().take(9).enumerate() {

@@ -8,6 +8,7 @@ use flamelake_pprof::{
     DecodeError, FunctionId, FunctionRow, LocationId, MappingId, MappingRow, ProfileHeader, ProfileTables,
     ProfileTablesBuilder, SymbolFlags,
 };
+use hashbrown::HashMap;
 
 use super::attributes::{self, Attributes, Label};
 use super::index::at;
@@ -37,6 +38,8 @@ const ATTRIBUTES_MAX: usize = 1024;
 /// Maximum total size of the profiles that are converted from one request. The result can be far larger than the request: in OTLP all
 /// profiles share one dictionary, whereas each converted profile copies the entries that it uses.
 const BYTES_MAX: usize = 256 << 20;
+
+type Copies<Id> = HashMap<i32, Id, foldhash::fast::RandomState>;
 
 /// Converts the profiles of all resources and scopes, in request order.
 pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedRequestBody, String> {
@@ -131,17 +134,17 @@ fn labels(name: &str, more: &[Label<'_>], service: &str, is_cumulative: bool) ->
     labels
 }
 
-/// Builds one profile by copying the entries that it uses from the request's dictionary. Each vector maps an index in the dictionary to the
-/// id of its copy in the new profile. 0 or `NONE` means that the entry has not been copied.
+/// Builds one profile by copying the entries that it uses from the request's dictionary. Each map leads from an index in the dictionary to
+/// the id of its copy. Vectors would make each profile as expensive as the whole dictionary, and a node's agent sends hundreds of profiles.
 struct ProfileConverter<'a> {
     tables: &'a Dictionary,
     attributes: &'a Attributes<'a>,
     kind: &'a ProfileKind,
     out: ProfileTablesBuilder,
-    strings: Vec<u32>,
-    functions: Vec<FunctionId>,
-    mappings: Vec<MappingId>,
-    locations: Vec<LocationId>,
+    strings: Copies<u32>,
+    functions: Copies<FunctionId>,
+    mappings: Copies<MappingId>,
+    locations: Copies<LocationId>,
     unknown: FunctionId,
 }
 
@@ -152,27 +155,26 @@ impl<'a> ProfileConverter<'a> {
             attributes,
             kind,
             out: ProfileTablesBuilder::new(BYTES_MAX),
-            strings: vec![0; tables.string_table.len()],
-            functions: vec![FunctionId::NONE; tables.function_table.len()],
-            mappings: vec![MappingId::NONE; tables.mapping_table.len()],
-            locations: vec![LocationId::NONE; tables.location_table.len()],
+            strings: Copies::default(),
+            functions: Copies::default(),
+            mappings: Copies::default(),
+            locations: Copies::default(),
             unknown: FunctionId::NONE,
         }
     }
 
     fn build(mut self, profile: &Profile, samples: &[&Sample], now_ns: i64) -> Result<ProfileTables, String> {
         let tables = self.tables;
+        self.reserve(samples);
+        let mut locations = Vec::new();
         for sample in samples {
             let value = self.kind.value(sample);
             let labels = self.labels(sample).map_err(text_of)?;
-            let stack = stack(tables, sample.stack_index);
-            for index in stack {
-                self.location(*index).map_err(text_of)?;
+            locations.clear();
+            for index in stack(tables, sample.stack_index) {
+                locations.extend(self.location(*index).map_err(text_of)?);
             }
-            let known = &self.locations;
-            let locations =
-                stack.iter().filter_map(|index| at(known, *index)).copied().filter(|id| *id != LocationId::NONE);
-            self.out.add_sample(locations, &[value], labels.into_iter()).map_err(text_of)?;
+            self.out.add_sample(locations.iter().copied(), &[value], labels.into_iter()).map_err(text_of)?;
         }
         let positive = |number: u64| i64::try_from(number).ok().filter(|number| *number > 0);
         let (kind, unit, period) = self.kind.period.clone();
@@ -187,9 +189,18 @@ impl<'a> ProfileConverter<'a> {
         self.out.finish(&head).map_err(text_of)
     }
 
+    /// Makes room in the maps, because growing step by step costs as much as filling them.
+    fn reserve(&mut self, samples: &[&Sample]) {
+        let depths = samples.iter().map(|sample| stack(self.tables, sample.stack_index).len());
+        let frames = depths.sum::<usize>().min(self.tables.location_table.len());
+        self.strings.reserve(frames);
+        self.functions.reserve(frames);
+        self.locations.reserve(frames);
+    }
+
     fn text(&mut self, index: i32) -> Result<u32, DecodeError> {
         let Some(text) = at(&self.tables.string_table, index) else { return Ok(0) };
-        let known = &mut self.strings[index as usize];
+        let known = self.strings.entry(index).or_default();
         if *known == 0 {
             *known = self.out.intern_string(text.as_bytes())?;
         }
@@ -221,15 +232,13 @@ impl<'a> ProfileConverter<'a> {
         Ok(labels)
     }
 
-    /// Copies a location from the request's dictionary into the new profile. Does nothing if the location does not exist or has already
-    /// been copied.
-    fn location(&mut self, index: i32) -> Result<(), DecodeError> {
-        let tables = self.tables;
-        let Some(location) =
-            at(&tables.location_table, index).filter(|_| self.locations[index as usize] == LocationId::NONE)
-        else {
-            return Ok(());
-        };
+    /// Copies a location from the request's dictionary into the new profile, unless it is there already. Returns `None` if the location
+    /// does not exist.
+    fn location(&mut self, index: i32) -> Result<Option<LocationId>, DecodeError> {
+        if let Some(known) = self.locations.get(&index) {
+            return Ok(Some(*known));
+        }
+        let Some(location) = at(&self.tables.location_table, index) else { return Ok(None) };
         let is_named = |line: &&Line| line.function_index != 0 && self.name(line.function_index) != 0;
         let named: Vec<&Line> = location.lines.iter().filter(is_named).collect();
         let mut mapping = MappingId::NONE;
@@ -244,8 +253,9 @@ impl<'a> ProfileConverter<'a> {
                 lines.push((function, line.line));
             }
         }
-        self.locations[index as usize] = self.out.add_location(mapping, location.address, lines.into_iter())?;
-        Ok(())
+        let id = self.out.add_location(mapping, location.address, lines.into_iter())?;
+        self.locations.insert(index, id);
+        Ok(Some(id))
     }
 
     /// Returns the string index of the function's name, or of its system name if the name is missing. Returns 0 if both are missing.
@@ -257,16 +267,18 @@ impl<'a> ProfileConverter<'a> {
 
     fn function(&mut self, index: i32) -> Result<Option<FunctionId>, DecodeError> {
         let Some(function) = at(&self.tables.function_table, index) else { return Ok(None) };
-        if self.functions[index as usize] == FunctionId::NONE {
-            let row = FunctionRow {
-                name: self.text(self.name(index))?,
-                system_name: self.text(function.system_name_strindex)?,
-                filename: self.text(function.filename_strindex)?,
-                start_line: function.start_line,
-            };
-            self.functions[index as usize] = self.out.add_function(row)?;
+        if let Some(known) = self.functions.get(&index) {
+            return Ok(Some(*known));
         }
-        Ok(Some(self.functions[index as usize]))
+        let row = FunctionRow {
+            name: self.text(self.name(index))?,
+            system_name: self.text(function.system_name_strindex)?,
+            filename: self.text(function.filename_strindex)?,
+            start_line: function.start_line,
+        };
+        let id = self.out.add_function(row)?;
+        self.functions.insert(index, id);
+        Ok(Some(id))
     }
 
     /// Returns the placeholder function for unknown stack frames. Such frames are kept, so that the
@@ -293,10 +305,9 @@ impl<'a> ProfileConverter<'a> {
             line_numbers: functions && lines.iter().all(|line| line.line > 0),
             inline_frames: lines.len() > 1,
         };
-        let at = location.mapping_index as usize;
-        if self.mappings[at] != MappingId::NONE {
-            self.out.update_mapping_flags(self.mappings[at], known);
-            return Ok(self.mappings[at]);
+        if let Some(&id) = self.mappings.get(&location.mapping_index) {
+            self.out.update_mapping_flags(id, known);
+            return Ok(id);
         }
         let of_mapping = |id: &str| self.attributes.labels_at(&source.attribute_indices).find(|label| label.0 == id);
         let build_id = BUILD_IDS.into_iter().find_map(of_mapping);
@@ -307,8 +318,9 @@ impl<'a> ProfileConverter<'a> {
             filename: self.text(source.filename_strindex)?,
             build_id: build_id.map_or(Ok(0), |(_, value)| self.out.intern_string(value.as_bytes()))?,
         };
-        self.mappings[at] = self.out.add_mapping(row, known)?;
-        Ok(self.mappings[at])
+        let id = self.out.add_mapping(row, known)?;
+        self.mappings.insert(location.mapping_index, id);
+        Ok(id)
     }
 }
 
