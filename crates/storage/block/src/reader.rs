@@ -500,12 +500,12 @@ impl BlockReader {
         let rows = [self.rows(part, Table::Stacks)?];
         let node_rows = [self.rows(part, Table::FunctionStacks)?];
         let function_rows = [self.rows(part, Table::Functions)?];
-        let (stacks, nodes, functions) = tokio::try_join!(
+        let (mut stacks, mut nodes, functions) = tokio::try_join!(
             tables.0.read(&["fnstack"], &rows),
             tables.1.read(&["up", "function"], &node_rows),
             tables.2.read(&["name"], &function_rows),
         )?;
-        FunctionTree::decode(&stacks, &nodes, &functions)
+        FunctionTree::decode(&mut stacks, &mut nodes, &functions)
     }
 
     async fn read_functions(&self, part: u16) -> Result<Arc<BlockSymbols>, ReadError> {
@@ -531,12 +531,12 @@ impl BlockReader {
                 _ => Ok(None),
             }
         };
-        let (stacks, frames, functions) = tokio::try_join!(
+        let (mut stacks, frames, functions) = tokio::try_join!(
             stacks,
             tables.1.read(&FRAME_COLUMNS, &frame_rows),
             tables.2.read(&["system_name", "filename", "start_line"], &function_rows),
         )?;
-        LocationTable::decode(stacks.as_ref(), &frames, &functions)
+        LocationTable::decode(stacks.as_mut(), &frames, &functions)
     }
 
     fn count_cached_samples(&self, samples: &Samples) {
@@ -560,8 +560,8 @@ impl BlockReader {
         let stack_count = u32::try_from(stacks.end - stacks.start).unwrap_or(u32::MAX);
         let table = self.table(table).await?;
         let columns = table.present_columns(columns, rows);
-        let read = table.read(&column_names(columns), rows).await?;
-        Samples::decode(&read, columns, stack_count)
+        let mut read = table.read(&column_names(columns), rows).await?;
+        Samples::decode(&mut read, columns, stack_count)
     }
 
     /// Reads the samples of the profiles in `batch`, passes them to `sink`, and also returns them.

@@ -36,18 +36,18 @@ impl Samples {
     /// Decodes samples, and checks that every stack id is below `stack_count`. The caller must still multiply the values by the scale
     /// factor of their series.
     pub(super) fn decode(
-        columns: &Columns<'_>,
+        columns: &mut Columns<'_>,
         wanted: OptionalSampleColumns,
         stack_count: u32,
     ) -> Result<Self, ReadError> {
-        let stacks = columns.numbers::<UInt32Type>("stack")?;
+        let stacks = columns.take_numbers::<UInt32Type>("stack")?;
         // Taking the maximum is one pass without branches, which is faster than a scan that stops early.
         if stacks.iter().copied().max().is_some_and(|stack| stack >= stack_count) {
             return Err(columns.damaged("a sample refers to a stack that does not exist"));
         }
         Ok(Self {
             stacks,
-            values: columns.numbers::<Int64Type>("value")?,
+            values: columns.take_numbers::<Int64Type>("value")?,
             spans: if wanted.spans { columns.numbers_or::<UInt64Type>("span_id", 0)? } else { Vec::new() },
             traces: if wanted.traces { traces(columns)? } else { Vec::new() },
         })

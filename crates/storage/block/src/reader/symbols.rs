@@ -115,13 +115,13 @@ const TOO_MUCH_TEXT: &str = "the symbol names of a partition exceed 4 GiB";
 impl FunctionTree {
     /// Decodes the columns `stacks(fnstack)`, `fnstacks(up, function)` and `functions(name)`.
     pub(super) fn decode(
-        stacks: &Columns<'_>,
-        nodes: &Columns<'_>,
+        stacks: &mut Columns<'_>,
+        nodes: &mut Columns<'_>,
         functions: &Columns<'_>,
     ) -> Result<Self, ReadError> {
         let (names, function_names) = names(functions)?;
         let node_parents = parents(nodes)?;
-        let mut node_names = nodes.numbers::<UInt32Type>("function")?;
+        let mut node_names = nodes.take_numbers::<UInt32Type>("function")?;
         for (node, name) in node_names.iter_mut().enumerate().skip(1) {
             *name = *function_names.get(*name as usize).ok_or_else(|| {
                 nodes.damaged(format!("call tree node {node} refers to function {name}, which does not exist"))
@@ -131,7 +131,7 @@ impl FunctionTree {
         if let Some(root) = node_names.first_mut() {
             *root = 0;
         }
-        let stack_nodes = stacks.numbers::<UInt32Type>("fnstack")?;
+        let stack_nodes = stacks.take_numbers::<UInt32Type>("fnstack")?;
         if stack_nodes.is_empty() {
             return Err(stacks.damaged(NO_ROOT));
         }
@@ -188,8 +188,8 @@ pub(super) fn each_function(
 }
 
 /// Computes each node's parent from the column `up`, which holds the node's id minus its parent's id. The root is its own parent.
-fn parents(columns: &Columns<'_>) -> Result<Vec<u32>, ReadError> {
-    let mut parents = columns.numbers::<UInt32Type>("up")?;
+fn parents(columns: &mut Columns<'_>) -> Result<Vec<u32>, ReadError> {
+    let mut parents = columns.take_numbers::<UInt32Type>("up")?;
     for (node, up) in parents.iter_mut().enumerate() {
         let is_good = if node == 0 { *up == 0 } else { *up > 0 && *up as usize <= node };
         if !is_good {
@@ -207,7 +207,7 @@ impl LocationTable {
     /// Decodes the columns `stacks(up, location)` and `functions(system_name, filename, start_line)`, and the table `frames`. Without
     /// `stacks`, the location tree stays empty.
     pub(super) fn decode(
-        stacks: Option<&Columns<'_>>,
+        stacks: Option<&mut Columns<'_>>,
         frames: &Columns<'_>,
         functions: &Columns<'_>,
     ) -> Result<Self, ReadError> {
@@ -226,7 +226,7 @@ impl LocationTable {
         out.texts = texts.texts;
         let Some(stacks) = stacks else { return Ok(out) };
         out.stack_parents = parents(stacks)?;
-        out.stack_locations = stacks.numbers::<UInt32Type>("location")?;
+        out.stack_locations = stacks.take_numbers::<UInt32Type>("location")?;
         if let Some(bad) =
             out.stack_locations.iter().skip(1).position(|location| *location as usize >= out.locations.len())
         {

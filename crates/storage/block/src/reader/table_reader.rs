@@ -22,8 +22,8 @@ use super::windows::{Window, Windows};
 
 /// A file up to this size is read whole, once, and stays in memory.
 const KEPT_FILE_BYTES_MAX: u64 = 256 * 1024;
-/// Number of rows that the Parquet reader decodes per batch.
-const BATCH_ROWS: usize = 64 * 1024;
+/// Number of rows that the Parquet reader decodes per batch. Most reads fit in one, which [`Columns::take_numbers`] need not copy.
+const BATCH_ROWS: usize = 1024 * 1024;
 /// Maximum number of rows that are decoded on the caller's thread. Larger reads run on the blocking thread pool.
 const INLINE_ROWS_MAX: u64 = 128 * 1024;
 
@@ -333,6 +333,23 @@ impl Columns<'_> {
             out.extend_from_slice(part.values());
         }
         Ok(out)
+    }
+
+    /// Like [`numbers`](Self::numbers), but hands over the decoder's own array if it can. The column cannot be read again.
+    pub(super) fn take_numbers<P: arrow_array::ArrowPrimitiveType>(
+        &mut self,
+        name: &str,
+    ) -> Result<Vec<P::Native>, ReadError> {
+        let values = match self.parts::<arrow_array::PrimitiveArray<P>>(name)?[..] {
+            [only] if only.null_count() == 0 => only.values().clone(),
+            _ => return self.numbers::<P>(name),
+        };
+        // The array becomes a vector without a copy only if nothing else refers to it.
+        let batch = &mut self.batches[0];
+        if let Ok(column) = batch.schema_ref().index_of(name) {
+            batch.remove_column(column);
+        }
+        Ok(values.into())
     }
 
     /// Returns a numeric column as one vector, with nulls replaced by `none`. The vector is empty if all values are null.

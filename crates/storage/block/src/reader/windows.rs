@@ -10,10 +10,11 @@ use std::ops::Range;
 use arrow_array::RecordBatch;
 use parking_lot::Mutex;
 
-/// Maximum number of rows in a window, the range of rows that is decoded at once for several small reads.
-const WINDOW_ROWS: u64 = 4096;
-/// A read of up to this many rows also decodes and caches the following rows. Larger reads decode only their own rows.
-const NARROW_ROWS_MAX: u64 = 512;
+/// A window, the range of rows that is decoded at once, has room for this many reads like its first one.
+const READS_PER_WINDOW: u64 = 16;
+const WINDOW_ROWS_MIN: u64 = 4096;
+/// The rows of four pages. A read of more than one page shares little with its neighbours, and decodes only its own rows.
+const WINDOW_ROWS_MAX: u64 = 32 * 1024;
 /// The number of decoded ranges of rows that are cached per table and CPU core. The cache grows with the number of cores, because each core
 /// reads different partitions. Otherwise the cores would evict each other's rows.
 const WINDOWS_PER_CORE: usize = 2;
@@ -46,9 +47,11 @@ impl Windows {
     pub(super) fn window_for(&self, columns: &[&str], rows: &Range<u64>) -> Option<Range<u64>> {
         let after = self.rows.partition_point(|fetched| fetched.start <= rows.start);
         let fetched = after.checked_sub(1).map(|at| &self.rows[at]).filter(|fetched| rows.end <= fetched.end)?;
-        let is_narrow = rows.end - rows.start <= NARROW_ROWS_MAX;
+        let count = rows.end - rows.start;
+        let is_narrow = count <= WINDOW_ROWS_MAX / 4;
+        let window_rows = count.saturating_mul(READS_PER_WINDOW).clamp(WINDOW_ROWS_MIN, WINDOW_ROWS_MAX);
         let has_columns = columns.iter().all(|column| self.columns.contains(column));
-        (is_narrow && has_columns).then(|| rows.start..fetched.end.min(rows.start + WINDOW_ROWS))
+        (is_narrow && has_columns).then(|| rows.start..fetched.end.min(rows.start + window_rows))
     }
 
     /// Returns the requested columns and rows if they are within one of the cached ranges of decoded rows.
