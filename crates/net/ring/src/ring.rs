@@ -6,7 +6,6 @@ use std::time::Duration;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::{SupervisorError, boxed};
 use prometheus::Registry;
-use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
@@ -128,11 +127,6 @@ impl RingHandle {
         self.store.granted_ttl(self.shared.config.lease_ttl)
     }
 
-    /// Returns a channel that signals each change of the member list. The value in the channel is irrelevant.
-    pub(crate) fn subscribe_to_changes(&self) -> watch::Receiver<u64> {
-        self.shared.changed()
-    }
-
     /// Like [`snapshot`](Self::snapshot), but returns `None` if the member list may lack a member. That is so in three cases:
     ///
     /// - This process is not registered.
@@ -149,16 +143,14 @@ impl RingHandle {
 
     /// Waits for a snapshot that satisfies the predicate, and returns it. The caller must apply a timeout.
     pub async fn wait_for_snapshot(&self, predicate: impl Fn(&RingSnapshot) -> bool) -> Arc<RingSnapshot> {
-        let mut changed = self.subscribe_to_changes();
         loop {
+            // This comes first, so that a change during the check is not missed.
+            let changed = self.shared.changed.notified();
             let snapshot = self.snapshot();
             if predicate(&snapshot) {
                 return snapshot;
             }
-            // This cannot fail, because `self` owns the sender.
-            if changed.changed().await.is_err() {
-                return snapshot;
-            }
+            changed.await;
         }
     }
 

@@ -9,7 +9,7 @@ use arc_swap::ArcSwap;
 use flamelake_runtime::BackgroundTasks;
 use flamelake_runtime::clock::{MonotonicAndWallTime, SharedClock};
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::Notify;
 use tracing::{info, warn};
 use ulid::Ulid;
 
@@ -26,7 +26,9 @@ pub(crate) struct Shared {
     pub(crate) clock: SharedClock,
     pub(crate) metrics: Metrics,
     snapshot: ArcSwap<RingSnapshot>,
-    changed: watch::Sender<u64>,
+    /// Notified after each change of `snapshot`. A `watch` channel would wake its waiters in a random order, which a simulation cannot
+    /// repeat.
+    pub(crate) changed: Notify,
     state: Mutex<ReaderState>,
     /// Notified when this process's registration or liveness record is missing from the member store. Also notified when another process
     /// with the same member id has overwritten them.
@@ -80,7 +82,7 @@ impl Shared {
             clock,
             metrics,
             snapshot: ArcSwap::from_pointee(RingSnapshot::default()),
-            changed: watch::Sender::new(0),
+            changed: Notify::new(),
             state: Mutex::default(),
             own_keys_changed: Notify::new(),
             tasks: BackgroundTasks::default(),
@@ -108,10 +110,6 @@ impl Shared {
             &self.clock,
         );
         (is_healthy && is_vouched_for && state.held_since.is_none()).then_some(snapshot)
-    }
-
-    pub(crate) fn changed(&self) -> watch::Receiver<u64> {
-        self.changed.subscribe()
     }
 
     /// Returns the member store's keys as they were last read.
@@ -205,7 +203,7 @@ impl Shared {
             info!(epoch = next.member_list_version(), members, healthy, "the ring changed");
         }
         self.snapshot.store(Arc::new(next));
-        self.changed.send_modify(|count| *count = count.wrapping_add(1));
+        self.changed.notify_waiters();
     }
 
     /// Returns the members that count as lost: those that have been down for at least `ring.forget-after`, and those whose recovery an

@@ -22,7 +22,7 @@ pub(crate) struct Cluster {
 pub(crate) fn instance(id: &str, log_url: Option<&str>) -> MemberIdentity {
     MemberIdentity {
         id: MemberId::parse(id).unwrap(),
-        incarnation: Ulid::new(),
+        incarnation: Ulid::generate(),
         roles: vec![ClusterRole::Ingester, ClusterRole::StoreGateway],
         address: format!("{id}:9095"),
         zone: String::new(),
@@ -168,10 +168,11 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
         let handle = handle.clone();
         let seen = std::sync::Arc::clone(&seen);
         tokio::spawn(async move {
-            let mut changed = handle.subscribe_to_changes();
-            while changed.changed().await.is_ok() {
-                seen.lock().unwrap().push(ids(&handle.snapshot()).contains(&"b"));
-            }
+            let note_and_go_on = |snapshot: &RingSnapshot| {
+                seen.lock().unwrap().push(ids(snapshot).contains(&"b"));
+                false
+            };
+            handle.wait_for_snapshot(note_and_go_on).await;
         })
     };
     cluster.store.simulate_data_loss();
