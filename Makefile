@@ -16,10 +16,10 @@ DATA ?= ./data
 SERVER_ARGS = --target=all --storage.filesystem.dir=$(DATA) $(ARGS)
 IS_MAC := $(filter Darwin,$(shell uname -s))
 # The tests of connections read a server's memory and open files from /proc, which macOS lacks.
-NOT_PORTABLE := $(if $(IS_MAC),test(/^connections::/),none())
+NOT_PORTABLE := $(if $(IS_MAC),test(/^limits::connections::/),none())
 # The Rust tests that read ../shared, which is not part of the repository. `make golden` runs these, and `make test` all others.
 GOLDEN_TESTS := \
-  (binary(it) & test(/^(golden|cluster_golden|real_input)::/)) \
+  (binary(it) & test(/::(golden|cluster_golden|corpus)::/)) \
   | (binary(it) & test(/what_the_node_sdk_sends|real_files_(keep|have)_their|for_the_corpus|real_curves_of_traffic|real_profiles_are_uploaded/)) \
   | (package(flamelake-pprof) & test(/^corpus::/)) \
   | (package(flamelake-formats) & test(/^real_files::|real_recordings_say_what|a_recorded_request_is_taken/)) \

@@ -8,7 +8,7 @@ use flamelake_api::push::v1::{PushRequest, PushResponse, RawProfileSeries, RawSa
 use flamelake_api::types::v1::LabelPair;
 use flamelake_testkit::ProfileBuilder;
 use rand::rngs::StdRng;
-use rand::{RngCore as _, SeedableRng as _};
+use rand::{Rng as _, SeedableRng as _};
 
 use crate::client::RpcResult;
 use crate::{Client, Protocol};

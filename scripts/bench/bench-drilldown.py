@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Response time and bytes of every request that a page of Grafana's Profiles Drilldown sends, after the load of docs/benchmarks.md.
-Requests are those of integration-tests/tests/it/grafana.rs: the app's own in JSON, and the data source's in protobuf. One at a time, warm, the
+Requests are those of integration-tests/tests/it/compatibility/grafana.rs: the app's own in JSON, and the data source's in protobuf. One at a time, warm, the
 median of RUNS. The range moves by 15 seconds with each run.
 Usage: scripts/bench/bench-drilldown.py [--runs RUNS, default 15] [--cold [--latency 250]] [SCALE..., default 1]. FLAMELAKE_BIN names another server.
 --cold: what each request costs a server that was just started: GETs of the object store, rounds of them one after the other, and milliseconds.

@@ -6,4 +6,4 @@ cd "$(dirname "$0")/../.."
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$HOME/.cache/flamelake/target}" PATH="$HOME/.cache/flamelake/tools-venv/bin:$PATH"
 for step in runner etcd_server faketime s3; do scripts/lib/install-tools.sh "$step"; done
 FLAMELAKE_TEST_S3=versitygw cargo nextest run --cargo-profile local --locked --workspace \
-  --filterset 'test(/^s3::|^arbiter::|^cluster|^lost_ingester::|^single_server::|^tls::|a_store_that_is_down/)'
+  --filterset 'test(/^(\w+::)?(s3|arbiter|cluster\w*|lost_ingester|single_server|tls)::|a_store_that_is_down/)'

@@ -1,5 +1,5 @@
 // Divides the files of `specs` into Playwright projects. `make test` runs the projects side by side, each as one test of
-// integration-tests/tests/it/web_page.rs. Only `corpus` needs data from outside the repository, so `make golden` runs it.
+// integration-tests/tests/it/causes/web_page.rs. Only `corpus` needs data from outside the repository, so `make golden` runs it.
 //
 // A project should take no more than about two minutes of CPU time. Keep files together that use the same server, because each project
 // starts and seeds its own.

@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { DEFAULT_PROJECT, SPECS_BY_PROJECT } from '../e2e/projects.mjs';
 
 test('each Playwright project has one Rust test', () => {
-  const rust = readFileSync(new URL('../../integration-tests/tests/it/web_page.rs', import.meta.url), 'utf8');
+  const rust = readFileSync(new URL('../../integration-tests/tests/it/causes/web_page.rs', import.meta.url), 'utf8');
   const calls = rust.matchAll(/^#\[test\]\nfn .*\n +run_browser_tests\("(.+)"\)$/gm);
   const projects = [...Object.keys(SPECS_BY_PROJECT), DEFAULT_PROJECT];
   expect(Array.from(calls, ([, project]) => project).sort()).toEqual(projects.sort());

@@ -1,0 +1,8 @@
+//! People and assistants are led to the cause of an incident, and nothing is blamed in a healthy service.
+
+mod compare;
+mod findings;
+mod investigations;
+mod leads;
+mod mcp;
+mod web_page;

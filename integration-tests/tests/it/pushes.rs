@@ -1,0 +1,15 @@
+//! Every format and every sender is accepted, and keeps its values and names.
+
+mod corpus;
+mod datadog;
+mod debuginfo;
+mod debuginfod;
+mod files;
+mod ingest;
+pub(crate) mod otlp;
+mod pprof_files;
+mod pull;
+mod pushed_values;
+mod recorded_profiles;
+mod sdks;
+mod source_maps;
