@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.5.0-2b6036fe
+defaultsOf: 0.6.0-2b6036fe
 nameOverride: ""
 fullnameOverride: ""
 architecture:
