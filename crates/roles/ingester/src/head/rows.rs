@@ -112,11 +112,13 @@ pub(crate) struct SeriesHead {
     pub(crate) chunks: Vec<Arc<Chunk>>,
     pub(crate) min_time_ns: i64,
     pub(crate) max_time_ns: i64,
+    /// Whether the profiles arrived in the order of their times, as they usually do.
+    is_in_order: bool,
 }
 
 impl SeriesHead {
     pub(crate) fn new(labels: Labels) -> Self {
-        Self { labels, chunks: Vec::new(), min_time_ns: i64::MAX, max_time_ns: i64::MIN }
+        Self { labels, chunks: Vec::new(), min_time_ns: i64::MAX, max_time_ns: i64::MIN, is_in_order: true }
     }
 
     /// Returns the times of the first and the last profile within `times`. Without such profiles, the span overlaps no range.
@@ -125,13 +127,19 @@ impl SeriesHead {
             return [self.min_time_ns, self.max_time_ns];
         }
         let all = self.chunks.iter().flat_map(|chunk| &chunk.profiles).map(|row| row.time_ns);
+        let mut within = all.filter(|time| times.contains(time));
         let widen = |[first, last]: [i64; 2], time: i64| [first.min(time), last.max(time)];
-        all.filter(|time| times.contains(time)).fold([i64::MAX, i64::MIN], widen)
+        if self.is_in_order {
+            let ends = [within.next(), within.next_back()];
+            return ends.into_iter().flatten().fold([i64::MAX, i64::MIN], widen);
+        }
+        within.fold([i64::MAX, i64::MIN], widen)
     }
 
     /// Appends a profile. Returns the number of bytes by which the series grew.
     pub(crate) fn append(&mut self, seq: u64, new: &ProfileSamples) -> usize {
         let Some(row) = new.row else { return 0 };
+        self.is_in_order &= self.max_time_ns <= row.time_ns;
         self.min_time_ns = self.min_time_ns.min(row.time_ns);
         self.max_time_ns = self.max_time_ns.max(row.time_ns);
         let is_full = !self.chunks.last().is_some_and(|chunk| chunk.has_room(new.stacks.len()));
@@ -147,5 +155,34 @@ impl SeriesHead {
     /// Estimated memory of the series itself, excluding its rows.
     pub(crate) fn base_bytes(&self) -> usize {
         size_of::<Self>() + 64 + self.labels.iter().map(|l| 64 + l.name.len() + l.value.len()).sum::<usize>()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_model::ProfileId;
+
+    use super::*;
+
+    #[test]
+    fn the_span_within_a_range_does_not_depend_on_the_order_of_arrival() {
+        for arrivals in [[10, 20, 30, 40], [30, 10, 40, 20], [10, 20, 40, 30]] {
+            let mut series = SeriesHead::new(Labels::default());
+            for time_ns in arrivals {
+                let id = ProfileId([0; 16]);
+                let row = Some(ProfileRow {
+                    time_ns,
+                    id,
+                    duration_ns: 0,
+                    period: 0,
+                    total: 0,
+                    samples_start: 0,
+                    samples_end: 0,
+                });
+                series.append(1, &ProfileSamples { row, ..ProfileSamples::default() });
+            }
+            let spans = [0..=50, 15..=40, 10..=35, 15..=25, 21..=29].map(|times| series.time_span_within(&times));
+            assert_eq!(spans, [[10, 40], [20, 40], [10, 30], [20, 20], [i64::MAX, i64::MIN]], "{arrivals:?}");
+        }
     }
 }
