@@ -103,6 +103,40 @@ fn count_frames(symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -
     frames
 }
 
+/// Lists the `(stack, sum)` pairs so that the stacks below each node of the tree are adjacent.
+fn list_in_tree_order(symbols: &dyn SymbolSource, sums: &StackSums) -> Vec<(u32, i64)> {
+    let mut values = Vec::new();
+    sums.for_each_sum(|stack, sum| values.push((stack, sum)));
+    // A block numbers its stacks in that order. An ingester's table numbers them as they arrive.
+    if symbols.trie().is_some() {
+        return values;
+    }
+    let mut counts = vec![0_u32; symbols.stack_count() as usize];
+    values.iter().for_each(|(stack, _)| counts[*stack as usize] += 1);
+    for stack in (1..symbols.stack_count()).rev() {
+        if counts[stack as usize] > 0 {
+            counts[symbols.stack_parent(stack) as usize] += counts[stack as usize];
+        }
+    }
+    // Each node takes room for its subtree from its parent, which has a smaller id. Its count then becomes its own next free place.
+    let mut places = counts;
+    places[0] = 0;
+    for stack in 1..symbols.stack_count() {
+        let count = places[stack as usize];
+        if count > 0 {
+            let parent = symbols.stack_parent(stack) as usize;
+            places[stack as usize] = places[parent];
+            places[parent] += count;
+        }
+    }
+    let mut ordered = vec![(0, 0); values.len()];
+    for (stack, sum) in values {
+        ordered[places[stack as usize] as usize] = (stack, sum);
+        places[stack as usize] += 1;
+    }
+    ordered
+}
+
 /// Maximum number of profile ids that are remembered, so that a profile that was split into several series is counted once. Beyond this
 /// limit, a profile is counted once for each of its series.
 const PROFILES_SEEN_MAX: usize = 1 << 20;
@@ -163,15 +197,15 @@ impl<'a> SymbolTranslator<'a> {
     /// Adds the stacks that start with the call path in `site` to `builder`. If `leaf` is given, that location is appended to each stack as
     /// its innermost frame.
     fn add(&mut self, sums: &StackSums, site: &CallSite, leaf: Option<u32>, builder: &mut PprofBuilder) {
-        // `path` and `locations` hold the nodes and locations of the previous stack, starting at the root. Stacks with neighbouring ids
+        // `path` and `locations` hold the nodes and locations of the previous stack, starting at the root. Neighbours in the tree
         // usually share a long prefix, which then need not be translated again.
         let mut path = Vec::<u32>::new();
         let mut locations = Vec::new();
         let mut fresh = Vec::new();
         let mut leaf_first = Vec::new();
-        sums.for_each_sum(|stack, sum| {
+        for (stack, sum) in list_in_tree_order(self.symbols, sums) {
             if !site.accepts_stack(self.symbols, stack) {
-                return;
+                continue;
             }
             let mut node = stack;
             loop {
@@ -194,7 +228,7 @@ impl<'a> SymbolTranslator<'a> {
             leaf_first.extend(leaf);
             leaf_first.extend(locations.iter().rev());
             builder.add_sample(&leaf_first, sum);
-        });
+        }
     }
 
     fn location(&mut self, location: u32, builder: &mut PprofBuilder) -> u32 {
@@ -267,4 +301,25 @@ fn slot<T: Copy>(slots: &mut Vec<Option<T>>, id: u32) -> &mut Option<T> {
         slots.resize(id + 1, None);
     }
     &mut slots[id]
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_symbols::SymbolTable;
+    use flamelake_testkit::ProfileFrameBuilder;
+
+    use super::*;
+
+    #[test]
+    fn stacks_that_arrived_apart_are_listed_beside_their_relatives() {
+        let folded = "a;b;c 1\nx;y 2\na;d 3\nx 4\na;b;e 5\nx;z 6";
+        let mut table = SymbolTable::new();
+        let mut stacks = Vec::new();
+        table.intern_profile_symbols(&ProfileFrameBuilder::cpu("shop").folded_stacks(folded).build(), &mut stacks);
+        let mut sums = vec![0; table.stack_count() as usize];
+        (1..).zip(stacks).for_each(|(value, stack)| sums[stack as usize] = value);
+
+        let listed = list_in_tree_order(&table.snapshot(), &StackSums::Dense(sums));
+        assert_eq!(Vec::from_iter(listed.into_iter().map(|(_, value)| value)), [1, 5, 3, 2, 6, 4]);
+    }
 }
