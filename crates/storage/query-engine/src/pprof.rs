@@ -2,8 +2,8 @@
 //! those stacks that have a value.
 
 mod filtered;
+mod used_stacks;
 
-use std::cmp::Ordering;
 use std::collections::HashSet;
 
 use flamelake_model::ProfileId;
@@ -17,6 +17,7 @@ use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_symbols::{FunctionAndLineNumber, SymbolDetailLevel, SymbolSource};
 
 use self::filtered::FilteredExport;
+use self::used_stacks::UsedStacks;
 use crate::call_site::CallSite;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
@@ -62,17 +63,16 @@ pub(crate) async fn export_pprof(
         if let Some(TruncatedStacks { whole, cut }) =
             shown.as_ref().and_then(|paths| paths.truncate_stacks(&*symbols, &sums, &site))
         {
-            translator.add(&whole, &CallSite::Everything, None, &mut builder);
+            translator.add(&UsedStacks::new(&*symbols, &whole, &CallSite::Everything), None, &mut builder);
             let mark = builder.intern_truncation_marker();
-            translator.add(&cut, &CallSite::Everything, Some(mark), &mut builder);
+            translator.add(&UsedStacks::new(&*symbols, &cut, &CallSite::Everything), Some(mark), &mut builder);
             charge.resize_to_bytes(builder.memory_bytes()).await;
         } else {
+            let stacks = UsedStacks::new(&*symbols, &sums, &site);
             // Reserve memory before writing the stacks. A block stores common stack prefixes once, but pprof lists each stack in full, so
             // even one partition can need a lot.
-            charge
-                .resize_to_bytes(builder.memory_bytes() + count_frames(&*symbols, &sums, &site) * size_of::<u32>())
-                .await;
-            translator.add(&sums, &site, None, &mut builder);
+            charge.resize_to_bytes(builder.memory_bytes() + stacks.count_frames() * size_of::<u32>()).await;
+            translator.add(&stacks, None, &mut builder);
         }
         covered.add(source, &partition, &series_filter, filter).await?;
         yield_to_other_tasks().await;
@@ -82,59 +82,6 @@ pub(crate) async fn export_pprof(
     // size on top against the query's memory limit.
     charge.resize_to_bytes(builder.memory_bytes() / 2 * 3).await;
     Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })
-}
-
-/// Returns the total number of frames in the stacks that the export will write, to estimate their memory. Returns 0 if the partition has so
-/// few stacks that their memory does not matter.
-fn count_frames(symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -> usize {
-    const STACKS_MIN: u32 = 4096;
-    if symbols.stack_count() < STACKS_MIN {
-        return 0;
-    }
-    // A parent always has a smaller id than its children, so one pass in order of id computes all depths.
-    let mut depths = vec![0_u32; symbols.stack_count() as usize];
-    for stack in 1..symbols.stack_count() {
-        depths[stack as usize] = depths[symbols.stack_parent(stack) as usize] + 1;
-    }
-    let mut frames = 0;
-    sums.for_each_sum(|stack, _| {
-        frames += if site.accepts_stack(symbols, stack) { depths[stack as usize] as usize } else { 0 }
-    });
-    frames
-}
-
-/// Lists the `(stack, sum)` pairs so that the stacks below each node of the tree are adjacent.
-fn list_in_tree_order(symbols: &dyn SymbolSource, sums: &StackSums) -> Vec<(u32, i64)> {
-    let mut values = Vec::new();
-    sums.for_each_sum(|stack, sum| values.push((stack, sum)));
-    // A block numbers its stacks in that order. An ingester's table numbers them as they arrive.
-    if symbols.trie().is_some() {
-        return values;
-    }
-    let mut counts = vec![0_u32; symbols.stack_count() as usize];
-    values.iter().for_each(|(stack, _)| counts[*stack as usize] += 1);
-    for stack in (1..symbols.stack_count()).rev() {
-        if counts[stack as usize] > 0 {
-            counts[symbols.stack_parent(stack) as usize] += counts[stack as usize];
-        }
-    }
-    // Each node takes room for its subtree from its parent, which has a smaller id. Its count then becomes its own next free place.
-    let mut places = counts;
-    places[0] = 0;
-    for stack in 1..symbols.stack_count() {
-        let count = places[stack as usize];
-        if count > 0 {
-            let parent = symbols.stack_parent(stack) as usize;
-            places[stack as usize] = places[parent];
-            places[parent] += count;
-        }
-    }
-    let mut ordered = vec![(0, 0); values.len()];
-    for (stack, sum) in values {
-        ordered[places[stack as usize] as usize] = (stack, sum);
-        places[stack as usize] += 1;
-    }
-    ordered
 }
 
 /// Maximum number of profile ids that are remembered, so that a profile that was split into several series is counted once. Beyond this
@@ -194,40 +141,23 @@ impl<'a> SymbolTranslator<'a> {
         Self { symbols, mappings: Vec::new(), functions: Vec::new(), locations: Vec::new(), is_for_compiler }
     }
 
-    /// Adds the stacks that start with the call path in `site` to `builder`. If `leaf` is given, that location is appended to each stack as
-    /// its innermost frame.
-    fn add(&mut self, sums: &StackSums, site: &CallSite, leaf: Option<u32>, builder: &mut PprofBuilder) {
-        // `path` and `locations` hold the nodes and locations of the previous stack, starting at the root. Neighbours in the tree
-        // usually share a long prefix, which then need not be translated again.
-        let mut path = Vec::<u32>::new();
-        let mut locations = Vec::new();
-        let mut fresh = Vec::new();
-        let mut leaf_first = Vec::new();
-        for (stack, sum) in list_in_tree_order(self.symbols, sums) {
-            if !site.accepts_stack(self.symbols, stack) {
+    /// Adds the stacks to `builder`. If `leaf` is given, that location is appended to each stack as its innermost frame.
+    fn add(&mut self, stacks: &UsedStacks, leaf: Option<u32>, builder: &mut PprofBuilder) {
+        // pprof lists a stack from its leaf, so the current path grows from the end of this buffer towards its start.
+        let mut path = vec![0; stacks.depth_max() + 1];
+        for node in stacks.nodes() {
+            let mut start = path.len() - node.depth as usize;
+            if node.depth > 0 {
+                path[start] = self.location(node.location, builder);
+            }
+            if node.sum == 0 {
                 continue;
             }
-            let mut node = stack;
-            loop {
-                // Walk up to the common ancestor. Parents have smaller ids, so the node with the larger id cannot be part of the shared
-                // prefix.
-                match path.last().copied().unwrap_or(0).cmp(&node) {
-                    Ordering::Equal => break,
-                    Ordering::Greater => drop((path.pop(), locations.pop())),
-                    Ordering::Less => {
-                        fresh.push((node, self.location(self.symbols.stack_location(node), builder)));
-                        node = self.symbols.stack_parent(node);
-                    }
-                }
+            if let Some(leaf) = leaf {
+                start -= 1;
+                path[start] = leaf;
             }
-            for (node, location) in fresh.drain(..).rev() {
-                path.push(node);
-                locations.push(location);
-            }
-            leaf_first.clear();
-            leaf_first.extend(leaf);
-            leaf_first.extend(locations.iter().rev());
-            builder.add_sample(&leaf_first, sum);
+            builder.add_sample(&path[start..], node.sum);
         }
     }
 
@@ -301,25 +231,4 @@ fn slot<T: Copy>(slots: &mut Vec<Option<T>>, id: u32) -> &mut Option<T> {
         slots.resize(id + 1, None);
     }
     &mut slots[id]
-}
-
-#[cfg(test)]
-mod tests {
-    use flamelake_symbols::SymbolTable;
-    use flamelake_testkit::ProfileFrameBuilder;
-
-    use super::*;
-
-    #[test]
-    fn stacks_that_arrived_apart_are_listed_beside_their_relatives() {
-        let folded = "a;b;c 1\nx;y 2\na;d 3\nx 4\na;b;e 5\nx;z 6";
-        let mut table = SymbolTable::new();
-        let mut stacks = Vec::new();
-        table.intern_profile_symbols(&ProfileFrameBuilder::cpu("shop").folded_stacks(folded).build(), &mut stacks);
-        let mut sums = vec![0; table.stack_count() as usize];
-        (1..).zip(stacks).for_each(|(value, stack)| sums[stack as usize] = value);
-
-        let listed = list_in_tree_order(&table.snapshot(), &StackSums::Dense(sums));
-        assert_eq!(Vec::from_iter(listed.into_iter().map(|(_, value)| value)), [1, 5, 3, 2, 6, 4]);
-    }
 }
