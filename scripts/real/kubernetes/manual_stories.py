@@ -64,7 +64,7 @@ def upgrade(release: Release) -> None:
     prepare(release, previous_tag, {"architecture": {"microservices": {"enabled": True}}}, components)
     reader = Reader(release, pathlib.Path(os.environ["PREVIOUS_CHECKOUT"]))
     reader.type("helm install flamelake helm/flamelake -f my-values.yaml --wait --timeout 10m\n")
-    # The manual of 0.4.0 leaves a tag on each of four roles.
+    # An installation that was upgraded before has the values that its manual left behind.
     reader.follow(KUBERNETES, "Upgrades", TAG=previous_tag)
     with AlertWatch(release) as alerts:
         acme, globex = add_customers(reader, release.url("flamelake-distributor"), release.url("flamelake-querier"))
