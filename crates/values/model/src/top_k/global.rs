@@ -161,7 +161,7 @@ impl<'a, const PROFILE_COUNT: usize> Search<'a, PROFILE_COUNT> {
         }
         while let Some((weight, at)) = self.merge.pop(self.cut) {
             self.take(at, max_nodes)?;
-            if self.taken.len() == wanted {
+            if self.taken.len() >= wanted {
                 self.cut = weight;
             }
         }
@@ -192,8 +192,8 @@ impl<'a, const PROFILE_COUNT: usize> Search<'a, PROFILE_COUNT> {
     }
 
     fn take(&mut self, at: u32, max_nodes: usize) -> Option<()> {
-        self.merge.expand(at);
         self.taken.push(at);
+        self.taken.extend(self.merge.expand_run(at));
         (!self.merge.is_too_large(max_nodes)).then_some(())
     }
 

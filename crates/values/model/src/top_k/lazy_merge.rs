@@ -2,6 +2,7 @@
 //! totals. Only the nodes that a search selects are expanded.
 
 use std::collections::HashMap;
+use std::ops::Range;
 
 use super::TrieSum;
 use super::queue::Queue;
@@ -67,7 +68,7 @@ impl<const SIDES: usize> Node<SIDES> {
         if self.is_listed { self.weight() } else { (0..SIDES).map(with_doubt).max().unwrap_or(0) }
     }
 
-    pub(super) fn children(&self) -> std::ops::Range<u32> {
+    pub(super) fn children(&self) -> Range<u32> {
         self.children[0]..self.children[1]
     }
 
@@ -183,9 +184,32 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         })
     }
 
+    /// Like [`expand`](Self::expand), but goes on through the *run* below `top`: the chain of single children with the same total. Returns
+    /// the other nodes of that run. Most nodes of a flame graph are in runs, and the queue would only hand them back one after another.
+    pub(super) fn expand_run(&mut self, top: u32) -> Range<u32> {
+        let start = self.nodes.len() as u32;
+        let node = self.nodes[top as usize];
+        let Origin { source, mut branch, next } = self.origins[node.first_origin as usize];
+        let tree = self.sources[source as usize].tree;
+        // With several input trees, the children must be matched by name at each step.
+        let steps = if next == NONE { tree.run_len(branch) - 1 } else { 0 };
+        let mut last = top;
+        for child in start..start + steps {
+            self.nodes[last as usize].name = self.name_id(source, branch);
+            self.nodes[last as usize].children = [child, child + 1];
+            self.nodes.push(Node { name: NONE, ..node });
+            branch = tree.skip(branch, 1);
+            last = child;
+        }
+        // Only the last node of the run still needs its origin.
+        self.origins[node.first_origin as usize].branch = branch;
+        self.expand(last);
+        start..start + steps
+    }
+
     /// Merges the children of `parent` across all input trees, and queues those with a positive total. `parent` must be the node that was
     /// last taken from the queue.
-    pub(super) fn expand(&mut self, parent: u32) {
+    fn expand(&mut self, parent: u32) {
         let first_child = self.nodes.len();
         let mut values = [0; SIDES];
         let mut next = self.nodes[parent as usize].first_origin;

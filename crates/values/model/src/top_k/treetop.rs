@@ -277,7 +277,7 @@ fn descend(trees: &[Vec<TrieSum>; 1], demand: &Demand, takes_all: bool) -> Optio
         }
         if takes_all || total >= tie || total > demand.floor || merge.nodes[at as usize].is_listed {
             taken.push(at);
-            merge.expand(at);
+            taken.extend(merge.expand_run(at));
         } else {
             bound = bound.max(total);
         }
