@@ -200,8 +200,11 @@ impl<'a> PartitionSumReader<'a> {
         let mut values = sums.into_parts();
         // Building the tree of call paths (the call trie) is expensive, and an ingester keeps receiving new stacks. So reuse the tree of
         // an earlier query, and put the stacks that it lacks into a second, small tree.
-        if let Some(shared) = (!values.is_empty()).then(|| shared_trie(&*symbols, &values, &context.cache)).flatten() {
-            let newer = values.extract_if(.., |(stack, _)| !shared.has_stack(*stack)).collect();
+        if values.is_empty() {
+            return Ok(sum);
+        }
+        let mut newer = Vec::new();
+        if let Some(shared) = shared_trie(&*symbols, &mut values, &mut newer, &context.cache) {
             let site = resolve_site(&*shared, filter);
             sum.trees.push(build_tree(&*shared, &site, filter, std::mem::replace(&mut values, newer)));
         }

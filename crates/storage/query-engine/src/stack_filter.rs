@@ -88,10 +88,12 @@ pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCacheHandle
 /// Returns a tree of an ingester's call paths that has most of the stacks in `values`. Most pushes add stacks, and rebuilding the tree for
 /// each query would be too expensive. It has only the stacks that queries have needed, so earlier versions of a service cost nothing.
 ///
-/// Returns `None` if the symbols already have such a tree, or if the tree is too large to cache.
+/// The values of the stacks that the tree lacks are moved to `newer`. Returns `None` if the symbols already have such a tree, or if the tree
+/// is too large to cache.
 pub(crate) fn shared_trie(
     symbols: &dyn SymbolSource,
-    values: &[(u32, i64)],
+    values: &mut Vec<(u32, i64)>,
+    newer: &mut Vec<(u32, i64)>,
     cache: &QueryCacheHandle,
 ) -> Option<Arc<FilteredCallTree>> {
     let nodes = symbols.function_node_count() as usize;
@@ -102,6 +104,7 @@ pub(crate) fn shared_trie(
     let Some(known) = find_trie(symbols, cache) else { return Some(build_trie(symbols, needed, cache)) };
     let missing = needed.clone().filter(|stack| !known.has_stack(*stack)).count();
     if missing <= values.len() / GROWTH_SHARE {
+        newer.extend(values.extract_if(.., |(stack, _)| !known.has_stack(*stack)).take(missing));
         return Some(known);
     }
     let earlier = (0..known.stack_count()).filter(|stack| known.has_stack(*stack));
