@@ -20,7 +20,7 @@ pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
         out.put(unit as u64);
         let mut before = 0_u32;
         for (stack, value) in stacks.iter().zip(values) {
-            out.put(stack.wrapping_sub(before).into());
+            out.put_short(stack.wrapping_sub(before).into());
             out.put(in_units(*value) as u64);
             before = *stack;
         }

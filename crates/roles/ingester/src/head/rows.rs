@@ -78,10 +78,11 @@ impl Chunk {
         row.samples_end = row.samples_start + new.stacks.len() as u32;
         pad(&mut self.spans, held, &new.spans, new.stacks.len());
         pad(&mut self.traces, held, &new.traces, new.stacks.len());
+        let mut packed = Vec::with_capacity(PACKED_SAMPLE_BYTES * (new.stacks.len() + 1));
+        pack(&new.stacks, &new.values, &mut packed);
         // Grow the buffer exactly. A chunk is small, so reallocating for each profile is cheaper than the memory that doubling would waste.
-        self.packed.reserve_exact(PACKED_SAMPLE_BYTES * (new.stacks.len() + 1));
-        pack(&new.stacks, &new.values, &mut self.packed);
-        self.packed.shrink_to_fit();
+        self.packed.reserve_exact(packed.len());
+        self.packed.extend_from_slice(&packed);
         self.packed_ends.push(self.packed.len());
         self.profiles.push(row);
         self.seqs.push(seq);

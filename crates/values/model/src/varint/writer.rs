@@ -65,6 +65,25 @@ impl VarintWriter<'_> {
         self.put_branchless(zigzag(value));
     }
 
+    /// Like [`put`](Self::put), but faster for numbers of one or two bytes in no predictable pattern, such as line numbers.
+    #[inline(always)]
+    pub fn put_short(&mut self, value: u64) {
+        if value >= 1 << 14 || self.len > FULL_BYTES {
+            return self.put(value);
+        }
+        let is_long = value >= 0x80;
+        // Adding the upper seven bits once more moves them into the second byte.
+        let bytes = (value + (value & 0x3f80)) as u16 | u16::from(is_long) << 7;
+        self.buffer[self.len..self.len + 2].copy_from_slice(&bytes.to_le_bytes());
+        self.len += 1 + usize::from(is_long);
+    }
+
+    /// Like [`put_short`](Self::put_short), for a signed number.
+    #[inline(always)]
+    pub fn put_signed_short(&mut self, value: i64) {
+        self.put_short(zigzag(value));
+    }
+
     #[inline(always)]
     fn flush(&mut self) {
         self.out.extend_from_slice(&self.buffer[..self.len]);
@@ -94,10 +113,13 @@ mod tests {
             let edges = (0..63).flat_map(|bit| [1_i64 << bit, (1 << bit) - 1, -1 << bit, (-1 << bit) - 1]);
             let values = values.iter().map(|(value, shift)| value >> shift).chain(edges);
             let mut irregular = Vec::new();
+            let mut short = Vec::new();
             let mut plain = Vec::new();
             VarintWriter::append(&mut irregular, |out| values.clone().for_each(|value| out.put_signed_branchless(value)));
+            VarintWriter::append(&mut short, |out| values.clone().for_each(|value| out.put_signed_short(value)));
             VarintWriter::append(&mut plain, |out| values.for_each(|value| out.put_signed(value)));
-            prop_assert_eq!(irregular, plain);
+            prop_assert_eq!(&irregular, &plain);
+            prop_assert_eq!(&short, &plain);
         }
     }
 }

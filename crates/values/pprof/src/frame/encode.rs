@@ -71,8 +71,8 @@ impl ProfileFrame {
             let lines = self.location_lines(location);
             out.put((lines.len() as u64) << 1 | u64::from(location.is_folded));
             for at in lines {
-                out.put_signed_branchless(i64::from(at.function) - function);
-                out.put_signed_branchless(at.line.wrapping_sub(line));
+                out.put_signed_short(i64::from(at.function) - function);
+                out.put_signed_short(at.line.wrapping_sub(line));
                 function = at.function.into();
                 line = at.line;
             }
@@ -162,8 +162,8 @@ fn encode_functions(functions: &[Function], out: &mut VarintWriter<'_>) {
         out.put_signed(i64::from(function.name) - name);
         name = function.name.into();
         out.put_signed(i64::from(function.system_name) - name);
-        out.put_signed_branchless(i64::from(function.filename) - filename);
+        out.put_signed_short(i64::from(function.filename) - filename);
         filename = function.filename.into();
-        out.put_signed_branchless(function.start_line);
+        out.put_signed_short(function.start_line);
     }
 }
