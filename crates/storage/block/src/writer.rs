@@ -36,7 +36,7 @@ use crate::meta::{
     BLOCK_META_FILE_NAME, BLOCK_VERSION_WITH_HOURLY_SUMS, BLOCK_VERSION_WITH_SHARDS, BlockMeta, FIRST_BLOCK_VERSION,
     PartitionMeta, PartitionRowRanges, RowRange, Ulid, WriteAheadLogRange,
 };
-use crate::partition::{StreamingPartition, UsedStackFlags};
+use crate::partition::StreamingPartition;
 use crate::shard::Shard;
 use crate::sums::PROFILES_MIN_FOR_PRECOMPUTED_SUMS;
 use crate::table::{TABLES, Table};
@@ -241,7 +241,7 @@ impl BlockWriter {
 
     fn write_stream(&mut self, partition: StreamingPartition<'_>) -> Result<(), WriteError> {
         let StreamingPartition { service_name, symbols, used_stacks, samples, series } = partition;
-        let mut open = self.begin_partition(service_name, &*symbols, used_stacks, samples)?;
+        let mut open = self.begin_partition(service_name, &*symbols, &used_stacks, samples)?;
         for series in series {
             self.write_series(&mut open, series)?;
         }
@@ -254,7 +254,7 @@ impl BlockWriter {
         &mut self,
         service_name: String,
         symbols: &dyn SymbolSource,
-        used_stacks: UsedStackFlags,
+        used_stacks: &[bool],
         sample_count: u64,
     ) -> Result<PartitionInProgress, WriteError> {
         let too_large = |what| WriteError::TooLarge { block: self.block, what };
@@ -265,7 +265,8 @@ impl BlockWriter {
         u32::try_from(sample_count).map_err(|_| too_large("more than 2^32 samples in a partition"))?;
         let first_rows: Vec<u64> = self.tables.iter().map(TableWriter::rows).collect();
         let used = UsedSymbols::new(symbols, used_stacks);
-        self.write_symbols(part, &used)?;
+        let native_build_ids = used.native_build_ids();
+        let new_stacks = self.write_symbols(part, used)?;
         self.on_table(Table::Samples, |table| table.start_partition(sample_count))?;
         let first_sample = self.table(Table::Samples).rows();
         let rollups = self
@@ -273,9 +274,8 @@ impl BlockWriter {
             .then(|| RollupWriter::new(self.table(Table::RollupSamples).rows(), self.with_long_rollups));
         let mut rows = SeriesWriter::new(part, service_name, first_sample, sample_count, rollups);
         rows.service_rollups = self.with_long_rollups.then(|| ServiceRollups::new(sample_count));
-        let native_build_ids = used.native_build_ids();
         let types = BTreeSet::new();
-        Ok(PartitionInProgress { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
+        Ok(PartitionInProgress { rows, new_stacks, types, first_rows, native_build_ids })
     }
 
     /// Adds the next series to a partition. Series must be added in the order of their labels.
@@ -315,12 +315,15 @@ impl BlockWriter {
         Ok(())
     }
 
-    fn write_symbols(&mut self, part: u16, used: &UsedSymbols<'_>) -> Result<(), WriteError> {
+    /// Returns the new id of each old stack.
+    fn write_symbols(&mut self, part: u16, mut used: UsedSymbols<'_>) -> Result<Vec<u32>, WriteError> {
         // Build and write one table at a time, because the columns of a large tree take a lot of memory.
         self.write_table(Table::Functions, used.function_columns(part))?;
         self.write_table(Table::Frames, used.frame_columns(part))?;
-        self.write_table(Table::FunctionStacks, used.function_stack_columns(part))?;
-        self.write_table(Table::Stacks, used.stack_columns(part))
+        self.write_table(Table::FunctionStacks, used.take_function_stack_columns(part))?;
+        let (stack_columns, new_stacks) = used.into_stack_columns(part);
+        self.write_table(Table::Stacks, stack_columns)?;
+        Ok(new_stacks)
     }
 
     /// Writes all rows that a partition has in a table.

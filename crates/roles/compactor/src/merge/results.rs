@@ -97,7 +97,7 @@ impl ResultBlocks {
     ) -> Result<Vec<UploadPart>, MergeError> {
         self.encode(at, |Part { writer, open, .. }| {
             if let Some(UsedStacks { stacks, samples }) = used {
-                *open = Some(writer.begin_partition(rows.service_name.clone(), &*rows.symbols, stacks, samples)?);
+                *open = Some(writer.begin_partition(rows.service_name.clone(), &*rows.symbols, &stacks, samples)?);
             }
             match open {
                 Some(open) => rows.series.into_iter().try_for_each(|series| writer.write_series(open, series)),

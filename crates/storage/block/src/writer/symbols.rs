@@ -1,11 +1,12 @@
 //! Renumbers the symbols that a partition's samples use, and converts them to rows of `functions`, `frames`, `fnstacks` and `stacks`.
 
-use std::collections::{BTreeSet, HashMap, HashSet};
+use std::collections::BTreeSet;
 
 use arrow_array::builder::Int64Builder;
 use arrow_array::builder::{StringBuilder, UInt32Builder};
 use arrow_array::{BooleanArray, Int64Array, StringArray, UInt8Array, UInt32Array, UInt64Array};
 use flamelake_symbols::{FunctionView, MappingView, SymbolSource, UNSYMBOLISED_BUILD_IDS_MAX};
+use foldhash::{HashMap, HashSet};
 
 use super::column::{Column, part_column, values};
 use super::preorder::{DROPPED, Preorder};
@@ -14,9 +15,14 @@ use crate::table::mapping_flag;
 /// Maps the ids of the used symbols to their row numbers in the tables.
 pub(super) struct UsedSymbols<'a> {
     source: &'a dyn SymbolSource,
-    pub(super) stacks: Preorder,
+    stacks: Preorder,
+    /// For each renumbered stack, the new id of its location.
+    stack_locations: Vec<u32>,
+    /// For each renumbered stack, the new id of its node in the function tree.
+    stack_nodes: Vec<u32>,
     nodes: Preorder,
-    locations: NewIds,
+    /// For each renumbered node of the function tree except the root, its name id in the input symbols.
+    node_names: Vec<u32>,
     /// For each renumbered location, its id in the input symbols. The new numbers follow the order in which a preorder walk of the stack
     /// tree first uses each location.
     location_order: Vec<u32>,
@@ -41,6 +47,11 @@ impl NewIds {
         self.0.get(old as usize).copied().unwrap_or(DROPPED)
     }
 
+    /// Returns the ids that have a row number, in ascending order.
+    fn old_ids(&self) -> impl Iterator<Item = u32> {
+        (0..).zip(&self.0).filter(|(_, new)| **new != DROPPED).map(|(old, _)| old)
+    }
+
     fn set(&mut self, old: u32, new: usize) {
         if self.0.len() <= old as usize {
             self.0.resize(old as usize + 1, DROPPED);
@@ -51,53 +62,44 @@ impl NewIds {
 
 impl<'a> UsedSymbols<'a> {
     /// `used[stack]` is true for the stacks that samples refer to.
-    pub(super) fn new(source: &'a dyn SymbolSource, used: Vec<bool>) -> Self {
+    pub(super) fn new(source: &'a dyn SymbolSource, used: &[bool]) -> Self {
         let stacks = Preorder::new(used, |stack| source.stack_parent(stack));
+        let mut stack_nodes = Vec::from_iter(stacks.old_of_new.iter().map(|old| source.function_node(*old)));
         let mut nodes_used = vec![false; source.function_node_count() as usize];
-        for old in &stacks.old_of_new {
-            nodes_used[source.function_node(*old) as usize] = true;
-        }
-        let nodes = Preorder::new(nodes_used, |node| source.function_node_parent(node));
-        let mut locations = NewIds::default();
-        let mut location_order = Vec::new();
-        for old in &stacks.old_of_new[1..] {
-            let location = source.stack_location(*old);
-            if locations.get(location) == DROPPED {
-                locations.set(location, location_order.len());
-                location_order.push(location);
-            }
-        }
-        let functions = Functions::new(source, &location_order, &nodes);
-        Self { source, stacks, nodes, locations, location_order, functions }
+        stack_nodes.iter().for_each(|node| nodes_used[*node as usize] = true);
+        let nodes = Preorder::new(&nodes_used, |node| source.function_node_parent(node));
+        stack_nodes.iter_mut().for_each(|node| *node = nodes.new_of_old[*node as usize]);
+        let node_names = Vec::from_iter(nodes.old_of_new[1..].iter().map(|old| source.function_node_name(*old)));
+        let (stack_locations, location_order) = renumber_locations(source, &stacks);
+        let functions = Functions::new(source, &location_order, &node_names);
+        Self { source, stacks, stack_locations, stack_nodes, nodes, node_names, location_order, functions }
     }
 
-    pub(super) fn stack_columns(&self, part: u16) -> Vec<Column> {
+    /// Returns the columns of `stacks`, and the new id of each old stack.
+    pub(super) fn into_stack_columns(self, part: u16) -> (Vec<Column>, Vec<u32>) {
         let count = self.stacks.len();
-        let old = &self.stacks.old_of_new;
-        let location = |at: usize| if at == 0 { 0 } else { self.locations.get(self.source.stack_location(old[at])) };
-        let node = |at: usize| self.nodes.new_of_old[self.source.function_node(old[at]) as usize];
-        vec![
+        let columns = vec![
             part_column(part, count),
             values(UInt32Array::from_iter_values(0..count as u32)),
-            values(UInt32Array::from(self.stacks.up())),
-            values(UInt32Array::from(self.stacks.size.clone())),
-            values(UInt32Array::from_iter_values((0..count).map(location))),
-            values(UInt32Array::from_iter_values((0..count).map(node))),
-        ]
+            values(UInt32Array::from(self.stacks.up)),
+            values(UInt32Array::from(self.stacks.size)),
+            values(UInt32Array::from(self.stack_locations)),
+            values(UInt32Array::from(self.stack_nodes)),
+        ];
+        (columns, self.stacks.new_of_old)
     }
 
-    pub(super) fn function_stack_columns(&self, part: u16) -> Vec<Column> {
-        let count = self.nodes.len();
-        let function = |at: usize| match at {
-            0 => 0,
-            at => self.functions.by_name.get(self.source.function_node_name(self.nodes.old_of_new[at])),
-        };
+    /// Returns the columns of `fnstacks`. Their arrays are moved, so call it only once.
+    pub(super) fn take_function_stack_columns(&mut self, part: u16) -> Vec<Column> {
+        let nodes = std::mem::take(&mut self.nodes);
+        let names = std::mem::take(&mut self.node_names);
+        let functions = names.iter().map(|name| self.functions.by_name.get(*name));
         vec![
-            part_column(part, count),
-            values(UInt32Array::from_iter_values(0..count as u32)),
-            values(UInt32Array::from(self.nodes.up())),
-            values(UInt32Array::from(self.nodes.size.clone())),
-            values(UInt32Array::from_iter_values((0..count).map(function))),
+            part_column(part, nodes.len()),
+            values(UInt32Array::from_iter_values(0..nodes.len() as u32)),
+            values(UInt32Array::from(nodes.up)),
+            values(UInt32Array::from(nodes.size)),
+            values(UInt32Array::from_iter_values(std::iter::once(0).chain(functions))),
         ]
     }
 
@@ -166,6 +168,22 @@ impl<'a> UsedSymbols<'a> {
     }
 }
 
+/// Numbers the locations in the order of their first use. Returns the new location of each stack, and the old id of each new location.
+fn renumber_locations(source: &dyn SymbolSource, stacks: &Preorder) -> (Vec<u32>, Vec<u32>) {
+    let mut stack_locations = vec![0; stacks.len()];
+    let mut new_of_old = NewIds::default();
+    let mut old_of_new = Vec::new();
+    for (new, stack) in stack_locations.iter_mut().zip(&stacks.old_of_new).skip(1) {
+        let old = source.stack_location(*stack);
+        if new_of_old.get(old) == DROPPED {
+            new_of_old.set(old, old_of_new.len());
+            old_of_new.push(old);
+        }
+        *new = new_of_old.get(old);
+    }
+    (stack_locations, old_of_new)
+}
+
 fn mapping_columns(mappings: &[MappingView<'_>]) -> Vec<Column> {
     let number = |field: fn(&MappingView<'_>) -> u64| -> Column {
         values(UInt64Array::from_iter_values(mappings.iter().map(field)))
@@ -189,16 +207,14 @@ fn mapping_flags(mapping: &MappingView<'_>) -> u8 {
 }
 
 impl<'a> Functions<'a> {
-    fn new(source: &'a dyn SymbolSource, locations: &[u32], nodes: &Preorder) -> Self {
-        let mut old_ids: Vec<u32> =
-            locations.iter().flat_map(|location| source.location(*location).lines).map(|line| line.function).collect();
-        old_ids.sort_unstable();
-        old_ids.dedup();
+    fn new(source: &'a dyn SymbolSource, locations: &[u32], node_names: &[u32]) -> Self {
         let key = |view: &FunctionView<'a>| (view.name, view.system_name, view.filename, view.start_line);
-        let mut rows: Vec<(FunctionView<'a>, Option<u32>)> =
-            old_ids.into_iter().map(|old| (source.function(old), Some(old))).collect();
+        let mut used_functions = NewIds::default();
+        let lines = locations.iter().flat_map(|location| source.location(*location).lines);
+        lines.for_each(|line| used_functions.set(line.function, 0));
+        let mut rows = Vec::from_iter(used_functions.old_ids().map(|old| (source.function(old), Some(old))));
         let mut is_used = vec![false; source.name_count() as usize];
-        nodes.old_of_new[1..].iter().for_each(|node| is_used[source.function_node_name(*node) as usize] = true);
+        node_names.iter().for_each(|name| is_used[*name as usize] = true);
         let used_names = || (0..source.name_count()).filter(|name| is_used[*name as usize]);
         let named: HashSet<&str> = rows.iter().map(|(row, _)| row.name).collect();
         // The table `fnstacks` stores each node's name as a reference to a row of `functions`. If no function has a node's name, add a
@@ -210,7 +226,7 @@ impl<'a> Functions<'a> {
         );
         rows.sort_by(|(a, _), (b, _)| key(a).cmp(&key(b)));
         let mut new_of_old = NewIds::default();
-        let mut first_rows = HashMap::with_capacity(rows.len());
+        let mut first_rows = HashMap::with_capacity_and_hasher(rows.len(), Default::default());
         for (new, (row, old)) in rows.iter().enumerate() {
             first_rows.entry(row.name).or_insert(new);
             if let Some(old) = old {
