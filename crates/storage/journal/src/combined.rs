@@ -47,6 +47,10 @@ impl LogStore for MultiLocationLogStore {
         self.current.flush_bytes()
     }
 
+    fn is_compressed(&self) -> bool {
+        self.current.is_compressed()
+    }
+
     fn can_restart_epoch(&self) -> bool {
         self.current.can_restart_epoch()
     }

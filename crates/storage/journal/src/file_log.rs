@@ -128,6 +128,10 @@ impl LogStore for FileLogStore {
         1 << 20
     }
 
+    fn is_compressed(&self) -> bool {
+        false
+    }
+
     fn can_restart_epoch(&self) -> bool {
         true
     }

@@ -56,6 +56,9 @@ pub trait LogStore: Send + Sync + fmt::Debug + 'static {
     /// Returns the default of `log.flush-bytes` for this store.
     fn flush_bytes(&self) -> usize;
 
+    /// Whether segments are compressed. That pays for a bucket, where each byte is also hashed, encrypted and sent.
+    fn is_compressed(&self) -> bool;
+
     /// Whether an ingester may simply begin a new log after a failed write has ended its current one. This is false for logs in a bucket,
     /// which other processes can read and take over. The ingester must then first register again with the cluster.
     fn can_restart_epoch(&self) -> bool;

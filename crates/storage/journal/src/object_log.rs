@@ -71,6 +71,10 @@ impl LogStore for BucketLogStore {
         8 << 20
     }
 
+    fn is_compressed(&self) -> bool {
+        true
+    }
+
     fn can_restart_epoch(&self) -> bool {
         false
     }

@@ -5,7 +5,7 @@
 //!
 //! Decoding never panics, and the size of the input limits how much memory it allocates.
 
-use bytes::{BufMut, Bytes, BytesMut};
+use bytes::{BufMut, Bytes};
 use flamelake_model::TenantId;
 use ulid::Ulid;
 
@@ -203,7 +203,7 @@ fn unpack(header: &Header, stored: &[u8]) -> Result<Bytes, LogSegmentDecodeError
 /// missing.
 #[derive(Debug)]
 pub(crate) struct PackedBody {
-    bytes: BytesMut,
+    bytes: Vec<u8>,
     raw_bytes: u32,
     codec: u8,
 }
@@ -219,6 +219,8 @@ impl Packer {
     /// Encodes and compresses entries. The caller must keep them within [`BODY_BYTES_MAX`].
     pub(crate) fn pack(&mut self, ingester: &str, entries: &[JournalEntry]) -> PackedBody {
         let Self { raw, compressed } = self;
+        raw.clear();
+        raw.reserve_exact(body_bytes_max(ingester, entries));
         write_body(ingester, entries, raw);
         let room = lz4_flex::block::get_maximum_output_size(raw.len());
         if compressed.len() < room {
@@ -228,7 +230,7 @@ impl Packer {
             Ok(len) if len < raw.len() => (CODEC_LZ4, &compressed[..len]),
             _ => (CODEC_STORED, &raw[..]),
         };
-        let mut bytes = BytesMut::with_capacity(HEADER_BYTES + body.len() + TRAILER_BYTES);
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len() + TRAILER_BYTES);
         bytes.put_bytes(0, HEADER_BYTES);
         bytes.put_slice(body);
         let raw_bytes = u32::try_from(raw.len()).expect("bounded by the caller");
@@ -243,6 +245,15 @@ impl PackedBody {
     /// Encodes and compresses the body of one segment, without reusing buffers; see [`Packer::pack`].
     pub(crate) fn pack(ingester: &str, entries: &[JournalEntry]) -> Self {
         Packer::default().pack(ingester, entries)
+    }
+
+    /// Encodes the body of one segment without compression. The caller must keep the entries within [`BODY_BYTES_MAX`].
+    pub(crate) fn without_compression(ingester: &str, entries: &[JournalEntry]) -> Self {
+        let mut bytes = Vec::with_capacity(HEADER_BYTES + body_bytes_max(ingester, entries) + TRAILER_BYTES);
+        bytes.put_bytes(0, HEADER_BYTES);
+        write_body(ingester, entries, &mut bytes);
+        let raw_bytes = u32::try_from(bytes.len() - HEADER_BYTES).expect("bounded by the caller");
+        Self { bytes, raw_bytes, codec: CODEC_STORED }
     }
 
     /// Adds the header and the checksum, and returns the finished segment.
@@ -265,17 +276,21 @@ impl PackedBody {
         self.bytes[..HEADER_BYTES].copy_from_slice(&header);
         let crc = crc32c::crc32c(&self.bytes);
         self.bytes.put_u32_le(crc);
-        self.bytes.freeze()
+        Bytes::from(self.bytes)
     }
 }
 
-/// Encodes the uncompressed body into `raw`, replacing its content.
+/// Returns the most bytes that [`write_body`] appends. Each entry counts its tenant's name, which is written only once.
+fn body_bytes_max(ingester: &str, entries: &[JournalEntry]) -> usize {
+    let entry_bytes: usize = entries.iter().map(|entry| 1 + entry.encoded_len()).sum();
+    10 + ingester.len() + entry_bytes
+}
+
+/// Appends the uncompressed body to `raw`.
 fn write_body(ingester: &str, entries: &[JournalEntry], raw: &mut Vec<u8>) {
     let mut tenants: Vec<&TenantId> = entries.iter().map(|entry| &entry.tenant).collect();
     tenants.sort_unstable();
     tenants.dedup();
-    raw.clear();
-    raw.reserve_exact(64 + entries.iter().map(JournalEntry::encoded_len).sum::<usize>());
     raw.put_u16_le(u16::try_from(ingester.len()).expect("ingester names are short"));
     raw.put_slice(ingester.as_bytes());
     raw.put_u32_le(tenants.len() as u32);
@@ -388,6 +403,13 @@ mod tests {
             prop_assert_eq!(&segment.ingester, "one");
             prop_assert_eq!((segment.epoch, segment.seq, segment.tombstone), (Ulid::from_parts(7, 8), 9, false));
             prop_assert_eq!(segment.entries, entries);
+        }
+
+        #[test]
+        fn a_body_without_compression_is_read_and_fits_its_estimate(entries in entries()) {
+            let bytes = PackedBody::without_compression("one", &entries).finish(Ulid::from_parts(7, 8), 9);
+            prop_assert!(bytes.len() <= HEADER_BYTES + body_bytes_max("one", &entries) + TRAILER_BYTES);
+            prop_assert_eq!(WriteAheadLogSegment::decode(&bytes).unwrap().entries, entries);
         }
 
         #[test]

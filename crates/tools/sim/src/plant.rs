@@ -172,6 +172,10 @@ impl LogStore for PlantedLogs {
         self.logs.flush_bytes()
     }
 
+    fn is_compressed(&self) -> bool {
+        self.logs.is_compressed()
+    }
+
     fn can_restart_epoch(&self) -> bool {
         self.logs.can_restart_epoch()
     }

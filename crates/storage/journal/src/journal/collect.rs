@@ -58,7 +58,7 @@ pub(super) async fn run(
         let ready = turn(&turns, &clock, not_before);
         let mut ready = std::pin::pin!(ready);
         let mut turn = gather(&mut fair_queue, &mut queue, flush_bytes, ready.as_mut()).await;
-        let (waiting, packed) = pack(&mut packer, &shared.ingester, fair_queue.take(flush_bytes)).await;
+        let (waiting, packed) = pack(&mut packer, &shared, fair_queue.take(flush_bytes)).await;
         // `turn`, the permit to write, is missing if the group of pushes reached its size limit and was encoded early. The group must then
         // still wait for the previous write to finish.
         if turn.is_none() {
@@ -126,21 +126,28 @@ async fn gather(
     }
 }
 
-async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) -> (Vec<PendingPush>, PackedBody) {
+async fn pack(packer: &mut Packer, shared: &Shared, waiting: Vec<PendingPush>) -> (Vec<PendingPush>, PackedBody) {
     let bytes: usize = waiting.iter().map(|waiting| waiting.entry.encoded_len()).sum();
     // Cloning an entry is cheap, because its encoded profiles are shared instead of copied. Entries without profiles are left out of the
     // segment, because callers send them only to force a write.
     let entries = waiting.iter().map(|waiting| waiting.entry.clone());
     let entries: Vec<JournalEntry> = entries.filter(|entry| !entry.frames.is_empty()).collect();
+    let ingester = shared.ingester.clone();
+    let is_compressed = shared.store.is_compressed();
+    let pack = move |packer: &mut Packer| {
+        if is_compressed {
+            packer.pack(&ingester, &entries)
+        } else {
+            PackedBody::without_compression(&ingester, &entries)
+        }
+    };
     if bytes <= INLINE_BYTES_MAX {
-        let packed = packer.pack(ingester, &entries);
-        return (waiting, packed);
+        return (waiting, pack(packer));
     }
-    let ingester = ingester.to_owned();
     // Move the segment encoder (`packer`) into the blocking task, which must own it. The task hands it back afterwards, so that its buffers
     // are reused.
     let mut lent = std::mem::take(packer);
-    let done = flamelake_runtime::spawn_blocking(move || (lent.pack(&ingester, &entries), lent)).await;
+    let done = flamelake_runtime::spawn_blocking(move || (pack(&mut lent), lent)).await;
     let (packed, lent) = done.expect("packing does not panic, and blocking work is not cancelled");
     *packer = lent;
     (waiting, packed)
