@@ -212,11 +212,12 @@ impl Rule {
 
     /// Fills the template with the capture groups. `None` if the regex does not match.
     fn expand(&self, text: &str, template: &str) -> Option<String> {
-        let mut captures = self.regex.create_captures();
-        self.regex.captures(text, &mut captures);
-        if !captures.is_match() {
+        // Most rules match few series, and this test needs no memory for captures.
+        if !self.regex.is_match(text) {
             return None;
         }
+        let mut captures = self.regex.create_captures();
+        self.regex.captures(text, &mut captures);
         let mut out = String::new();
         interpolate::string(
             template,
