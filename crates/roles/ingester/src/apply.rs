@@ -1,6 +1,5 @@
 //! Adds the rows of durable write-ahead log segments to the head, which makes them visible to queries.
 
-use std::borrow::Borrow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -13,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::error;
 
-use crate::decoded_frames::DecodedFrames;
+use crate::decoded_frames::{DecodedFrames, FingerprintedFrame};
 use crate::head::Head;
 use crate::head::generation::AppendBuffers;
 use crate::metrics::Metrics;
@@ -67,15 +66,15 @@ impl CommittedEntryListener for HeadApplier {
             return;
         };
         // Group the profiles by tenant, so that a query sees all of a tenant's rows in this log segment or none of them.
-        let mut by_tenant: Vec<(TenantId, Vec<Arc<ProfileFrame>>)> = Vec::new();
+        let mut by_tenant: Vec<(TenantId, Vec<FingerprintedFrame>)> = Vec::new();
         for (entry, attachment) in entries {
             // A distributor in the same process may have attached the profiles in decoded form to the log entry. Only the other profiles
             // need decoding.
             let decoded = attachment.and_then(|attachment| attachment.downcast::<DecodedFrames>().ok());
             let mut decoded = decoded.into_iter().flat_map(|frames| *frames);
             let frames = entry.frames.iter().filter_map(|bytes| match decoded.next().flatten() {
-                Some(kept) => Some(kept.frame),
-                None => self.decode(&entry.tenant, bytes).map(Arc::new),
+                Some(kept) => Some(kept.profile),
+                None => self.decode(&entry.tenant, bytes).map(FingerprintedFrame::new),
             });
             match by_tenant.iter_mut().find(|(tenant, _)| *tenant == entry.tenant) {
                 Some((_, known)) => known.extend(frames),
@@ -114,7 +113,7 @@ impl HeadApplier {
         self.epochs.lock().retain(|epoch| epoch.log != log);
     }
 
-    pub(crate) fn apply_tenant(&self, tenant: &TenantId, log: &str, seq: u64, frames: &[impl Borrow<ProfileFrame>]) {
+    pub(crate) fn apply_tenant(&self, tenant: &TenantId, log: &str, seq: u64, frames: &[FingerprintedFrame]) {
         let Some(head) = self.head.tenant(tenant) else {
             error!(%tenant, log, seq, "internal error: profiles in the write-ahead log were skipped, because the ingester had not loaded their tenant. They may be missing from query results; please report this bug");
             return;

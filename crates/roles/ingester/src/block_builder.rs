@@ -12,6 +12,7 @@ use flamelake_model::TenantId;
 use flamelake_pprof::frame::ProfileFrame;
 
 use crate::config::IngesterConfig;
+use crate::decoded_frames::FingerprintedFrame;
 use crate::dedup::DedupKey;
 use crate::encode::encode_blocks;
 use crate::error::IngesterError;
@@ -50,7 +51,8 @@ impl BlockBuilder {
             let frame = ProfileFrame::decode(bytes)
                 .map_err(|source| IngesterError::Frame { tenant: tenant.clone(), source })?;
             if self.seen.insert(DedupKey::new(tenant, 0, frame.strings.get(frame.service_name), frame.id)) {
-                self.own.apply(&self.head, log_name, segment_number, &[frame], Duration::ZERO, &mut scratch);
+                let frames = [FingerprintedFrame::new(frame)];
+                self.own.apply(&self.head, log_name, segment_number, &frames, Duration::ZERO, &mut scratch);
             }
         }
         Ok(())

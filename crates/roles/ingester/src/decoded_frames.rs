@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use flamelake_pprof::frame::ProfileFrame;
+use flamelake_symbols::ProfileFingerprints;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// Maximum total encoded size of the profiles (frames) that are kept in decoded form. A decoded frame is two to three times as large. Above
@@ -13,10 +14,25 @@ const BYTES_MAX: usize = 4 << 20;
 /// The decoded profiles that are attached to an entry of the write-ahead log, with one item per profile of the entry.
 pub(crate) type DecodedFrames = Vec<Option<DecodedFrame>>;
 
+/// A decoded profile that is ready to be added to the rows in memory.
+#[derive(Debug)]
+pub(crate) struct FingerprintedFrame {
+    pub(crate) frame: Arc<ProfileFrame>,
+    pub(crate) prints: ProfileFingerprints,
+}
+
+impl FingerprintedFrame {
+    /// Call this right after a profile was built or decoded. Later, it has left the CPU's cache, and another core may have to read it.
+    pub(crate) fn new(frame: impl Into<Arc<ProfileFrame>>) -> Self {
+        let frame = frame.into();
+        Self { prints: ProfileFingerprints::of(&frame), frame }
+    }
+}
+
 /// A decoded profile that counts against the [`DecodedBudget`] until it is dropped.
 #[derive(Debug)]
 pub(crate) struct DecodedFrame {
-    pub(crate) frame: Arc<ProfileFrame>,
+    pub(crate) profile: FingerprintedFrame,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -34,7 +50,7 @@ impl DecodedBudget {
     /// Keeps the decoded profile if the budget has room for it.
     pub(crate) fn try_keep(&self, frame: Arc<ProfileFrame>, encoded_bytes: usize) -> Option<DecodedFrame> {
         let permit = Arc::clone(&self.0).try_acquire_many_owned(encoded_bytes.try_into().ok()?).ok()?;
-        Some(DecodedFrame { frame, _permit: permit })
+        Some(DecodedFrame { profile: FingerprintedFrame::new(frame), _permit: permit })
     }
 }
 
@@ -52,7 +68,7 @@ mod tests {
     fn a_frame_gives_its_bytes_back_when_it_is_dropped() {
         let budget = DecodedBudget::default();
         let kept = budget.try_keep(frame(), 100).unwrap();
-        assert_eq!((&kept.frame, budget.0.available_permits()), (&frame(), BYTES_MAX - 100));
+        assert_eq!((&kept.profile.frame, budget.0.available_permits()), (&frame(), BYTES_MAX - 100));
         drop(kept);
         assert_eq!(budget.0.available_permits(), BYTES_MAX);
     }

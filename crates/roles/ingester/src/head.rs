@@ -17,14 +17,12 @@ pub(crate) mod retained;
 pub(crate) mod rows;
 pub(crate) mod snapshot;
 
-use std::borrow::Borrow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
-use flamelake_pprof::frame::ProfileFrame;
 use flamelake_runtime::Backoff;
 use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock};
@@ -35,6 +33,7 @@ use self::live_symbols::LiveSymbols;
 use self::mark::TenantMark;
 use self::memory::{MemoryAccount, SymbolAccount};
 use self::retained::RetainedFlush;
+use crate::decoded_frames::FingerprintedFrame;
 use crate::error::IngesterError;
 
 /// Delay after a failed flush. It doubles with each further failure.
@@ -196,7 +195,7 @@ impl TenantHead {
         head: &Head,
         log: &str,
         seq: u64,
-        frames: &[impl Borrow<ProfileFrame>],
+        frames: &[FingerprintedFrame],
         now: Duration,
         scratch: &mut AppendBuffers,
     ) -> Range<u64> {
@@ -211,7 +210,7 @@ impl TenantHead {
         generation.first_seq.get_or_insert(seq);
         generation.opened_at.get_or_insert(now);
         let bytes_before = generation.bytes;
-        for frame in frames.iter().map(Borrow::borrow) {
+        for FingerprintedFrame { frame, prints } in frames {
             let service: Arc<str> = Arc::from(frame.strings.get(frame.service_name));
             let live = live.entry(Arc::clone(&service)).or_insert_with(|| LiveSymbols::new(&self.symbol_account));
             let (symbols, rollovers) = live.table_for_new_rows(&self.symbol_account, head.partition_stacks_max);
@@ -220,7 +219,7 @@ impl TenantHead {
                 growth = PARTITION_BYTES;
                 PartitionHead::new(service, symbols)
             });
-            growth += partition.append(seq, frame, scratch);
+            growth += partition.append(seq, frame, prints, scratch);
             live.record_use(&scratch.stacks, now);
             generation.bytes += growth;
             head.memory.grow(growth);

@@ -18,6 +18,7 @@ use flamelake_pprof::frame::ProfileFrame;
 use futures::{StreamExt, TryStreamExt};
 use tracing::{info, warn};
 
+use crate::decoded_frames::FingerprintedFrame;
 use crate::error::IngesterError;
 use crate::flush_all::flush_all;
 use crate::head::TenantHead;
@@ -270,7 +271,7 @@ pub(crate) async fn replay_segment(
 ) -> Result<u64, IngesterError> {
     let now = shared.clock.monotonic();
     open_tenants(shared, segment).await?;
-    let mut by_tenant: BTreeMap<&TenantId, Vec<ProfileFrame>> = BTreeMap::new();
+    let mut by_tenant: BTreeMap<&TenantId, Vec<FingerprintedFrame>> = BTreeMap::new();
     for entry in &segment.entries {
         let tenant = &entry.tenant;
         let head = shared.open_tenant(tenant).await?;
@@ -281,7 +282,7 @@ pub(crate) async fn replay_segment(
             shared.dedup.restore(shared.dedup_key(tenant, frame.strings.get(frame.service_name), frame.id), now)
         };
         let frames = entry.frames.iter().filter_map(|bytes| shared.apply.decode(tenant, bytes)).filter(is_new);
-        by_tenant.entry(tenant).or_default().extend(frames);
+        by_tenant.entry(tenant).or_default().extend(frames.map(FingerprintedFrame::new));
     }
     let mut applied = 0;
     for (tenant, frames) in by_tenant {

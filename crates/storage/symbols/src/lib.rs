@@ -16,4 +16,4 @@ pub use snapshot::SymbolTableSnapshot;
 pub use source::{
     FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolDetailLevel, SymbolSource, SymbolTableId,
 };
-pub use table::{SymbolTable, UNSYMBOLISED_BUILD_IDS_MAX};
+pub use table::{ProfileFingerprints, SymbolTable, UNSYMBOLISED_BUILD_IDS_MAX};

@@ -13,6 +13,7 @@ use flamelake_pprof::frame::{Line, Mapping, ProfileFrame};
 use flamelake_pprof::unsymbolised_frame_name;
 
 use self::children::{ChildIndex, Edge};
+pub use self::fingerprint::ProfileFingerprints;
 use self::fingerprint::{Fingerprint, FingerprintIndex};
 use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, FunctionRow, LocationRow, MappingRow, Rows, StackNode};
@@ -91,18 +92,27 @@ impl SymbolTable {
     /// Interns all symbols of `encoded_profile`, and sets `stack_ids_out[i]` to the table's id for the profile's stack `i`.
     /// The cost is linear in the total depth of its stacks plus its new symbols, regardless of the table's size.
     pub fn intern_profile_symbols(&mut self, encoded_profile: &ProfileFrame, stack_ids_out: &mut Vec<u32>) {
-        self.scratch.start(encoded_profile);
-        for location in &encoded_profile.locations {
-            self.scratch.mapping(encoded_profile, location.mapping, &mut self.rows, &mut self.index);
-        }
-        let locations = fingerprint::of_locations(encoded_profile, &self.scratch.mappings);
-        let stacks = fingerprint::of_stacks(encoded_profile, &locations);
+        self.intern_fingerprinted(encoded_profile, &ProfileFingerprints::of(encoded_profile), stack_ids_out);
+    }
+
+    /// Like [`intern_profile_symbols`](Self::intern_profile_symbols), for a profile whose fingerprints are known. It reads the profile's
+    /// symbols only for new stacks.
+    pub fn intern_fingerprinted(
+        &mut self,
+        frame: &ProfileFrame,
+        prints: &ProfileFingerprints,
+        stack_ids_out: &mut Vec<u32>,
+    ) {
         stack_ids_out.clear();
-        self.index.stack_fingerprints.find_all(&stacks, stack_ids_out);
+        self.index.stack_fingerprints.find_all(&prints.stacks, stack_ids_out);
         let new_stacks = Vec::from_iter((0..).zip(&*stack_ids_out).filter(|(_, id)| **id == UNKNOWN).map(|(at, _)| at));
-        self.intern_locations(encoded_profile, &new_stacks, &locations);
+        if new_stacks.is_empty() {
+            return;
+        }
+        self.scratch.start(frame);
+        self.intern_locations(frame, &new_stacks, &prints.locations);
         for stack in new_stacks {
-            stack_ids_out[stack as usize] = self.intern_stack(encoded_profile, stack, stacks[stack as usize]);
+            stack_ids_out[stack as usize] = self.intern_stack(frame, stack, prints.stacks[stack as usize]);
         }
     }
 
@@ -141,7 +151,7 @@ impl SymbolTable {
         for (at, mut id) in needed.into_iter().zip(ids) {
             if id == UNKNOWN {
                 let location = &frame.locations[at];
-                let mapping = scratch.mappings[location.mapping as usize];
+                let mapping = scratch.mapping(frame, location.mapping, rows, index);
                 scratch.lines(frame, frame.location_lines(location), rows, index);
                 id = index.location(rows, mapping, location.address, location.is_folded, &scratch.lines);
                 index.location_fingerprints.insert(prints[at], id);

@@ -10,7 +10,7 @@ use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Labels, empty_profile, label_name};
 use flamelake_pprof::frame::{ProfileFrame, SameLabelSampleRange};
 use flamelake_pprof::{series_fingerprint, series_labels};
-use flamelake_symbols::{SymbolTable, SymbolTableSnapshot};
+use flamelake_symbols::{ProfileFingerprints, SymbolTable, SymbolTableSnapshot};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 
@@ -58,9 +58,9 @@ impl PartitionSymbols {
 
     /// Adds the stacks of a profile to the symbol table, unless they are already in it. Then updates the memory that is counted for the
     /// table.
-    fn intern(&self, frame: &ProfileFrame, stacks: &mut Vec<u32>) {
+    fn intern(&self, frame: &ProfileFrame, prints: &ProfileFingerprints, stacks: &mut Vec<u32>) {
         let mut table = self.table.lock();
-        table.intern_profile_symbols(frame, stacks);
+        table.intern_fingerprinted(frame, prints, stacks);
         // `LiveSymbols` needs one more byte for each stack.
         let bytes = TABLE_BYTES + table.memory_bytes() as u64 + u64::from(table.stack_count());
         self.account.resize(self.counted_bytes.swap(bytes, Ordering::Relaxed), bytes);
@@ -129,10 +129,16 @@ impl PartitionHead {
     }
 
     /// Appends all series of a profile. Returns the number of bytes by which rows and series grew.
-    pub(crate) fn append(&mut self, seq: u64, frame: &ProfileFrame, scratch: &mut AppendBuffers) -> u64 {
+    pub(crate) fn append(
+        &mut self,
+        seq: u64,
+        frame: &ProfileFrame,
+        prints: &ProfileFingerprints,
+        scratch: &mut AppendBuffers,
+    ) -> u64 {
         self.revision = new_revision();
         scratch.stacks.clear();
-        self.symbols.intern(frame, &mut scratch.stacks);
+        self.symbols.intern(frame, prints, &mut scratch.stacks);
         let mut growth = 0;
         self.min_time_ns = self.min_time_ns.min(frame.time_ns);
         self.max_time_ns = self.max_time_ns.max(frame.time_ns);

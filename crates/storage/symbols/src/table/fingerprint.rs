@@ -4,7 +4,7 @@
 //! function, and no row of the table is read. With 128 bits, collisions are rare enough to skip the equality check; 64 bits would not be
 //! enough.
 
-use flamelake_pprof::frame::{Line, Location, ProfileFrame};
+use flamelake_pprof::frame::{Line, Location, Mapping, ProfileFrame};
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::UNKNOWN;
@@ -14,6 +14,23 @@ pub(super) type Fingerprint = [u8; 16];
 
 /// Odd numbers, so that multiplying a hash by one of them loses no bit.
 const ODD_FACTORS: [u128; 3] = [1, 0x9e37_79b9_7f4a_7c13, 0xc2b2_ae3d_27d4_eb4f];
+
+/// The fingerprints of the locations and stacks of one profile. They depend on no symbol table, so they can be computed while the profile
+/// is still in the CPU's cache, and without the table's lock.
+#[derive(Debug)]
+pub struct ProfileFingerprints {
+    pub(super) locations: Vec<Fingerprint>,
+    pub(super) stacks: Vec<Fingerprint>,
+}
+
+impl ProfileFingerprints {
+    /// Computes the fingerprints of a profile.
+    pub fn of(frame: &ProfileFrame) -> Self {
+        let locations = of_locations(frame);
+        let stacks = of_stacks(frame, &locations);
+        Self { locations, stacks }
+    }
+}
 
 /// Computes the fingerprint of some bytes.
 #[inline(always)]
@@ -26,10 +43,28 @@ fn pair(low: u64, high: u64) -> [u8; 16] {
     (u128::from(low) | u128::from(high) << 64).to_le_bytes()
 }
 
-/// Computes the 128-bit content hash of each location in one encoded profile (`frame`). `mappings` translates the profile's mapping ids to
-/// those of the symbol table.
-pub(super) fn of_locations(frame: &ProfileFrame, mappings: &[u32]) -> Vec<Fingerprint> {
+/// Hashes the content of a mapping. `strings` has the hashes of the profile's strings.
+fn of_mapping(mapping: &Mapping, strings: &[u128]) -> u128 {
+    let Mapping {
+        memory_start,
+        memory_limit,
+        file_offset,
+        filename,
+        build_id,
+        has_functions,
+        has_filenames,
+        has_line_numbers,
+        has_inline_frames,
+    } = *mapping;
+    let flags = u32::from_le_bytes([has_functions, has_filenames, has_line_numbers, has_inline_frames].map(u8::from));
+    let [filename, build_id] = [filename, build_id].map(|at| strings[at as usize].to_le_bytes());
+    xxh3_128([pair(memory_start, memory_limit), pair(file_offset, flags.into()), filename, build_id].as_flattened())
+}
+
+/// Computes the fingerprint of each location of a profile.
+fn of_locations(frame: &ProfileFrame) -> Vec<Fingerprint> {
     let strings: Vec<u128> = frame.strings.iter().map(|text| xxh3_128(text.as_bytes())).collect();
+    let mappings = Vec::from_iter(frame.mappings.iter().map(|mapping| of_mapping(mapping, &strings)));
     // The hashes of strings are random already, so a sum with a different factor for each is as good as hashing them again.
     let function_texts = Vec::from_iter(frame.functions.iter().map(|function| {
         let texts = [function.name, function.system_name, function.filename].map(|at| strings[at as usize]);
@@ -37,8 +72,8 @@ pub(super) fn of_locations(frame: &ProfileFrame, mappings: &[u32]) -> Vec<Finger
         terms.fold(0, u128::wrapping_add).to_le_bytes()
     }));
     let of_location = |location: &Location| {
-        let place =
-            pair(location.address, u64::from(mappings[location.mapping as usize]) << 1 | u64::from(location.is_folded));
+        let address = u128::from_le_bytes(pair(location.address, location.is_folded.into()));
+        let place = (mappings[location.mapping as usize] ^ address).to_le_bytes();
         match frame.location_lines(location) {
             [] => of(&place),
             lines => lines.iter().fold(place, |before, &Line { function, line }| {
@@ -51,7 +86,7 @@ pub(super) fn of_locations(frame: &ProfileFrame, mappings: &[u32]) -> Vec<Finger
 }
 
 /// Computes the fingerprint of each stack of a profile from those of its locations.
-pub(super) fn of_stacks(frame: &ProfileFrame, locations: &[Fingerprint]) -> Vec<Fingerprint> {
+fn of_stacks(frame: &ProfileFrame, locations: &[Fingerprint]) -> Vec<Fingerprint> {
     let print = |location: u32| u128::from_le_bytes(locations[location as usize]);
     // The fingerprints are random already, so each step only has to lose no bit and to depend on the order.
     let mix = |before: u128, more: u128| (before.rotate_left(64) ^ more).wrapping_mul(ODD_FACTORS[1]);
@@ -138,10 +173,7 @@ mod tests {
     fn indexes_of_the_frame_do_not_count() {
         let alone = frame("main");
         let second = frame("main;work");
-        assert_eq!(
-            of_locations(&alone, &[0])[0],
-            of_locations(&second, &[0])[second.locations_of_stack(0)[1] as usize]
-        );
+        assert_eq!(of_locations(&alone)[0], of_locations(&second)[second.locations_of_stack(0)[1] as usize]);
     }
 
     #[test]
@@ -152,16 +184,24 @@ mod tests {
         }
         let empty = ProfileFrameBuilder::cpu("shop").start_series(&[]);
         let frame = stacks.iter().fold(empty, |frame, stack| frame.add_sample(stack, &[1])).build();
-        let prints = of_stacks(&frame, &of_locations(&frame, &[0]));
+        let prints = ProfileFingerprints::of(&frame).stacks;
         // The index finds a slot by the lower half.
         assert_eq!(HashSet::<u64>::from_iter(prints.into_iter().map(hash)).len(), stacks.len());
     }
 
     #[test]
     fn every_field_of_a_location_counts() {
-        let changes: [fn(&mut ProfileFrame); 12] = [
+        let changes: [fn(&mut ProfileFrame); 20] = [
             |_| {},
-            |frame| frame.locations[0].mapping = 1,
+            |frame| frame.mappings[0].memory_start += 1,
+            |frame| frame.mappings[0].memory_limit += 1,
+            |frame| frame.mappings[0].file_offset += 1,
+            |frame| frame.mappings[0].filename = frame.strings.push("other"),
+            |frame| frame.mappings[0].build_id = frame.strings.push("other"),
+            |frame| frame.mappings[0].has_functions ^= true,
+            |frame| frame.mappings[0].has_filenames ^= true,
+            |frame| frame.mappings[0].has_line_numbers ^= true,
+            |frame| frame.mappings[0].has_inline_frames ^= true,
             |frame| frame.locations[0].address += 1,
             |frame| frame.locations[0].is_folded = true,
             |frame| frame.locations[0].lines_end = 0,
@@ -179,7 +219,7 @@ mod tests {
         let prints = changes.map(|change| {
             let mut frame = frame("main;work");
             change(&mut frame);
-            of_locations(&frame, &[0, 1])[0]
+            of_locations(&frame)[0]
         });
         assert_eq!(HashSet::from(prints).len(), changes.len());
     }
