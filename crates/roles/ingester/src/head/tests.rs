@@ -16,6 +16,7 @@ use flamelake_testkit::ProfileFrameBuilder;
 use super::generation::AppendBuffers;
 use super::memory::MemoryAccount;
 use super::{Arc, Head, TenantHead};
+use crate::decoded_frames::FingerprintedFrame;
 
 const LOG: &str = "one/01JD00000000000000000000AA";
 
