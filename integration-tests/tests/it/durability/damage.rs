@@ -374,7 +374,8 @@ async fn a_log_in_the_middle_and_at_its_end() -> anyhow::Result<()> {
 /// The first file of a log is normally deleted once blocks cover it. If it disappears earlier, the server reports the loss.
 #[tokio::test]
 async fn the_first_file_of_a_log() -> anyhow::Result<()> {
-    let mut server = Server::start(options().flag("log.file-bytes=4KiB")).await?;
+    // A file holds two of these pushes.
+    let mut server = Server::start(options().flag("log.file-bytes=32KiB")).await?;
     let time_ns = now_ns() - 60_000_000_000;
     for n in 0..40 {
         let folded: String = (0..100).map(|f| format!("main;f{n}_{f:0100} 1\n")).collect();

@@ -46,7 +46,7 @@ fn a_panic_amid_a_segment_leaves_earlier_rows_and_keeps_the_log() {
     let (head, tenant) = head();
     apply(&head, &tenant, 2, &[frame("api", 1)]);
     let mut poisoned = frame("api", 2);
-    poisoned.stack_locations[0] = 1_000;
+    poisoned.sample_stacks[0] = 1_000;
     catch_unwind(AssertUnwindSafe(|| apply(&head, &tenant, 3, &[poisoned]))).unwrap_err();
 
     assert_eq!(tenant.first_uncovered_segment(LOG), Some(2));
@@ -59,7 +59,7 @@ fn a_panic_amid_a_segment_leaves_earlier_rows_and_keeps_the_log() {
 fn a_first_segment_that_panics_keeps_its_log() {
     let (head, tenant) = head();
     let mut poisoned = frame("api", 1);
-    poisoned.stack_locations[0] = 1_000;
+    poisoned.sample_stacks[0] = 1_000;
     catch_unwind(AssertUnwindSafe(|| apply(&head, &tenant, 2, &[poisoned]))).unwrap_err();
     assert_eq!(tenant.first_uncovered_segment(LOG), Some(2));
 }
