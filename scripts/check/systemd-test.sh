@@ -14,6 +14,8 @@ inside() { podman exec --interactive "$name" "$@"; }
 install_into() { # SOURCE TARGET
   inside sh -c "mkdir -p '$(dirname "$2")' && cat > '$2' && chmod '${3:-644}' '$2'" < "$1"
 }
+# "degraded" means that a unit of the base system has failed, which depends on the host's kernel.
+has_booted() { [[ $(inside systemctl is-system-running) =~ ^(running|degraded)$ ]]; }
 well() { inside systemctl is-active --quiet "$1" && query types; }
 well_again() { [ "$(process "$1")" != "$2" ] && [ "$(process "$1")" != 0 ] && well "$1"; }
 process() { inside systemctl show --property MainPID --value "$1"; }
@@ -37,7 +39,7 @@ survives() { # UNIT SERVICE
 }
 
 podman run --detach --name "$name" --systemd always --privileged --network none localhost/flamelake-systemd >/dev/null
-until_well inside systemctl is-system-running || give_up "systemd does not start"
+until_well has_booted || give_up "systemd does not start"
 install_into "$binary" /usr/bin/flamelake 755
 for unit in deploy/systemd/*.service; do install_into "$unit" "/etc/systemd/system/$(basename "$unit")"; done
 inside systemctl daemon-reload
