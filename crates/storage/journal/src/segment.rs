@@ -280,7 +280,7 @@ impl PackedBody {
     }
 }
 
-/// Returns the most bytes that [`write_body`] appends. Each entry counts its tenant's name, which is written only once.
+/// Returns the maximum size of what [`write_body`] appends. Each entry counts its tenant's name, which is written only once.
 fn body_bytes_max(ingester: &str, entries: &[JournalEntry]) -> usize {
     let entry_bytes: usize = entries.iter().map(|entry| 1 + entry.encoded_len()).sum();
     10 + ingester.len() + entry_bytes

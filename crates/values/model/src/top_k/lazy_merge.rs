@@ -185,7 +185,7 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
     }
 
     /// Like [`expand`](Self::expand), but goes on through the *run* below `top`: the chain of single children with the same total. Returns
-    /// the other nodes of that run. Most nodes of a flame graph are in runs, and the queue would only hand them back one after another.
+    /// the other nodes of that run. A flame graph consists mainly of runs, and the queue would only hand their nodes back one by one.
     pub(super) fn expand_run(&mut self, top: u32) -> Range<u32> {
         let start = self.nodes.len() as u32;
         let node = self.nodes[top as usize];
