@@ -1,6 +1,7 @@
 //! The listening socket. It accepts connections, serves HTTP/1.1 and HTTP/2 with or without TLS, and drains the connections on shutdown.
 
 mod connection;
+mod reading;
 mod request;
 mod client;
 mod unread_body;

@@ -17,6 +17,7 @@ use tracing::debug;
 
 use super::client::{Client, EVICTION_GRACE, Port};
 use super::progress::Progress;
+use super::reading::ReadLoop;
 use super::request::RequestService;
 use super::stream::{ClientStream, Transport};
 use super::unread_body::close_after_client;
@@ -122,8 +123,11 @@ async fn serve_http1(
     builder.timer(TokioTimer::new()).header_read_timeout(port.config.header_read_timeout);
     let mut http = builder.serve_connection(TokioIo::new(stream), RequestService(Arc::clone(client)));
     let mut counts_buffers = false;
+    let reads = ReadLoop::default();
+    let count_read_bytes = || client.progress.lock().read_bytes;
     let served = poll_fn(|context| {
-        if let Poll::Ready(result) = Pin::new(&mut http).poll(context) {
+        let polled = reads.poll(context.waker(), count_read_bytes, |context| Pin::new(&mut http).poll(context));
+        if let Poll::Ready(result) = polled {
             return Poll::Ready(Http1End::Closed(result));
         }
         let progress = client.progress.lock();
