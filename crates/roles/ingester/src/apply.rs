@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tracing::error;
 
-use crate::decoded_frames::{DecodedFrames, FingerprintedFrame};
+use crate::decoded_frames::{DecodedFrame, DecodedFrames, FingerprintedFrame};
 use crate::head::Head;
 use crate::head::generation::AppendBuffers;
 use crate::metrics::Metrics;
@@ -52,6 +52,12 @@ impl AppliedEpoch {
     }
 }
 
+/// A profile of a durable log segment.
+struct LoggedFrame {
+    encoded: Bytes,
+    kept: Option<DecodedFrame>,
+}
+
 impl CommittedEntryListener for HeadApplier {
     fn epoch_began(&self, log_name: &str) {
         self.epochs.lock().push(AppliedEpoch { log: log_name.to_owned(), seq: 0, empty: BTreeSet::new() });
@@ -66,16 +72,14 @@ impl CommittedEntryListener for HeadApplier {
             return;
         };
         // Group the profiles by tenant, so that a query sees all of a tenant's rows in this log segment or none of them.
-        let mut by_tenant: Vec<(TenantId, Vec<FingerprintedFrame>)> = Vec::new();
+        let mut by_tenant: Vec<(TenantId, Vec<LoggedFrame>)> = Vec::new();
         for (entry, attachment) in entries {
             // A distributor in the same process may have attached the profiles in decoded form to the log entry. Only the other profiles
             // need decoding.
             let decoded = attachment.and_then(|attachment| attachment.downcast::<DecodedFrames>().ok());
             let mut decoded = decoded.into_iter().flat_map(|frames| *frames);
-            let frames = entry.frames.iter().filter_map(|bytes| match decoded.next().flatten() {
-                Some(kept) => Some(kept.profile),
-                None => self.decode(&entry.tenant, bytes).map(FingerprintedFrame::new),
-            });
+            let frames =
+                entry.frames.into_iter().map(|encoded| LoggedFrame { encoded, kept: decoded.next().flatten() });
             match by_tenant.iter_mut().find(|(tenant, _)| *tenant == entry.tenant) {
                 Some((_, known)) => known.extend(frames),
                 None => by_tenant.push((entry.tenant.clone(), frames.collect())),
@@ -83,7 +87,13 @@ impl CommittedEntryListener for HeadApplier {
         }
         let is_empty = by_tenant.is_empty();
         for (tenant, frames) in by_tenant {
-            self.apply_tenant(&tenant, &log, seq, &frames);
+            // Each profile is decoded only when its turn comes, and so reuses the memory of the one before. A whole decoded segment would
+            // not fit into the CPU's cache.
+            let frames = frames.into_iter().filter_map(|frame| match frame.kept {
+                Some(kept) => Some(kept.profile),
+                None => self.decode(&tenant, &frame.encoded).map(FingerprintedFrame::new),
+            });
+            self.apply_tenant(&tenant, &log, seq, frames);
         }
         if let Some(epoch) = self.epochs.lock().last_mut() {
             epoch.seq = seq;
@@ -113,12 +123,19 @@ impl HeadApplier {
         self.epochs.lock().retain(|epoch| epoch.log != log);
     }
 
-    pub(crate) fn apply_tenant(&self, tenant: &TenantId, log: &str, seq: u64, frames: &[FingerprintedFrame]) {
+    pub(crate) fn apply_tenant(
+        &self,
+        tenant: &TenantId,
+        log: &str,
+        seq: u64,
+        frames: impl IntoIterator<Item = FingerprintedFrame>,
+    ) {
         let Some(head) = self.head.tenant(tenant) else {
             error!(%tenant, log, seq, "internal error: profiles in the write-ahead log were skipped, because the ingester had not loaded their tenant. They may be missing from query results; please report this bug");
             return;
         };
-        if !frames.is_empty() {
+        let mut frames = frames.into_iter().inspect(|_| self.metrics.profiles_total.inc()).peekable();
+        if frames.peek().is_some() {
             let memory = &self.head.memory;
             let held_before = self.head.memory.used_bytes();
             let size = head.apply(&self.head, log, seq, frames, self.clock.monotonic(), &mut self.scratch.lock());
@@ -128,7 +145,6 @@ impl HeadApplier {
             if became_large || (held_before..memory.used_bytes()).contains(&memory.near_full_bytes()) {
                 self.flush_requested.notify_one();
             }
-            self.metrics.profiles_total.inc_by(frames.len() as u64);
         }
     }
 

@@ -52,7 +52,7 @@ impl BlockBuilder {
                 .map_err(|source| IngesterError::Frame { tenant: tenant.clone(), source })?;
             if self.seen.insert(DedupKey::new(tenant, 0, frame.strings.get(frame.service_name), frame.id)) {
                 let frames = [FingerprintedFrame::new(frame)];
-                self.own.apply(&self.head, log_name, segment_number, &frames, Duration::ZERO, &mut scratch);
+                self.own.apply(&self.head, log_name, segment_number, frames, Duration::ZERO, &mut scratch);
             }
         }
         Ok(())

@@ -195,7 +195,7 @@ impl TenantHead {
         head: &Head,
         log: &str,
         seq: u64,
-        frames: &[FingerprintedFrame],
+        frames: impl IntoIterator<Item = FingerprintedFrame>,
         now: Duration,
         scratch: &mut AppendBuffers,
     ) -> Range<u64> {
@@ -219,7 +219,7 @@ impl TenantHead {
                 growth = PARTITION_BYTES;
                 PartitionHead::new(service, symbols)
             });
-            growth += partition.append(seq, frame, prints, scratch);
+            growth += partition.append(seq, &frame, &prints, scratch);
             live.record_use(&scratch.stacks, now);
             generation.bytes += growth;
             head.memory.grow(growth);

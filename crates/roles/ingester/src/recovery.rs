@@ -287,7 +287,7 @@ pub(crate) async fn replay_segment(
     let mut applied = 0;
     for (tenant, frames) in by_tenant {
         applied += frames.len() as u64;
-        shared.apply.apply_tenant(tenant, log, segment.seq, &frames);
+        shared.apply.apply_tenant(tenant, log, segment.seq, frames);
     }
     Ok(applied)
 }

@@ -36,8 +36,8 @@ fn frame(service: &str, number: u128) -> ProfileFrame {
 }
 
 fn apply(head: &Head, tenant: &TenantHead, seq: u64, frames: &[ProfileFrame]) {
-    let frames = Vec::from_iter(frames.iter().cloned().map(FingerprintedFrame::new));
-    tenant.apply(head, LOG, seq, &frames, Duration::ZERO, &mut AppendBuffers::default());
+    let frames = frames.iter().cloned().map(FingerprintedFrame::new);
+    tenant.apply(head, LOG, seq, frames, Duration::ZERO, &mut AppendBuffers::default());
 }
 
 /// A panic while rows are applied must neither lose rows that were acknowledged earlier nor allow their log to be deleted (promise P1).
