@@ -90,8 +90,9 @@ impl FilteredCallTree {
         let mut ends = Vec::from_iter(stacks.map(|stack| (stack, i64::from(stack))));
         symbols.replace_by_function_nodes(&mut ends);
         let nodes = symbols.function_node_count() as usize;
-        let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
-        let trie = CallTrie::from_tree_subset(&mut ends, nodes, describe, |name| symbols.name(name));
+        let parent_of = |node| symbols.function_node_parent(node);
+        let name_of = |node| symbols.function_node_name(node);
+        let trie = CallTrie::from_tree_subset(&mut ends, nodes, parent_of, name_of, |name| symbols.name(name));
         let mut stack_nodes = vec![LEFT_OUT; symbols.stack_count() as usize];
         ends.into_iter().for_each(|(node, stack)| stack_nodes[stack as usize] = node);
         Self { stack_nodes, trie: Arc::new(trie) }

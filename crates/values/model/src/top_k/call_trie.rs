@@ -2,6 +2,8 @@
 //! ids.
 
 mod columns;
+mod forks;
+mod subset;
 mod codec;
 
 use std::ops::Range;
@@ -9,6 +11,7 @@ use std::sync::{Arc, OnceLock};
 
 pub use self::codec::CallTrieHash;
 use self::columns::{NodeNames, Parents};
+use self::forks::{Jump, is_preorder, list_forks};
 use super::name_list::NameList;
 use super::node_set::NodeSet;
 use crate::tree::{NameId, NodeId};
@@ -67,111 +70,24 @@ impl CallTrie {
         concatenated_names: String,
         name_end_offsets: Vec<usize>,
     ) -> Option<Self> {
-        let mut ends = vec![u32::try_from(parents.len()).ok()?; parents.len()];
-        for (node, parent) in (0..).zip(&parents).skip(1) {
-            // Nodes are in preorder. Walk up from the previous node to this node's parent. The subtrees of the nodes that are passed on the
-            // way are now complete, so record that they end at this node.
-            let mut open: u32 = node - 1;
-            while open > *parent {
-                ends[open as usize] = node;
-                open = parents[open as usize];
-            }
-            if open != *parent {
-                return None;
-            }
-        }
-        Some(Self::new(&parents, ends, node_name_ids, NameList::new(concatenated_names, name_end_offsets)))
+        let edges = (0..u32::try_from(parents.len()).ok()?).zip(parents).skip(1);
+        let jumps = edges.filter(|(node, parent)| *parent != node - 1).map(|(node, parent)| Jump { node, parent });
+        let jumps = Vec::from_iter(jumps);
+        let names = NameList::new(concatenated_names, name_end_offsets);
+        is_preorder(&jumps).then(|| Self::new(&jumps, NodeNames::new(node_name_ids, names.len()), names))
     }
 
-    /// Builds the per-node arrays, and the table of the nodes that have several children. For each node, `ends` holds the first id after
-    /// its subtree. That is the id of its next sibling, if it has one.
-    fn new(parents: &[u32], mut ends: Vec<u32>, node_names: Vec<u32>, names: NameList) -> Self {
-        let mut forks = Vec::new();
-        for at in 0..ends.len() {
-            // Reuse `ends` to avoid allocating another array. The node's old entry, the end of its subtree, moves to `end`. The new entry
-            // is the index in `forks` of the next node that has several children.
-            let end = std::mem::replace(&mut ends[at], forks.len() as u32);
-            if ends.get(at + 1).is_none_or(|sibling| *sibling >= end) {
-                continue;
-            }
-            let heading = forks.len();
-            let mut node = at as u32 + 1;
-            forks.push(Place { node: at as u32, name: NONE, fork: 0 });
-            while node < end {
-                forks.push(Place { node, name: node_names[node as usize], fork: 0 });
-                node = ends[node as usize];
-            }
-            forks[heading].fork = (forks.len() - heading - 1) as u32;
+    /// `jumps` must be those of a tree in preorder.
+    fn new(jumps: &[Jump], node_names: NodeNames, names: NameList) -> Self {
+        Self {
+            parents: Parents::new(jumps, node_names.len()),
+            forks: list_forks(jumps, &node_names),
+            node_names,
+            names: Arc::new(names),
+            id: OnceLock::new(),
+            recursive_calls: OnceLock::new(),
+            is_received: false,
         }
-        let mut rest = &mut forks[..];
-        while let Some((heading, later)) = rest.split_first_mut() {
-            let (children, later) = later.split_at_mut(heading.fork as usize);
-            children.iter_mut().for_each(|child| child.fork = ends[child.node as usize]);
-            rest = later;
-        }
-        forks.push(Place { node: NONE, name: NONE, fork: 0 });
-        forks.shrink_to_fit();
-        let parents = Parents::new(parents);
-        let node_names = NodeNames::new(node_names, names.len());
-        let id = OnceLock::new();
-        let recursive_calls = OnceLock::new();
-        Self { parents, node_names, forks, names: Arc::new(names), id, recursive_calls, is_received: false }
-    }
-
-    /// Builds a call trie from a source tree, keeping only the paths that lead to the nodes in `kept_nodes_to_renumber`. Their ids are
-    /// then replaced with the ids in the new trie. The payload beside each id is not read or changed.
-    ///
-    /// The node ids of the source tree must be below `source_node_count`. The root must be 0, and parents must come before their children.
-    pub fn from_tree_subset<'a, Payload>(
-        kept_nodes_to_renumber: &mut [(NodeId, Payload)],
-        source_node_count: usize,
-        parent_and_name_id_of: impl Fn(NodeId) -> (NodeId, NameId),
-        text_of_name_id: impl Fn(NameId) -> &'a str,
-    ) -> Self {
-        // Compute the size of each subtree, counting only nodes on a path to a kept node. Nodes of size 0 are left out.
-        let mut sizes = vec![0_u32; source_node_count.max(1)];
-        kept_nodes_to_renumber.iter().for_each(|(node, _)| sizes[*node as usize] = 1);
-        for node in (1..source_node_count).rev() {
-            if sizes[node] > 0 {
-                let parent = parent_and_name_id_of(node as u32).0 as usize;
-                sizes[parent] = sizes[parent].max(1) + sizes[node];
-            }
-        }
-        let mut ends = vec![1; sizes[0].max(1) as usize];
-        let mut node_names = vec![NONE; sizes[0].max(1) as usize];
-        let mut parents = vec![0; ends.len()];
-        let mut names = String::new();
-        let mut name_ends = Vec::new();
-        // Reuse `sizes` to avoid allocating another array. The loop replaces each node's subtree size with the node's id in the new trie.
-        // Meanwhile, `ends` holds for each new node the id that its next child will get.
-        let mut ids = sizes;
-        let mut own_names = Vec::new();
-        ids[0] = 0;
-        for node in 1..source_node_count {
-            let size = ids[node];
-            if size == 0 {
-                continue;
-            }
-            let (parent, their_name) = parent_and_name_id_of(node as u32);
-            if own_names.len() <= their_name as usize {
-                own_names.resize(their_name as usize + 1, NONE);
-            }
-            let name = &mut own_names[their_name as usize];
-            if *name == NONE {
-                *name = name_ends.len() as u32;
-                names.push_str(text_of_name_id(their_name));
-                name_ends.push(names.len());
-            }
-            let next = &mut ends[ids[parent as usize] as usize];
-            let id = std::mem::replace(next, *next + size);
-            parents[id as usize] = ids[parent as usize];
-            ends[id as usize] = id + 1;
-            node_names[id as usize] = *name;
-            ids[node] = id;
-        }
-        kept_nodes_to_renumber.iter_mut().for_each(|(node, _)| *node = ids[*node as usize]);
-        drop(ids);
-        Self::new(&parents, ends, node_names, NameList::new(names, name_ends))
     }
 
     /// Number of nodes, including the root.
@@ -308,3 +224,6 @@ impl CallTrie {
         &self.forks[place.fork as usize + 1..][..count as usize]
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -45,7 +45,8 @@ fn on_shared_trie(source: &Tree, is_sparse: bool) -> TrieSum {
     let trie = CallTrie::from_tree_subset(
         &mut nodes,
         all.len() + 1,
-        |node| all.parent_and_name(node),
+        |node| all.parent_and_name(node).0,
+        |node| all.parent_and_name(node).1,
         |name| all.name_text(name),
     );
     nodes.retain(|(_, value)| *value != 0);

@@ -191,9 +191,10 @@ impl Treetop {
     /// of its omitted children.
     fn with_values(&self, values: impl Fn(&TreetopNode) -> [i64; 2], bound: i64) -> TrieSum {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
-        let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
-        let trie =
-            CallTrie::from_tree_subset(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
+        let parent_of = |node: u32| self.nodes[node as usize].parent;
+        let name_of = |node: u32| self.nodes[node as usize].name;
+        let text_of = |name: u32| &*self.names[name as usize];
+        let trie = CallTrie::from_tree_subset(&mut values, self.nodes.len(), parent_of, name_of, text_of);
         TrieSum::with_bound(trie, values, bound)
     }
 }

@@ -134,7 +134,8 @@ impl TrieSum {
         let trie = CallTrie::from_tree_subset(
             &mut nodes_with_self_values,
             input_node_count,
-            parent_and_name_id_of,
+            |node| parent_and_name_id_of(node).0,
+            |node| parent_and_name_id_of(node).1,
             text_of_name_id,
         );
         Self { is_shared: false, ..Self::from_self_values(Arc::new(trie), nodes_with_self_values) }

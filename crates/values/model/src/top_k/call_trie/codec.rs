@@ -8,12 +8,15 @@
 //!
 //! The root is left out. Names have a fixed width, so that the many single children are copied without a branch.
 
+use std::iter::once;
 use std::sync::OnceLock;
 
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::CallTrie;
 use super::columns::{NodeNames, SHORT_NAMES_MAX};
+use super::forks::{Jump, is_preorder};
+use crate::top_k::name_list::NameList;
 use crate::tree::{Reader, TreeDecodeError};
 use crate::varint::put_varint;
 
@@ -70,37 +73,44 @@ impl CallTrie {
     /// length.
     pub fn decode(bytes: &[u8]) -> Result<Self, TreeDecodeError> {
         let mut reader = Reader::new(bytes);
-        let mut text = String::new();
-        let mut ends = Vec::new();
+        let mut texts = Vec::new();
         for _ in 0..reader.count(1)? {
-            text.push_str(reader.text()?);
-            ends.push(text.len());
+            texts.push(reader.text()?);
         }
-        let mut node_names = vec![0];
-        if ends.len() <= SHORT_NAMES_MAX {
-            let count = reader.count(2)?;
-            node_names
-                .extend(reader.bytes(2 * count)?.as_chunks().0.iter().map(|it| u32::from(u16::from_le_bytes(*it))));
-        } else {
-            let count = reader.count(4)?;
-            node_names.extend(reader.bytes(4 * count)?.as_chunks().0.iter().map(|it| u32::from_le_bytes(*it)));
-        }
-        if node_names[1..].iter().copied().max().is_some_and(|name| name as usize >= ends.len()) {
-            return Err(reader.error("a node has an unknown name"));
-        }
-        let count = u32::try_from(node_names.len()).map_err(|_| reader.error("the call trie has too many nodes"))?;
-        let mut parents = Vec::from_iter((0..count).map(|node| node.saturating_sub(1)));
-        let mut node = 0_u64;
-        while reader.remaining() > 0 {
-            node = node.saturating_add(reader.varint()?);
-            let up = reader.varint()?;
-            if node >= u64::from(count) || !(1..=node).contains(&up) {
-                return Err(reader.error("a node refers to a parent that does not exist"));
-            }
-            parents[node as usize] = (node - up) as u32;
-        }
-        let trie = Self::from_preorder(parents, node_names, text, ends);
-        let trie = trie.ok_or_else(|| reader.error("the nodes are not in preorder"))?;
+        let node_names = read_node_names(&mut reader, texts.len())?;
+        let jumps = read_jumps(&mut reader, node_names.len())?;
+        let trie = Self::new(&jumps, node_names, NameList::from_names(&texts));
         Ok(Self { id: OnceLock::from(CallTrieHash::from_encoded(bytes)), is_received: true, ..trie })
     }
+}
+
+fn read_node_names(reader: &mut Reader<'_>, name_count: usize) -> Result<NodeNames, TreeDecodeError> {
+    let (largest, node_names) = if name_count <= SHORT_NAMES_MAX {
+        let count = reader.count(2)?;
+        let names = reader.bytes(2 * count)?.as_chunks().0.iter().map(|name| u16::from_le_bytes(*name));
+        (names.clone().max().map(u32::from), NodeNames::Short(once(0).chain(names).collect()))
+    } else {
+        let count = reader.count(4)?;
+        let names = reader.bytes(4 * count)?.as_chunks().0.iter().map(|name| u32::from_le_bytes(*name));
+        (names.clone().max(), NodeNames::Long(once(0).chain(names).collect()))
+    };
+    if largest.is_some_and(|name| name as usize >= name_count) {
+        return Err(reader.error("a node has an unknown name"));
+    }
+    Ok(node_names)
+}
+
+fn read_jumps(reader: &mut Reader<'_>, node_count: usize) -> Result<Vec<Jump>, TreeDecodeError> {
+    let count = u32::try_from(node_count).map_err(|_| reader.error("the call trie has too many nodes"))?;
+    let mut jumps = Vec::new();
+    let mut node = 0_u64;
+    while reader.remaining() > 0 {
+        node = node.saturating_add(reader.varint()?);
+        let up = reader.varint()?;
+        if node >= u64::from(count) || !(1..=node).contains(&up) {
+            return Err(reader.error("a node refers to a parent that does not exist"));
+        }
+        jumps.push(Jump { node: node as u32, parent: (node - up) as u32 });
+    }
+    if is_preorder(&jumps) { Ok(jumps) } else { Err(reader.error("the nodes are not in preorder")) }
 }

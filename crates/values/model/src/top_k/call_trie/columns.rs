@@ -3,6 +3,7 @@
 
 use std::ops::Range;
 
+use super::forks::Jump;
 use crate::top_k::node_set::NodeSet;
 
 /// If a call trie has at most this many names, each name id is stored in two bytes.
@@ -17,12 +18,12 @@ pub(super) struct Parents {
 }
 
 impl Parents {
-    pub(super) fn new(parents: &[u32]) -> Self {
-        let is_jump = |(node, parent): &(u32, &u32)| node.wrapping_sub(1) != **parent;
-        let jumps = (0..).zip(parents).filter(is_jump).map(|(node, _)| node);
-        let jumps = NodeSet::from_nodes(jumps, parents.len());
-        let of_jumps = jumps.iter().map(|node| parents[node as usize]).collect();
-        Self { jumps, of_jumps }
+    pub(super) fn new(jumps: &[Jump], node_count: usize) -> Self {
+        let with_root = || std::iter::once(&Jump { node: 0, parent: 0 }).chain(jumps);
+        Self {
+            jumps: NodeSet::from_nodes(with_root().map(|jump| jump.node), node_count.max(1)),
+            of_jumps: with_root().map(|jump| jump.parent).collect(),
+        }
     }
 
     #[inline]
