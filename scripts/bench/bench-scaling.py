@@ -2,6 +2,7 @@
 """How the cost of one service grows with ten times the profiles, with ten times the distinct stacks, and from an hour to a day.
 With two builds, both are measured side by side. FLAMELAKE_BIN and FLAMELAKE_LOADGEN name the programs."""
 import argparse
+import json
 import pathlib
 import sys
 import time
@@ -16,6 +17,8 @@ DAY_SECONDS = 86_400
 DAY_PROFILES = 7200
 DAY = ["--services=1", "--pods=1", f"--profiles={DAY_PROFILES}"]
 RUNS = 7
+ONLY_HOURLY_SUMS = ["--retention-period=1d", "--hourly-retention-period=30d", "--compactor.retention-grace=0s", "--compactor.cleanup-interval=1s",
+                    "--catalog.upgrade-delay=0s"]
 
 # Reads a cost from the figures of a load, given its number of profiles.
 Cost = Callable[[dict[str, Figure], int], float]
@@ -55,6 +58,16 @@ def block_sizes(server: measuring.Server) -> tuple[float, float]:
     return sum(sizes.values()) / DAY_PROFILES, 100 * sizes[rollups.name] / sizes["samples.parquet"]
 
 
+def measure_hourly_sums(server: measuring.Server) -> float:
+    """The bytes of the day's hourly sums for each profile that they replace."""
+    assert server.state
+    measuring.wait_until_merged(server)
+    newest = max(server.state.rglob("block.json"), key=lambda file: file.stat().st_mtime_ns)
+    if not json.loads(newest.read_text()).get("is_hourly"):
+        sys.exit("the compactor has not replaced the day with hourly sums")
+    return sum(file.stat().st_size for file in newest.parent.iterdir()) / DAY_PROFILES
+
+
 def day_rows(programs: list[pathlib.Path], stacks: int) -> Iterator[list[str | float]]:
     # The day ends just before a midnight (UTC) and is old enough, so that the compactor merges it into one block.
     end = (time.time() // DAY_SECONDS - 1) * DAY_SECONDS - 1
@@ -74,8 +87,11 @@ def day_rows(programs: list[pathlib.Path], stacks: int) -> Iterator[list[str | f
                 measuring.require_same_answers(report)
                 for row, server, before, figures in zip(cells, servers, counted, report.figures, strict=True):
                     row += [figures[measuring.SERVICE]["cpu_ms"], (measuring.metric(server, "flamelake_querier_samples_total") - before) / (RUNS + 1)]
-            for program, server, (life_ms, hour_ms, hour_read, day_ms, day_read) in zip(programs, servers, cells, strict=True):
-                yield [program.name, stacks, hour_ms, day_ms, day_ms / hour_ms, hour_read, day_read, life_ms, *block_sizes(server)]
+            for row, server in zip(cells, servers, strict=True):
+                row += block_sizes(server)
+        with measuring.side_by_side(programs, data, "--compactor.compaction-interval=1s", *ONLY_HOURLY_SUMS) as servers:
+            for program, server, (life_ms, hour_ms, hour_read, day_ms, day_read, *sizes) in zip(programs, servers, cells, strict=True):
+                yield [program.name, stacks, hour_ms, day_ms, day_ms / hour_ms, hour_read, day_read, life_ms, *sizes, measure_hourly_sums(server)]
 
 
 def main() -> None:
@@ -90,7 +106,7 @@ def main() -> None:
         print_growth(arguments.program)
     if arguments.only != "growth":
         head = ["flame graph of one pod", "stacks", "CPU ms: hour", "day", "factor", "samples read: hour", "day"]
-        head += ["CPU ms to store a profile", "bytes per profile", "rollups, % of samples"]
+        head += ["CPU ms to store a profile", "bytes per profile", "rollups, % of samples", "bytes per profile as hourly sums"]
         measuring.print_table(head, (row for stacks in arguments.day_stacks for row in day_rows(arguments.program, stacks)))
 
 
