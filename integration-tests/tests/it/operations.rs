@@ -4,7 +4,7 @@ pub(crate) mod admin;
 pub(crate) mod backup;
 pub(crate) mod delete;
 pub(crate) mod mistakes;
-mod operators;
+pub(crate) mod operators;
 mod retention;
 mod self_profiling;
 pub(crate) mod size_limit;

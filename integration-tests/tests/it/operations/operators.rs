@@ -18,7 +18,7 @@ mod installation;
 mod actions;
 mod copies;
 mod neighbours;
-mod checks;
+pub(crate) mod checks;
 mod history;
 mod typos;
 

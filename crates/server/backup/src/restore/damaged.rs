@@ -101,7 +101,19 @@ impl Transfer<'_> {
         // A repair of the catalog must not find the block and bring it back.
         let files = storage.bucket.list(&block_folder(tenant, meta.ulid)).await?;
         storage.bucket.delete_all(&Vec::from_iter(files.into_iter().map(|file| file.key))).await?;
+        if !replacement.lost.is_empty() {
+            self.keep_lost_profiles_billed(meta).await;
+        }
         Ok(replacement.lost.iter().map(|group| group.count).sum())
+    }
+
+    /// Billing must not stop a repair, so a failure is only reported.
+    async fn keep_lost_profiles_billed(&self, damaged: &BlockMeta) {
+        if let Err(error) = self.new_restore_credit().record_lost_profiles(damaged).await {
+            let tenant = &self.target.tenant;
+            let note = format!("{tenant}: cannot record the lost profiles in the usage report: {}", error.message);
+            self.run.request.report.note(note);
+        }
     }
 
     /// Adds the snapshot's copies of the profiles that are still wanted. Returns their number.

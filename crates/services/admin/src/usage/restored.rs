@@ -14,6 +14,7 @@ use flamelake_runtime::{boxed, format_error_chain};
 
 use super::blocks::{BlockCounter, days_of, list_blocks_of_day, read_ids};
 use super::statement::{DayUsage, Month, Statement, to_date};
+use crate::changes::to_status;
 use crate::directory::TenantDirectory;
 
 /// Records the blocks of a restore in the tenant's usage statements, so that their profiles are not billed again.
@@ -64,7 +65,7 @@ impl RestoreBillingExempter {
             let credit = |statement: &mut Statement| {
                 let usage = statement.days.entry(to_date(day).to_string()).or_default();
                 if let Some(stored) = &stored {
-                    usage.prepare_for_restore(stored);
+                    usage.record_losses(stored);
                 }
                 for (service, ids) in &gained {
                     usage.service(service).restoring_profiles += ids.len() as u64;
@@ -76,6 +77,28 @@ impl RestoreBillingExempter {
         Ok(())
     }
 
+    /// Records that a repair has replaced `damaged` without some of its profiles, which stay on the bill. Otherwise as many later pushes for
+    /// the same day would be free. The next usage count may come too late for that, and skips a month that has no blocks left.
+    #[boxed]
+    pub async fn record_lost_profiles(&self, damaged: &BlockMeta) -> Result<(), StatusError> {
+        if damaged.is_hourly {
+            return Ok(());
+        }
+        let tenant = &self.life.tenant;
+        let state = self.catalog.load(tenant).await.map_err(to_status)?;
+        for day in days_of(damaged) {
+            let stored = self.count_stored(&state, day).await?;
+            let record = |statement: &mut Statement| {
+                if let Some(usage) = statement.days.get_mut(&to_date(day).to_string()) {
+                    usage.record_losses(&stored);
+                }
+                Ok(())
+            };
+            self.directory.statements(Month::from_day(day), &self.life).update_with(tenant, record).await?;
+        }
+        Ok(())
+    }
+
     async fn count_stored(&self, state: &CatalogState, day: i64) -> Result<BTreeMap<String, u64>, StatusError> {
         let counter = BlockCounter { bucket: &self.directory.bucket, catalog: &self.catalog };
         Ok(counter.count_profiles(&self.life.tenant, &list_blocks_of_day(state, day), day).await?.services)
@@ -83,9 +106,9 @@ impl RestoreBillingExempter {
 }
 
 impl DayUsage {
-    /// Updates the day's profile counts before a restore adds profiles. The next time that usage is counted, the increase can then be
-    /// attributed to the restore. `stored` is the number of profiles per service that are in blocks now.
-    fn prepare_for_restore(&mut self, stored: &BTreeMap<String, u64>) {
+    /// Records the profiles that the day has lost since its last count, so that they do not cancel out against profiles that a restore or a
+    /// push adds next. `stored` is the number of profiles per service that are in blocks now.
+    fn record_losses(&mut self, stored: &BTreeMap<String, u64>) {
         // The keys of `self.services` can differ from the names in `stored`: long names are shortened, and services above the limit share
         // one entry. `set_stored` applies these rules, so run it on a copy to get the new counts under matching keys.
         let mut counted = self.clone();
@@ -119,7 +142,7 @@ mod tests {
 
     /// Simulates a restore that finds `stored` profiles and announces `restored` more.
     fn announce(usage: &mut DayUsage, stored: u64, restored: u64) {
-        usage.prepare_for_restore(&shop(stored));
+        usage.record_losses(&shop(stored));
         usage.service("shop").restoring_profiles += restored;
     }
 

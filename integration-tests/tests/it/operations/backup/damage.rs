@@ -12,11 +12,13 @@ use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, push_
 use flamelake_testkit::ProfileBuilder;
 use rand::rngs::StdRng;
 use rand::{RngExt as _, SeedableRng as _};
+use serde_json::Value;
 use tempfile::TempDir;
 
 use super::{StorageSettings, delete_now, expect_refusal, folder, run};
 use crate::durability::retries_elsewhere::{options_for_old_profiles, total};
 use crate::operations::delete::{delete, wait_for_receipt};
+use crate::operations::operators::checks::to_month;
 
 const DAY_MS: i64 = 86_400_000;
 const SERVICES: [&str; 3] = ["api", "cart", "shop"];
@@ -161,6 +163,16 @@ impl MergedDay {
         Ok(())
     }
 
+    /// Counts the usage again, and returns the number of profiles on the bill of the day's month.
+    async fn count_billed(&self) -> anyhow::Result<u64> {
+        let client = self.server.client();
+        ensure!(client.post_status("/api/v1/admin/tenants/anonymous/recount").await? < 300);
+        let path = format!("/api/v1/usage?by=service&month={}", to_month(self.start_ms));
+        let usage: Value = serde_json::from_str(&client.get_text(&path).await?)?;
+        let rows = usage["rows"].as_array().with_context(|| usage.to_string())?;
+        Ok(rows.iter().filter_map(|row| row["profiles"].as_u64()).sum())
+    }
+
     /// Returns the sum of the day's chart, as a multiple of the sum of `profiles`.
     async fn measure_chart(&self, profiles: &Profiles) -> anyhow::Result<f64> {
         let day = TimeRange { start_ms: self.start_ms, end_ms: self.start_ms + DAY_MS };
@@ -206,6 +218,20 @@ async fn a_changed_byte_costs_only_the_profiles_around_it() -> anyhow::Result<()
     let counts = format!("intact: {}, from the backup: {}.", kept.len(), with_backup.len() - kept.len());
     ensure!(printed.contains(&counts), "not {counts}: {printed}");
     day.expect(&with_backup).await
+}
+
+#[tokio::test]
+async fn profiles_that_a_repair_has_lost_do_not_make_later_pushes_free() -> anyhow::Result<()> {
+    let mut day = MergedDay::create(1).await?;
+    day.start_with(Damage::Lost("samples.parquet")).await?;
+    ensure!(day.count_billed().await? == list_all().len() as u64);
+
+    day.repair("blocks repair anonymous", &Vec::new()).await?;
+    let time_ns = time_ms(day.start_ms, PROFILES) * 1_000_000;
+    push_cpu(&day.server.client(), "shop", "main;late 1", time_ns).await?;
+    let billed = day.count_billed().await?;
+    ensure!(billed == list_all().len() as u64 + 1, "{billed} profiles are billed");
+    Ok(())
 }
 
 #[tokio::test]

@@ -11,7 +11,7 @@ use super::installation::{DAY_MS, Installation, Token, get_json};
 use super::model::{AGES_DAYS, Name, Selection, StorageState, StoredForm, TENANTS, Tenant};
 
 /// Formats the month of a time as `2026-12`.
-fn to_month(time_ms: i64) -> String {
+pub(crate) fn to_month(time_ms: i64) -> String {
     // Counted from March 2000, every fourth year ends with a leap day. That holds until 2100.
     let days = time_ms / DAY_MS - 11_017;
     let years = (4 * days + 3) / 1461;
