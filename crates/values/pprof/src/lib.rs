@@ -13,6 +13,7 @@ pub mod inflate;
 pub mod reader;
 pub mod scan;
 mod list_interner;
+mod lookahead;
 mod short_varints;
 mod validate;
 mod language;

@@ -168,13 +168,6 @@ impl<'a> ProtobufReader<'a> {
         if self.take_tag(number, WIRE_TYPE_VARINT) { self.varint().map(Some) } else { Ok(None) }
     }
 
-    /// Like [`optional_int`](Self::optional_int), but faster for values of one or two bytes, because it reads them with
-    /// [`short_varint`](Self::short_varint).
-    #[inline(always)]
-    pub(crate) fn optional_short_int(&mut self, number: u8) -> Result<Option<u64>, ProtobufErrorMessage> {
-        if self.take_tag(number, WIRE_TYPE_VARINT) { self.short_varint().map(Some) } else { Ok(None) }
-    }
-
     /// Reads the next field if it is length-delimited and has this field number, which must be below 16.
     #[inline(always)]
     pub(crate) fn optional_message(&mut self, number: u8) -> Result<Option<ProtobufReader<'a>>, ProtobufErrorMessage> {
@@ -267,7 +260,7 @@ fn any_varint(bytes: &[u8]) -> Result<(u64, &[u8]), ProtobufErrorMessage> {
 
 /// Concatenates the lower seven bits of each byte.
 #[inline(always)]
-fn join_seven_bits(bytes: u64) -> u64 {
+pub(crate) fn join_seven_bits(bytes: u64) -> u64 {
     let sevens = bytes & 0x7f7f_7f7f_7f7f_7f7f;
     let pairs = sevens & 0x007f_007f_007f_007f | (sevens & 0x7f00_7f00_7f00_7f00) >> 1;
     let quads = pairs & 0x0000_3fff_0000_3fff | (pairs & 0x3fff_0000_3fff_0000) >> 2;

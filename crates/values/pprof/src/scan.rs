@@ -3,6 +3,8 @@
 //! Tables may come in any order, repeated numbers may be packed or not, and unknown fields may appear anywhere. If a scalar field is
 //! repeated, the last value wins. This module checks only the wire format; `validate` checks the content.
 
+mod usual;
+
 use fearless_simd::Level;
 
 use crate::error::DecodeError;
@@ -154,12 +156,14 @@ impl ScannedProfile {
             return Err(DecodeError::TooMany("bytes"));
         }
         self.clear();
-        let mut reader = ProtobufReader::new(message);
-        while !reader.is_empty() {
-            let next_check = reader.rest.len().saturating_sub(CHECK_EVERY_BYTES);
-            while reader.rest.len() > next_check {
-                let at = message.len() - reader.rest.len();
+        let mut at = 0;
+        while at < message.len() {
+            let next_check = message.len().min(at + CHECK_EVERY_BYTES);
+            while at < next_check {
+                at = self.scan_usual_entries(message, at, next_check);
+                let mut reader = ProtobufReader::new(&message[at..]);
                 self.field(&mut reader, message).map_err(|what| DecodeError::Wire { what, at })?;
+                at = message.len() - reader.rest.len();
             }
             if self.table_bytes() > message.len().saturating_mul(TABLE_BYTES_PER_INPUT_BYTE) + CHECK_EVERY_BYTES {
                 let what = "its tables have far more entries than a real profile of this size, and most are empty";
@@ -245,30 +249,22 @@ impl ScannedProfile {
     #[inline(always)]
     fn field(&mut self, reader: &mut ProtobufReader<'_>, message: &[u8]) -> Result<(), ProtobufErrorMessage> {
         let (number, wire) = reader.read_tag()?;
-        // The field numbers are those of pprof's `Profile` message: 6 is a string, 2 a sample, 4 a location and 5 a function. The match
-        // guard makes the compiler emit a chain of comparisons, which the CPU predicts better than a jump table.
-        match number {
-            6 => {
-                let len = reader.nested_message(wire)?.rest.len() as u32;
-                let start = (message.len() - reader.rest.len()) as u32 - len;
-                self.strings.push(Span { start, len });
-            }
-            2 => {
-                let sample = reader.nested_message(wire)?;
-                self.sample(sample, message, message.len() - reader.rest.len())?;
-            }
-            _ if !matches!(number, 4 | 5) => *reader = self.rare_field(*reader, number, wire)?,
-            4 => self.location(reader.nested_message(wire)?)?,
-            _ => self.functions.push(function(reader.nested_message(wire)?)?),
+        // The field numbers are those of pprof's `Profile` message. Field 2 is a sample.
+        if number == 2 {
+            let sample = reader.nested_message(wire)?;
+            self.sample(sample, message, message.len() - reader.rest.len())
+        } else {
+            *reader = self.rare_field(*reader, message, number, wire)?;
+            Ok(())
         }
-        Ok(())
     }
 
-    /// Reads one of the infrequent fields, and returns the reader positioned after it.
+    /// Reads an infrequent field, or an entry that the module `usual` has left. Returns the reader positioned after it.
     #[inline(never)]
     fn rare_field<'a>(
         &mut self,
         mut reader: ProtobufReader<'a>,
+        message: &[u8],
         number: u32,
         wire: u8,
     ) -> Result<ProtobufReader<'a>, ProtobufErrorMessage> {
@@ -279,6 +275,13 @@ impl ScannedProfile {
                 self.sample_types.push(value_type);
             }
             3 => self.mappings.push(mapping(reader.nested_message(wire)?)?),
+            4 => self.location(reader.nested_message(wire)?)?,
+            5 => self.functions.push(function(reader.nested_message(wire)?)?),
+            6 => {
+                let len = reader.nested_message(wire)?.rest.len() as u32;
+                let start = (message.len() - reader.rest.len()) as u32 - len;
+                self.strings.push(Span { start, len });
+            }
             7 => self.drop_frames = reader.varint_field(wire)? as i64,
             8 => self.keep_frames = reader.varint_field(wire)? as i64,
             9 => self.time_nanos = reader.varint_field(wire)? as i64,
@@ -351,18 +354,7 @@ impl ScannedProfile {
 
     #[inline(always)]
     fn location(&mut self, mut reader: ProtobufReader<'_>) -> Result<(), ProtobufErrorMessage> {
-        let mut location = RawLocation {
-            id: reader.optional_int(1)?.unwrap_or(0),
-            mapping_id: reader.optional_int(2)?.unwrap_or(0),
-            address: reader.optional_int(3)?.unwrap_or(0),
-            lines_start: self.lines.len() as u32,
-            ..RawLocation::default()
-        };
-        while let Some(message) = reader.optional_message(4)? {
-            self.line(message)?;
-        }
-        // Go's encoder writes the mapping id after the lines.
-        location.mapping_id = reader.optional_int(2)?.unwrap_or(location.mapping_id);
+        let mut location = RawLocation { lines_start: self.lines.len() as u32, ..RawLocation::default() };
         while !reader.is_empty() {
             let (number, wire) = reader.read_tag()?;
             match number {
@@ -381,24 +373,26 @@ impl ScannedProfile {
 
     #[inline(always)]
     fn line(&mut self, mut reader: ProtobufReader<'_>) -> Result<(), ProtobufErrorMessage> {
-        let mut line = RawLine {
-            function_id: reader.optional_short_int(1)?.unwrap_or(0),
-            line: reader.optional_short_int(2)?.unwrap_or(0) as i64,
-        };
+        let mut line = RawLine::default();
         let mut column = 0;
         while !reader.is_empty() {
             match reader.read_tag()? {
                 (1, wire) => line.function_id = reader.varint_field(wire)?,
                 (2, wire) => line.line = reader.varint_field(wire)? as i64,
-                (3, WIRE_TYPE_VARINT) => column = u32::try_from(reader.varint()?).unwrap_or(0),
+                (3, WIRE_TYPE_VARINT) => column = reader.varint()?,
                 (number, wire) => reader.skip(number, wire)?,
             }
         }
-        if column > 0 {
-            self.line_columns.push((self.lines.len() as u32, column));
-        }
+        self.add_column(column);
         self.lines.push(line);
         Ok(())
+    }
+
+    /// Records the column of the line that is added next, if it has one.
+    fn add_column(&mut self, column: u64) {
+        if let Ok(column @ 1..) = u32::try_from(column) {
+            self.line_columns.push((self.lines.len() as u32, column));
+        }
     }
 }
 
@@ -464,14 +458,7 @@ fn mapping(mut reader: ProtobufReader<'_>) -> Result<RawMapping, ProtobufErrorMe
 
 #[inline(always)]
 fn function(mut reader: ProtobufReader<'_>) -> Result<RawFunction, ProtobufErrorMessage> {
-    // Fast path: encoders usually write the fields in order, so the loop below rarely runs.
-    let mut function = RawFunction {
-        id: reader.optional_int(1)?.unwrap_or(0),
-        name: reader.optional_int(2)?.unwrap_or(0) as i64,
-        system_name: reader.optional_int(3)?.unwrap_or(0) as i64,
-        filename: reader.optional_short_int(4)?.unwrap_or(0) as i64,
-        start_line: reader.optional_short_int(5)?.unwrap_or(0) as i64,
-    };
+    let mut function = RawFunction::default();
     while !reader.is_empty() {
         let (number, wire) = reader.read_tag()?;
         match number {
