@@ -1,4 +1,4 @@
-//! Decodes sequences of one- and two-byte varints: the location ids in stacks, which make up most of a large profile.
+//! Decodes sequences of one- and two-byte varints: the locations in stacks, which make up most of a large profile.
 //!
 //! The lengths follow no pattern, so a branch per varint is often mispredicted. Instead, vector instructions first assume that a varint
 //! ends at every byte, and compute its value. They then discard the values for the bytes at which no varint ends.
@@ -37,6 +37,35 @@ fn read_runs<S: Simd>(simd: S, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> 
         out.truncate(start + (!more & used).count_ones() as usize);
     }
     true
+}
+
+/// Decodes up to `count` varints from `bytes[1..]`, and appends them to `out`. It stops before a varint of more than two bytes, and near the
+/// end of `bytes`, and may leave the last one. Returns the number of bytes that it has read. `bytes[0]` must be the last byte of a varint.
+pub(crate) fn read_up_to(level: Level, bytes: &[u8], count: usize, out: &mut Vec<u32>) -> usize {
+    dispatch!(level, simd => read_runs_up_to(simd, bytes, count, out))
+}
+
+#[inline(always)]
+fn read_runs_up_to<S: Simd>(simd: S, bytes: &[u8], mut count: usize, out: &mut Vec<u32>) -> usize {
+    let mut read = 0;
+    while count > 0
+        && let Some(run) = bytes[read..].first_chunk()
+    {
+        let start = out.len();
+        out.extend_from_slice(&[0; RUN]);
+        let more = decode(simd, run, out.last_chunk_mut().expect("added above"));
+        // A long varint begins where two bytes in a row have the continuation bit. No byte holds more than one varint.
+        let long = more & more >> 1;
+        let ends = !more & !long & long.wrapping_sub(1) & u64::MAX >> RUN.saturating_sub(count);
+        let taken = ends.count_ones() as usize;
+        out.truncate(start + taken);
+        count -= taken;
+        read += RUN - ends.leading_zeros() as usize;
+        if long != 0 || taken == 0 {
+            break;
+        }
+    }
+    read
 }
 
 /// Decodes one batch of one- and two-byte varints into `numbers`. `run[0]` is the byte before the batch, in case a varint starts there.
@@ -128,6 +157,23 @@ mod tests {
             let (taken, left) = numbers.split_at(numbers.len().min(FIELDS_MAX));
             prop_assert_eq!(read_unpacked(&bytes, 1, &mut out), fields(left));
             prop_assert_eq!(out, taken);
+        }
+
+        #[test]
+        fn a_count_of_numbers_is_read_up_to_a_long_one(
+            numbers in prop::collection::vec(prop_oneof![50 => 0u32..128, 50 => 0u32..1 << 14, 1 => any::<u32>()], 0..300),
+            count in 0..300_usize,
+        ) {
+            let count = count.min(numbers.len());
+            let short = numbers[..count].iter().take_while(|number| **number < 1 << 14).count();
+            for level in [Level::new(), Level::baseline()] {
+                let mut out = Vec::new();
+                let bytes = read_up_to(level, &[&[0], &packed(&numbers)[..], &[0; RUN]].concat(), count, &mut out);
+                // The last number is left if it has two bytes.
+                prop_assert!(out.len() == short || out.len() + 1 == count);
+                prop_assert!(numbers[..short].starts_with(&out));
+                prop_assert_eq!(bytes, packed(&out).len());
+            }
         }
 
         #[test]

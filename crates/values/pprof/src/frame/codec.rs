@@ -132,11 +132,12 @@ impl ProfileFrame {
     }
 
     fn decode_samples(&mut self, input: &mut Input<'_>) -> Result<(), Fault> {
-        let mut expected = 0i64;
+        let mut expected = 0;
         let stacks = self.stack_ends.len();
         self.sample_stacks = input.items(1, |input| {
-            let stack = input.delta(expected, stacks, "a sample refers to a stack that does not exist")?;
-            expected = i64::from(stack) + 1;
+            let stack =
+                add_delta(expected, input.number()?, stacks).ok_or("a sample refers to a stack that does not exist")?;
+            expected = stack + 1;
             Ok(stack)
         })?;
         let samples = self.sample_stacks.len();
@@ -199,16 +200,22 @@ fn decode_mapping(input: &mut Input<'_>, texts: usize) -> Result<Mapping, Fault>
 }
 
 fn decode_functions(input: &mut Input<'_>, texts: usize) -> Result<Vec<Function>, Fault> {
-    let mut last_name = 0i64;
-    let mut last_filename = 0i64;
-    input.items(4, |input| {
-        let name = input.delta(last_name, texts, STRING)?;
-        last_name = name.into();
-        let system_name = input.delta(last_name, texts, STRING)?;
-        let filename = input.delta(last_filename, texts, STRING)?;
-        last_filename = filename.into();
-        Ok(Function { name, system_name, filename, start_line: input.short_signed()? })
-    })
+    let mut functions = vec![Function::default(); input.count(4)?];
+    let mut reader = input.reader;
+    let mut last = Function::default();
+    for function in &mut functions {
+        let name = reader.varint()?;
+        let system_name = reader.varint()?;
+        let filename = reader.short_varint()?;
+        let start_line = reader.short_varint()?;
+        let name = add_delta(last.name, name, texts).ok_or(STRING)?;
+        let system_name = add_delta(name, system_name, texts).ok_or(STRING)?;
+        let filename = add_delta(last.filename, filename, texts).ok_or(STRING)?;
+        last = Function { name, system_name, filename, start_line: unzigzag(start_line) };
+        *function = last;
+    }
+    input.reader = reader;
+    Ok(functions)
 }
 
 fn decode_locations(
@@ -216,31 +223,44 @@ fn decode_locations(
     mappings: usize,
     functions: usize,
 ) -> Result<(Vec<Location>, Vec<Line>), Fault> {
-    let count = input.number()?;
-    let line_count = input.count(2)?;
-    let mut lines: Vec<Line> = Vec::with_capacity(line_count);
+    const LINES: Fault = "the profile's locations contain a different number of source lines than the profile declares";
+    let mut locations = vec![Location::default(); input.count(3)?];
+    let mut lines = vec![Line::default(); input.count(2)?];
+    let mut reader = input.reader;
     let mut address = 0u64;
-    let mut last_function = 0i64;
-    let mut last_line = 0i64;
-    let locations = input.counted_items(count, 3, |input| {
-        let mapping = input.index(mappings, "a location refers to a mapping that does not exist")?;
-        address = address.wrapping_add(unzigzag(input.reader.read_typically_long_varint()?) as u64);
-        let of_location = input.number()?;
-        let lines_start = lines.len() as u32;
+    let mut last = Line::default();
+    let mut lines_end = 0;
+    for location in &mut locations {
+        let mapping = reader.varint()?;
+        let address_delta = reader.read_typically_long_varint()?;
+        let of_location = reader.varint()?;
+        if mapping >= mappings as u64 {
+            return Err("a location refers to a mapping that does not exist");
+        }
+        address = address.wrapping_add_signed(unzigzag(address_delta));
+        let lines_start = lines_end;
         for _ in 0..of_location >> 1 {
-            let function = input.delta(last_function, functions, "a line refers to a function that does not exist")?;
-            last_function = function.into();
-            last_line = last_line.wrapping_add(input.short_signed()?);
-            lines.push(Line { function, line: last_line });
+            let function = reader.short_varint()?;
+            let line = reader.short_varint()?;
+            let function = add_delta(last.function, function, functions)
+                .ok_or("a line refers to a function that does not exist")?;
+            last = Line { function, line: last.line.wrapping_add(unzigzag(line)) };
+            *lines.get_mut(lines_end as usize).ok_or(LINES)? = last;
+            lines_end += 1;
         }
         let is_folded = of_location & 1 != 0;
-        Ok(Location { mapping, address, is_folded, lines_start, lines_end: lines.len() as u32 })
-    })?;
-    if lines.len() == line_count {
-        Ok((locations, lines))
-    } else {
-        Err("the profile's locations contain a different number of source lines than the profile declares")
+        *location = Location { mapping: mapping as u32, address, is_folded, lines_start, lines_end };
     }
+    input.reader = reader;
+    if lines_end as usize == lines.len() { Ok((locations, lines)) } else { Err(LINES) }
+}
+
+/// Returns the index that is a zigzag-encoded `delta` away from `base`, if it is below `len`.
+#[inline(always)]
+fn add_delta(base: u32, delta: u64, len: usize) -> Option<u32> {
+    let index = u64::from(base).wrapping_add_signed(unzigzag(delta));
+    // `Input::count` keeps the length of every table within 32 bits.
+    (index < len as u64).then_some(index as u32)
 }
 
 fn decode_stacks(input: &mut Input<'_>, locations: usize) -> Result<(Vec<u32>, Vec<u32>), Fault> {
@@ -306,23 +326,10 @@ impl<'a> Input<'a> {
         self.reader.varint().map(unzigzag)
     }
 
-    /// Like [`signed`](Self::signed), but faster for numbers that take one or two bytes in no predictable pattern.
-    #[inline(always)]
-    fn short_signed(&mut self) -> Result<i64, Fault> {
-        self.reader.short_varint().map(unzigzag)
-    }
-
     /// Reads an index and checks that it is below `len`.
     #[inline(always)]
     fn index(&mut self, len: usize, fault: Fault) -> Result<u32, Fault> {
         let at = self.number()?;
-        if at < len as u64 && at <= u64::from(u32::MAX) { Ok(at as u32) } else { Err(fault) }
-    }
-
-    /// Reads an index that is stored as a delta from `base`, and checks that it is below `len`.
-    #[inline(always)]
-    fn delta(&mut self, base: i64, len: usize, fault: Fault) -> Result<u32, Fault> {
-        let at = base.wrapping_add(self.short_signed()?) as u64;
         if at < len as u64 && at <= u64::from(u32::MAX) { Ok(at as u32) } else { Err(fault) }
     }
 

@@ -8,6 +8,7 @@ use fearless_simd::{Level, dispatch, u16x8};
 use flamelake_model::varint::{VarintWriter, unzigzag};
 
 use crate::reader::{ProtobufErrorMessage, ProtobufReader};
+use crate::short_varints;
 
 /// Number of items that are written in one batch.
 const RUN: usize = 64;
@@ -71,23 +72,26 @@ pub(super) fn read(
     len: usize,
 ) -> Result<Vec<u32>, ProtobufErrorMessage> {
     // Each item takes at least one byte, so a forged count cannot cause a large allocation.
-    let mut items = Vec::with_capacity(count.min(reader.rest.len()));
-    let mut last = 0i64;
+    let mut items = Vec::with_capacity(count.min(reader.rest.len()) + RUN);
+    let mut last = 0u64;
     while items.len() < count {
-        let four = if items.len() + 4 <= count { reader.try_read_four_short_varints() } else { None };
-        let mut next = |delta: u64| {
-            last = last.wrapping_add(unzigzag(delta));
-            last as u64
-        };
-        if let Some(four) = four {
-            let four = four.map(&mut next);
-            if four.iter().any(|at| *at >= len as u64) {
-                return Err(OUT_OF_RANGE);
-            }
-            items.extend_from_slice(&four.map(|at| at as u32));
-        } else {
-            let at = next(reader.varint()?);
-            items.push(u32::try_from(at).ok().filter(|_| at < len as u64).ok_or(OUT_OF_RANGE)?);
+        // The first delta of a batch may have any length. The others are decoded together, and then turned into items in place.
+        let before = reader.rest;
+        last = last.wrapping_add_signed(unzigzag(reader.varint()?));
+        let mut highest = last;
+        items.push(last as u32);
+
+        let start = items.len();
+        let from_last_byte = &before[before.len() - reader.rest.len() - 1..];
+        let bytes = short_varints::read_up_to(Level::new(), from_last_byte, count - start, &mut items);
+        reader.rest = &reader.rest[bytes..];
+        for item in &mut items[start..] {
+            last = last.wrapping_add_signed(unzigzag((*item).into()));
+            highest = highest.max(last);
+            *item = last as u32;
+        }
+        if highest >= len as u64 || highest > u32::MAX.into() {
+            return Err(OUT_OF_RANGE);
         }
     }
     Ok(items)
