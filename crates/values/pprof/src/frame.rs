@@ -68,6 +68,14 @@ impl StringTable {
         (0..self.ends.len()).map(|at| self.get(at as u32))
     }
 
+    /// The bytes of all strings in order. Faster than [`iter`](Self::iter), which checks that each is cut between two characters.
+    pub fn iter_bytes(&self) -> impl Iterator<Item = &[u8]> {
+        let mut start = 0;
+        self.ends
+            .iter()
+            .map(move |end| &self.text.as_bytes()[std::mem::replace(&mut start, *end as usize)..*end as usize])
+    }
+
     /// Total length of all strings in bytes.
     pub(crate) fn total_len_bytes(&self) -> usize {
         self.text.len()

@@ -63,13 +63,13 @@ fn of_mapping(mapping: &Mapping, strings: &[u128]) -> u128 {
 
 /// Computes the fingerprint of each location of a profile.
 fn of_locations(frame: &ProfileFrame) -> Vec<Fingerprint> {
-    let strings: Vec<u128> = frame.strings.iter().map(|text| xxh3_128(text.as_bytes())).collect();
+    let strings: Vec<u128> = frame.strings.iter_bytes().map(xxh3_128).collect();
     let mappings = Vec::from_iter(frame.mappings.iter().map(|mapping| of_mapping(mapping, &strings)));
     // The hashes of strings are random already, so a sum with a different factor for each is as good as hashing them again.
-    let function_texts = Vec::from_iter(frame.functions.iter().map(|function| {
+    let functions = Vec::from_iter(frame.functions.iter().map(|function| {
         let texts = [function.name, function.system_name, function.filename].map(|at| strings[at as usize]);
         let terms = texts.into_iter().zip(ODD_FACTORS).map(|(text, factor)| text.wrapping_mul(factor));
-        terms.fold(0, u128::wrapping_add).to_le_bytes()
+        terms.fold(0, u128::wrapping_add) ^ u128::from(function.start_line as u64) << 64
     }));
     let of_location = |location: &Location| {
         let address = u128::from_le_bytes(pair(location.address, location.is_folded.into()));
@@ -77,8 +77,9 @@ fn of_locations(frame: &ProfileFrame) -> Vec<Fingerprint> {
         match frame.location_lines(location) {
             [] => of(&place),
             lines => lines.iter().fold(place, |before, &Line { function, line }| {
-                let numbers = pair(line as u64, frame.functions[function as usize].start_line as u64);
-                of([before, function_texts[function as usize], numbers].as_flattened())
+                // The start line is in the upper half of a function's hash, so the two numbers cannot cancel out.
+                let line = functions[function as usize] ^ u128::from(line as u64);
+                of([before, line.to_le_bytes()].as_flattened())
             }),
         }
     };

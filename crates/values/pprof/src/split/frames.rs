@@ -300,12 +300,11 @@ impl FrameWriter {
         let lines_start = frame.lines.len() as u32;
         for line in raw.lines() {
             let function = source.normalised.line_functions[line];
-            // Skip the line if its function is unknown or empty. A function that was written already is not empty.
+            // Skip the line if its function is unknown or empty.
             let Some(&written) = self.functions.get(function as usize) else { continue };
-            if written == ABSENT && is_empty(source, &source.profile.functions[function as usize]) {
-                continue;
-            }
-            let function = self.function(source, function as usize, frame);
+            let written =
+                if written == ABSENT { self.function(source, function as usize, frame) } else { Some(written) };
+            let Some(function) = written else { continue };
             frame.lines.push(Line { function, line: source.profile.lines[line].line });
         }
         let lines_end = u32::try_from(frame.lines.len()).map_err(|_| DecodeError::TooMany("lines"))?;
@@ -377,31 +376,30 @@ impl FrameWriter {
         self.mappings[known]
     }
 
+    /// Writes a function and returns its output index. `None` if it has no name, system name or file name.
     #[inline(always)]
-    fn function(&mut self, source: &Source<'_>, at: usize, frame: &mut ProfileFrame) -> u32 {
-        if self.functions[at] != ABSENT {
-            return self.functions[at];
-        }
+    fn function(&mut self, source: &Source<'_>, at: usize, frame: &mut ProfileFrame) -> Option<u32> {
         let raw = &source.profile.functions[at];
-        let (name, system_name) = self.names(source, raw);
+        let (name, system_name) = self.names(source, raw)?;
         let function =
             Function { name, system_name, filename: self.string(source, raw.filename), start_line: raw.start_line };
-        self.functions[at] = frame.functions.len() as u32;
+        let index = frame.functions.len() as u32;
+        self.functions[at] = index;
         frame.functions.push(function);
-        self.functions[at]
+        Some(index)
     }
 
     /// Returns a function's name and system name. The name is demangled for searching and display, and the system name keeps the mangled
-    /// form.
-    fn names(&mut self, source: &Source<'_>, raw: &RawFunction) -> (StringRef, StringRef) {
+    /// form. `None` if the function has not even a file name.
+    fn names(&mut self, source: &Source<'_>, raw: &RawFunction) -> Option<(StringRef, StringRef)> {
         let name = self.string(source, raw.name);
-        let system_name = self.string(source, raw.system_name);
+        let system_name = if raw.system_name == raw.name { name } else { self.string(source, raw.system_name) };
         let (sent, shown) = if name == 0 { (raw.system_name, system_name) } else { (raw.name, name) };
         if shown == 0 {
-            return (self.texts.push("[unknown]"), 0);
+            return (!source.text(raw.filename).is_empty()).then(|| (self.texts.push("[unknown]"), 0));
         }
         if !may_be_mangled(source.text(sent)) {
-            return (shown, system_name);
+            return Some((shown, system_name));
         }
         let known = match self.demangled.get(&sent) {
             Some(known) => *known,
@@ -412,7 +410,7 @@ impl FrameWriter {
             }
         };
         let system_name = if system_name == 0 && known != shown { shown } else { system_name };
-        (known, system_name)
+        Some((known, system_name))
     }
 
     /// Adds the demangled form of a name to the output and returns its string index. `None` if the name is not mangled, or if the size
@@ -457,15 +455,6 @@ fn translate(indexes: &mut [u32], map: &mut [u32], inverse: &mut [u32], mut used
         used += usize::from(is_new);
     }
     used
-}
-
-/// Whether a function has no name, system name or file name.
-fn is_empty(source: &Source<'_>, function: &RawFunction) -> bool {
-    let is_none = |at: i64| {
-        let span = usize::try_from(at).ok().and_then(|at| source.profile.strings.get(at));
-        span.is_none_or(|span| span.len == 0)
-    };
-    is_none(function.name) && is_none(function.system_name) && is_none(function.filename)
 }
 
 /// Interns the label names and values of the output profile that is being written.
