@@ -13,12 +13,14 @@ use flamelake_auth::AccessGuard;
 use flamelake_model::StatusError;
 use http::StatusCode;
 use tonic::server::NamedService;
+use tower::util::MapRequest;
 
 use crate::connect::{self, Engine};
 use crate::content_type::{ContentType, Protocol};
 use crate::health::WATCH;
 use crate::layers::Layers;
 use crate::metrics::ServerMetrics;
+use crate::peer_bodies::ReceivedBody;
 use crate::route_limits::RouteLimits;
 use crate::service::serve;
 use crate::{AllowedHosts, HttpError, RpcRouter, ServerConfig, ServiceHealth, TenancyMode, reflection};
@@ -87,6 +89,8 @@ impl RouterBuilder {
         S::Future: Send + 'static,
     {
         let path = format!("/{}/{{*method}}", S::NAME);
+        let service =
+            MapRequest::new(service, |request: Request| request.map(|body| Body::new(ReceivedBody::new(body))));
         self.with_http_routes(Router::new().route_service(&path, service))
     }
 

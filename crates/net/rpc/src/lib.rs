@@ -39,6 +39,7 @@ mod request_path;
 pub mod tls;
 mod server;
 pub mod peer;
+mod peer_bodies;
 
 pub use app::RouterBuilder;
 pub use caller::CallerAddress;

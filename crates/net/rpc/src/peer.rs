@@ -12,11 +12,14 @@ use std::time::Duration;
 use flamelake_config::ByteSize;
 use flamelake_model::{ErrorCode, StatusError};
 use parking_lot::Mutex;
+use tonic::body::Body;
 use tonic::metadata::{Ascii, MetadataKey, MetadataValue};
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
+use tower::util::MapRequest;
 
 use crate::code::{from_grpc_status, to_grpc_status};
+use crate::peer_bodies::SentBody;
 use crate::tls::{PeerTlsConfig, PeerTlsConnector};
 
 /// The largest HTTP/2 frame between members. Most pushes fit into one, and are then sent with one system call.
@@ -54,6 +57,9 @@ flamelake_config::section! {
     }
 }
 
+/// A channel to another process, for the clients that tonic generates.
+pub type PeerChannel = MapRequest<Channel, fn(http::Request<Body>) -> http::Request<Body>>;
+
 /// Channels to other processes by address. Each is opened on first use. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct PeerChannels {
@@ -87,7 +93,7 @@ impl PeerChannels {
 
     /// Returns a channel to `host:port`, which connects lazily and reconnects after a failure. Fails with `invalid_argument` for a
     /// malformed address.
-    pub fn channel(&self, address: &str) -> Result<Channel, StatusError> {
+    pub fn channel(&self, address: &str) -> Result<PeerChannel, StatusError> {
         let mut channels = self.channels.lock();
         let pool = match channels.get(address) {
             Some(known) => Arc::clone(known),
@@ -98,7 +104,8 @@ impl PeerChannels {
             }
         };
         let index = pool.next.fetch_add(1, Ordering::Relaxed);
-        Ok(pool.channels[index % pool.channels.len()].clone())
+        let channel = pool.channels[index % pool.channels.len()].clone();
+        Ok(PeerChannel::new(channel, |request| request.map(|body| Body::new(SentBody::new(body)))))
     }
 
     /// Closes the channels to all addresses for which `is_member` returns false, because their processes have left the cluster.

@@ -10,8 +10,7 @@ use flamelake_model::query::PartialAnswer;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::code::error_code_from_grpc_number;
 use flamelake_rpc::large_answers;
-use flamelake_rpc::peer::{self, PeerChannels};
-use tonic::transport::Channel;
+use flamelake_rpc::peer::{self, PeerChannel, PeerChannels};
 
 /// An ingester in another process.
 #[derive(Clone, Debug)]
@@ -28,7 +27,7 @@ impl RemoteIngester {
         Self { address: address.to_owned(), peers }
     }
 
-    fn client(&self) -> Result<IngesterServiceClient<Channel>, StatusError> {
+    fn client(&self) -> Result<IngesterServiceClient<PeerChannel>, StatusError> {
         let channel = self.peers.channel(&self.address)?;
         let bytes_max = self.peers.config().message_bytes_max.as_usize();
         Ok(IngesterServiceClient::new(channel).max_decoding_message_size(bytes_max))
