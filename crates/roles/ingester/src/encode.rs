@@ -129,6 +129,10 @@ fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> ProfilesOfOneSeri
     let mut rows = ProfilesOfOneSeries { labels: labels.clone(), ..ProfilesOfOneSeries::default() };
     let has_spans = chunks.iter().any(|(chunk, _)| !chunk.spans.is_empty());
     let has_traces = chunks.iter().any(|(chunk, _)| !chunk.traces.is_empty());
+    let samples = order.iter().map(|(chunk, at)| chunk.profiles[*at].samples_end - chunk.profiles[*at].samples_start);
+    let samples = samples.map(|count| count as usize).sum();
+    rows.stacks.reserve_exact(samples);
+    rows.values.reserve_exact(samples);
     for (chunk, at) in order {
         copy_profile(&mut rows, chunk, at, has_spans, has_traces);
     }

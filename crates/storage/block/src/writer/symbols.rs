@@ -133,16 +133,16 @@ impl<'a> UsedSymbols<'a> {
 
     /// Returns one row per line of each location. A location without lines gets one row with a null function.
     pub(super) fn frame_columns(&self, part: u16) -> Vec<Column> {
-        let mut ids = Vec::new();
-        let mut inline_indexes = Vec::new();
-        let mut functions = UInt32Builder::new();
-        let mut lines = Int64Builder::new();
-        let mut addresses = Vec::new();
-        let mut folded = Vec::new();
-        let mut mappings = Vec::new();
+        let rows = self.location_order.iter().map(|old| self.source.location(*old).lines.len().max(1)).sum();
+        let mut ids = Vec::with_capacity(rows);
+        let mut inline_indexes = Vec::with_capacity(rows);
+        let mut functions = UInt32Builder::with_capacity(rows);
+        let mut lines = Int64Builder::with_capacity(rows);
+        let mut addresses = Vec::with_capacity(rows);
+        let mut folded = Vec::with_capacity(rows);
+        let mut mappings = Vec::with_capacity(rows);
         for (new, old) in self.location_order.iter().enumerate() {
             let location = self.source.location(*old);
-            let mapping = self.source.mapping(location.mapping);
             for at in 0..location.lines.len().max(1) {
                 ids.push(new as u32);
                 inline_indexes.push(at as u32);
@@ -151,7 +151,7 @@ impl<'a> UsedSymbols<'a> {
                 lines.append_option(line.map(|line| line.line));
                 addresses.push(location.address);
                 folded.push(location.is_folded);
-                mappings.push(mapping);
+                mappings.push(location.mapping);
             }
         }
         let mut columns: Vec<Column> = vec![
@@ -163,7 +163,7 @@ impl<'a> UsedSymbols<'a> {
             values(UInt64Array::from(addresses)),
             values(BooleanArray::from(folded)),
         ];
-        columns.extend(mapping_columns(&mappings));
+        columns.extend(mapping_columns(self.source, &mappings));
         columns
     }
 }
@@ -184,17 +184,24 @@ fn renumber_locations(source: &dyn SymbolSource, stacks: &Preorder) -> (Vec<u32>
     (stack_locations, old_of_new)
 }
 
-fn mapping_columns(mappings: &[MappingView<'_>]) -> Vec<Column> {
-    let number = |field: fn(&MappingView<'_>) -> u64| -> Column {
-        values(UInt64Array::from_iter_values(mappings.iter().map(field)))
+/// Returns the columns of `frames` that describe a mapping. `ids` has the mapping of each row, and many rows in a row have the same one.
+fn mapping_columns(source: &dyn SymbolSource, ids: &[u32]) -> Vec<Column> {
+    let runs = Vec::from_iter(ids.chunk_by(u32::eq).map(|run| (source.mapping(run[0]), run.len())));
+    let mappings = || runs.iter().flat_map(|(mapping, rows)| std::iter::repeat_n(mapping, *rows));
+    let number = |field: fn(&MappingView<'_>) -> u64| values(UInt64Array::from_iter_values(mappings().map(field)));
+    let text = |field: for<'a> fn(&MappingView<'a>) -> &'a str| {
+        let bytes = runs.iter().map(|(mapping, rows)| field(mapping).len() * rows).sum();
+        let mut column = StringBuilder::with_capacity(ids.len(), bytes);
+        mappings().for_each(|mapping| column.append_value(field(mapping)));
+        values(column.finish())
     };
     vec![
         number(|mapping| mapping.memory_start),
         number(|mapping| mapping.memory_limit),
         number(|mapping| mapping.file_offset),
-        values(StringArray::from_iter_values(mappings.iter().map(|mapping| mapping.filename))),
-        values(StringArray::from_iter_values(mappings.iter().map(|mapping| mapping.build_id))),
-        values(UInt8Array::from_iter_values(mappings.iter().map(mapping_flags))),
+        text(|mapping| mapping.filename),
+        text(|mapping| mapping.build_id),
+        values(UInt8Array::from_iter_values(mappings().map(mapping_flags))),
     ]
 }
 
@@ -224,7 +231,7 @@ impl<'a> Functions<'a> {
         rows.extend(
             bare.into_iter().map(|name| (FunctionView { name, system_name: name, filename: "", start_line: 0 }, None)),
         );
-        rows.sort_by(|(a, _), (b, _)| key(a).cmp(&key(b)));
+        rows.sort_unstable_by_key(|(view, old)| (key(view), *old));
         let mut new_of_old = NewIds::default();
         let mut first_rows = HashMap::with_capacity_and_hasher(rows.len(), Default::default());
         for (new, (row, old)) in rows.iter().enumerate() {

@@ -157,15 +157,15 @@ impl TableWriter {
 
     /// Chooses the encoding of a column. `None` means dictionary encoding.
     fn choose_encoding(&self, at: usize, pieces: &[ArrayRef]) -> Result<Option<Encoding>> {
-        let (name, coding) = &self.columns[at];
-        if *coding != ColumnEncoding::Measured {
-            return Ok(fixed_encoding(*coding));
+        let coding = self.columns[at].1;
+        if coding != ColumnEncoding::Measured {
+            return Ok(fixed_encoding(coding));
         }
         let sample = middle_rows(pieces);
         let mut chosen = None;
         let mut best = usize::MAX;
         for candidate in CANDIDATES {
-            let size = self.trial_size(at, name, candidate, &sample)?;
+            let size = self.trial_size(at, candidate, &sample)?;
             if size < best {
                 chosen = candidate;
                 best = size;
@@ -174,19 +174,12 @@ impl TableWriter {
         Ok(chosen)
     }
 
-    /// Returns the compressed size of some rows of one column in the given encoding.
-    fn trial_size(&self, at: usize, name: &str, encoding: Option<Encoding>, sample: &ArrayRef) -> Result<usize> {
-        let field = Arc::new(self.schema.field(at).clone());
-        let schema: SchemaRef = Arc::new(arrow_schema::Schema::new(vec![field]));
-        let parquet_schema = ArrowSchemaConverter::new().convert(&schema)?.root_schema_ptr();
-        let properties = with_encoding(base_properties(), name, encoding).build();
-        let file = SerializedFileWriter::new(io::sink(), parquet_schema, Arc::new(properties))?;
-        let mut writers = ArrowRowGroupWriterFactory::new(&file, Arc::clone(&schema)).create_column_writers(0)?;
-        for leaf in compute_leaves(schema.field(0), sample)? {
-            writers[0].write(&leaf)?;
-        }
-        let chunk = writers.swap_remove(0).close()?;
-        Ok(chunk.close().metadata.compressed_size() as usize)
+    /// Returns the compressed size of some rows of an integer column in the given encoding.
+    fn trial_size(&self, at: usize, encoding: Option<Encoding>, sample: &ArrayRef) -> Result<usize> {
+        let properties = base_properties().set_statistics_enabled(EnabledStatistics::None);
+        let properties = Arc::new(with_encoding(properties, &self.columns[at].0, encoding).build());
+        let chunk = encode_numbers(&self.file.schema_descr().column(at), &properties, std::slice::from_ref(sample))?;
+        Ok(chunk.close.metadata.compressed_size() as usize)
     }
 
     fn encode(&self, columns: Vec<Vec<Column>>, rows: u64) -> Result<Vec<Chunk>> {
@@ -283,7 +276,14 @@ impl Pieces {
 }
 
 /// Columns that readers never filter by minimum or maximum. Computing their statistics would cost as much as encoding them.
-const WITHOUT_STATISTICS: [(Table, &str); 4] = [
+const WITHOUT_STATISTICS: [(Table, &str); 11] = [
+    (Table::Stacks, "up"),
+    (Table::Stacks, "size"),
+    (Table::Stacks, "location"),
+    (Table::Stacks, "fnstack"),
+    (Table::FunctionStacks, "up"),
+    (Table::FunctionStacks, "size"),
+    (Table::FunctionStacks, "function"),
     (Table::Samples, "stack"),
     (Table::Samples, "value"),
     (Table::RollupSamples, "stack"),
