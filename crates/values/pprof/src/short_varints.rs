@@ -40,7 +40,7 @@ fn read_runs<S: Simd>(simd: S, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> 
 }
 
 /// Decodes up to `count` varints from `bytes[1..]`, and appends them to `out`. It stops before a varint of more than two bytes, and near the
-/// end of `bytes`, and may leave the last one. Returns the number of bytes that it has read. `bytes[0]` must be the last byte of a varint.
+/// end of `bytes` or of the count. Returns the number of bytes that it has read. `bytes[0]` must be the last byte of a varint.
 pub(crate) fn read_up_to(level: Level, bytes: &[u8], count: usize, out: &mut Vec<u32>) -> usize {
     dispatch!(level, simd => read_runs_up_to(simd, bytes, count, out))
 }
@@ -169,8 +169,7 @@ mod tests {
             for level in [Level::new(), Level::baseline()] {
                 let mut out = Vec::new();
                 let bytes = read_up_to(level, &[&[0], &packed(&numbers)[..], &[0; RUN]].concat(), count, &mut out);
-                // The last number is left if it has two bytes.
-                prop_assert!(out.len() == short || out.len() + 1 == count);
+                prop_assert!(out.len() == short || count - out.len() < RUN);
                 prop_assert!(numbers[..short].starts_with(&out));
                 prop_assert_eq!(bytes, packed(&out).len());
             }

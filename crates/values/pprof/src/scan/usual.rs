@@ -139,17 +139,22 @@ mod tests {
         [&bytes, content].concat()
     }
 
-    /// A field with a number of any length, or nothing.
-    fn field(number: u8) -> impl Strategy<Value = Vec<u8>> {
-        (any::<u64>(), prop_oneof![0..64, 48..64], prop::bool::weighted(0.8)).prop_map(move |(value, shift, is_set)| {
+    /// A field with a number of any length.
+    fn set_field(number: u8) -> impl Strategy<Value = Vec<u8>> {
+        (any::<u64>(), prop_oneof![0..64, 48..64]).prop_map(move |(value, shift)| {
             let mut bytes = vec![tag(number, WIRE_TYPE_VARINT)];
             put_varint(&mut bytes, value >> shift);
-            if is_set { bytes } else { Vec::new() }
+            bytes
         })
     }
 
+    fn field(number: u8) -> impl Strategy<Value = Vec<u8>> {
+        prop_oneof![4 => set_field(number), 1 => Just(Vec::new())]
+    }
+
     fn entry() -> impl Strategy<Value = Vec<u8>> {
-        let line = [1, 2, 3].map(field).prop_map(|fields| nest(LINE, &fields.concat()));
+        let line = (field(1), set_field(2), field(3))
+            .prop_map(|(function, line, column)| nest(LINE, &[function, line, column].concat()));
         let location = ([1, 2, 3, 2].map(field), vec(line, 0..8)).prop_map(|(fields, lines)| {
             nest(LOCATION, &[fields[..3].concat(), lines.concat(), fields[3].clone()].concat())
         });
@@ -171,6 +176,12 @@ mod tests {
         }
         assert_eq!(format!("{usual:?}"), format!("{general:?}"));
         len.is_some()
+    }
+
+    #[test]
+    fn a_mapping_id_is_not_taken_for_the_missing_number_of_the_line_before_it() {
+        let line = nest(LINE, &[tag(1, WIRE_TYPE_VARINT), 7]);
+        assert!(!check(&nest(LOCATION, &[line, vec![tag(2, WIRE_TYPE_VARINT), 1]].concat())));
     }
 
     proptest! {
