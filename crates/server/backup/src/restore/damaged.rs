@@ -111,7 +111,11 @@ impl Transfer<'_> {
     async fn keep_lost_profiles_billed(&self, damaged: &BlockMeta) {
         if let Err(error) = self.new_restore_credit().record_lost_profiles(damaged).await {
             let tenant = &self.target.tenant;
-            let note = format!("{tenant}: cannot record the lost profiles in the usage report: {}", error.message);
+            let note = format!(
+                "{tenant}: cannot record the lost profiles in the usage report: {}. Later pushes for their days may be missing \
+                 from it, so check these days before you bill them",
+                error.message
+            );
             self.run.request.report.note(note);
         }
     }

@@ -184,7 +184,7 @@ fn renumber_locations(source: &dyn SymbolSource, stacks: &Preorder) -> (Vec<u32>
     (stack_locations, old_of_new)
 }
 
-/// Returns the columns of `frames` that describe a mapping. `ids` has the mapping of each row, and many rows in a row have the same one.
+/// Returns the columns of `frames` that describe a mapping. `ids` has the mapping of each row, and consecutive rows mostly share it.
 fn mapping_columns(source: &dyn SymbolSource, ids: &[u32]) -> Vec<Column> {
     let runs = Vec::from_iter(ids.chunk_by(u32::eq).map(|run| (source.mapping(run[0]), run.len())));
     let mappings = || runs.iter().flat_map(|(mapping, rows)| std::iter::repeat_n(mapping, *rows));
