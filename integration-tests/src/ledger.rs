@@ -181,17 +181,26 @@ impl PushLedger {
 
     /// Like [`verify`](Self::verify), and also checks that the time series has the same total as the flame graph. The clients must have
     /// stopped.
+    ///
+    /// A push that has timed out can still be stored at any moment, because its ingester keeps retrying the write. So the total of the
+    /// time series must lie between those of a flame graph before it and one after it. The two are usually equal.
     pub async fn verify_with_time_series(&self, client: &Client) -> anyhow::Result<()> {
-        let acknowledged = lock(&self.acknowledged).clone();
-        let tree = retry(|| query_cpu_tree(client, "{}", self.range)).await?;
-        self.compare(&tree, &acknowledged)?;
+        let before = self.verify_and_count(client).await?;
         let series = retry(|| query_cpu_sum(client, "{}", self.range)).await?;
+        let after = self.verify_and_count(client).await?;
         ensure!(
-            series == tree_total(&tree) as f64,
-            "the time series sums to {series}, but the flame graph to {}",
-            tree_total(&tree)
+            (before as f64..=after as f64).contains(&series),
+            "the time series sums to {series}, but the flame graph to {before} before it and to {after} after it"
         );
         Ok(())
+    }
+
+    /// Like [`verify`](Self::verify), and returns the number of profiles that the query found.
+    async fn verify_and_count(&self, client: &Client) -> anyhow::Result<i64> {
+        let acknowledged = self.snapshot();
+        let tree = retry(|| query_cpu_tree(client, "{}", self.range)).await?;
+        self.compare(&tree, &acknowledged)?;
+        Ok(tree_total(&tree))
     }
 
     #[expect(clippy::print_stdout, reason = "the account is what a reader of the test wants to see")]
