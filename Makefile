@@ -72,8 +72,10 @@ run-tests: tools page
 	@echo "Step 1 of 2: installing the programs that the tests use."
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
-	@echo "Step 2 of 2: testing the web UI, the Rust code, the HTTP API and the scripts. Each Rust test prints its number and the total."
-	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS) -E "not ($(GOLDEN_TESTS))"' scripts/check/api-test.py scripts/check/agents-check.py 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
+	@echo "Step 2 of 2: testing the web UI, the HTTP API, the scripts and the Rust code. Each Rust test prints its number and the total."
+	@# The Rust tests come last, so that the output ends with the reasons of their failures. Their build also makes the server for the others.
+	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS) --no-run' scripts/check/api-test.py scripts/check/agents-check.py \
+	  'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests' '$(RUN_TESTS) -E "not ($(GOLDEN_TESTS))"'
 
 test-release: export FLAMELAKE_FULL_TESTS = 1
 test-release: SEED = $(shell date +%Y%m%d)
