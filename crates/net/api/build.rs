@@ -27,6 +27,10 @@ const PACKAGES: &[&str] = &[
     ".version.v1",
 ];
 
+/// The messages with strings that agents push, each with its package.
+const PUSHED_MESSAGES: [(&str, &str); 3] =
+    [("types.v1", "LabelPair"), ("types.v1", "ProfileAnnotation"), ("push.v1", "RawSample")];
+
 fn main() -> Result<()> {
     // Read `CARGO_MANIFEST_DIR` at run time and not with `env!`. Several checkouts may share one target folder, and so one compiled copy of
     // this script.
@@ -41,6 +45,7 @@ fn main() -> Result<()> {
     std::fs::write(out.join("methods.rs"), method_table(&public)?)?;
     json(&std::fs::read(out.join("descriptors.bin"))?, &out)?;
     messages(public)?;
+    repair_pushed_text(&out)?;
     internal_services(internal)
 }
 
@@ -73,6 +78,19 @@ fn messages(descriptors: FileDescriptorSet) -> Result<()> {
         .extern_path(".google.protobuf", "::pbjson_types")
         .emit_rerun_if_changed(false)
         .compile_fds_with_config(descriptors, config)?;
+    Ok(())
+}
+
+/// Lets the messages that agents push repair a string that is not UTF-8. The generator would put the attribute before `derive`, where the
+/// compiler refuses it.
+fn repair_pushed_text(out: &Path) -> Result<()> {
+    const ATTRIBUTE: &str = r#"#[prost(prost_path = "flamelake_pprof::repairing_prost")]"#;
+    for (package, message) in PUSHED_MESSAGES {
+        let path = out.join(format!("{package}.rs"));
+        let start = format!("pub struct {message} {{");
+        let code = std::fs::read_to_string(&path)?.replace(&start, &format!("{ATTRIBUTE}\n{start}"));
+        std::fs::write(path, code)?;
+    }
     Ok(())
 }
 

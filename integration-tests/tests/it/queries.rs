@@ -10,6 +10,7 @@ mod hourly_sums;
 mod ids_and_ranges;
 mod last_hour;
 mod moment;
+mod machines;
 mod money;
 mod readings;
 mod recorded_answers;

@@ -1,6 +1,7 @@
 //! Encodes and decodes messages as protobuf or as proto3 JSON (docs/compatibility/wire.md#json).
 
 use bytes::Bytes;
+use flamelake_model::json_repair::repair_json;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_wire::response::RpcResponse;
 use serde::de::DeserializeOwned;
@@ -72,9 +73,10 @@ fn decode_json<M: DeserializeOwned>(body: &[u8], memory: &RequestMemoryAccount) 
 }
 
 /// Decodes JSON that the strict, generated deserialisers have rejected. They reject two forms that proto3 JSON allows: `null` for an unset
-/// field, and integers written as `1.0` or `1e3`. These forms are rare, so only they pay for this slower second attempt.
+/// field, and integers written as `1.0` or `1e3`. They also reject text that is not Unicode. These cases are rare, so only they pay for this
+/// slower second attempt.
 fn decode_lenient<M: DeserializeOwned>(body: &[u8]) -> Option<M> {
-    let value: Value = serde_json::from_slice(body).ok()?;
+    let value: Value = serde_json::from_str(&repair_json(body)).ok()?;
     serde_json::from_value(normalise(value)).ok()
 }
 

@@ -6,6 +6,7 @@ use flamelake_formats::{
     DecodeLimits, DecodedRequestBody, FormatError, IncomingSeries, IngestQueryParams, ProfileContent,
     ProfileFileFormat, decode_profile_body,
 };
+use flamelake_model::json_repair::repair_json;
 use flamelake_model::label_name;
 use flamelake_pprof::{ProtobufFieldValue, append_field};
 use prost::Message as _;
@@ -32,12 +33,13 @@ pub fn decode_profile_file(
     };
     let not_otlp = |error: String| FormatError::Malformed(format!("invalid OTLP profiles: {error}"));
     let request: UndecodedExportRequest = if is_json {
-        serde_json::from_slice(&plain).map_err(|error| not_otlp(error.to_string()))?
+        serde_json::from_str(&repair_json(&plain)).map_err(|error| not_otlp(error.to_string()))?
     } else {
         UndecodedExportRequest::decode(plain).map_err(|error| not_otlp(error.to_string()))?
     };
-    let batch = otlp::decode_batch(&request, false, request_params.from_ns)
+    let mut batch = otlp::decode_batch(&request, false, request_params.from_ns)
         .map_err(|error| FormatError::Malformed(error.message))?;
+    batch.skipped.extend(otlp::describe_refused(&batch.refused));
     let apply =
         |all: Vec<IncomingSeries>| all.into_iter().map(|series| apply_request_params(series, request_params)).collect();
     Ok(DecodedRequestBody { series: apply(batch.series), idle: apply(batch.idle), ..batch })

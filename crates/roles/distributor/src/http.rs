@@ -112,7 +112,7 @@ impl Distributor {
                 )
             })?;
         let bytes = body.len() as u64;
-        let DecodedRequestBody { series, idle, skipped, mut warnings } =
+        let DecodedRequestBody { series, idle, skipped, mut warnings, .. } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
         let mut request = self.split(sender, series, idle).await;

@@ -2,8 +2,8 @@
 //! request. The messages are decoded by [`flamelake_formats::otlp`].
 
 use bytes::Bytes;
-use flamelake_formats::DecodedRequestBody;
 use flamelake_formats::otlp::{MemoryBudget, UndecodedExportRequest, decode_export_request};
+use flamelake_formats::{DecodedRequestBody, RefusedProfiles};
 use flamelake_model::StatusError;
 use flamelake_rpc::{RequestMemoryAccount, metered};
 use http::HeaderMap;
@@ -33,6 +33,13 @@ pub(crate) fn decode_batch(
     now_ns: i64,
 ) -> Result<DecodedRequestBody, StatusError> {
     decode_export_request(raw, is_newest, now_ns, &RequestBudget(RequestMemoryAccount::current()))
+}
+
+/// Returns the message for the client about the resources that the decoder has refused. It gives the cause of the first.
+pub(crate) fn describe_refused(refused: &[RefusedProfiles]) -> Option<String> {
+    let [RefusedProfiles { service, message, .. }, others @ ..] = refused else { return None };
+    let more = if others.is_empty() { String::new() } else { format!("; and {} more resources", others.len()) };
+    Some(format!("the profiles of a resource of the service {service:?} were refused: {message}{more}"))
 }
 
 /// Refuses unsupported versions and malformed version headers before the body is decoded.

@@ -14,6 +14,7 @@ use bytes::Bytes;
 use flamelake_api::roles::{ProfileToAppend, SourceMapLookupResult};
 use flamelake_config::format_duration;
 use flamelake_formats::ProfileContent;
+use flamelake_model::sender::SenderKind;
 use flamelake_model::source_map::JavaScriptStackFrame;
 use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::ProfileFrame;
@@ -189,9 +190,10 @@ impl Pipeline<'_> {
         time_ns: i64,
     ) -> Result<PreparedProfile, NotStored> {
         let mut split = self.split()?;
+        let sender = find_sender(&split);
         self.relabel(&mut split)?;
         self.tidy_sample_labels(&mut split);
-        self.check_labels(&mut split, decision)?;
+        self.check_labels(&mut split, decision, sender)?;
         self.limit_series(&mut split, samples)?;
         let id = self.identify(time_ns);
         self.encode(&split, id, samples)
@@ -347,18 +349,21 @@ impl Pipeline<'_> {
         Ok(())
     }
 
-    /// Validates the labels of each series, and adds the labels that record the sampling decision. Only the server may set these labels.
+    /// Validates the labels of each series, and adds the hidden labels that record the sampling decision and the kind of sender.
     fn check_labels(
         &mut self,
         split: &mut SamplesGroupedByLabels,
         decision: &SamplingDecision,
+        sender: SenderKind,
     ) -> Result<(), NotStored> {
         let limits = self.request.limits.labels;
         let mut shed = 0;
         let states = self.states();
         for group in &mut split.groups {
-            // Remove the hidden label `__states__` while the labels are checked, so that it does not count against the label limits. It
-            // lists the sample types that queries average over time.
+            // A relabelling rule can name the profiler too, for an agent that does not name itself.
+            let sender = sender.max(SenderKind::from_label_values(|name| labels::get(&group.labels, name)));
+            // Remove the hidden labels while the labels are checked, so that they do not count against the label limits.
+            set(&mut group.labels, label_name::MACHINE_PROFILER_LABEL, None);
             set(&mut group.labels, label_name::GAUGE_SAMPLE_TYPES_LABEL, None);
             if *decision == SamplingDecision::Stripped {
                 set(&mut group.labels, label_name::TOTALS_ONLY_LABEL, Some("true"));
@@ -372,6 +377,11 @@ impl Pipeline<'_> {
                 if let SamplingDecision::Sampled(annotation) = decision { Some(&**annotation) } else { None };
             set(&mut group.labels, label_name::SAMPLING_RULE_LABEL, annotation);
             set(&mut group.labels, label_name::GAUGE_SAMPLE_TYPES_LABEL, states.as_deref());
+            set(
+                &mut group.labels,
+                label_name::MACHINE_PROFILER_LABEL,
+                (sender == SenderKind::Machine).then_some("true"),
+            );
         }
         if shed > 0 {
             let message = format!(
@@ -459,6 +469,12 @@ impl Pipeline<'_> {
             bytes: self.tally.bytes,
         })
     }
+}
+
+/// Decides the kind of sender by the labels as they were sent, because rules and limits may remove those that tell it.
+fn find_sender(split: &SamplesGroupedByLabels) -> SenderKind {
+    let first = split.groups.first().map_or(&[][..], |group| &group.labels);
+    SenderKind::from_label_values(|name| labels::get(first, name))
 }
 
 fn dropped_by_rules(series: u64) -> DroppedData {

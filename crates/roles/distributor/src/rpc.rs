@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use flamelake_api::push::v1::{PushRequest, PushResponse};
-use flamelake_formats::DecodedRequestBody;
 use flamelake_formats::otlp::{OtlpExportResponse, OtlpPartialSuccess, UndecodedExportRequest};
+use flamelake_formats::{DecodedRequestBody, RefusedProfiles};
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_rpc::{MethodIdempotence, RequestContext, RequestMemoryAccount, RpcError, RpcRouter};
 use prost::Message as _;
@@ -92,15 +92,24 @@ async fn export(
             .metrics
             .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: "", message });
     })?;
-    let DecodedRequestBody { series, idle, .. } = batch;
+    let DecodedRequestBody { series, idle, refused: invalid, .. } = batch;
+    for RefusedProfiles { service, profiles, bytes, message } in &invalid {
+        let reason = DiscardReason::MalformedProfile;
+        let report = DiscardReport { reason, profiles: *profiles as u64, bytes: *bytes as u64, service, message };
+        distributor.metrics.record_discarded(tenant, report);
+    }
     let request = distributor.split(Sender { tenant, permit: context.push_permit.as_ref() }, series, idle).await;
     let warning = distributor.report_cumulative_parts(&request);
-    let refused = distributor.push_parts(request).await?.into_partial_result()?;
+    let (refused, cause) = distributor.push_parts(request).await?.into_partial_result()?.unzip();
+
+    let rejected = refused.unwrap_or_default() + invalid.iter().map(|resource| resource.profiles).sum::<usize>();
+    let causes = Vec::from_iter(otlp::describe_refused(&invalid).into_iter().chain(cause));
     // OTLP expresses a warning as a partial success without rejected profiles.
-    let partial_success =
-        refused.or(warning.map(|warning| (0, warning.to_owned()))).map(|(profiles, error_message)| {
-            OtlpPartialSuccess { rejected_profiles: i64::try_from(profiles).unwrap_or(i64::MAX), error_message }
-        });
+    let message = if causes.is_empty() { warning.map(str::to_owned) } else { Some(causes.join("; ")) };
+    let partial_success = message.map(|error_message| OtlpPartialSuccess {
+        rejected_profiles: i64::try_from(rejected).unwrap_or(i64::MAX),
+        error_message,
+    });
     Ok(OtlpExportResponse { partial_success })
 }
 

@@ -196,7 +196,7 @@ impl ProfileReader {
             let are_states = coverage.has_states || is_gauge_profile_type(&profile_type.to_string());
             let readings = ProfileAggregator::new(
                 vec![coverage],
-                ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels },
+                ProfileAggregationParams { profile_type, steps, group_by: Vec::new(), sample_labels, machines: None },
             );
             let mut fleet = ServiceUsageHistory::from_profile_values(selector, &readings, are_states, &version_labels);
             fleet.processes.iter_mut().flat_map(|process| &mut process.points).for_each(|point| point.value *= factor);

@@ -32,6 +32,7 @@ use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::budget::hold_until_sent;
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
+use crate::selection::Detail;
 use crate::selection::missing_data_notes;
 use crate::service::Request;
 
@@ -93,8 +94,9 @@ impl QueryApi {
         inputs: [&[FunctionSeriesInput]; 2],
         options: ProfileComparisonOptions,
     ) -> Result<Comparison, StatusError> {
-        let (mut before, mut after) =
-            read_both(request, inputs.map(|ranges| Box::pin(SideReader::read_coverage(self, request, ranges)))).await?;
+        let detail = choose_detail(inputs);
+        let reads = inputs.map(|ranges| Box::pin(SideReader::read_coverage(self, request, ranges, detail)));
+        let (mut before, mut after) = read_both(request, reads).await?;
         let unit = common_unit(&before, &after)?;
         let ((mut baseline, old), (mut candidate, new)) =
             read_both(request, [before.read_whole(), after.read_whole()]).await?;
@@ -139,7 +141,7 @@ impl QueryApi {
                 ..first.clone()
             }];
             if (1..history[0].end).contains(&history[0].start) {
-                match Box::pin(SideReader::read_coverage(self, request, &history)).await {
+                match Box::pin(SideReader::read_coverage(self, request, &history, detail)).await {
                     Ok(mut earlier) => {
                         setup.history_seconds = Some(earlier.reading.as_ref().map_or(0.0, |reading| reading.seconds));
                         table = earlier.read_slices(table, ComparisonRowScope::History).await?;
@@ -202,7 +204,8 @@ impl QueryApi {
             ..range.clone()
         };
         let ranges = inputs.map(|ranges| Vec::from_iter(ranges.iter().map(to_cpu_time)));
-        let reads = ranges.each_ref().map(|ranges| SideReader::read_coverage(self, request, ranges));
+        let reads =
+            ranges.each_ref().map(|ranges| SideReader::read_coverage(self, request, ranges, choose_detail(inputs)));
         let (before, after) = read_both(request, reads).await.ok()?;
         Some([before.reading?, after.reading?])
     }
@@ -216,6 +219,12 @@ impl QueryApi {
             && before.name() == after.name()
             && self.tenant_limits(tenant).findings_version_labels.iter().any(|name| name == after.name())
     }
+}
+
+/// Two versions or pods seldom run for the whole range, so each counts only while it ran.
+fn choose_detail(inputs: [&[FunctionSeriesInput]; 2]) -> Detail {
+    let [before, after] = inputs.map(|ranges| ranges.first().map(|range| &range.label_selector));
+    if before == after { Detail::Processes } else { Detail::Lifetime }
 }
 
 /// Reads the baseline and the candidate concurrently. If the query was restarted for lack of memory, it reads them one after the other

@@ -1,11 +1,15 @@
 //! Reads when each selected process pushed profiles, and their durations and totals. This is called the *coverage*. `flamelake_analysis`
 //! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
 
-use flamelake_analysis::reading::{ProfileAggregationParams, ProfileAggregator, TimeSteps};
+use std::collections::BTreeSet;
+
+use flamelake_analysis::reading::{MachineUptime, ProfileAggregationParams, ProfileAggregator, TimeSteps};
 use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
-use flamelake_model::query::{Query, SampleFilter, Selection, kind};
-use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
+use flamelake_model::query::{Query, SampleFilter, Selection, TimeSpan, kind};
+use flamelake_model::selector::Selector;
+use flamelake_model::sender::SenderKind;
+use flamelake_model::{DAY_MS, ErrorCode, ProfileId, StatusError, TimeRange, TimestampMs, label_name};
 
 use crate::QueryApi;
 use crate::blocking::run_blocking;
@@ -17,6 +21,8 @@ use crate::service::Request;
 const ROUNDS_MAX: usize = 8;
 /// If an answer has too many points, the query is repeated with the time between points multiplied by this factor.
 const COARSER: i64 = 8;
+/// A profiler of a machine usually reports at least this often.
+const REPORT_INTERVAL_MS: i64 = 15_000;
 
 /// The parameters of a coverage query, which reads when each process pushed profiles, and their durations and totals.
 #[derive(Clone, Debug)]
@@ -29,13 +35,22 @@ pub(crate) struct CoverageInput {
     pub(crate) step_ms: Option<i64>,
     /// If true, the answer may add up similar processes of a service instead of listing each one. Such a sum is called a pool.
     pub(crate) may_pool: bool,
+    /// If true, the time before the first profile from a profiler of a machine, and after its last one, counts as idle.
+    pub(crate) counts_idle_edges: bool,
 }
 
 impl CoverageInput {
     /// Builds the input for one selection, such that the answer lists each process separately. Processes are neither grouped by labels nor
     /// added up.
     pub(crate) fn per_process(selection: Selection, step_ms: Option<i64>) -> Self {
-        Self { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms, may_pool: false }
+        Self {
+            selections: vec![selection],
+            profile_ids: Vec::new(),
+            group_by: Vec::new(),
+            step_ms,
+            may_pool: false,
+            counts_idle_edges: false,
+        }
     }
 }
 
@@ -71,8 +86,50 @@ impl QueryApi {
                 Err(error) => return Err(error),
             }
         };
-        let scope = ProfileAggregationParams { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
+        let machines = match input.counts_idle_edges && input.profile_ids.is_empty() {
+            true => Box::pin(self.find_machine_uptime(request, &input.selections[0], &parts)).await?,
+            false => None,
+        };
+        let group_by = input.group_by.clone();
+        let scope = ProfileAggregationParams { profile_type, steps, group_by, sample_labels, machines };
         run_blocking(move || ProfileAggregator::new(parts, scope)).await
+    }
+
+    /// Finds out since when the profilers of machines have run. Returns `None` if `parts` have no profiles from them.
+    ///
+    /// The selected processes may have been idle at the start of the range. Or the profilers may have been installed later, and then the
+    /// time before must not lower the rates. The tenant's other profiles tell which it is.
+    async fn find_machine_uptime(
+        &self,
+        request: &Request,
+        selection: &Selection,
+        parts: &[Coverage],
+    ) -> Result<Option<MachineUptime>, StatusError> {
+        let processes = parts.iter().flat_map(|part| &part.processes);
+        let of_machines = processes.filter(|process| process.sender == SenderKind::Machine);
+        let Some(first_ms) = of_machines.filter_map(|process| Some(process.summaries.first()?.first_ms)).min() else {
+            return Ok(None);
+        };
+        let since = |since_ms: i64| Ok(Some(MachineUptime { since_ms, now_ms: self.now().0.0 }));
+        let start_ms = selection.range.start().0;
+        if first_ms.saturating_sub(start_ms) <= REPORT_INTERVAL_MS {
+            return since(start_ms);
+        }
+        let oldest_ms = self.now().retained_range(self.limits(request).lookback).start().0;
+        let select = |from_ms: i64, until_ms: i64, selector: Selector| {
+            let range = TimeRange::new(TimestampMs(from_ms.max(oldest_ms).min(until_ms)), TimestampMs(until_ms));
+            Selection { range: range.unwrap_or(selection.range), selector, ..selection.clone() }
+        };
+
+        // The catalog knows when the tenant's data begins, but not who has sent it.
+        let any_sender = select(start_ms.saturating_sub(DAY_MS), first_ms, Selector::all());
+        let data: Option<TimeSpan> = self.execute(request, Query::new(any_sender, kind::TimeSpan)).await?;
+        let begin_ms = data.map_or(first_ms, |data| data.min.to_ms().0).clamp(start_ms, first_ms);
+        let marked = Selector::all().with_equal(label_name::MACHINE_PROFILER_LABEL, "true");
+        let earlier = select(begin_ms.saturating_sub(DAY_MS), begin_ms + REPORT_INTERVAL_MS, marked);
+        let types = kind::LabelValues { name: label_name::PROFILE_TYPE.to_owned() };
+        let types: BTreeSet<String> = self.execute(request, Query::new(earlier, types)).await?;
+        since(if types.is_empty() { first_ms } else { begin_ms })
     }
 
     /// Queries when profiles of each selected type were pushed, and their totals.

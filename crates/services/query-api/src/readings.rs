@@ -216,6 +216,7 @@ fn too_old(input: &ReadingsInput) -> Result<AggregatedProfileReport, StatusError
             profile_type,
             steps,
             group_by: Vec::new(),
+            machines: None,
             sample_labels: SampleLabelNamesByService::default(),
         },
     );

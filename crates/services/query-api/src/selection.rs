@@ -25,6 +25,7 @@ use flamelake_model::function_series::{FunctionRegex, FunctionSelector, Function
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::{FunctionSeriesQuery, Query, SampleFilter, Selection, kind};
 use flamelake_model::selector::MatchOp;
+use flamelake_model::stack_filter::FrameGranularity;
 use flamelake_model::table::FunctionTable;
 use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, SumSet};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
@@ -46,6 +47,9 @@ pub(crate) enum Detail {
     Samples,
     /// The caller needs the values of each process separately, so similar processes are never read as one sum.
     Processes,
+    /// Like `Processes`, for a selection that is compared with other processes, such as a version. Its rate counts only the time from its
+    /// first profile to its last, even if a profiler of a machine has sent them.
+    Lifetime,
 }
 
 /// The rule for which function in a stack counts as the leaf, and so gets the stack's value as its self cost.
@@ -77,6 +81,12 @@ impl QueryApi {
 /// profiles skip Go's runtime. The result depends on the profile type of `selection`.
 fn runtime_leaf_skips(selection: &Selection) -> Vec<FunctionRegex> {
     selection.profile_type.as_ref().map(|id| runtime_frames_to_trim(&id.to_string())).unwrap_or_default()
+}
+
+/// Adds to a filter how our own views show stacks: without the frames that park a goroutine, and with one frame for a binary's addresses.
+fn as_shown(filter: &SampleFilter, selection: &Selection) -> SampleFilter {
+    let wants_addresses = filter.stacks.as_ref().is_some_and(|stacks| stacks.granularity == FrameGranularity::Address);
+    SampleFilter { leaf_skips: runtime_leaf_skips(selection), joins_addresses: !wants_addresses, ..filter.clone() }
 }
 
 /// A set of profiles that have about the same weight in a rate or average. To compute a function's cost, its sum in each such set is
@@ -112,8 +122,16 @@ impl<'a> ResolvedSelection<'a> {
     ) -> Result<(Self, ProfileAggregator), StatusError> {
         let profile_ids = query.filter.profile_ids.clone();
         let group_by = query.kind.group_by.clone();
-        let may_pool = detail != Detail::Processes;
-        let mut input = CoverageInput { selections: selections.to_vec(), profile_ids, group_by, step_ms, may_pool };
+        let may_pool = matches!(detail, Detail::Totals | Detail::Samples);
+        let counts_idle_edges = detail != Detail::Lifetime;
+        let mut input = CoverageInput {
+            selections: selections.to_vec(),
+            profile_ids,
+            group_by,
+            step_ms,
+            may_pool,
+            counts_idle_edges,
+        };
         loop {
             let readings = Box::pin(api.read_coverage(request, &input)).await?;
             let (weights, readings) = run_blocking(move || (readings.group_profiles_by_weight(), readings)).await?;
@@ -130,11 +148,11 @@ impl<'a> ResolvedSelection<'a> {
                 continue;
             }
             let labels = readings.per_sample_label_names();
-            let skips = runtime_leaf_skips(&selections[0]);
+            let shown = as_shown(&query.filter, &selections[0]);
             let groups = weights.into_iter().map(|group| {
                 let processes =
                     group.ranges.map(|ranges| Arc::new(ProcessFilter { sample_labels: labels.clone(), ranges }));
-                let filter = SampleFilter { processes, leaf_skips: skips.clone(), ..query.filter.clone() };
+                let filter = SampleFilter { processes, ..shown.clone() };
                 let selection = selections[group.part].clone();
                 let sample_labels = labels.clone();
                 WeightGroup { selection, filter, factor: group.factor, sample_labels }
@@ -152,7 +170,7 @@ impl<'a> ResolvedSelection<'a> {
         filter: &SampleFilter,
     ) -> Self {
         let group = |selection: &Selection| {
-            let filter = SampleFilter { leaf_skips: runtime_leaf_skips(selection), ..filter.clone() };
+            let filter = as_shown(filter, selection);
             WeightGroup {
                 selection: selection.clone(),
                 filter,

@@ -35,7 +35,7 @@ const PREFIX: &str = "{\"crc32c\":\"";
 
 /// The labels that are always kept when profiles are replaced by hourly sums. They identify the service and the kind of
 /// measurement.
-pub const LABELS_KEPT_IN_HOURLY_SUMS: [&str; 11] = [
+pub const LABELS_KEPT_IN_HOURLY_SUMS: [&str; 12] = [
     label_name::SERVICE_NAME,
     label_name::SERVICE_NAME_COPY_LABEL,
     label_name::NAME,
@@ -47,6 +47,7 @@ pub const LABELS_KEPT_IN_HOURLY_SUMS: [&str; 11] = [
     label_name::EMPTY_PROFILE_TYPE_LABEL,
     label_name::GAUGE_SAMPLE_TYPES_LABEL,
     label_name::TOTALS_ONLY_LABEL,
+    label_name::MACHINE_PROFILER_LABEL,
 ];
 
 /// Consecutive rows of one table.

@@ -20,6 +20,7 @@ pub(crate) struct PartitionSumKey {
     pub(crate) leaf_skips: Vec<FunctionRegex>,
     pub(crate) through: Option<String>,
     pub(crate) stacks: Option<(StackFilterKey, FrameGranularity)>,
+    pub(crate) joins_addresses: bool,
 }
 
 /// Describes the symbols from which a tree was built, and the filter.

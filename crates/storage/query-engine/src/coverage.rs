@@ -18,9 +18,11 @@ use flamelake_model::coverage::{
     Coverage, GroupByValues, GroupTotals, POOLED_PROCESSES_WEIGHT_LABEL, ProcessCoverage, append_or_merge_push,
     index_of_summary_containing, merge_adjacent_summaries,
 };
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{Query, QueryStats, SampleFilter, kind};
 use flamelake_model::rows::ProfileRow;
+use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, LabelsBuilder, TimestampNs, hourly, is_gauge_series, label_name};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 use flamelake_runtime::yield_to_other_tasks;
@@ -56,6 +58,7 @@ pub(crate) async fn query_coverage(
     for partition in select_series(source, &filter).await? {
         let mut scans = Scan::plan(source, &partition, kind, &filter, &rows, &mut found.new_sample_labels).await?;
         for scan in &mut scans {
+            scan.find_senders(&mut found.new_sample_labels);
             scan.find_pushes(&mut found.new_sample_labels, memory, stats).await?;
         }
         // Skip adding up the totals if the scan found a new sample label, that is, a label that differs within one push. Each of its values
@@ -156,8 +159,28 @@ impl<'a> Scan<'a> {
     }
 
     fn add_process(&mut self, labels: Labels) -> usize {
-        self.processes.push(ProcessCoverage { labels, summaries: Vec::new(), groups: Vec::new() });
+        let sender = SenderKind::Process;
+        self.processes.push(ProcessCoverage { labels, sender, summaries: Vec::new(), groups: Vec::new() });
         self.processes.len() - 1
+    }
+
+    /// Marks the processes that a profiler of a machine has sampled, and adds their labels for threads to `new_labels`.
+    ///
+    /// A nearly idle process has one sample in a push. Its thread and CPU then never differ within a push, and would look like processes.
+    fn find_senders(&mut self, new_labels: &mut SampleLabelNamesByService) {
+        const OF_THREADS: [WellKnownLabelKind; 2] = [WellKnownLabelKind::ThreadId, WellKnownLabelKind::Detail];
+        for series in &self.selected {
+            let process = &mut self.processes[self.process_of[series]];
+            if process.sender == SenderKind::Machine
+                || SenderKind::from_labels(&self.partition.entries[*series as usize].labels) != SenderKind::Machine
+            {
+                continue;
+            }
+            process.sender = SenderKind::Machine;
+            let service = process.labels.value_or_empty(label_name::SERVICE_NAME);
+            let names = WellKnownLabelKind::list_label_names(&OF_THREADS);
+            names.filter(|name| process.labels.get(name).is_some()).for_each(|name| new_labels.insert(service, name));
+        }
     }
 
     fn add_series(&mut self, pools: &Self) {

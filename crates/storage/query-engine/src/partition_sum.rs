@@ -159,6 +159,7 @@ impl<'a> PartitionSumReader<'a> {
                 .stacks
                 .as_ref()
                 .map(|stacks| (StackFilterKey::new(stacks, &partition.service), stacks.granularity)),
+            joins_addresses: filter.joins_addresses,
         }))
     }
 

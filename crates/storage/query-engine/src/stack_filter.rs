@@ -39,9 +39,26 @@ impl CacheableQueryResult for FilteredCallTree {
     }
 }
 
-/// Returns a partition's function tree with the query's stack filter applied. If `needs_names` is false, the tree may lack function names
+/// Returns a partition's function tree with the query's stack filter applied, and its addresses joined. If `needs_names` is false, the tree may lack function names
 /// and only show which stacks pass the filter.
 pub(crate) async fn function_tree(
+    source: &dyn ProfileSource,
+    partition: &SelectedPartition,
+    filter: &SampleFilter,
+    needs_names: bool,
+    context: &QueryContext,
+) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
+    let needs_names = needs_names || !filter.call_site.is_empty();
+    let tree = filtered_tree(source, partition, filter, needs_names, context).await?;
+    if !filter.joins_addresses || !needs_names || !FilteredCallTree::has_addresses(&*tree) {
+        return Ok(tree);
+    }
+    let nodes = tree.function_node_count() as usize;
+    let _charge = context.memory.reserve(nodes * StackFilterLocationMatcher::SCRATCH_BYTES_PER_STACK).await;
+    Ok(Arc::new(FilteredCallTree::with_joined_addresses(&*tree)))
+}
+
+async fn filtered_tree(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
     filter: &SampleFilter,
@@ -53,7 +70,7 @@ pub(crate) async fn function_tree(
         return source.symbols(partition.part, SymbolDetailLevel::Functions).await;
     };
     let symbols = source.symbols(partition.part, SymbolDetailLevel::Locations).await?;
-    let granularity = (needs_names || !filter.call_site.is_empty()).then_some(stacks.granularity);
+    let granularity = needs_names.then_some(stacks.granularity);
     let key = symbols.table_id().map(|id| TrieKey {
         symbols: id,
         stacks: Some(StackFilterKey::new(stacks, &partition.service)),

@@ -6,8 +6,9 @@ mod services;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
-use flamelake_model::package::package_of;
+use flamelake_model::package::{is_system_binary, package_of};
 use flamelake_model::table::{FunctionNumbering, FunctionTable, SelfAndTotalPair};
+use flamelake_model::unnamed_frame::find_binary_of_address;
 use foldhash::HashSet;
 
 pub use self::services::add_service_counts_to_rows;
@@ -18,6 +19,8 @@ use crate::shell::quote_for_shell;
 
 /// A report lists at most this many binaries whose frames are only addresses, because their symbols are missing.
 const BINARIES_MAX: usize = 20;
+/// The usual frames in brackets that are not binaries.
+const NOT_BINARIES: [&str; 3] = ["[unknown]", "[truncated]", "[vdso]"];
 /// A ranking drops its cheap rows whenever it has collected at least this many.
 const RANKED_AT_ONCE: usize = 4096;
 
@@ -151,17 +154,24 @@ impl FunctionCostTable {
         TopRows { rows: ranked.iter().take(max_rows).map(row).collect(), found: ranked.len() }
     }
 
+    /// Whether a function with a self cost has a name such as `[shop]`, which can stand for the addresses of a binary.
+    pub fn may_have_joined_addresses(&self) -> bool {
+        let mut names = self.with_own_cost().map(|function| self.functions.name(function));
+        names.any(|name| name.starts_with('[') && name.ends_with(']') && !NOT_BINARIES.contains(&name))
+    }
+
     /// Ranks the binaries that lack symbols by the self costs of their unresolved frames. Such a frame has only an address, as in
     /// `shop!0x1a2b`.
     pub fn rank_binaries_without_symbols(
         &self,
         total_for_shares: &AggregatedProfileValue,
     ) -> Vec<BinaryWithoutSymbolsRow> {
-        let addresses = self.with_own_cost().filter(|function| find_binary(self.functions.name(*function)).is_some());
+        let addresses =
+            self.with_own_cost().filter(|function| find_binary_of_address(self.functions.name(*function)).is_some());
         let mut binaries: BTreeMap<&str, RawAndWeightedCost> = BTreeMap::new();
         for (name, costs) in self.sort_by_name(addresses) {
             // Skip mappings of the kernel, such as `[vdso]`, because users cannot upload debug information for them.
-            if let Some(binary) = find_binary(name).filter(|binary| !binary.starts_with('[')) {
+            if let Some(binary) = find_binary_of_address(name).filter(|binary| !binary.starts_with('[')) {
                 *binaries.entry(binary).or_default() += costs.own;
             }
         }
@@ -170,6 +180,7 @@ impl FunctionCostTable {
         let row = |(binary, cost): (&str, RawAndWeightedCost)| BinaryWithoutSymbolsRow {
             binary: binary.to_owned(),
             own: cost.with_share_of(total_for_shares),
+            is_from_distribution: is_system_binary(binary),
             command: format!("flamelake debuginfo upload {}", quote_for_shell(&format!("./{binary}"))),
         };
         ranked.into_iter().take(BINARIES_MAX).map(row).collect()
@@ -188,11 +199,6 @@ impl FunctionCostTable {
     fn with_own_cost(&self) -> impl Iterator<Item = usize> {
         (0..self.costs.len()).filter(|function| !self.costs[*function].own.is_zero())
     }
-}
-
-/// Returns the binary of a frame that has only an address.
-fn find_binary(frame: &str) -> Option<&str> {
-    frame.trim_end_matches(|it: char| it.is_ascii_hexdigit()).strip_suffix("!0x")
 }
 
 #[cfg(test)]

@@ -5,19 +5,18 @@
 
 use std::sync::LazyLock;
 
+use flamelake_model::frame_kind::FrameKind;
 use flamelake_model::function_series::FunctionRegex;
 
-/// A regular expression for the functions of Go's runtime. It includes those that the runtime implements for other packages, such as
-/// `sync.runtime_Semacquire`.
-const RUNTIME: &str =
-    r"(runtime|internal/runtime)[./].*|(sync|internal/sync|internal/poll|syscall)\.runtime_\w+|os/signal\.signal_recv";
-/// The functions with which the runtime suspends a goroutine. They are skipped even in the runtime's own goroutines,
-/// because they do not show what a goroutine is for.
-const PARKING: &str =
-    r"runtime\.(gopark|goparkunlock|notetsleep\w*|futex\w*|chanrecv\d?|selectgo|semacquire\d?|mcall|park_m)";
-
-static SKIPS: LazyLock<Vec<FunctionRegex>> =
-    LazyLock::new(|| [RUNTIME, PARKING].into_iter().filter_map(with_any_place).collect());
+/// The functions that suspend a goroutine are skipped even in the runtime's own goroutines, because they do not show what a goroutine is
+/// for.
+static SKIPS: LazyLock<Vec<FunctionRegex>> = LazyLock::new(|| {
+    [FrameKind::GoRuntime, FrameKind::GoParking]
+        .into_iter()
+        .map(FrameKind::pattern)
+        .filter_map(with_any_place)
+        .collect()
+});
 
 /// Builds a regular expression that matches `names`, optionally followed by a source location, as in frames that
 /// represent a line.

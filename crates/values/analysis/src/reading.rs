@@ -5,11 +5,13 @@
 //! submodules do the following:
 //!
 //! - `periods` decides how much time each push represents, and derives a weight from that.
+//! - `machine` decides by which time the sums from a profiler of a whole machine are divided. They need no weights.
 //! - `series` spreads the values over the time steps of a chart.
 //! - `windows` spreads them over the sliding windows of PromQL's `rate`.
 //! - `weight_groups` applies the same weights to tables of functions.
 
 mod periods;
+mod machine;
 mod steps;
 mod series;
 mod windows;
@@ -25,13 +27,16 @@ use flamelake_model::coverage::{
     Coverage, GroupByValues, GroupTotals, POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL,
 };
 use flamelake_model::process::SampleLabelNamesByService;
+use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, ProfileType, is_gauge_profile_type, label_name};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::hourly::{HourlyProfileSum, HourlyProfileSumPlan};
+pub use self::machine::MachineUptime;
+use self::machine::find_sampled_time;
 pub use self::periods::ProfilingPeriod;
-use self::periods::{extend_to_edges, hold_hourly, hold_pool, hold_summaries, length, unite};
+use self::periods::{extend_to_edges, hold_hourly, hold_own_time, hold_pool, hold_summaries, length, unite};
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::TimeSteps;
 use self::twins::twins_note;
@@ -133,6 +138,8 @@ pub struct ProcessPushHistory {
     /// The labels that identify the process, such as `pod`. Labels that differ between the samples of one push, and labels that name the
     /// profile type, are left out.
     pub labels: Labels,
+    /// What a gap in the process's profiles means. For snapshots, it is always unknown time.
+    pub sender: SenderKind,
     /// The periods in which the process pushed profiles, oldest first.
     pub periods: Vec<ProfilingPeriod>,
     /// The index of the process's profile type in the list of types that the query read.
@@ -143,6 +150,22 @@ pub struct ProcessPushHistory {
     snapshot_weight: f64,
     /// The fraction of the process's profiles that was stored, from 0 to 1. Sampling rules dropped the rest during ingestion.
     kept_share: f64,
+}
+
+impl ProcessPushHistory {
+    /// Returns the time from the start of the first period to the end of the last one.
+    fn lifetime(&self) -> Option<(i64, i64)> {
+        Some((self.periods.first()?.from_ms, self.periods.last()?.until_ms))
+    }
+
+    /// Returns for how long the process ran, added up over all processes with its labels.
+    fn running_ms(&self) -> f64 {
+        let pushing_ms = self.periods.iter().map(ProfilingPeriod::process_ms).sum::<f64>();
+        match (self.sender, self.lifetime()) {
+            (SenderKind::Machine, Some((from_ms, until_ms))) => pushing_ms.max((until_ms - from_ms) as f64),
+            _ => pushing_ms,
+        }
+    }
 }
 
 /// A set of processes that have the same values for the group-by labels. Labels that differ between the samples of one push, such as
@@ -161,6 +184,8 @@ struct Cohort {
     /// Whether the query groups by a label that differs between the samples of one push, such as `handler`. The cohort's samples can then
     /// belong to several groups.
     is_split: bool,
+    /// Whether a profiler of a machine has sampled any of the processes.
+    has_machine_sender: bool,
     process_ms_by_step: OnceLock<Vec<f64>>,
 }
 
@@ -191,6 +216,8 @@ pub struct ProfileAggregationParams {
     pub group_by: Vec<String>,
     /// For each service that was read, the names of the labels that differ between the samples of one push, such as `handler`.
     pub sample_labels: SampleLabelNamesByService,
+    /// With `None`, the time before the first profile from a profiler of a machine, and after its last one, does not count.
+    pub machines: Option<MachineUptime>,
 }
 
 /// The rates, averages or sums of the profiles that one query selects: in total, per group-by group, and over time.
@@ -209,6 +236,8 @@ pub struct ProfileAggregator {
     /// The time spans that the selected profiles cover, as start and end in Unix milliseconds. To get a rate, a sum is divided by the total
     /// length of these spans.
     spans: Vec<(i64, i64)>,
+    /// The time in which profilers of machines sampled the selected processes. It is a part of `spans`.
+    sampled_time: Option<(i64, i64)>,
     covered_ms_by_step: OnceLock<Vec<f64>>,
     cohorts: Vec<Cohort>,
     total: GroupTally,
@@ -222,7 +251,7 @@ impl ProfileAggregator {
     /// Sampling rules may have dropped some profiles during ingestion. To have the rates corrected for that, group `push_summaries`
     /// by the labels in `params.group_by`, followed by [`label_name::SAMPLING_RULE_LABEL`].
     pub fn new(push_summaries: Vec<Coverage>, params: ProfileAggregationParams) -> Self {
-        let ProfileAggregationParams { profile_type, steps, group_by, sample_labels } = params;
+        let ProfileAggregationParams { profile_type, steps, group_by, sample_labels, machines } = params;
         let are_states =
             is_gauge_profile_type(&profile_type.to_string()) || push_summaries.iter().any(|part| part.has_states);
         let part_count = push_summaries.len();
@@ -234,7 +263,9 @@ impl ProfileAggregator {
                 // or over one hour. A label on such an entry gives the factor by which its values are multiplied when a rate is computed.
                 let weights = [POOLED_PROCESSES_WEIGHT_LABEL, label_name::HOURLY_SUM_WEIGHT_LABEL]
                     .map(|name| process.labels.get(name)?.parse::<f64>().ok());
+                let sender = if are_states { SenderKind::Process } else { process.sender };
                 let mut periods = match weights {
+                    [_, None] if sender == SenderKind::Machine => hold_own_time(&process.summaries, kept_share),
                     [Some(weight), _] => hold_pool(&process.summaries, weight / POOL_WEIGHT_LABEL_MULTIPLIER),
                     [_, Some(percent)] => hold_hourly(
                         &process.summaries,
@@ -247,6 +278,7 @@ impl ProfileAggregator {
                 }
                 ProcessPushHistory {
                     labels: process.labels,
+                    sender,
                     periods,
                     part,
                     groups: process.groups,
@@ -258,8 +290,11 @@ impl ProfileAggregator {
         if are_states {
             weigh_snapshots(&mut processes);
         }
-        let mut periods: Vec<_> = processes.iter_mut().flat_map(|process| &mut process.periods).collect();
-        let spans = extend_to_edges(&mut periods, steps.range().end().0);
+        let of_machines = processes.iter().filter(|process| process.sender == SenderKind::Machine);
+        let sampled_time = find_sampled_time(of_machines, steps.range(), machines);
+        let others = processes.iter_mut().filter(|process| process.sender == SenderKind::Process);
+        let mut periods: Vec<_> = others.flat_map(|process| &mut process.periods).collect();
+        let spans = unite(extend_to_edges(&mut periods, steps.range().end().0).into_iter().chain(sampled_time));
         let RateUnit { name: rate_unit, scale: rate_scale } = rate_unit_of(&profile_type);
         let mut readings = Self {
             measure: if are_states { AggregationMethod::Average } else { AggregationMethod::Rate },
@@ -271,6 +306,7 @@ impl ProfileAggregator {
             parts: part_count,
             processes,
             spans,
+            sampled_time,
             covered_ms_by_step: OnceLock::new(),
             cohorts: Vec::new(),
             total: GroupTally::new(),
@@ -305,8 +341,12 @@ impl ProfileAggregator {
             cohort.profiled_seconds +=
                 process.periods.iter().map(|period| period.duration_ns as f64 / 1e9).sum::<f64>();
             cohort.weighted_pushes += pushes as f64 * process.snapshot_weight;
-            cohort.process_ms += process.periods.iter().map(ProfilingPeriod::process_ms).sum::<f64>();
-            cohort.spans.extend(unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))));
+            cohort.process_ms += process.running_ms();
+            cohort.has_machine_sender |= process.sender == SenderKind::Machine;
+            cohort.spans.extend(match process.sender {
+                SenderKind::Process => unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))),
+                SenderKind::Machine => Vec::from_iter(self.sampled_time),
+            });
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
                 self.total.members.push((at, position));
@@ -337,10 +377,16 @@ impl ProfileAggregator {
         &self.processes
     }
 
+    /// Whether there are profiles, and profilers of machines have sent all of them.
+    pub fn is_from_machines(&self) -> bool {
+        self.sampled_time.is_some() && self.processes.iter().all(|process| process.sender == SenderKind::Machine)
+    }
+
     /// Returns the fraction of the time in which the profilers were measuring. For example, it is 1/6 for profiles of 10 s per minute.
-    /// Returns `None` if no profile has a duration.
+    /// Returns `None` if no profile has a duration, or if profilers of machines have sent them all.
     pub fn profiled_fraction_of_time(&self) -> Option<f64> {
-        let periods = self.processes.iter().flat_map(|process| &process.periods);
+        let pausing = self.processes.iter().filter(|process| process.sender == SenderKind::Process);
+        let periods = pausing.flat_map(|process| &process.periods);
         let timed = periods.filter(|period| period.duration_ns > 0);
         let measured_ms: f64 = timed.clone().map(|period| period.duration_ns as f64 / 1e6).sum();
         let represented_ms: f64 = timed.map(|period| period.represented_duration_ms() as f64).sum();
@@ -464,7 +510,9 @@ impl ProfileAggregator {
         }
         let own_ms = length(&unite(cohorts().flat_map(|cohort| cohort.spans.iter().copied()))) as f64;
         let all_ms = length(&self.spans) as f64;
-        let process_ms = cohorts().map(|cohort| cohort.process_ms).sum::<f64>();
+        // An idle process is seen only now and then, but at least one process stands behind its samples all the time.
+        let least_ms = if cohorts().any(|cohort| cohort.has_machine_sender) { own_ms } else { 0.0 };
+        let process_ms = cohorts().map(|cohort| cohort.process_ms).sum::<f64>().max(least_ms);
         let divide = |value: f64, divisor: f64| if divisor > 0.0 { value / divisor } else { 0.0 };
         let measure = self.measure_of(tally);
         let (value, per_process, together) = match measure {

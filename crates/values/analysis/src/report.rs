@@ -288,6 +288,10 @@ pub struct BinaryWithoutSymbolsRow {
     /// The sum of the self costs of the binary's addresses that have no function name.
     #[serde(rename = "self")]
     pub own: CostWithShareOfTotal,
+    /// Whether the binary is an interpreter or a system library. Its names then come from the distribution's debuginfod server, which the
+    /// key `symbolizer.debuginfod-urls` names.
+    #[serde(default)]
+    pub is_from_distribution: bool,
     /// The command that uploads the binary's debug information. It is meant for a POSIX shell in the folder of the
     /// file.
     pub command: String,

@@ -1,14 +1,15 @@
 //! Finds well-known kinds of wasted CPU time in the call tree of a service (docs/money.md#known-waste).
 
-pub(crate) mod rules;
+mod rules;
 
 use std::collections::{BTreeMap, HashMap};
 
+use flamelake_model::frame_kind::{FrameKind, is_one_of_functions};
 use flamelake_model::tree::Tree;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use self::rules::{Blame, PARSERS, RULES, Rule, STARTUP, matches};
+use self::rules::{Blame, PARSERS, RULES, Rule};
 use crate::amount::format_aggregated_value;
 use flamelake_model::package::{CodeOrigin, origin_of};
 
@@ -176,10 +177,11 @@ impl<'a> Calls<'a> {
             Below(usize, usize),
             Excused,
         }
-        let kind = |name: &&str| (matches(name, functions), matches(name, STARTUP) || matches(name, PARSERS));
+        let is_excused = |name: &str| FrameKind::Startup.includes(name) || is_one_of_functions(name, PARSERS);
+        let kind = |name: &&str| (is_one_of_functions(name, functions), is_excused(name));
         let kinds: Vec<(bool, bool)> = self.names.iter().map(kind).collect();
         let is_skipped: Vec<bool> =
-            self.names.iter().map(|name| skips_constructors && matches(name, &["<init>"])).collect();
+            self.names.iter().map(|name| skips_constructors && is_one_of_functions(name, &["<init>"])).collect();
         // `callers[n]` is the node that counts as the caller of the children of node `n`. Normally that is `n` itself. If `n` is a
         // constructor that must be skipped, it is the nearest ancestor that is not skipped.
         let mut shares = Shares::default();

@@ -228,7 +228,9 @@ fn read(
         ProfileFileFormat::Speedscope => speedscope::series(body, source, limits).map(DecodedRequestBody::from),
         ProfileFileFormat::CpuProfile => cpuprofile::series(body, source, limits).map(DecodedRequestBody::from),
         ProfileFileFormat::Stackprof => stackprof::series(body, source, limits).map(DecodedRequestBody::from),
-        ProfileFileFormat::Flamebearer => flamebearer::series(&text(), source, limits).map(DecodedRequestBody::from),
+        ProfileFileFormat::Flamebearer => {
+            flamebearer::series(&crate::json::text(body), source, limits).map(DecodedRequestBody::from)
+        }
         ProfileFileFormat::PerfScript => perf_script::series(&text(), source, limits),
         ProfileFileFormat::ChromeTrace => cpuprofile::trace::series(body, source, limits),
         ProfileFileFormat::Firefox => firefox::series(body, source, limits),

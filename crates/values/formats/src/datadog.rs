@@ -35,7 +35,7 @@ impl Event {
         let Some(part) = parts.iter().find(|part| part.name == "event") else { return Ok(Self::default()) };
         let invalid =
             |error| FormatError::malformed(format!("the `event` part of the Datadog upload is not valid: {error}"));
-        serde_json::from_slice(&part.content).map_err(invalid)
+        serde_json::from_str(&crate::json::text(&part.content)).map_err(invalid)
     }
 
     fn start_ns(&self) -> Option<i64> {

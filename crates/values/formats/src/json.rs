@@ -4,10 +4,14 @@ use std::borrow::Cow;
 use std::fmt;
 use std::marker::PhantomData;
 
+use flamelake_model::json_repair::replace_unpaired_surrogates;
 use serde::Deserialize;
 use serde::de::{self, Deserializer, Visitor};
 
-pub(crate) use crate::text::text;
+/// Decodes a JSON file as text, and repairs its broken characters.
+pub(crate) fn text(body: &[u8]) -> Cow<'_, str> {
+    replace_unpaired_surrogates(crate::text::text(body))
+}
 
 /// A number, which may be quoted.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]

@@ -48,7 +48,7 @@ pub use detect::{
 };
 pub use format::ProfileFileFormat;
 pub use pprof::{infer_name_label, is_average_aggregation};
-pub use series::{DecodedRequestBody, IncomingSeries, ProfileContent, UnvalidatedProfile};
+pub use series::{DecodedRequestBody, IncomingSeries, ProfileContent, RefusedProfiles, UnvalidatedProfile};
 pub use text_type::is_short_profile_type_name;
 pub use unpack::{decompress, is_compressed};
 

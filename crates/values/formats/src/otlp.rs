@@ -17,38 +17,51 @@ mod attributes;
 mod kind;
 mod convert;
 
+use std::cmp::Ordering;
+
 use flamelake_model::StatusError;
 
-use self::assemble::assemble;
+use self::assemble::{Export, assemble};
 pub use self::budget::MemoryBudget;
 use self::check::check;
 use self::layout::{Evidence, Layout};
-use self::wire::{Export, Profile};
+use self::wire::Profile;
 pub use self::wire::{OtlpExportResponse, OtlpPartialSuccess, UndecodedExportRequest};
 use crate::DecodedRequestBody;
 
 /// Decodes all profiles of an OTLP request. `force_schema_v1_10` is true if a header of the request declares the newest version of the
 /// OTLP profiles schema, 1.10. Otherwise the version is inferred from the request.
 ///
+/// An invalid resource is listed in the result, and does not affect the others.
+///
 /// # Errors
-/// `invalid_argument` with the cause. A request is refused as a whole.
+/// `invalid_argument` with the cause, if the request as a whole is invalid or too large, or if all its resources are invalid.
 pub fn decode_export_request(
     request: &UndecodedExportRequest,
     force_schema_v1_10: bool,
     now_ns: i64,
     budget: &impl MemoryBudget,
 ) -> Result<DecodedRequestBody, StatusError> {
-    read(request, force_schema_v1_10, budget)
-        .and_then(|export| convert::series(&export, now_ns))
-        .map_err(|error| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}")))
+    let mut scopes = request.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
+    if scopes.all(|scope| scope.profiles.is_empty()) {
+        return Ok(DecodedRequestBody::default());
+    }
+    let invalid = |error: &str| StatusError::invalid_argument(format!("invalid OTLP profiles: {error}"));
+    let decoded = read(request, force_schema_v1_10, budget).and_then(|export| convert::series(&export, now_ns));
+    let decoded = decoded.map_err(|error| invalid(&error))?;
+    match decoded.refused.first() {
+        Some(first) if decoded.series.is_empty() && decoded.idle.is_empty() => Err(invalid(&first.message)),
+        _ => Ok(decoded),
+    }
 }
 
 /// Decodes the request in the version of the OTLP schema that it declares, or that its fields indicate. If the version is unclear, 1.10 and
 /// 1.9 are tried. If both fail, the error for 1.10 is returned.
-fn read(raw: &UndecodedExportRequest, is_newest: bool, budget: &impl MemoryBudget) -> Result<Export, String> {
-    if raw.resource_profiles.is_empty() {
-        return Err("the request has no resource profiles: its field `resource_profiles` is empty".to_owned());
-    }
+fn read<'a>(
+    raw: &'a UndecodedExportRequest,
+    is_newest: bool,
+    budget: &impl MemoryBudget,
+) -> Result<Export<'a>, String> {
     if raw.dictionary.is_none() {
         return Err("the OTLP request has no dictionary. Use an exporter that sends the `dictionary` field, which holds the profiles' strings and stacks"
             .to_owned());
@@ -77,20 +90,27 @@ fn read(raw: &UndecodedExportRequest, is_newest: bool, budget: &impl MemoryBudge
 ///
 /// A request's dictionary contains only attributes that are used. If some attribute is not used by any mapping, location or profile, a
 /// sample must refer to it, so the request is 1.10.
-fn decode_ambiguous(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export, String> {
-    match decode_newest(raw, budget) {
-        Ok(export) if are_attributes_used_elsewhere(&export) => older::v1_9(raw, budget).or(Ok(export)),
-        Ok(export) => Ok(export),
-        Err(error) => older::v1_9(raw, budget).map_err(|_| error),
+fn decode_ambiguous<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
+    let newest = decode_newest(raw, budget)?;
+    let may_be_older = are_attributes_used_elsewhere(&newest);
+    if newest.count_refused() == 0 && !may_be_older {
+        return Ok(newest);
     }
+    // One broken resource must not change how the others are read, so 1.9 wins a tie only if the attributes speak for it.
+    let is_better = |older: &Export<'_>| match older.count_refused().cmp(&newest.count_refused()) {
+        Ordering::Less => true,
+        Ordering::Equal => may_be_older && older.count_refused() < older.resources.len(),
+        Ordering::Greater => false,
+    };
+    Ok(older::v1_9(raw, budget).ok().filter(is_better).unwrap_or(newest))
 }
 
 /// Whether every entry of the attribute table is referenced by a mapping, a location or a profile. If not, the samples must be what refers
 /// to the remaining entries.
-fn are_attributes_used_elsewhere(export: &Export) -> bool {
-    let Some(tables) = &export.dictionary else { return false };
+fn are_attributes_used_elsewhere(export: &Export<'_>) -> bool {
+    let tables = &export.dictionary;
     let mut referenced = vec![false; tables.attribute_table.len()];
-    let profiles = export.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
+    let profiles = export.resources.iter().flat_map(|resource| resource.scopes.iter().flatten());
     let lists = (tables.mapping_table.iter().map(|mapping| &mapping.attribute_indices))
         .chain(tables.location_table.iter().map(|location| &location.attribute_indices))
         .chain(profiles.flat_map(|scope| &scope.profiles).map(|profile| &profile.attribute_indices));
@@ -103,14 +123,9 @@ fn are_attributes_used_elsewhere(export: &Export) -> bool {
     referenced.iter().skip(1).all(|referenced| *referenced)
 }
 
-fn decode_newest(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export, String> {
-    let dictionary = raw
-        .dictionary
-        .clone()
-        .ok_or("the OTLP request has no dictionary. Use an exporter that sends the `dictionary` field, which holds the profiles' strings and stacks")?;
-    let export = assemble(raw, budget.decode(dictionary)?, |_, bytes| Ok(vec![budget.decode::<Profile>(bytes)?]))?;
-    check(&export, budget)?;
-    Ok(export)
+fn decode_newest<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
+    let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
+    check(assemble(raw, dictionary, |_, bytes| Ok(vec![budget.decode::<Profile>(bytes)?])), budget)
 }
 
 #[cfg(test)]

@@ -37,7 +37,7 @@ pub(crate) type SampleTypes = HashMap<String, SampleType>;
 
 /// Reads a `sample_type_config`.
 pub(crate) fn sample_types(json: &[u8]) -> Result<SampleTypes, FormatError> {
-    serde_json::from_slice(json).map_err(|error| {
+    serde_json::from_str(&crate::json::text(json)).map_err(|error| {
         FormatError::malformed(format!("the JSON in the form field sample_type_config is not valid: {error}"))
     })
 }

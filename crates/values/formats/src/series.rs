@@ -18,6 +18,21 @@ pub struct DecodedRequestBody {
     pub skipped: Vec<String>,
     /// Messages for the client about data that is stored differently than it was sent.
     pub warnings: Vec<String>,
+    /// The processes of an OTLP request whose profiles are invalid.
+    pub refused: Vec<RefusedProfiles>,
+}
+
+/// The profiles of one process that a decoder has refused, although it has read the rest of the request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RefusedProfiles {
+    /// The service of the process.
+    pub service: String,
+    /// The number of profiles.
+    pub profiles: usize,
+    /// The size of the profiles in the request.
+    pub bytes: usize,
+    /// What is wrong with them.
+    pub message: String,
 }
 
 impl From<Vec<IncomingSeries>> for DecodedRequestBody {

@@ -8,6 +8,7 @@
 
 use crate::Labels;
 use crate::process::SampleLabelNamesByService;
+use crate::sender::SenderKind;
 use crate::sorted::merge_sorted;
 
 /// A gap of up to this length between two profiles of a process still counts as continuous profiling. Only a longer gap can count as a
@@ -135,6 +136,8 @@ impl GroupTotals {
 pub struct ProcessCoverage {
     /// The labels that identify the process, as returned by [`SampleLabelNamesByService::process_labels`].
     pub labels: Labels,
+    /// What kind of profiler has sent the process's profiles.
+    pub sender: SenderKind,
     /// The process's pushes, sorted by time, with consecutive pushes combined into one summary where possible. Never empty.
     pub summaries: Vec<PushSummary>,
     /// The sums of the process's sample values for each combination of group-by label values, sorted by those label values.
@@ -158,6 +161,7 @@ impl ProcessCoverage {
         });
         self.groups.iter_mut().for_each(|group| GroupTotals::sort_and_sum_duplicates(&mut group.sums));
         self.summaries = summaries;
+        self.sender = self.sender.max(other.sender);
     }
 
     /// Updates the indexes by which the sums refer to push summaries. `joined` is the new list of summaries, in which neighbours have been
@@ -238,6 +242,7 @@ mod tests {
         for &(time, duration, group, value) in pushes {
             let process = ProcessCoverage {
                 labels: Labels::default(),
+                sender: SenderKind::Process,
                 summaries: vec![PushSummary::from_single_profile(time * 1000, duration * 1_000_000_000)],
                 groups: vec![GroupTotals { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
             };

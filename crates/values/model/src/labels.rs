@@ -46,6 +46,8 @@ pub mod label_name {
     /// weight in percent that compensates for gaps between those profiles. For example, it is 600 if they measured 10 of every 60 seconds.
     /// Hidden from clients.
     pub const HOURLY_SUM_WEIGHT_LABEL: &str = "__hourly__";
+    /// `true` on profiles from a [profiler of a whole machine](crate::sender). Hidden from clients.
+    pub const MACHINE_PROFILER_LABEL: &str = "__machine__";
     /// The tenant of a series in the answer to a query. Never stored.
     pub const TENANT_ID: &str = "__tenant_id__";
     /// The SDK that sent the profile. Used for language detection.

@@ -1,7 +1,5 @@
 //! Derives the package of a function from its name. Profiles do not state the language, so the form of the name decides.
 
-mod known;
-mod dispatch;
 mod origin;
 mod unlisted;
 
@@ -10,9 +8,9 @@ use std::sync::LazyLock;
 
 use foldhash::HashSet;
 
-pub use self::dispatch::is_dispatching;
-pub use self::origin::{CodeOrigin, is_application_code, origin_of};
+pub use self::origin::{CodeOrigin, is_application_code, is_system_binary, origin_of};
 pub use self::unlisted::{CallRole, StackContext, UnlistedLibraries, organisation_of};
+use crate::frame_kind::{FrameKind, Sign};
 
 /// The placeholder package for names that do not contain a package, such as C functions and raw addresses.
 pub const NO_PACKAGE: &str = "(no package)";
@@ -27,8 +25,6 @@ const SCRIPT_EXTENSIONS: [&str; 19] = [
 /// is a method, not a `.builder` template.
 const TEMPLATE_EXTENSIONS: [&str; 10] =
     ["builder", "slim", "ru", "html", "j2", "jinja", "jinja2", "ejs", "pug", "twig"];
-/// The folders into which npm, pip and RubyGems install packages. The next path segment is the name of the package.
-const INSTALL_FOLDERS: [&str; 4] = ["node_modules/", "site-packages/", "dist-packages/", "gems/"];
 /// The suffixes that C compilers give to copies and parts of a function.
 const C_SUFFIXES: [&str; 7] = ["part", "isra", "constprop", "cold", "llvm", "lto_priv", "localalias"];
 
@@ -144,6 +140,7 @@ fn script_in(name: &str) -> Option<&str> {
 }
 
 fn folder_package(file: &str) -> &str {
+    const INSTALL_FOLDERS: &[&str] = FrameKind::Library.texts(Sign::InstallFolder);
     let installed = INSTALL_FOLDERS.iter().find_map(|folder| file.rsplit_once(folder));
     if let Some((_, inside)) = installed {
         // The name of a scoped npm package has two path segments, as in `@scope/name`.
@@ -230,9 +227,9 @@ fn dotted(name: &str) -> Option<&str> {
 
 fn without_folder(path: &str) -> Option<&str> {
     let parts: Vec<&str> = path.split('.').collect();
-    if parts.get(1).is_some_and(|part| C_SUFFIXES.contains(part) && parts[2..].iter().all(|end| starts_with_digit(end)))
-        || parts.get(1).is_some_and(|part| starts_with_digit(part))
-    {
+    // A C function can have several suffixes, as in `get_sigframe.constprop.0.isra.0`.
+    let is_suffix = |part: &&str| C_SUFFIXES.contains(part) || starts_with_digit(part);
+    if parts.get(1).is_some_and(|part| starts_with_digit(part) || parts[1..].iter().all(is_suffix)) {
         return None;
     }
     let is_closure = |part: &&str| {
@@ -250,12 +247,6 @@ fn without_folder(path: &str) -> Option<&str> {
         None => 1,
     };
     Some(&path[..parts[..count].iter().map(|part| part.len() + 1).sum::<usize>() - 1])
-}
-
-/// Whether a package begins with `start`, in which a `/` also matches a `.` or the end.
-fn starts_with_path(package: &str, start: &str) -> bool {
-    let mut own = package.bytes().chain([b'/']);
-    start.bytes().all(|wanted| own.next().is_some_and(|byte| byte == wanted || (byte, wanted) == (b'.', b'/')))
 }
 
 fn starts_with_capital(text: &str) -> bool {

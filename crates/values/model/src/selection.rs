@@ -63,6 +63,9 @@ pub struct SampleFilter {
     /// The stack filter, which drops stacks and rewrites their frames. `call_site` and `leaf_skips` are applied afterwards, to the
     /// rewritten stacks.
     pub stacks: Option<Arc<StackFilter>>,
+    /// If true, neighbouring addresses without a name that are in the same binary become one frame, which is named after the binary. That
+    /// happens after the stack filter. Exports ignore this field.
+    pub joins_addresses: bool,
 }
 
 impl SampleFilter {
@@ -73,6 +76,6 @@ impl SampleFilter {
 
     /// Whether the filter accepts every sample.
     pub fn is_empty(&self) -> bool {
-        self == &Self::default()
+        self == &Self { joins_addresses: self.joins_addresses, ..Self::default() }
     }
 }

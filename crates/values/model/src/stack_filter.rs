@@ -55,6 +55,8 @@ pub enum FrameGranularity {
     File,
     /// One frame per source line of a function.
     Line,
+    /// Like `Function`, but each address without a name stays a frame of its own.
+    Address,
     /// One frame per source line, with a name that encodes its [`SourceLineInFunction`]. This granularity is internal, and cannot be selected in a
     /// filter's text form.
     Position,

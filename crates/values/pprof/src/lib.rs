@@ -26,13 +26,13 @@ mod function_names;
 mod script_frames;
 mod numeric_ids;
 mod prune;
-mod unnamed;
 mod normalise;
 mod split;
 mod decoder;
 pub mod frame;
 mod series_labels;
 mod write;
+pub mod repairing_prost;
 mod merge;
 mod sum;
 mod coverage;
@@ -44,6 +44,7 @@ pub use append::{ProtobufFieldValue, append_field};
 pub use coverage::ProfileTimeMetadata;
 pub use decoder::{ProfileDecoder, ProfileStats};
 pub use error::{DecodeError, RejectReason};
+pub use flamelake_model::unnamed_frame::unsymbolised_frame_name;
 pub use go_fixes::is_go_generic_instantiation;
 pub use language::Language;
 pub use merge::{
@@ -57,6 +58,5 @@ pub use tables::{
     SymbolFlags,
 };
 pub use truncate::{FlameGraphCutoff, SamplesDifferFromFlameGraph};
-pub use unnamed::unsymbolised_frame_name;
 pub use validate::ProfileLimits;
 pub use write::{ReencodingRequired, UnsymbolisedLocationPolicy, try_append_pprof_metadata};

@@ -18,7 +18,7 @@ use crate::error::DecodeError;
 use crate::frame::{Function, Line, Location, Mapping, StringRef, StringTable};
 use crate::id_map::{ABSENT, IdMap};
 use crate::scan::ScannedProfile;
-use crate::unnamed::unsymbolised_frame_name;
+use crate::unsymbolised_frame_name;
 
 type State = foldhash::fast::RandomState;
 

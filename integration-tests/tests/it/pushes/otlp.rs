@@ -101,17 +101,36 @@ async fn every_way_of_sending_is_found() -> anyhow::Result<()> {
     }
     let headers = [("content-type", "application/x-protobuf")];
     let (status, _, body) = client.post("/v1development/profiles", &headers, Vec::new()).await?;
-    ensure!(status == 400, "an empty request: {status} {}", String::from_utf8_lossy(&body));
-    let message = Status::decode(&body[..])?.message;
-    ensure!(
-        message
-            == "invalid OTLP profiles: the request has no resource profiles: its field `resource_profiles` is empty",
-        "{message}"
-    );
+    ensure!(status == 200 && body.is_empty(), "an empty request: {status} {}", String::from_utf8_lossy(&body));
     let (status, _, _) = client.post("/v1development/profiles", &[("content-type", "text/plain")], Vec::new()).await?;
     ensure!(status == 415, "another content type: {status}");
     let (status, _, _) = server.client().post("/v1development/profiles", &headers, export("x").encode_to_vec()).await?;
     ensure!(status == 401, "no tenant: {status}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_invalid_resource_and_a_broken_name_cost_the_others_nothing() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new()).await?;
+    let client = server.client();
+    let mut request = export_json("good");
+    let mut bad = export_json("bad")["resourceProfiles"][0].take();
+    bad["scopeProfiles"][0]["profiles"][0]["samples"][0]["stackIndex"] = json!(99);
+    let cut = export_json("cut-HALF")["resourceProfiles"][0].take();
+    request["resourceProfiles"].as_array_mut().context("a list")?.extend([bad, cut]);
+    let body = request.to_string().replace("HALF", r"\ud83d").into_bytes();
+    let (status, _, body) =
+        client.post("/v1development/profiles", &[("content-type", "application/json")], body).await?;
+    let answer: Value = serde_json::from_slice(&body)?;
+    let message = answer["partialSuccess"]["errorMessage"].as_str().unwrap_or_default();
+    ensure!(status == 200 && answer["partialSuccess"]["rejectedProfiles"] == "1", "{status} {answer}");
+    ensure!(message.contains(r#""bad""#) && message.contains("stack_index 99"), "{message}");
+    for service in ["good", "cut-\u{fffd}"] {
+        let tree = query_cpu_tree(&client, &format!("{{service_name=\"{service}\"}}"), TimeRange::around_now()).await?;
+        ensure!(tree.get("main;work") == Some(&(20, 20)), "{service}: {tree:?}");
+    }
+    let discarded = client.get_text("/api/v1/discarded").await?;
+    ensure!(discarded.contains("stack_index 99") && discarded.contains("bad"), "{discarded}");
     Ok(())
 }
 

@@ -29,7 +29,7 @@ pub(crate) struct StackArgs {
     /// End each stack at its innermost matching frame.
     #[arg(long, alias = "prune_from", global = true, value_name = "MATCH")]
     prune_from: Vec<String>,
-    /// Level of detail of the stack frames: one frame per function, package, file or line.
+    /// Level of detail of the stack frames: one frame per function, package, file, line or address.
     #[arg(long, global = true, value_name = "UNIT")]
     granularity: Option<String>,
     /// A whole filter, as the web UI shows it: 'own focus=checkout'.

@@ -3,6 +3,7 @@
 
 use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
+use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, StatusError};
 
 use crate::flamelake::query::v1;
@@ -87,6 +88,7 @@ impl From<ProcessCoverage> for v1::ProcessCoverage {
         };
         Self {
             labels: Some(v1::LabelSet::from(&process.labels)),
+            is_from_machine: process.sender == SenderKind::Machine,
             bursts: process.summaries.into_iter().map(summary).collect(),
             groups: process.groups.into_iter().map(group).collect(),
         }
@@ -120,6 +122,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
         };
         Ok(Self {
             labels: process.labels.as_ref().map(Labels::from).unwrap_or_default(),
+            sender: if process.is_from_machine { SenderKind::Machine } else { SenderKind::Process },
             summaries: process.bursts.into_iter().map(summary).collect(),
             groups: process.groups.into_iter().map(group).collect(),
         })

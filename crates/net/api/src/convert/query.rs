@@ -146,6 +146,7 @@ impl From<&SampleFilter> for v1::SampleFilter {
                 .map(|range| v1::sample_filter::Within { start_ms: range.start().0, end_ms: range.end().0 }),
             through: filter.through.clone(),
             leaf_skips: filter.leaf_skips.iter().map(|regex| regex.as_str().to_owned()).collect(),
+            joins_addresses: filter.joins_addresses,
         }
     }
 }
@@ -161,6 +162,7 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
             trace_ids: filter.trace_ids.iter().map(|id| bytes16(id)).collect::<Result<_, _>>()?,
             call_site: filter.call_site,
             stacks: None,
+            joins_addresses: filter.joins_addresses,
             processes: filter.processes.map(|processes| Arc::new(processes.into())),
             within: within.transpose().map_err(|error| StatusError::from_error_with_code(&error))?,
             through: filter.through.clone(),

@@ -19,6 +19,7 @@ use flamelake_model::query::{
     Query, QueryStats, SampleFilter, Selection, TimeSpan, kind,
 };
 use flamelake_model::selector::Selector;
+use flamelake_model::sender::SenderKind;
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::table::{FunctionTable, PackedRows};
 use flamelake_model::top_k::{CallTrieHash, Demand, KnownTries, SumSet, Treetop, TreetopNode, TrieSum, WholeSums};
@@ -65,8 +66,12 @@ fn sample_labels() -> SampleLabelNamesByService {
 fn coverage() -> Coverage {
     let summary = PushSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
     let groups = vec![GroupTotals { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
-    let processes =
-        vec![ProcessCoverage { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
+    let processes = vec![ProcessCoverage {
+        labels: Labels::from_pairs([("pod", "a")]),
+        sender: SenderKind::Machine,
+        summaries: vec![summary],
+        groups,
+    }];
     Coverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
 

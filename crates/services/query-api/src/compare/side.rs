@@ -71,6 +71,7 @@ impl<'a> SideReader<'a> {
         api: &'a QueryApi,
         request: &'a Request,
         ranges: &[FunctionSeriesInput],
+        detail: Detail,
     ) -> Result<Self, StatusError> {
         let mut side = Self {
             api,
@@ -95,7 +96,7 @@ impl<'a> SideReader<'a> {
         };
         let mut pieces = Vec::new();
         for range in ranges {
-            pieces.extend(Box::pin(side.read_range_coverage(range)).await?);
+            pieces.extend(Box::pin(side.read_range_coverage(range, detail)).await?);
         }
         let joined =
             if pieces.len() == 1 { pieces.pop() } else { join_consecutive_reports(&pieces, SelfOrTotal::Own, 0) };
@@ -119,6 +120,7 @@ impl<'a> SideReader<'a> {
     async fn read_range_coverage(
         &mut self,
         range: &FunctionSeriesInput,
+        detail: Detail,
     ) -> Result<Option<AggregatedProfileReport>, StatusError> {
         let api = self.api;
         let request = self.request;
@@ -131,7 +133,7 @@ impl<'a> SideReader<'a> {
         };
         self.profile_types = selections.iter().flat_map(|one| &one.profile_type).map(ToString::to_string).collect();
         let (mut selection, readings) =
-            ResolvedSelection::resolve(api, request, &selections, &query, None, Detail::Processes).await?;
+            ResolvedSelection::resolve(api, request, &selections, &query, None, detail).await?;
         let total = readings.total();
         let id = profile_type.to_string();
         // The baseline or the candidate can have several time ranges, whose call trees are added up later. Weight this range by its seconds

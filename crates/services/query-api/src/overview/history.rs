@@ -11,6 +11,13 @@ use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
 use super::source::KindProfiles;
 use crate::blocking::run_blocking;
 
+/// The levels of a service in some time, and their mean.
+struct LevelsOfTime {
+    levels: ServiceLevels,
+    total: AggregatedProfileValue,
+    is_from_machines: bool,
+}
+
 impl KindProfiles<'_> {
     /// Returns the range, without the part that is in the future.
     pub(super) fn past_range(&self) -> TimeSpan {
@@ -21,20 +28,23 @@ impl KindProfiles<'_> {
     /// Reads the history of these profiles. A calm service needs only yesterday, so the other days are read when something differs.
     pub(super) async fn read_history(&self) -> Result<LevelHistory, StatusError> {
         let range = self.past_range();
-        let (today, total) = self.read_levels(extend_to_hours_before(range), self.step_ms(), 0).await?;
-        let mut history = LevelHistory { range, today, ..LevelHistory::default() };
+        let LevelsOfTime { levels: today, total, is_from_machines } =
+            self.read_levels(extend_to_hours_before(range), self.step_ms(), 0).await?;
+        let mut history = LevelHistory { range, today, is_from_machines, ..LevelHistory::default() };
         history.set_measure(&total, self.is_cpu_time);
         if let Some(time) = choose_recent_time(range, self.step_ms()).filter(|_| history.is_state) {
-            history.recent = Some(self.read_levels(time, MINUTE_MS, 0).await?.0);
+            history.recent = Some(self.read_levels(time, MINUTE_MS, 0).await?.levels);
         }
         for days_ago in DAYS_AGO {
             let Some(time) = choose_time_of_earlier_day(range, days_ago).filter(|time| self.can_read(time.from_ms))
             else {
                 break;
             };
-            let (levels, total) = self.read_levels(time, self.step_ms(), days_ago).await?;
+            let LevelsOfTime { levels, total, is_from_machines } =
+                self.read_levels(time, self.step_ms(), days_ago).await?;
             if levels.total.values.iter().any(Option::is_some) {
                 history.set_measure(&total, self.is_cpu_time);
+                history.is_from_machines |= is_from_machines;
                 history.days.insert(days_ago, levels);
             }
             if days_ago == DAYS_AGO[0] {
@@ -49,19 +59,15 @@ impl KindProfiles<'_> {
     }
 
     /// Reads the levels in `time`, and shifts them forward by `days_ago`. Profiles without a duration have no levels.
-    async fn read_levels(
-        &self,
-        time: TimeSpan,
-        step_ms: i64,
-        days_ago: i64,
-    ) -> Result<(ServiceLevels, AggregatedProfileValue), StatusError> {
+    async fn read_levels(&self, time: TimeSpan, step_ms: i64, days_ago: i64) -> Result<LevelsOfTime, StatusError> {
         let pod_label = self.find_pod_label();
         let (totals, _charges) = self.during(time).read_series(pod_label.as_slice(), step_ms).await?;
         run_blocking(move || {
             let total = totals.total();
+            let is_from_machines = totals.readings.is_from_machines();
             let mut levels = ServiceLevels::default();
             if total.measure == AggregationMethod::Sum {
-                return (levels, total);
+                return LevelsOfTime { levels, total, is_from_machines };
             }
             let from_ms = totals.readings.timestamps()[0] + days_ago * DAY_MS;
             let step_ms = totals.readings.step_ms();
@@ -72,7 +78,10 @@ impl KindProfiles<'_> {
             for (group, _) in &pods {
                 levels.pods.extend(group.first().cloned().flatten().map(|name| (name, to_levels(Some(group)))));
             }
-            (levels, total)
+            if is_from_machines {
+                levels.trim_to_lifetimes();
+            }
+            LevelsOfTime { levels, total, is_from_machines }
         })
         .await
     }

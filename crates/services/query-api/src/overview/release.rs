@@ -36,6 +36,7 @@ impl NewVersion {
             group_by: Vec::new(),
             step_ms: Some(USAGE_HISTORY_STEP_MS.max(recent.step_ms())),
             may_pool: false,
+            counts_idle_edges: false,
         };
         let pushes = Box::pin(api.read_coverage(request, &input)).await?;
         run_blocking(move || {

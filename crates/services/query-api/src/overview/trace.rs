@@ -100,7 +100,14 @@ impl QueryApi {
             return Ok(start_ms);
         }
         let selections = source.within(source.range().0, start_ms - 1).selections();
-        let input = CoverageInput { selections, profile_ids, group_by: Vec::new(), step_ms: None, may_pool: false };
+        let input = CoverageInput {
+            selections,
+            profile_ids,
+            group_by: Vec::new(),
+            step_ms: None,
+            may_pool: false,
+            counts_idle_edges: false,
+        };
         // In cells of one millisecond, each profile has a summary of its own.
         let coverage = self.fetch_coverage(request, &input, 1, &mut SampleLabelNamesByService::default()).await?;
         let profiles = coverage.iter().flat_map(|part| &part.processes).flat_map(|process| &process.summaries);

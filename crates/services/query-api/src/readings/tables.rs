@@ -7,11 +7,11 @@ use flamelake_analysis::call_graph::{CallGraph, CallGraphLimits};
 use flamelake_analysis::function_table::{FunctionCostTable, add_service_counts_to_rows};
 use flamelake_analysis::inverted_tree::invert_tree;
 use flamelake_analysis::reading::{QueryResultCaveat, TimeSteps};
-use flamelake_analysis::report::AggregatedProfileReport;
+use flamelake_analysis::report::{AggregatedProfileReport, BinaryWithoutSymbolsRow};
 use flamelake_analysis::step_costs::{CostsByTimeStep, FunctionChartOptions};
 use flamelake_analysis::totals::SampleFilterOutcome;
 use flamelake_analysis::weighted_tree::{CallTreeStart, IntegerCallTree, tree_to_flame_graph};
-use flamelake_model::function_series::FunctionSelector;
+use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
 use flamelake_model::query::{FunctionSeriesQuery, SampleFilter};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
@@ -143,10 +143,16 @@ impl<'a> TableReader<'a> {
                 if with_packages { table.rank_packages_by_self_cost(limit, &total) } else { Default::default() };
             let in_packages =
                 if with_packages { table.list_functions_in_packages(&packages.rows) } else { BTreeSet::new() };
-            (functions, packages, in_packages, table.rank_binaries_without_symbols(&total))
+            (
+                functions,
+                packages,
+                in_packages,
+                table.may_have_joined_addresses(),
+                table.rank_binaries_without_symbols(&total),
+            )
         };
-        let (functions, packages, mut counted, binaries) = run_blocking(rank).await?;
-        report.unnamed_binaries = binaries;
+        let (functions, packages, mut counted, may_have_addresses, binaries) = run_blocking(rank).await?;
+        report.unnamed_binaries = if may_have_addresses { self.rank_binaries(report).await? } else { binaries };
         report.functions = functions.rows;
         report.functions_found = functions.found;
         report.packages = packages.rows;
@@ -166,6 +172,18 @@ impl<'a> TableReader<'a> {
             report.functions.iter_mut().for_each(|row| costs.write_time_series_into_row(row, &report.series, options));
         }
         self.add_services(report, counted).await
+    }
+
+    /// Ranks the binaries that lack symbols. Profilers have names in brackets too, so only the addresses themselves tell which they are.
+    async fn rank_binaries(
+        &self,
+        report: &AggregatedProfileReport,
+    ) -> Result<Vec<BinaryWithoutSymbolsRow>, StatusError> {
+        let with_addresses = self.selection.refilter(|filter| filter.joins_addresses = false);
+        let addresses = FunctionSelector::Regex(FunctionRegex::new(".*!0x[0-9a-f]+")?);
+        let (table, _charge) = with_addresses.table(&addresses).await?;
+        let total = report.total.clone();
+        run_blocking(move || table.rank_binaries_without_symbols(&total)).await
     }
 
     /// Counts the services that run each listed function and package. It reads a few services at a time, so that memory does not grow with

@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use arrow_array::Int64Array;
 use flamelake_model::coverage::{POOL_WEIGHT_LABEL_MULTIPLIER, PushSummary};
 use flamelake_model::rows::ProfileRow;
+use flamelake_model::sender::SenderKind;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_gauge_series, label_name};
 
 use super::column::{Column, part_column, values};
@@ -205,6 +206,7 @@ impl Pushes<'_> {
                 .entry((
                     empty_profile::profile_type_from_labels(labels),
                     names,
+                    SenderKind::from_labels(labels),
                     (weight / WEIGHT_TOLERANCE).round() as i64,
                 ))
                 .or_default();

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use flamelake_model::package::FunctionSymbol;
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction};
 use flamelake_model::top_k::CallTrie;
+use flamelake_model::unnamed_frame::name_without_address;
 use foldhash::fast::RandomState;
 
 use super::StackFilterLocationMatcher;
@@ -55,6 +56,38 @@ impl FilteredCallTree {
             };
             nodes[at] = shown.iter().fold(above, descend);
         }
+        Self::from_paths(&paths, names, stacks.iter().map(|stack| nodes[stack.end as usize]))
+    }
+
+    /// Whether a function tree has frames that are named after an address.
+    pub fn has_addresses(symbols: &dyn SymbolSource) -> bool {
+        (0..symbols.name_count()).any(|name| rename_address(symbols.name(name)).is_some())
+    }
+
+    /// Builds a copy of a function tree in which neighbouring addresses of one binary are one frame, named after the binary.
+    pub fn with_joined_addresses(symbols: &dyn SymbolSource) -> Self {
+        let mut names = Names::default();
+        let mut renamed = vec![None; symbols.name_count() as usize];
+        let mut paths = Paths::new();
+        let mut nodes = vec![0; symbols.function_node_count() as usize];
+        for node in 1..symbols.function_node_count() {
+            let old_name = symbols.function_node_name(node);
+            let (name, is_address) = *renamed[old_name as usize].get_or_insert_with(|| {
+                let text = symbols.name(old_name);
+                let binary = rename_address(text);
+                let is_address = binary.is_some();
+                (names.push(binary.map_or(text.into(), Cow::Owned)), is_address)
+            });
+            let above = nodes[symbols.function_node_parent(node) as usize];
+            let is_repeat = is_address && paths.nodes[above as usize].name == name;
+            nodes[node as usize] = if is_repeat { above } else { paths.child(above, name) };
+        }
+        let stack_nodes = (0..symbols.stack_count()).map(|stack| nodes[symbols.function_node(stack) as usize]);
+        Self::from_paths(&paths, names, stack_nodes)
+    }
+
+    /// `stack_nodes` has the node of `paths` in which each stack ends.
+    fn from_paths(paths: &Paths, names: Names<'_>, stack_nodes: impl Iterator<Item = u32>) -> Self {
         // Renumber the nodes in preorder, as `CallTrie` requires.
         let ids = paths.number_in_preorder();
         let mut parents = vec![0; ids.len()];
@@ -65,8 +98,7 @@ impl FilteredCallTree {
         }
         let trie =
             CallTrie::from_preorder(parents, node_names, names.text, names.ends).expect("the nodes are in preorder");
-        let stack_nodes = stacks.iter().map(|stack| ids[nodes[stack.end as usize] as usize]).collect();
-        Self { stack_nodes, trie: Arc::new(trie) }
+        Self { stack_nodes: stack_nodes.map(|node| ids[node as usize]).collect(), trie: Arc::new(trie) }
     }
 
     /// Like [`new`](Self::new), but maps all stacks that pass the filter to the same unnamed node. That is enough to
@@ -103,6 +135,17 @@ impl FilteredCallTree {
     pub fn has_stack(&self, stack: u32) -> bool {
         self.stack_nodes.get(stack as usize).is_some_and(|node| *node != LEFT_OUT)
     }
+}
+
+/// Returns the name that a frame has without its address, also if the name encodes a position. `None` if the frame is not an address.
+fn rename_address(frame: &str) -> Option<String> {
+    if !frame.ends_with('\0') {
+        return name_without_address(frame);
+    }
+    let position = SourceLineInFunction::decode_from_frame_name(frame)?;
+    Some(
+        SourceLineInFunction { function: &name_without_address(position.function)?, ..position }.encode_as_frame_name(),
+    )
 }
 
 /// The names of the frames, each stored once.
@@ -161,7 +204,7 @@ impl<'a> Names<'a> {
             FrameGranularity::File => (if file.is_empty() { NO_FILE } else { file }).into(),
             FrameGranularity::Line if frame.line > 0 => format!("{name} {file}:{}", frame.line).into(),
             FrameGranularity::Line if !file.is_empty() => format!("{name} {file}").into(),
-            FrameGranularity::Line | FrameGranularity::Function => name.clone(),
+            FrameGranularity::Line | FrameGranularity::Function | FrameGranularity::Address => name.clone(),
             FrameGranularity::Position => position.encode_as_frame_name().into(),
         });
         match (granularity, inlined) {

@@ -5,18 +5,13 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::package::{CodeOrigin, is_dispatching, organisation_of, origin_of, package_of};
+use flamelake_model::frame_kind::{FrameKind, is_dispatching};
+use flamelake_model::package::{CodeOrigin, organisation_of, origin_of, package_of};
 
 use super::call_paths::{CallPaths, CostColumn, Function};
 
 /// A growth gathers in a function if none of its callers has more than this fraction of it.
 const CALLER_SHARE_MAX: f64 = 0.8;
-/// The parts of standard libraries that are a cause in their own right. The rest are primitives, such as locks, sockets and the allocator.
-#[rustfmt::skip]
-const STANDARD_SERVICES: [&str; 8] = [
-    "database/sql.", "net/http.(*Client)", "log.", "log/slog.", "java/util/logging/", "java.util.logging.", "jdk/internal/net/http/",
-    "System.Net.Http.",
-];
 
 /// A library function that has much of a growth, without own code below it.
 #[derive(Debug)]
@@ -94,5 +89,5 @@ pub(super) fn are_in_same_library(one: &Function, other: &Function) -> bool {
 
 /// Whether a function is a building block of the runtime, which says little about why it was called.
 pub(crate) fn is_primitive(function: &str) -> bool {
-    origin_of(function) == CodeOrigin::Runtime && !STANDARD_SERVICES.iter().any(|start| function.starts_with(start))
+    origin_of(function) == CodeOrigin::Runtime && !FrameKind::StandardService.includes(function)
 }

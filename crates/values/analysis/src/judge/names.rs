@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 
+use flamelake_model::frame_kind::FrameKind;
 use flamelake_model::frame_name::FrameName;
 
 /// Substrings that mark the generated part of a function name, as in Java's `$$Lambda`. The text after such a marker differs between
@@ -11,19 +12,6 @@ const UNSTABLE_AFTER: [&str; 6] = ["$$Lambda", "GeneratedMethodAccessor", "$Prox
 pub(crate) const POSITION_MARK: &str = ":L#";
 /// The length of the hash that ends a Rust symbol, with its `::h`.
 const RUST_HASH_BYTES: usize = 19;
-/// Substrings that identify the profilers' own functions. `runtime/pprof.Do` and similar functions are not listed,
-/// because they call the service's code.
-const PROFILERS: [&str; 9] = [
-    "runtime/pprof.profileWriter",
-    "runtime/pprof.(*profileBuilder)",
-    "runtime/pprof.(*Profile)",
-    "pyroscope-go.(*Session)",
-    "pyroscope-go/upstream",
-    "pyroscope-go/godeltaprof",
-    "io/pyroscope/javaagent",
-    "@datadog/pprof/out/src/profile-",
-    "jdk/jfr/internal",
-];
 
 /// Profilers write the id of a process or thread after one of these words.
 const TASK_WORDS: [&str; 5] = ["process", "thread", "pid", "tid", "worker"];
@@ -126,7 +114,7 @@ pub(crate) fn is_nameless(name: &str) -> bool {
 
 /// Whether a frame belongs to the profiler itself, or represents idle time.
 pub(crate) fn is_overhead(name: &str) -> bool {
-    name.contains("(idle)") || PROFILERS.iter().any(|part| name.contains(part))
+    FrameKind::Idle.includes(name) || FrameKind::Profiler.includes(name)
 }
 
 #[cfg(test)]

@@ -160,6 +160,7 @@ impl LevelHistory {
         let last_value = levels.mean(episode.span.truncate_to_last_ms(LASTING_MS));
         let kind = match (episode.is_fall, last_value) {
             (true, None) => DifferenceKind::Silence,
+            (true, Some(0.0)) if self.is_from_machines => DifferenceKind::Silence,
             (true, Some(_)) => DifferenceKind::Fall,
             _ if self.follows_start(from_ms) && self.is_warm_up(episode, levels) => DifferenceKind::WarmUp,
             _ => DifferenceKind::Rise,

@@ -33,6 +33,18 @@ pub struct ServiceLevels {
     pub pods: BTreeMap<String, Levels>,
 }
 
+impl ServiceLevels {
+    /// Removes the zeros that a profiler of a machine reports before the service has started, and outside the life of each pod. The zeros
+    /// after the service's last cost stay, because they show that it has stopped.
+    pub fn trim_to_lifetimes(&mut self) {
+        self.total.begin_at_first_cost();
+        for pod in self.pods.values_mut() {
+            pod.begin_at_first_cost();
+            pod.end_at_last_cost();
+        }
+    }
+}
+
 /// The levels of one kind of measurement in a range, in the hours before it, and on earlier days.
 #[derive(Clone, Debug, Default)]
 pub struct LevelHistory {
@@ -44,6 +56,8 @@ pub struct LevelHistory {
     pub least_change: f64,
     /// Whether the values are snapshots, such as memory in use.
     pub is_state: bool,
+    /// Whether profilers of machines have sent the profiles. A service without profiles is then idle, which is a level of 0.
+    pub is_from_machines: bool,
     /// The levels in the range and in the hours before it.
     pub today: ServiceLevels,
     /// The levels of the last hours in finer steps, if those of `today` are too long to show a young growth.

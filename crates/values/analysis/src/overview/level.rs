@@ -44,6 +44,17 @@ pub struct Levels {
 }
 
 impl Levels {
+    /// Removes the zeros before the first step with a cost, because a profiler of a machine reports the same for a process that is idle and
+    /// for one that has not started.
+    pub(super) fn begin_at_first_cost(&mut self) {
+        remove_zeros(self.values.iter_mut());
+    }
+
+    /// Likewise removes the zeros after the last step with a cost.
+    pub(super) fn end_at_last_cost(&mut self) {
+        remove_zeros(self.values.iter_mut().rev());
+    }
+
     pub(super) fn list_steps(&self) -> impl DoubleEndedIterator<Item = (TimeSpan, Option<f64>)> {
         let first = TimeSpan::new(self.from_ms, self.from_ms + self.step_ms);
         self.values.iter().enumerate().map(move |(at, value)| (first.shifted(at as i64 * self.step_ms), *value))
@@ -74,6 +85,10 @@ impl Levels {
         let (last, _) = self.list_steps().rfind(|(_, value)| value.is_some())?;
         Some(TimeSpan::new(first.from_ms, last.until_ms))
     }
+}
+
+fn remove_zeros<'a>(values: impl Iterator<Item = &'a mut Option<f64>>) {
+    values.take_while(|value| value.is_none_or(|value| value == 0.0)).for_each(|value| *value = None);
 }
 
 /// The calm level of a time series, and how far above it a value is still calm.

@@ -35,7 +35,8 @@ impl LevelHistory {
         };
         let Some(value) = self.today.total.mean(now) else {
             let is_silent_today = self.today.total.lifetime().is_none();
-            return describe(DifferenceKind::Silence, lowest, 0.0).filter(|_| is_silent_today);
+            let may_be_idle = self.is_from_machines && !self.was_steadily_busy();
+            return describe(DifferenceKind::Silence, lowest, 0.0).filter(|_| is_silent_today && !may_be_idle);
         };
         if value <= lowest.level? {
             let fall = describe(DifferenceKind::Fall, lowest, value)?;
@@ -48,6 +49,14 @@ impl LevelHistory {
         // A single burst can double the mean of a quiet service.
         let is_steady = median(&self.today.total.list_values(now)) > (1.0 + PART_MIN) * rise.usual;
         (is_large && is_steady).then_some(rise)
+    }
+
+    /// Whether the service was busy for most of the time that was read of each earlier day.
+    fn was_steadily_busy(&self) -> bool {
+        self.days.values().all(|day| {
+            let values = Vec::from_iter(day.total.values.iter().map(|value| value.unwrap_or_default()));
+            median(&values) >= BUSY_FACTOR * self.least_change
+        })
     }
 
     /// Lists the levels of the earlier days around the time `now`, the highest first.

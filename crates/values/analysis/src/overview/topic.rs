@@ -95,6 +95,7 @@ pub fn profile_kind_title(measurement_name: &str) -> &str {
         "wall" => "Wall clock",
         "mutex" => "Mutex delay",
         "block" => "Block delay",
+        "off_cpu:off_cpu" => "Time off the CPU",
         "alloc" => "Memory allocated",
         "memory" => "Memory in use",
         "memory:live_bytes" => "Live objects",

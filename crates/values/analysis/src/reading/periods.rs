@@ -32,7 +32,7 @@ const SINGLE_INTERVALS_MAX: i64 = 3;
 /// random drops would cause so long a gap with less than this probability. If the process pushes again later, the gap must be twice that
 /// long to count as a pause.
 const SILENCE_CHANCE: f64 = 0.005;
-/// The push interval of most agents. It is assumed for a process whose profiles have no duration and are thinned out by a sampling rule.
+/// The push interval of most agents. It is assumed where profiles have no duration, and their gaps do not tell it.
 const USUAL_INTERVAL_MS: f64 = 15_000.0;
 
 /// Consecutive pushes of one process within one time step of a chart, and the time that these pushes represent.
@@ -81,6 +81,11 @@ impl ProfilingPeriod {
     /// run for a minute give 240,000 ms.
     pub(super) fn process_ms(&self) -> f64 {
         (self.duration_ns as f64 / 1e6 * self.weight).max(self.represented_duration_ms() as f64)
+    }
+
+    /// Returns the mean duration of the profiles, or 0 if it is unknown.
+    pub(super) fn mean_duration_ms(&self) -> i64 {
+        self.duration_ns / 1_000_000 / self.pushes.max(1) as i64
     }
 
     /// Returns the number of processes with the same labels that ran at once.
@@ -234,6 +239,33 @@ pub(super) fn hold_summaries(
         period
     };
     summaries.iter().enumerate().map(period).collect()
+}
+
+/// Returns the periods of a process that a profiler of a machine has sampled. Each profile represents only its own time, because the process
+/// was idle in the gaps. A sampling rule may have kept only the fraction `kept_share` of the profiles.
+pub(super) fn hold_own_time(summaries: &[PushSummary], kept_share: f64) -> Vec<ProfilingPeriod> {
+    let period = |&PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| {
+        // Alloy does not state a duration. It only decides over which steps of a chart the value is spread.
+        let usual_ms = USUAL_INTERVAL_MS as i64;
+        let (end_ms, duration_ns) = match timed_pushes {
+            0 => (last_ms.saturating_add(usual_ms), (pushes as i64).saturating_mul(usual_ms * 1_000_000)),
+            _ => (end_ms.max(first_ms + 1), duration_ns),
+        };
+        ProfilingPeriod {
+            first_ms,
+            last_ms,
+            from_ms: first_ms,
+            until_ms: end_ms,
+            pushes,
+            sum: 0,
+            duration_ns,
+            weight: 1.0 / kept_share,
+            end_ms,
+            opening_ms: 0,
+            closing_ms: 0,
+        }
+    };
+    summaries.iter().map(period).collect()
 }
 
 /// Computes how much time the pushes of a pool represent, as [`hold_summaries`] does for one process. A pool is a precomputed sum over many

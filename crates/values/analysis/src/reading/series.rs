@@ -1,6 +1,8 @@
 //! Computes rates, averages and sums over time, with one value for each time step of a chart.
 
-use super::{AggregationMethod, GroupTally, ProcessPushHistory, ProfileAggregator, TimeSteps};
+use flamelake_model::sender::SenderKind;
+
+use super::{AggregationMethod, GroupTally, ProcessPushHistory, ProfileAggregator, ProfilingPeriod, TimeSteps};
 
 impl ProfileAggregator {
     /// The time steps that the series of the total and of all groups share.
@@ -92,8 +94,9 @@ impl ProfileAggregator {
             return self.sums_by_step(tally).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect();
         }
         let mut values = vec![0.0; self.steps.count()];
-        for (_, period, sum) in self.contributions(tally) {
-            let per_ms = match (measure, period.represented_duration_ms()) {
+        for (process, period, sum) in self.contributions(tally) {
+            let (from_ms, until_ms) = self.place_in_chart(process, period);
+            let per_ms = match (measure, until_ms - from_ms) {
                 (AggregationMethod::Average, _) => sum as f64 / period.pushes as f64 * period.count_processes(),
                 (_, 0) => {
                     values[self.steps.index(period.first_ms)] += sum as f64;
@@ -101,7 +104,7 @@ impl ProfileAggregator {
                 }
                 (_, held_ms) => sum as f64 * period.weight / held_ms as f64,
             };
-            self.steps.spread(&mut values, (period.from_ms, period.until_ms), per_ms);
+            self.steps.spread(&mut values, (from_ms, until_ms), per_ms);
         }
         let mut process_ms = vec![0.0; values.len()];
         for cohort in &tally.cohorts {
@@ -122,13 +125,27 @@ impl ProfileAggregator {
         values.into_iter().zip(process_ms).zip(covered_ms).map(value).collect()
     }
 
+    /// Returns the time over which a period's value is spread. A profile from a machine can reach a little beyond the sampled time, and is
+    /// then squeezed into it.
+    fn place_in_chart(&self, process: &ProcessPushHistory, period: &ProfilingPeriod) -> (i64, i64) {
+        let Some((start_ms, end_ms)) = self.sampled_time.filter(|_| process.sender == SenderKind::Machine) else {
+            return (period.from_ms, period.until_ms);
+        };
+        let from_ms = period.from_ms.clamp(start_ms, end_ms - 1);
+        (from_ms, period.until_ms.clamp(from_ms + 1, end_ms))
+    }
+
     /// Returns, for each time step, the total running time of the processes in the cohort with this index. A cohort is a set of processes
     /// with the same group-by values.
     fn process_ms_by_step(&self, cohort: usize) -> &[f64] {
         let cohort = &self.cohorts[cohort];
         cohort.process_ms_by_step.get_or_init(|| {
             let mut process_ms = vec![0.0; self.steps.count()];
-            for period in cohort.processes.iter().flat_map(|process| &self.processes[*process].periods) {
+            if let Some(sampled_time) = self.sampled_time.filter(|_| cohort.has_machine_sender) {
+                self.steps.spread(&mut process_ms, sampled_time, 1.0);
+            }
+            let processes = cohort.processes.iter().map(|process| &self.processes[*process]);
+            for period in processes.filter(|it| it.sender == SenderKind::Process).flat_map(|it| &it.periods) {
                 self.steps.spread(&mut process_ms, (period.from_ms, period.until_ms), period.count_processes());
             }
             process_ms

@@ -1,6 +1,7 @@
 //! Tests the rates and averages of known loads that are pushed at many different intervals.
 
 mod charts;
+mod machines;
 mod money;
 
 use flamelake_model::coverage::{ProcessCoverage, PushSummary};
@@ -55,7 +56,12 @@ fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms
                 summary.duration_ns = 0;
             }
             let groups = vec![GroupTotals { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
-            let processes = vec![ProcessCoverage { labels: process(push.pod), summaries: vec![summary], groups }];
+            let processes = vec![ProcessCoverage {
+                labels: process(push.pod),
+                sender: SenderKind::Process,
+                summaries: vec![summary],
+                groups,
+            }];
             coverage.merge(Coverage { processes, ..Coverage::new(steps.push_summary_resolution_ms()) });
         }
     }
@@ -64,7 +70,13 @@ fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms
     let group_by = group_by.iter().map(|name| (*name).to_owned()).collect();
     ProfileAggregator::new(
         vec![coverage],
-        ProfileAggregationParams { profile_type: ProfileType::parse(type_id).unwrap(), steps, group_by, sample_labels },
+        ProfileAggregationParams {
+            profile_type: ProfileType::parse(type_id).unwrap(),
+            steps,
+            group_by,
+            sample_labels,
+            machines: None,
+        },
     )
 }
 

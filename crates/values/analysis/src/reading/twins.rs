@@ -92,9 +92,7 @@ fn are_twins(one: &ProcessPushHistory, other: &ProcessPushHistory) -> bool {
 
 /// Whether one process runs for most of the other's uptime. When one profiler replaces another, they overlap only briefly.
 fn run_together(one: &ProcessPushHistory, other: &ProcessPushHistory) -> bool {
-    let uptime =
-        |process: &ProcessPushHistory| Some((process.periods.first()?.from_ms, process.periods.last()?.until_ms));
-    let (Some(one), Some(other)) = (uptime(one), uptime(other)) else { return false };
+    let (Some(one), Some(other)) = (one.lifetime(), other.lifetime()) else { return false };
     let overlap_ms = one.1.min(other.1) - one.0.max(other.0);
     overlap_ms > 0 && overlap_ms > (one.1 - one.0).min(other.1 - other.0) / 2
 }

@@ -150,7 +150,7 @@ impl Spans {
         let spans = |process: &ProcessPushHistory| {
             let mut spans: Vec<Span> = process.periods.iter().map(Span::of).collect();
             if let (Some(span), Some(period)) = (spans.last_mut(), process.periods.last()) {
-                let duration_ms = period.duration_ns / 1_000_000 / period.pushes.max(1) as i64;
+                let duration_ms = period.mean_duration_ms();
                 let overdue = span.until.saturating_add(duration_ms + DELIVERY_MS);
                 let is_periodic = period.duration_ns > 0 && (period.pushes > 1 || process.periods.len() > 1);
                 let is_replaced = newest_starts[service_of(process)] >= span.until - HANDOVER_MS;
@@ -351,7 +351,12 @@ mod tests {
             .map(|at| PushSummary::from_single_profile(at * 1000, duration * 1_000_000_000));
         let summaries: Vec<PushSummary> = summaries.collect();
         let sums = (0..summaries.len() as u32).map(|at| (at, duration * 1000)).collect();
-        ProcessCoverage { labels: Labels::default(), summaries, groups: vec![GroupTotals { group: Vec::new(), sums }] }
+        ProcessCoverage {
+            labels: Labels::default(),
+            sender: Default::default(),
+            summaries,
+            groups: vec![GroupTotals { group: Vec::new(), sums }],
+        }
     }
 
     fn read_coverage(processes: &[ProcessCoverage]) -> ProfileAggregator {
@@ -359,6 +364,7 @@ mod tests {
             profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
             steps: TimeSteps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
             group_by: Vec::new(),
+            machines: None,
             sample_labels: SampleLabelNamesByService::default(),
         };
         ProfileAggregator::new(vec![Coverage { processes: processes.to_vec(), ..Coverage::new(1) }], scope)

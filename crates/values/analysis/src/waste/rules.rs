@@ -1,7 +1,7 @@
 //! The rules that recognise well-known kinds of wasted CPU time. Each rule is tested with recordings of a Go program and a Java program,
 //! with and without the wasteful code.
 
-use crate::function_name::ends_with_name_segment;
+use flamelake_model::frame_kind::FrameKind;
 
 /// Where to look for the code that causes a kind of waste.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(super) struct Rule {
     pub(super) name: &'static str,
     pub(super) title: &'static str,
     pub(super) remedy: &'static str,
-    /// The functions whose cost, with all that they call, is the waste. See [`matches()`].
+    /// The functions whose cost, with all that they call, is the waste.
     pub(super) functions: &'static [&'static str],
     /// The share of CPU time above which the rule reports waste. Healthy programs can spend up to this share in the
     /// matched functions.
@@ -32,30 +32,13 @@ pub(super) struct Rule {
     pub(super) blame: Blame,
 }
 
-/// These functions run once, when a program starts, so the time in them and their callees is not reported as waste.
-pub(super) const STARTUP: &[&str] = &["runtime.doInit", "<clinit>"];
-
-/// The functions in which Go and the JVM collect garbage.
-pub(crate) const COLLECTORS: &[&str] = &[
-    "runtime.gcBgMarkWorker",
-    "runtime.gcAssistAlloc",
-    "runtime.bgsweep",
-    "runtime.gcStart",
-    "ConcurrentGCThread::run",
-    // The JVM's worker threads run one of the next two functions, depending on the JVM version. These threads do almost nothing but collect
-    // garbage.
-    "GangWorker::run",
-    "WorkerThread::run",
-    "VM_G1CollectForAllocation::doit",
-];
-
 pub(super) const RULES: [Rule; 6] = [
     Rule {
         name: "garbage-collection",
         title: "collects garbage",
         remedy: "Allocate less in the functions that allocate most, for example by reusing buffers. If there is memory to spare, let the \
             heap grow with GOGC or GOMEMLIMIT in Go, or with -Xmx on the JVM.",
-        functions: COLLECTORS,
+        functions: FrameKind::Collector.functions(),
         share_min: 0.2,
         blame: Blame::Allocations,
     },
@@ -119,20 +102,3 @@ pub(super) const RULES: [Rule; 6] = [
 /// parsing would otherwise be reported as boxing.
 pub(super) const PARSERS: &[&str] =
     &["java/lang/Integer.parseInt", "java/lang/Long.parseLong", "java/lang/Double.parseDouble"];
-
-/// Whether a function name matches one of the `listed` names.
-///
-/// The comparison allows for differences between profilers. Java packages may be separated by `/` or by `.`, and the arguments may be
-/// appended. C++ functions, `<init>` and `<clinit>` may be prefixed with the name of their library or class.
-pub(crate) fn matches(function: &str, listed: &[&str]) -> bool {
-    let is_same = |(own, wanted): (u8, u8)| own == wanted || (own, wanted) == (b'.', b'/');
-    listed.iter().any(|wanted| {
-        if wanted.contains("::") || wanted.starts_with('<') {
-            let name = function.split('(').next().unwrap_or(function);
-            return name == *wanted
-                || ends_with_name_segment(name, wanted) && !name[..name.len() - wanted.len()].ends_with(':');
-        }
-        let ends = matches!(function.as_bytes().get(wanted.len()), None | Some(b'('));
-        ends && function.len() >= wanted.len() && function.bytes().zip(wanted.bytes()).all(is_same)
-    })
-}

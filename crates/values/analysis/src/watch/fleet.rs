@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::selector::Selector;
+use flamelake_model::sender::SenderKind;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
 
@@ -192,7 +193,10 @@ impl ServiceUsageHistory {
     ) -> Self {
         let processes = profile_values.profiled_processes().iter().map(|process| ProcessUsageHistory {
             labels: process.labels.clone(),
-            points: to_points(&process.periods, is_gauge),
+            points: match process.sender {
+                SenderKind::Process => to_points(&process.periods, is_gauge),
+                SenderKind::Machine => to_points_with_idle_time(&process.periods),
+            },
         });
         Self::new(selector, processes.collect(), version_label_names)
     }
@@ -384,6 +388,24 @@ pub(super) fn join_spans(spans: impl IntoIterator<Item = TimeSpan>, pause_ms: i6
 /// Returns how many milliseconds the spans cover. Time in which spans overlap counts once.
 pub(super) fn count_covered_ms(spans: impl Iterator<Item = TimeSpan>) -> i64 {
     join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(TimeSpan::length_ms).sum()
+}
+
+/// Returns the points of a process that a profiler of a machine has sampled. The process was idle between its profiles, so each interval
+/// counts in full, except before the first profile and after the last.
+fn to_points_with_idle_time(periods: &[ProfilingPeriod]) -> Vec<ProcessCostInInterval> {
+    let Some((first, last)) = periods.first().zip(periods.last()) else { return Vec::new() };
+    let cell_of = |period: &ProfilingPeriod| period.first_ms.div_euclid(USAGE_HISTORY_STEP_MS);
+    let mut rest = periods;
+    let point = |cell: i64| {
+        let own;
+        (own, rest) = rest.split_at(rest.partition_point(|period| cell_of(period) <= cell));
+        let until_ms = if rest.is_empty() { last.until_ms } else { (cell + 1) * USAGE_HISTORY_STEP_MS };
+        let span = TimeSpan::new((cell * USAGE_HISTORY_STEP_MS).max(first.first_ms), until_ms);
+        let amount: f64 = own.iter().map(ProfilingPeriod::sum_extrapolated_over_gaps).sum();
+        let pushes = own.iter().map(|period| period.pushes).sum();
+        ProcessCostInInterval { span, pushes, value: amount * 1000.0 / span.length_ms().max(1) as f64 }
+    };
+    (cell_of(first)..=cell_of(last)).map(point).collect()
 }
 
 fn to_points(periods: &[ProfilingPeriod], are_states: bool) -> Vec<ProcessCostInInterval> {

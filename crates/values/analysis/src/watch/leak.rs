@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::HOUR_MS;
+use flamelake_model::frame_kind::FrameKind;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::package::is_application_code;
 use flamelake_model::top_k::TrieSum;
@@ -86,7 +87,7 @@ pub type HeldAmountByInterval = BTreeMap<i64, f64>;
 /// Each stack is attributed to its innermost function that is the service's own code, as opposed to a library. If it has none, its
 /// innermost function outside the runtime is used.
 pub fn list_leak_candidates(merged_profiles: &Tree, merged_profile_count: u64) -> Vec<LeakCandidate> {
-    let rank = |name: &str| 2 * u8::from(is_application_code(name)) + u8::from(!name.starts_with("runtime."));
+    let rank = |name: &str| 2 * u8::from(is_application_code(name)) + u8::from(!FrameKind::GoRuntime.includes(name));
     let ranks = Vec::from_iter(merged_profiles.names().map(rank));
     // Walk the call tree, and record two things for each node. `calls` gets the node's parent and function name. `best` gets the function
     // to which the node's value is attributed, and that function's rank. It is the highest-ranking function on the stack: application code

@@ -3,26 +3,62 @@
 
 use bytes::Bytes;
 
-use super::wire::{Dictionary, Export, Profile, ResourceProfiles, ScopeProfiles, UndecodedExportRequest};
+use super::wire::{Dictionary, KeyValue, Profile, RawResourceProfiles, Scope, UndecodedExportRequest};
 
-/// Converts `raw` to a request in the newest OTLP schema. `read` decodes the bytes of each profile, and may add entries to `dictionary`,
-/// the request's shared tables of strings and stacks.
+/// A request in the newest OTLP schema.
+pub(super) struct Export<'a> {
+    pub(super) resources: Vec<ResourceProfiles<'a>>,
+    /// The request's shared tables of strings and stacks.
+    pub(super) dictionary: Dictionary,
+}
+
+/// The profiles of one resource, which is usually a process.
+pub(super) struct ResourceProfiles<'a> {
+    pub(super) raw: &'a RawResourceProfiles,
+    /// The decoded profiles, or what is wrong with them. That costs the other resources nothing.
+    pub(super) scopes: Result<Vec<ScopeProfiles<'a>>, String>,
+}
+
+/// The profiles that one profiler has taken of a resource.
+pub(super) struct ScopeProfiles<'a> {
+    pub(super) scope: Option<&'a Scope>,
+    pub(super) profiles: Vec<Profile>,
+}
+
+impl Export<'_> {
+    pub(super) fn count_refused(&self) -> usize {
+        self.resources.iter().filter(|resource| resource.scopes.is_err()).count()
+    }
+}
+
+impl<'a> ResourceProfiles<'a> {
+    pub(super) fn attributes(&self) -> &'a [KeyValue] {
+        self.raw.resource.as_ref().map_or(&[], |resource| &resource.attributes)
+    }
+}
+
+impl<'a> ScopeProfiles<'a> {
+    pub(super) fn attributes(&self) -> &'a [KeyValue] {
+        self.scope.map_or(&[], |scope| &scope.attributes)
+    }
+}
+
+/// Converts `raw` to a request in the newest OTLP schema. `read` decodes the bytes of each profile, and may add entries to `dictionary`.
 pub(super) fn assemble(
     raw: &UndecodedExportRequest,
     mut dictionary: Dictionary,
     mut read: impl FnMut(&mut Dictionary, Bytes) -> Result<Vec<Profile>, String>,
-) -> Result<Export, String> {
-    let mut resource_profiles = Vec::new();
+) -> Export<'_> {
+    let mut resources = Vec::new();
     for resource in &raw.resource_profiles {
-        let mut scope_profiles = Vec::new();
-        for scope in &resource.scope_profiles {
+        let scopes = resource.scope_profiles.iter().map(|scope| {
             let mut profiles = Vec::new();
             for profile in &scope.profiles {
                 profiles.append(&mut read(&mut dictionary, profile.clone())?);
             }
-            scope_profiles.push(ScopeProfiles { scope: scope.scope.clone(), profiles });
-        }
-        resource_profiles.push(ResourceProfiles { resource: resource.resource.clone(), scope_profiles });
+            Ok(ScopeProfiles { scope: scope.scope.as_ref(), profiles })
+        });
+        resources.push(ResourceProfiles { raw: resource, scopes: scopes.collect() });
     }
-    Ok(Export { resource_profiles, dictionary: Some(dictionary) })
+    Export { resources, dictionary }
 }

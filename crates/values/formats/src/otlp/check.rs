@@ -1,9 +1,12 @@
-//! Validates a request before it is converted: every index must be in range, and the expanded samples must fit into memory.
+//! Validates each resource of a request before it is converted: every index must be in range, and the expanded samples must fit into memory.
 
+use std::rc::Rc;
+
+use super::assemble::{Export, ResourceProfiles};
 use super::attributes;
 use super::budget::MemoryBudget;
 use super::index::{at, check_index, check_indexes};
-use super::wire::{Attribute, Dictionary, Export, Sample, Stack};
+use super::wire::{Attribute, Dictionary, Function, Location, Mapping, Profile, Stack};
 
 /// Maximum number of locations, source lines and attributes that all samples of a request may refer to, counting every reference. Samples
 /// share stacks and attributes, so a small request could otherwise expand to a huge profile.
@@ -13,100 +16,127 @@ const LOCATION_BYTES: usize = 8;
 /// The number of attribute bytes that count as one location towards [`LOCATIONS_MAX`]. Attributes count towards that limit because the
 /// conversion copies them for each sample, just like the locations of its stack.
 const ATTRIBUTE_BYTES_UNIT: usize = 16;
+/// Maximum number of attributes of a resource and its scope together. All of them become labels.
+const ATTRIBUTES_MAX: usize = 1024;
 
-/// Checks all indexes and that every sample has a value or a timestamp. Charges the expanded size of the samples to the budget.
-pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), String> {
-    let Some(tables) = &export.dictionary else {
-        return Err("the OTLP request has no dictionary. Use an exporter that sends the `dictionary` field, which holds the profiles' strings and stacks"
-            .to_owned());
-    };
-    check_tables(tables)?;
-    for resource in &export.resource_profiles {
-        attributes::check(tables, resource.resource.iter().flat_map(|resource| &resource.attributes))?;
-        let scopes = resource.scope_profiles.iter().filter_map(|scope| scope.scope.as_ref());
-        attributes::check(tables, scopes.flat_map(|scope| &scope.attributes))?;
-    }
-    let weights = Weights::of(tables);
-    let scopes = export.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
+/// Refuses the resources that are invalid, or that use an invalid entry of the dictionary. Charges the expanded size of the other samples
+/// to the budget.
+pub(super) fn check<'a>(mut export: Export<'a>, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
+    let entries = Entries::check(&export.dictionary);
     let mut locations = 0_usize;
-    for profile in scopes.flat_map(|scope| &scope.profiles) {
-        for value_type in profile.sample_type.iter().chain(&profile.period_type) {
-            check_index("type_strindex", value_type.type_strindex, tables.string_table.len())?;
-            check_index("unit_strindex", value_type.unit_strindex, tables.string_table.len())?;
-        }
-        for sample in &profile.samples {
-            check_index("stack_index", sample.stack_index, tables.stack_table.len())?;
-            check_index("link_index", sample.link_index, tables.link_table.len())?;
-            check_indexes("attribute_indices", &sample.attribute_indices, tables.attribute_table.len())?;
-            if sample.values.is_empty() && sample.timestamps_unix_nano.is_empty() {
-                return Err(
-                    "an OTLP sample has neither values nor timestamps, but needs at least one of them".to_owned()
-                );
-            }
-            locations = locations.saturating_add(weights.sample(sample));
-            if locations > LOCATIONS_MAX {
-                return Err(format!(
-                    "the stacks of the samples exceed the limit of {LOCATIONS_MAX} locations in total: send smaller requests"
-                ));
-            }
+    for resource in &mut export.resources {
+        match entries.weigh_resource(resource, LOCATIONS_MAX - locations) {
+            Ok(own) => locations += own,
+            Err(error) => resource.scopes = Err(error),
         }
     }
     // Reserve memory for the later conversion to Flamelake's profile tables, in which every sample gets its own copy of its stack's
     // locations.
-    budget.take(locations * LOCATION_BYTES)
+    budget.take(locations * LOCATION_BYTES)?;
+    Ok(export)
 }
 
-fn check_tables(tables: &Dictionary) -> Result<(), String> {
-    let strings = tables.string_table.len();
-    for stack in &tables.stack_table {
-        check_indexes("location_indices", &stack.location_indices, tables.location_table.len())?;
-    }
-    for location in &tables.location_table {
-        check_index("mapping_index", location.mapping_index, tables.mapping_table.len())?;
-        for line in &location.lines {
-            check_index("function_index", line.function_index, tables.function_table.len())?;
-        }
-    }
-    for function in &tables.function_table {
-        check_indexes(
-            "a string index of a function",
-            &[function.name_strindex, function.system_name_strindex, function.filename_strindex],
-            strings,
-        )?;
-    }
-    for mapping in &tables.mapping_table {
-        check_index("filename_strindex", mapping.filename_strindex, strings)?;
-        check_indexes("attribute_indices", &mapping.attribute_indices, tables.attribute_table.len())?;
-    }
-    tables.attribute_table.iter().try_for_each(|attribute| {
-        check_index("key_strindex", attribute.key_strindex, strings)?;
-        attributes::check_value(tables, attribute.value.as_ref())
-    })
+/// How much an entry of the dictionary counts towards [`LOCATIONS_MAX`], or what is wrong with it. Many entries can share one message.
+type Weight = Result<usize, Rc<str>>;
+
+/// The weight of each stack and attribute. A stack counts 1 per location and 1 per source line. The weights are computed once, because many
+/// samples may refer to the same entry.
+struct Entries<'a> {
+    tables: &'a Dictionary,
+    stacks: Vec<Weight>,
+    attributes: Vec<Weight>,
 }
 
-/// How much each stack and each attribute in the request's dictionary counts towards [`LOCATIONS_MAX`]. A stack counts 1 per location and 1
-/// per source line. The counts are computed once, because many samples may refer to the same stack or attribute.
-struct Weights {
-    stacks: Vec<usize>,
-    attributes: Vec<usize>,
-}
-
-impl Weights {
-    fn of(tables: &Dictionary) -> Self {
-        let location = |index: &i32| 1 + at(&tables.location_table, *index).map_or(0, |location| location.lines.len());
-        let stack = |stack: &Stack| stack.location_indices.iter().map(location).sum();
-        let attribute = |attribute: &Attribute| {
-            1 + attributes::bytes(tables, attribute.key_strindex, attribute.value.as_ref()) / ATTRIBUTE_BYTES_UNIT
+impl<'a> Entries<'a> {
+    fn check(tables: &'a Dictionary) -> Self {
+        let strings = tables.string_table.len();
+        let attribute = |attribute: &Attribute| -> Weight {
+            check_index("key_strindex", attribute.key_strindex, strings)?;
+            attributes::check_value(tables, attribute.value.as_ref())?;
+            Ok(1 + attributes::bytes(tables, attribute.key_strindex, attribute.value.as_ref()) / ATTRIBUTE_BYTES_UNIT)
         };
-        Self {
-            stacks: tables.stack_table.iter().map(stack).collect(),
-            attributes: tables.attribute_table.iter().map(attribute).collect(),
-        }
+        let attributes = Vec::from_iter(tables.attribute_table.iter().map(attribute));
+
+        let mapping = |mapping: &Mapping| -> Weight {
+            check_index("filename_strindex", mapping.filename_strindex, strings)?;
+            weigh_all("attribute_indices", &mapping.attribute_indices, &attributes).map(|_| 0)
+        };
+        let mappings = Vec::from_iter(tables.mapping_table.iter().map(mapping));
+
+        let function = |function: &Function| -> Weight {
+            let indexes = [function.name_strindex, function.system_name_strindex, function.filename_strindex];
+            check_indexes("a string index of a function", &indexes, strings)?;
+            Ok(0)
+        };
+        let functions = Vec::from_iter(tables.function_table.iter().map(function));
+
+        let location = |location: &Location| -> Weight {
+            weigh_all("mapping_index", &[location.mapping_index], &mappings)?;
+            for line in &location.lines {
+                weigh_all("function_index", &[line.function_index], &functions)?;
+            }
+            Ok(1 + location.lines.len())
+        };
+        let locations = Vec::from_iter(tables.location_table.iter().map(location));
+
+        let stack = |stack: &Stack| -> Weight {
+            let weight = weigh_all("location_indices", &stack.location_indices, &locations)?;
+            Ok(weight.max(stack.location_indices.len()))
+        };
+        Self { tables, stacks: tables.stack_table.iter().map(stack).collect(), attributes }
     }
 
-    fn sample(&self, sample: &Sample) -> usize {
-        let attributes = sample.attribute_indices.iter().filter_map(|index| at(&self.attributes, *index));
-        let stack = at(&self.stacks, sample.stack_index).copied().unwrap_or_default();
-        attributes.fold(stack, |sum, weight| sum.saturating_add(*weight))
+    /// Checks all indexes of a resource, and returns the weight of its samples. That must not exceed `room`.
+    fn weigh_resource(&self, resource: &ResourceProfiles<'_>, room: usize) -> Result<usize, String> {
+        let tables = self.tables;
+        let mut weight = 0_usize;
+        attributes::check(tables, resource.attributes())?;
+        for scope in resource.scopes.as_ref().map_err(String::clone)? {
+            if resource.attributes().len() + scope.attributes().len() > ATTRIBUTES_MAX {
+                return Err(format!(
+                    "an OTLP resource and its scope together exceed the limit of {ATTRIBUTES_MAX} attributes: send fewer attributes"
+                ));
+            }
+            attributes::check(tables, scope.attributes())?;
+            for profile in &scope.profiles {
+                weight = weight.saturating_add(self.weigh_profile(profile).map_err(|error| error.to_string())?);
+            }
+        }
+        if weight > room {
+            return Err(format!(
+                "the stacks of the samples exceed the limit of {LOCATIONS_MAX} locations in total: send smaller requests"
+            ));
+        }
+        Ok(weight)
     }
+
+    fn weigh_profile(&self, profile: &Profile) -> Weight {
+        let tables = self.tables;
+        if profile.sample_type.is_none() {
+            return Err("sample type is missing: each OTLP profile must set `sample_type`".into());
+        }
+        for value_type in profile.sample_type.iter().chain(&profile.period_type) {
+            check_index("type_strindex", value_type.type_strindex, tables.string_table.len())?;
+            check_index("unit_strindex", value_type.unit_strindex, tables.string_table.len())?;
+        }
+        let mut weight = 0_usize;
+        for sample in &profile.samples {
+            let of_stack = weigh_all("stack_index", &[sample.stack_index], &self.stacks)?;
+            check_index("link_index", sample.link_index, tables.link_table.len())?;
+            let of_attributes = weigh_all("attribute_indices", &sample.attribute_indices, &self.attributes)?;
+            if sample.values.is_empty() && sample.timestamps_unix_nano.is_empty() {
+                return Err("an OTLP sample has neither values nor timestamps, but needs at least one of them".into());
+            }
+            weight = weight.saturating_add(of_stack).saturating_add(of_attributes);
+        }
+        Ok(weight)
+    }
+}
+
+/// Adds up the weights of the entries at `indexes`. `what` names the field that has them.
+fn weigh_all(what: &str, indexes: &[i32], weights: &[Weight]) -> Weight {
+    indexes.iter().try_fold(0_usize, |sum, index| {
+        check_index(what, *index, weights.len())?;
+        Ok(sum.saturating_add(at(weights, *index).cloned().unwrap_or(Ok(0))?))
+    })
 }

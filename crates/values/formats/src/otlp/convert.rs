@@ -3,6 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
+use flamelake_model::frame_kind::{FrameKind, KERNEL_FOLDER};
+use flamelake_model::sender::SenderKind;
 use flamelake_model::{is_gauge_profile_type, label_name};
 use flamelake_pprof::{
     DecodeError, FunctionId, FunctionRow, LocationId, MappingId, MappingRow, ProfileHeader, ProfileTables,
@@ -10,11 +13,12 @@ use flamelake_pprof::{
 };
 use hashbrown::HashMap;
 
+use super::assemble::{Export, ResourceProfiles};
 use super::attributes::{self, Attributes, Label};
 use super::index::at;
 use super::kind::{CpuProfileTimes, ProfileKind};
-use super::wire::{CUMULATIVE, Dictionary, Export, Line, Location, Profile, Sample};
-use crate::{DecodedRequestBody, IncomingSeries, ProfileContent, UnvalidatedProfile};
+use super::wire::{CUMULATIVE, Dictionary, Line, Location, Profile, Sample};
+use crate::{DecodedRequestBody, IncomingSeries, ProfileContent, RefusedProfiles, UnvalidatedProfile};
 
 const SERVICE: &str = "service.name";
 /// The key of the attribute that holds the allocation size. Go's heap profiles attach it to each sample, and collectors pass it on. As in
@@ -33,20 +37,19 @@ const BUILD_IDS: [&str; 4] = [
 ];
 /// The name of a stack frame that has neither a function nor an address. Some profilers send such frames for interpreted code.
 const UNKNOWN: &str = "[unknown]";
-/// Maximum number of attributes of a resource and its scope together. All of them become labels.
-const ATTRIBUTES_MAX: usize = 1024;
+/// The attribute of a location that says whether it is in the kernel, in native code, or in the code of an interpreter such as `cpython`.
+const FRAME_TYPE: &str = "profile.frame.type";
+/// Maximum length of the name of a service in the report of a refusal.
+const NAME_BYTES_MAX: usize = 256;
 /// Maximum total size of the profiles that are converted from one request. The result can be far larger than the request: in OTLP all
 /// profiles share one dictionary, whereas each converted profile copies the entries that it uses.
 const BYTES_MAX: usize = 256 << 20;
 
 type Copies<Id> = HashMap<i32, Id, foldhash::fast::RandomState>;
 
-/// Converts the profiles of all resources and scopes, in request order.
-pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedRequestBody, String> {
-    let Some(tables) = &export.dictionary else {
-        return Err("the OTLP request has no dictionary. Use an exporter that sends the `dictionary` field, which holds the profiles' strings and stacks"
-            .to_owned());
-    };
+/// Converts the profiles of all valid resources, in request order, and lists the other resources.
+pub(super) fn series(export: &Export<'_>, now_ns: i64) -> Result<DecodedRequestBody, String> {
+    let tables = &export.dictionary;
     let known = Attributes::new(tables)?;
     let mut decoded = DecodedRequestBody::default();
     let mut bytes = 0_usize;
@@ -59,21 +62,24 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedRequestBody,
             false => Ok(()),
         }
     };
-    for resource in &export.resource_profiles {
-        let attributes = resource.resource.as_ref().map_or(&[][..], |resource| &resource.attributes);
-        for scope in &resource.scope_profiles {
-            let of_scope = scope.scope.as_ref().map_or(&[][..], |scope| &scope.attributes);
-            if attributes.len() + of_scope.len() > ATTRIBUTES_MAX {
-                return Err(format!(
-                    "an OTLP resource and its scope together exceed the limit of {ATTRIBUTES_MAX} attributes: send fewer attributes"
-                ));
+    for resource in &export.resources {
+        let scopes = match &resource.scopes {
+            Ok(scopes) => scopes,
+            Err(message) => {
+                decoded.refused.push(describe_refusal(tables, resource, message));
+                continue;
             }
-            let of_resource = attributes::labels(tables, attributes);
+        };
+        for scope in scopes {
+            let of_resource = attributes::labels(tables, resource.attributes());
             let default = service_name(&of_resource);
-            let more = [of_resource, attributes::labels(tables, of_scope)].concat();
+            let mut more = [of_resource, attributes::labels(tables, scope.attributes())].concat();
+            if scope.scope.is_some_and(|scope| SenderKind::from_profiler_name(&scope.name) == SenderKind::Machine) {
+                more.push((label_name::MACHINE_PROFILER_LABEL, "true".into()));
+            }
             let cpu_times = CpuProfileTimes::from_profiles(tables, &scope.profiles);
             for profile in &scope.profiles {
-                let kind = ProfileKind::from_profile(tables, profile, &cpu_times)?;
+                let kind = ProfileKind::from_profile(tables, profile, &cpu_times);
                 let temporality = profile.sample_type.as_ref().map(|of| of.aggregation_temporality);
                 let is_cumulative = temporality == Some(CUMULATIVE)
                     && !is_gauge_profile_type(&format!("{}:{}", kind.name, kind.sample.0));
@@ -90,6 +96,19 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedRequestBody,
         }
     }
     Ok(decoded)
+}
+
+fn describe_refusal(tables: &Dictionary, resource: &ResourceProfiles<'_>, message: &str) -> RefusedProfiles {
+    let profiles = || resource.raw.scope_profiles.iter().flat_map(|scope| &scope.profiles);
+    let mut labels = attributes::labels(tables, resource.attributes());
+    // Many resources can refer to one long string, which must not be copied for each of them.
+    labels.retain(|(_, value)| value.len() <= NAME_BYTES_MAX);
+    RefusedProfiles {
+        service: service_name(&labels),
+        profiles: profiles().count(),
+        bytes: profiles().map(Bytes::len).sum(),
+        message: message.to_owned(),
+    }
 }
 
 fn by_service<'a>(
@@ -144,6 +163,8 @@ struct ProfileConverter<'a> {
     strings: Copies<u32>,
     functions: Copies<FunctionId>,
     mappings: Copies<MappingId>,
+    /// The mappings for the frames that each interpreter adds by itself.
+    interpreters: HashMap<&'a str, MappingId, foldhash::fast::RandomState>,
     locations: Copies<LocationId>,
     unknown: FunctionId,
 }
@@ -158,6 +179,7 @@ impl<'a> ProfileConverter<'a> {
             strings: Copies::default(),
             functions: Copies::default(),
             mappings: Copies::default(),
+            interpreters: HashMap::default(),
             locations: Copies::default(),
             unknown: FunctionId::NONE,
         }
@@ -245,6 +267,8 @@ impl<'a> ProfileConverter<'a> {
         let mut lines = Vec::with_capacity(named.len().max(1));
         if named.is_empty() && location.address == 0 {
             lines.push((self.unknown()?, 0));
+        } else if let Some(interpreter) = self.find_interpreter_of_stub(location, &named) {
+            mapping = self.interpreter_mapping(interpreter, !named.is_empty())?;
         } else {
             mapping = self.mapping(location, &named)?;
         }
@@ -256,6 +280,44 @@ impl<'a> ProfileConverter<'a> {
         let id = self.out.add_location(mapping, location.address, lines.into_iter())?;
         self.locations.insert(index, id);
         Ok(Some(id))
+    }
+
+    fn frame_type(&self, location: &'a Location) -> Option<&'a str> {
+        let mut attributes = self.attributes.labels_at(&location.attribute_indices);
+        attributes.find(|(key, _)| *key == FRAME_TYPE).map(|(_, value)| &**value)
+    }
+
+    /// Returns the type of a frame that an interpreter has added by itself, such as `V8::EntryFrame`. Unlike the program's functions, it has
+    /// no source file.
+    fn find_interpreter_of_stub(&self, location: &'a Location, lines: &[&Line]) -> Option<&'a str> {
+        let tables = self.tables;
+        let has_text = |index: i32| at(&tables.string_table, index).is_some_and(|text| !text.is_empty());
+        let has_file = |line: &&Line| {
+            at(&tables.function_table, line.function_index).is_some_and(|it| has_text(it.filename_strindex))
+        };
+        let has_binary =
+            at(&tables.mapping_table, location.mapping_index).is_some_and(|it| has_text(it.filename_strindex));
+        if has_binary || lines.iter().any(has_file) {
+            return None;
+        }
+        // The profilers of these runtimes may not know the file of any method.
+        self.frame_type(location)
+            .filter(|kind| !matches!(*kind, "native" | "kernel" | "go" | "jvm" | "dotnet" | "beam"))
+    }
+
+    /// Returns a mapping such as `[v8js]`. As for `[vdso]`, the brackets say that it has no file, and is not the service's own code.
+    fn interpreter_mapping(&mut self, interpreter: &'a str, has_functions: bool) -> Result<MappingId, DecodeError> {
+        let flags =
+            SymbolFlags { functions: has_functions, filenames: false, line_numbers: false, inline_frames: false };
+        if let Some(&id) = self.interpreters.get(interpreter) {
+            self.out.update_mapping_flags(id, flags);
+            return Ok(id);
+        }
+        let filename = self.out.intern_string(format!("[{interpreter}]").as_bytes())?;
+        let row = MappingRow { memory_start: 0, memory_limit: 0, file_offset: 0, filename, build_id: 0 };
+        let id = self.out.add_mapping(row, flags)?;
+        self.interpreters.insert(interpreter, id);
+        Ok(id)
     }
 
     /// Returns the string index of the function's name, or of its system name if the name is missing. Returns 0 if both are missing.
@@ -294,7 +356,7 @@ impl<'a> ProfileConverter<'a> {
 
     /// Returns the id of the location's mapping in the new profile, or `NONE` if the location has no mapping. A mapping flag such as
     /// `has_functions` stays set only if it is true for every location in that mapping.
-    fn mapping(&mut self, location: &Location, lines: &[&Line]) -> Result<MappingId, DecodeError> {
+    fn mapping(&mut self, location: &'a Location, lines: &[&Line]) -> Result<MappingId, DecodeError> {
         let tables = self.tables;
         let Some(source) = at(&tables.mapping_table, location.mapping_index) else { return Ok(MappingId::NONE) };
         let functions = !lines.is_empty() && lines.len() == location.lines.len();
@@ -311,11 +373,19 @@ impl<'a> ProfileConverter<'a> {
         }
         let of_mapping = |id: &str| self.attributes.labels_at(&source.attribute_indices).find(|label| label.0 == id);
         let build_id = BUILD_IDS.into_iter().find_map(of_mapping);
+        // The name of a kernel module, such as `9pnet`, looks like that of a program.
+        let binary = at(&tables.string_table, source.filename_strindex).map_or("", String::as_str);
+        let filename = match self.frame_type(location) {
+            Some("kernel") if !FrameKind::Kernel.includes_binary(binary) => {
+                self.out.intern_string(format!("{KERNEL_FOLDER}{binary}").as_bytes())?
+            }
+            _ => self.text(source.filename_strindex)?,
+        };
         let row = MappingRow {
             memory_start: source.memory_start,
             memory_limit: source.memory_limit,
             file_offset: source.file_offset,
-            filename: self.text(source.filename_strindex)?,
+            filename,
             build_id: build_id.map_or(Ok(0), |(_, value)| self.out.intern_string(value.as_bytes()))?,
         };
         let id = self.out.add_mapping(row, known)?;

@@ -42,22 +42,14 @@ fn texts(tables: &Dictionary, of: &ValueType) -> (String, String) {
 }
 
 impl ProfileKind {
-    pub(super) fn from_profile(
-        tables: &Dictionary,
-        profile: &Profile,
-        cpu_times: &CpuProfileTimes,
-    ) -> Result<Self, String> {
-        let sample = profile
-            .sample_type
-            .as_ref()
-            .map(|of| texts(tables, of))
-            .ok_or("sample type is missing: each OTLP profile must set `sample_type`")?;
+    pub(super) fn from_profile(tables: &Dictionary, profile: &Profile, cpu_times: &CpuProfileTimes) -> Self {
+        let sample = profile.sample_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = profile.period_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = (period.0, period.1, profile.period.max(0));
         if sample.0 == "samples" && sample.1 == "count" && cpu_times.0.contains(&profile.time_unix_nano) {
-            return Ok(Self { name: "process_cpu".to_owned(), sample, period, factor: 1 });
+            return Self { name: "process_cpu".to_owned(), sample, period, factor: 1 };
         }
-        Ok(Self::new(sample, period))
+        Self::new(sample, period)
     }
 
     fn new(sample: (String, String), period: (String, String, i64)) -> Self {
@@ -85,7 +77,9 @@ impl ProfileKind {
                 Self::time("wall", "wall", between, unit)
             }
             ("off_cpu", Some(unit), _) => {
-                Self { period: Default::default(), ..Self::time("off_cpu", "off_cpu", 0, unit) }
+                // The profiler records one wait in so many, each with its plain duration.
+                let waits = if period.0 == "context_switches" { period.2.max(1) } else { 1 };
+                Self { period: Default::default(), ..Self::time("off_cpu", "off_cpu", 0, unit.saturating_mul(waits)) }
             }
             // Name the profile after its period type. Some kinds of event have no sampling period, so use the sample type for those.
             _ => {
@@ -174,6 +168,10 @@ mod tests {
         assert_eq!(
             kind(("off_cpu", "nanoseconds"), ("off_cpu", "nanoseconds", 3)),
             "off_cpu:off_cpu:nanoseconds:: 0 1"
+        );
+        assert_eq!(
+            kind(("off_cpu", "nanoseconds"), ("context_switches", "count", 100)),
+            "off_cpu:off_cpu:nanoseconds:: 0 100"
         );
     }
 

@@ -10,11 +10,11 @@
 use bytes::Bytes;
 use prost::Message;
 
-use super::assemble::assemble;
+use super::assemble::{Export, assemble};
 use super::budget::MemoryBudget;
 use super::check::{LOCATIONS_MAX, check};
 use super::wire::{
-    Attribute, Dictionary, Export, Function, KeyValue, Line, Link, Location, Mapping, Profile, Sample, Stack,
+    Attribute, Dictionary, Function, KeyValue, Line, Link, Location, Mapping, Profile, Sample, Stack,
     UndecodedExportRequest, ValueType,
 };
 
@@ -52,11 +52,10 @@ pub(super) struct Sample9 {
 }
 
 /// Decodes and validates a request that uses the field numbers of OTLP 1.8 or 1.9.
-pub(super) fn v1_9(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export, String> {
+pub(super) fn v1_9<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
     let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
-    let export = assemble(raw, dictionary, |_, bytes| Ok(vec![profile9(budget.decode(bytes)?)]))?;
-    check(&export, budget)?;
-    Ok(export)
+    let export = assemble(raw, dictionary, |_, bytes| Ok(vec![profile9(budget.decode(bytes)?)]));
+    check(export, budget)
 }
 
 fn profile9(profile: Profile9) -> Profile {
@@ -79,6 +78,7 @@ fn profile9(profile: Profile9) -> Profile {
 }
 
 #[derive(Clone, PartialEq, Message)]
+#[prost(prost_path = "flamelake_pprof::repairing_prost")]
 pub(super) struct Dictionary7 {
     #[prost(message, repeated, tag = "1")]
     pub(super) mapping_table: Vec<Mapping>,
@@ -139,13 +139,12 @@ pub(super) struct Sample7 {
 }
 
 /// Decodes and validates a request that uses the field numbers of OTLP 1.7.
-pub(super) fn v1_7(raw: &UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export, String> {
+pub(super) fn v1_7<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
     let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
     let mut locations = 0_usize;
     let export =
-        assemble(raw, dictionary7(dictionary), |tables, bytes| profiles7(tables, bytes, &mut locations, budget))?;
-    check(&export, budget)?;
-    Ok(export)
+        assemble(raw, dictionary7(dictionary), |tables, bytes| profiles7(tables, bytes, &mut locations, budget));
+    check(export, budget)
 }
 
 /// Converts the dictionary of an OTLP 1.7 request to the newest form. The indexes of functions, links and mappings grow by one, because

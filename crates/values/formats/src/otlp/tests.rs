@@ -1,5 +1,6 @@
 //! Tests the conversion of requests in each layout, and which requests are refused.
 
+mod resources;
 mod senders;
 
 use flamelake_pprof::ProfileDecoder;
@@ -390,7 +391,6 @@ fn what_is_refused_says_why() {
         change(&mut changed);
         refused(&newest_raw(vec![changed, sample()]))
     };
-    assert!(refused(&UndecodedExportRequest::default()).contains("no resource profiles"));
     let bare = UndecodedExportRequest { dictionary: None, ..newest_raw(vec![sample()]) };
     assert!(refused(&bare).contains("no dictionary"));
     assert!(with(|sample| sample.stack_index = 2).contains("stack_index 2 is out of range"));

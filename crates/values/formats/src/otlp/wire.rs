@@ -13,6 +13,7 @@ macro_rules! messages {
         $(
             $(#[doc = $doc])*
             #[derive(Clone, PartialEq, Message, Deserialize)]
+            #[prost(prost_path = "flamelake_pprof::repairing_prost")]
             #[serde(default, rename_all = "camelCase")]
             pub(crate) struct $name { $($(#[$field_attribute])* pub(crate) $field: $kind),* }
         )*
@@ -20,29 +21,13 @@ macro_rules! messages {
 }
 
 messages! {
-    Export {
-        #[prost(message, repeated, tag = "1")]
-        resource_profiles: Vec<ResourceProfiles>,
-        #[prost(message, optional, tag = "2")]
-        dictionary: Option<Dictionary>,
-    }
-    ResourceProfiles {
-        #[prost(message, optional, tag = "1")]
-        resource: Option<Resource>,
-        #[prost(message, repeated, tag = "2")]
-        scope_profiles: Vec<ScopeProfiles>,
-    }
-    ScopeProfiles {
-        #[prost(message, optional, tag = "1")]
-        scope: Option<Scope>,
-        #[prost(message, repeated, tag = "2")]
-        profiles: Vec<Profile>,
-    }
     Resource {
         #[prost(message, repeated, tag = "1")]
         attributes: Vec<KeyValue>,
     }
     Scope {
+        #[prost(string, tag = "1")]
+        name: String,
         #[prost(message, repeated, tag = "3")]
         attributes: Vec<KeyValue>,
     }

@@ -1,16 +1,14 @@
 //! Distinguishes a service's own code from the code of its runtime and its libraries. Profiles do not record the difference, so it is
-//! guessed from names and paths.
+//! guessed from what [`FrameKind`] says about a function's binary, name and path.
 
-use std::sync::LazyLock;
-
-use foldhash::HashSet;
-
-use super::dispatch::is_generated;
 use super::{
-    FunctionSymbol, INSTALL_FOLDERS, NO_PACKAGE, is_interpreted, known, package_without_script, script_in,
-    split_around, standard_module, starts_with_digit, starts_with_path,
+    FunctionSymbol, NO_PACKAGE, is_interpreted, package_without_script, script_in, split_around, standard_module,
+    starts_with_digit,
 };
+use crate::frame_kind::FrameKind::{self, Generated, Kernel, Library, Profiler, Runtime};
+use crate::frame_kind::Sign;
 use crate::java_name::ALLOCATED_CLASS_PREFIX;
+use crate::unnamed_frame::find_binary_of_address;
 
 /// Where a function's code comes from. The variants are ordered from the runtime to the service's own code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,25 +24,39 @@ pub enum CodeOrigin {
 impl FunctionSymbol<'_> {
     /// Guesses whether the function belongs to the runtime, a library or the service's own code.
     pub fn origin(&self) -> CodeOrigin {
+        // The binary is what the sender has seen, so it counts more than the form of a name.
+        if Kernel.includes_binary(self.binary) || Profiler.includes_binary(self.binary) {
+            return CodeOrigin::Runtime;
+        }
+        if let Some(file) = find_binary_of_address(self.name) {
+            return origin_of_address(if self.binary.is_empty() { file } else { self.binary });
+        }
+        match self.origin_of_named() {
+            CodeOrigin::Own if Profiler.includes(self.name) => CodeOrigin::Runtime,
+            origin => origin,
+        }
+    }
+
+    fn origin_of_named(&self) -> CodeOrigin {
         let name = self.plain_name();
         let path = self.path();
-        if path.starts_with("node:")
-            || path.starts_with("<frozen")
-            || path.starts_with("<internal")
-            || name.contains("[c function]")
+        if Runtime.is_shown_by(Sign::PathStart, &path)
+            || [Runtime, Kernel, Generated].iter().any(|kind| kind.includes(name))
             || is_runtime_frame(name)
-            || is_generated(name)
         {
             return CodeOrigin::Runtime;
         }
         if let Some(script) = Some(&*path).filter(|path| is_interpreted(path)).or_else(|| script_in(name)) {
             return origin_of_script(script);
         }
-        let is_below = |folders: &[&str]| folders.iter().any(|folder| path.contains(folder));
+        let is_below = |kind: FrameKind| kind.is_shown_by(Sign::PathPart, &path);
         let package = package_without_script(name.trim());
         let is_native = package == NO_PACKAGE || name.contains("::");
-        if is_native && (self.is_in_system_binary() || is_below(known::RUNTIME_FOLDERS)) {
+        if is_native && (is_system_binary(self.binary) || is_below(Runtime)) {
             return CodeOrigin::Runtime;
+        }
+        if is_native && Library.includes_binary(self.binary) {
+            return CodeOrigin::Library;
         }
         // Go puts the version into the path of a dependency. If `go.mod` replaces a module with a local folder, the version is only a
         // placeholder. Such a module counts as the service's own code, not as a library.
@@ -52,18 +64,9 @@ impl FunctionSymbol<'_> {
         let is_module =
             split_around(&path, "@v").is_some_and(|(_, version)| starts_with_digit(version) && !is_local(version));
         match if package == NO_PACKAGE { self.origin_of_c() } else { self.origin_of_package(name, package) } {
-            CodeOrigin::Own if package != "main" && (is_module || is_below(known::LIBRARY_FOLDERS)) => {
-                CodeOrigin::Library
-            }
+            CodeOrigin::Own if package != "main" && (is_module || is_below(Library)) => CodeOrigin::Library,
             origin => origin,
         }
-    }
-
-    fn is_in_system_binary(&self) -> bool {
-        let binary = self.binary.rsplit('/').next().unwrap_or_default();
-        known::RUNTIME_BINARIES.iter().any(|start| binary.starts_with(start))
-            || ["java", "node", "ruby", "dotnet"].contains(&binary)
-            || (binary.contains(".so") && (self.binary.starts_with("/lib") || self.binary.starts_with("/usr/lib")))
     }
 
     /// Guesses the origin of a C function, which has no package. It counts as the service's own code only if its source file or binary
@@ -78,22 +81,20 @@ impl FunctionSymbol<'_> {
 
     fn origin_of_package(&self, function: &str, package: &str) -> CodeOrigin {
         let is_bare_method = self.file.is_empty() && self.binary.is_empty() && function.contains("::");
-        if is_bare_method && known::JVM_CLASSES.iter().any(|start| function.starts_with(start)) {
+        if is_bare_method && Runtime.is_shown_by(Sign::BareMethodStart, function) {
             return CodeOrigin::Runtime;
         }
         // Recognise the frames that JVM profilers add and that are not Java methods: native functions such as `libjvm.so.JVM_Clone`, and
         // allocated array types such as `byte[]`.
+        let is_in_shared_library =
+            || function.split(' ').next().is_some_and(|first| first.split('/').any(is_shared_library));
         let is_native = function.starts_with(['[', '<']) && !function.contains('/') && !function.contains("::")
-            || function.contains(".so")
-                && function
-                    .split(['/', ' '])
-                    .next()
-                    .is_some_and(|first| first.contains(".so.") || first.ends_with(".so"))
+            || function.contains(".so") && is_in_shared_library()
             || function.ends_with("[]");
-        if is_native || function.contains("<frozen") || function.starts_with(':') || self.file == "<cfunc>" {
+        if is_native || function.contains("<frozen") || function.starts_with(':') {
             return CodeOrigin::Runtime;
         }
-        if is_known_library(package) {
+        if Library.is_shown_by(Sign::PackageStart, package) {
             return CodeOrigin::Library;
         }
         let root = package.split_inclusive(':').next().unwrap_or(package).split(['/', '.']).next().unwrap_or_default();
@@ -102,11 +103,30 @@ impl FunctionSymbol<'_> {
         let after_root = &package[root.len()..];
         let is_reversed_domain = matches!(root, "io" | "net") && !after_root.is_empty() && !is_go_package(package);
         let is_domain = after_root.starts_with('.') && after_root.contains('/');
-        if is_runtime_root(root) && !is_domain && !is_reversed_domain || starts_with_path(package, "com/sun/") {
+        let has_runtime_root = Runtime.is_shown_by(Sign::PackageRoot, root) && !is_domain && !is_reversed_domain;
+        if has_runtime_root || Runtime.is_shown_by(Sign::PackageStart, package) {
             return CodeOrigin::Runtime;
         }
         CodeOrigin::Own
     }
+}
+
+/// Whether a binary comes with the operating system or with a language, and is not built by the service's authors.
+pub fn is_system_binary(binary: &str) -> bool {
+    let is_installed = binary.starts_with("/lib") || binary.starts_with("/usr/lib");
+    Runtime.includes_binary(binary) || is_installed && is_shared_library(binary)
+}
+
+fn is_shared_library(file: &str) -> bool {
+    file.ends_with(".so") || file.contains(".so.")
+}
+
+/// Guesses the origin of an address without a name. It is own code only in a program that is not an interpreter.
+fn origin_of_address(binary: &str) -> CodeOrigin {
+    let is_other_code = is_system_binary(binary)
+        || is_shared_library(binary)
+        || [Kernel, Library].iter().any(|kind| kind.includes_binary(binary));
+    if is_other_code { CodeOrigin::Runtime } else { CodeOrigin::Own }
 }
 
 /// Whether a frame represents the runtime itself. JVM recordings list the JVM's native functions as methods of a class with an empty name.
@@ -119,8 +139,8 @@ fn is_runtime_frame(name: &str) -> bool {
         .strip_prefix(ALLOCATED_CLASS_PREFIX)
         .is_some_and(|class| !class.contains(' ') && class.contains(['.', '[']));
     // Where Datadog's profiler knows no function, it names the frame after the path of the native library.
-    let is_library_file = name.starts_with("./") && (name.ends_with(".so") || name.contains(".so."));
-    is_classless || is_library_file || is_allocated || ["Node.js", "I2C/C2I adapters"].contains(&name)
+    let is_library_file = name.starts_with("./") && is_shared_library(name);
+    is_classless || is_library_file || is_allocated || name == "Node.js"
 }
 
 fn origin_of_script(path: &str) -> CodeOrigin {
@@ -129,14 +149,14 @@ fn origin_of_script(path: &str) -> CodeOrigin {
         Some("py") => {
             let is_private = module.starts_with('_') && !module.starts_with("__");
             (
-                is_private || path.contains("/Lib/") || known::PYTHON_MODULES.contains(&module),
-                known::PYTHON_LIBRARIES.contains(&module),
+                is_private || path.contains("/Lib/") || Runtime.is_shown_by(Sign::PythonModule, module),
+                Library.is_shown_by(Sign::PythonModule, module),
             )
         }
-        Some("rb") => (known::RUBY_MODULES.contains(&module), false),
+        Some("rb") => (Runtime.is_shown_by(Sign::RubyModule, module), false),
         _ => (module == "internal", module == "vendor" || path.contains("/vendor/")),
     };
-    if is_library || INSTALL_FOLDERS.iter().any(|folder| path.contains(folder)) {
+    if is_library || Library.is_shown_by(Sign::InstallFolder, path) {
         CodeOrigin::Library
     } else if is_standard || standard_module(path).is_some() {
         CodeOrigin::Runtime
@@ -155,26 +175,10 @@ pub fn is_application_code(function: &str) -> bool {
     origin_of(function) == CodeOrigin::Own
 }
 
-fn is_runtime_root(root: &str) -> bool {
-    static ROOTS: LazyLock<HashSet<&str>> = LazyLock::new(|| known::RUNTIME_ROOTS.iter().copied().collect());
-    ROOTS.contains(root)
-}
-
 /// Whether a package under `io` or `net` is part of Go's standard library.
 fn is_go_package(package: &str) -> bool {
     let second = package.split('/').nth(1).unwrap_or_default();
     ["fs", "http", "internal", "ioutil", "mail", "netip", "rpc", "smtp", "textproto", "url"].contains(&second)
-}
-
-/// Every function of a program is tested, so the libraries are grouped by their first letter.
-fn is_known_library(package: &str) -> bool {
-    static BY_LETTER: LazyLock<Vec<Vec<&str>>> = LazyLock::new(|| {
-        let starting_with =
-            |letter| known::LIBRARIES.iter().copied().filter(move |it| it.bytes().next() == Some(letter));
-        (0..=u8::MAX).map(|letter| starting_with(letter).collect()).collect()
-    });
-    let mut alike = package.bytes().next().into_iter().flat_map(|letter| &BY_LETTER[usize::from(letter)]);
-    alike.any(|library| starts_with_path(package, library))
 }
 
 #[cfg(test)]
@@ -207,6 +211,28 @@ mod tests {
         ];
         for (name, file, binary, origin) in cases {
             assert_eq!(FunctionSymbol { name, file, binary }.origin(), origin, "{name} in {file}");
+        }
+    }
+
+    #[test]
+    fn the_frames_that_profilers_of_a_machine_add_are_not_own_code() {
+        #[rustfmt::skip]
+        let others = [
+            ("python3.11!0x4a1e0a", "", "python3.11"), ("python3.11!0x4a1e0a", "", ""), ("ruby3.1!0x10", "", "/usr/bin/ruby3.1"),
+            ("php-fpm8.2!0x10", "", "php-fpm8.2"), ("node!0x10", "", "node"), ("java!0x10", "", "java"), ("libshop.so.1!0x10", "", ""),
+            ("_PyEval_EvalFrameDefault", "Python/ceval.c", "python3.12"), ("deflate", "deflate.c", "libz.so.1"),
+            ("encoder_call", "", "_json.cpython-311-x86_64-linux-gnu.so"), ("V8::BuiltinExitFrame", "", ""), ("Builtin::Call", "", "[v8js]"),
+            ("StubRoutines (1) [call_stub_return_address]", "", ""), ("JavaMain", "java.c", "libjli.so"), ("main", "", "java"),
+            ("/usr/lib/jvm/java-17/lib/libjli.so.ThreadJavaMain", "", ""), ("/opt/java/bin/java.main", "", ""),
+            ("/tmp/a/libasyncProfiler-linux-x64-94af.so.WallClock::signalHandler", "", ""), ("Profiler::recordSample", "", ""),
+            ("StackWalker::walkFP", "", "libasyncProfiler.so"), ("get_sigframe.constprop.0.isra.0", "", ""), ("tcp_ack.cold_[k]", "", ""),
+            ("p9_client_rpc", "", "[kernel]/9pnet"), ("do_work.any.suffix", "", "vmlinux"), ("nf_hook.x", "", "[kernel.kallsyms]"),
+        ];
+        for (name, file, binary) in others {
+            assert_ne!(FunctionSymbol { name, file, binary }.origin(), CodeOrigin::Own, "{name} in {binary}");
+        }
+        for (name, binary) in [("pricing!0x10", "pricing"), ("node-agent!0x10", ""), ("price", "shell")] {
+            assert_eq!(FunctionSymbol { name, file: "", binary }.origin(), CodeOrigin::Own, "{name}");
         }
     }
 

@@ -6,15 +6,8 @@
 
 use foldhash::HashMap;
 
-use super::{CodeOrigin, is_dispatching, package_of, script_in, starts_with_capital};
-
-/// Parts of the names of the libraries that run a service's code: servers, schedulers and streams. What they call is own code, even if
-/// other unknown code, such as a filter or a tracer, has called them.
-#[rustfmt::skip]
-const HOSTS: [&str; 19] = [
-    "servlet", "grpc", "netty", "catalina", "jetty", "undertow", "vertx", "quarkus", "micronaut", "ktor", "resteasy", "reactor", "reactive",
-    "akka", "pekko", "listener", "concurrent", "flink", "spark",
-];
+use super::{CodeOrigin, package_of, script_in, starts_with_capital};
+use crate::frame_kind::{FrameKind, is_dispatching};
 
 /// Returns the reversed domain with which the package of a JVM method begins, such as `org/hibernate`. For other languages, the result can
 /// be the start of a path.
@@ -39,7 +32,7 @@ fn is_jvm_method(function: &str) -> bool {
 pub enum CallRole {
     /// A known library that the service uses.
     Library,
-    /// A known library that runs the service's code.
+    /// A known library that runs the service's code. What it calls is own code, even if other unknown code, such as a tracer, has called it.
     Host,
     /// A JVM method that looks like own code, with the number of its organisation.
     Presumed(u32),
@@ -98,7 +91,7 @@ impl UnlistedLibraries {
     /// Returns the role of a function whose name, file and binary suggest `origin`.
     pub fn classify(&mut self, function: &str, origin: CodeOrigin) -> CallRole {
         match origin {
-            CodeOrigin::Library if HOSTS.iter().any(|host| function.contains(host)) => CallRole::Host,
+            CodeOrigin::Library if FrameKind::Host.includes(function) => CallRole::Host,
             CodeOrigin::Library if !is_dispatching(function) => CallRole::Library,
             CodeOrigin::Own => match organisation_of(function).filter(|_| is_jvm_method(function)) {
                 Some(organisation) => CallRole::Presumed(self.number(organisation)),

@@ -4,19 +4,16 @@ use std::hash::{Hash, Hasher};
 
 use regex_automata::meta::Regex;
 
+use crate::frame_kind::FrameKind;
 use crate::package::{CodeOrigin, FunctionSymbol};
 use crate::selector::compile_search;
+use crate::unnamed_frame::name_without_address;
 
 const REGEX_BYTES_MAX: usize = 4096;
 /// Maximum size of a compiled regular expression. It runs on every function of a service, so the limit is lower than for a label matcher.
 const PROGRAM_BYTES_MAX: usize = 256 << 10;
 /// Names for regular expressions. A name is replaced while it is parsed, so the processes of a cluster need not all know it.
-const ROLES: [(&str, &str); 2] = [
-    // The functions with which common HTTP and gRPC servers dispatch a request.
-    ("role:request", "(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/"),
-    // The frame in which Node.js waits for events.
-    ("role:idle", "[(]idle[)]"),
-];
+const ROLES: [(&str, FrameKind); 2] = [("role:request", FrameKind::RequestEntry), ("role:idle", FrameKind::Idle)];
 
 /// A pattern for frames: `name:…`, `package:…`, `file:…`, `origin:…`, `role:…`, or a regular expression.
 #[derive(Clone, Debug)]
@@ -52,7 +49,8 @@ impl Hash for FramePattern {
 
 impl FramePattern {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
-        let text = ROLES.iter().find(|(name, _)| text.eq_ignore_ascii_case(name)).map_or(text, |(_, regex)| *regex);
+        let text =
+            ROLES.iter().find(|(name, _)| text.eq_ignore_ascii_case(name)).map_or(text, |(_, kind)| kind.pattern());
         let (kind, value) = text.split_once(':').unwrap_or_default();
         let test = match kind.to_ascii_lowercase().as_str() {
             _ if text.is_empty() => {
@@ -93,7 +91,8 @@ impl FramePattern {
     /// Whether the pattern matches a function. `origin` says whether the function is the service's own code, library code or runtime code.
     pub fn matches(&self, symbol: FunctionSymbol<'_>, origin: CodeOrigin) -> bool {
         match &self.test {
-            Test::Name(name) => symbol.name == name,
+            // Users see a binary's addresses under one name, and choose them by it.
+            Test::Name(name) => symbol.name == name || name_without_address(symbol.name).as_ref() == Some(name),
             Test::Package(package) => symbol.package() == *package,
             Test::File(file) => {
                 symbol.path().strip_suffix(file).is_some_and(|folder| folder.is_empty() || folder.ends_with('/'))

@@ -24,11 +24,12 @@ const ACTIONS: [(&str, StackRuleAction); 8] = [
     ("as_own", StackRuleAction::AsOwn),
     ("as_library", StackRuleAction::AsLibrary),
 ];
-const GRANULARITIES: [(&str, FrameGranularity); 4] = [
+const GRANULARITIES: [(&str, FrameGranularity); 5] = [
     ("function", FrameGranularity::Function),
     ("package", FrameGranularity::Package),
     ("file", FrameGranularity::File),
     ("line", FrameGranularity::Line),
+    ("address", FrameGranularity::Address),
 ];
 
 /// Formats one term of a stack filter as `keyword=value`, and quotes the value if necessary.
@@ -109,8 +110,9 @@ impl StackFilter {
             };
         } else if is_same_word(word, "granularity") {
             // Accept plurals too, because pprof uses them: `functions`, `files`, `lines`.
-            let known = GRANULARITIES.iter().find(|(name, _)| *name == lower.trim_end_matches('s'));
-            self.granularity = known.ok_or("unknown granularity: choose function, package, file or line")?.1;
+            let known =
+                GRANULARITIES.iter().find(|(name, _)| matches!(lower.strip_prefix(name), Some("" | "s" | "es")));
+            self.granularity = known.ok_or("unknown granularity: choose function, package, file, line or address")?.1;
         } else {
             let unknown = || {
                 format!(

@@ -12,6 +12,7 @@ fn read_processes(processes: Vec<ProcessCoverage>, seconds: i64) -> ProfileAggre
     let profile_type = ProfileType::parse(CPU).unwrap();
     let steps = TimeSteps::new(range, None);
     let scope = ProfileAggregationParams {
+        machines: None,
         profile_type,
         steps,
         group_by: Vec::new(),
@@ -29,7 +30,12 @@ fn one_core(labels: &str, duration: i64, seconds: impl Iterator<Item = i64>, sha
     let annotation =
         share.map(|share| format!(r#"{{"body":{{"source":{{"probability":{share},"usageGroup":"a"}}}}}}"#));
     let labels = Labels::from_pairs(labels.split(' ').filter_map(|pair| pair.split_once('=')));
-    ProcessCoverage { labels, summaries, groups: vec![GroupTotals { group: vec![annotation], sums }] }
+    ProcessCoverage {
+        labels,
+        sender: SenderKind::Process,
+        summaries,
+        groups: vec![GroupTotals { group: vec![annotation], sums }],
+    }
 }
 
 #[test]
