@@ -66,6 +66,13 @@ describe('releases', () => {
     );
     expect(versions.releases.map(releaseNamer(versions))).toEqual(['cart 1']);
   });
+  it('are not the version of a sidecar whose first sample came late', () => {
+    const of = (minute: number, container: string, value: string) => group(minute, { container, version: value });
+    const groups = [of(0, 'shop', '1'), of(10, 'shop', '2'), of(20, 'proxy', '1.29')];
+    expect(released(groups)).toEqual(['2@10']);
+    expect(pickVersions(['version'], groups, [], 0).found.map(({ value }) => value)).toEqual(['1', '2']);
+    expect(released([...groups, of(40, 'proxy', '1.30')])).toEqual(['2@10', '1.30@40']);
+  });
   it('are found for a selection of one version too', () =>
     expect(withAllVersions('{service_name="a\\"b", version="2", pod!="x"}')).toBe('{service_name="a\\"b", pod!="x"}'));
   it('share a mark where they are close', () => {

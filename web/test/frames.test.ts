@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { isNameless, parseProfile, scaledProfile, treeOf as treeOfProfile } from '../src/data/pprof';
+import { parseProfile, scaledProfile, treeOf as treeOfProfile } from '../src/data/pprof';
 import { sourceLink } from '../src/data/sources';
 import { nameBuckets, packages } from '../src/flame/color';
 import { leftHeavy } from '../src/flame/build';
@@ -116,7 +116,6 @@ describe('profiles', () => {
     const found = treeOfProfile(parseProfile(named));
     // 100 in memory, where the binary's byte 16 lies at 64.
     expect(folded(found)).toBe('work 9\nwork;shop!0x34 7\n');
-    expect([isNameless(found), isNameless(treeOf('a;shop!0x34 9\nb 1'))]).toEqual([false, true]);
   });
   it('become means', () => {
     const half = parseProfile(scaledProfile(named, 0.5));

@@ -91,7 +91,7 @@ test('a link shows the same to somebody else', async ({ open }) => {
   await other.close();
 });
 
-test('a native program without symbols has addresses, and says how it gets names', async ({ open, server }) => {
+test('a native program without symbols is one frame, has addresses on request, and says how it gets names', async ({ open, server }) => {
   const types = [
     ['samples', 'count'],
     ['cpu', 'nanoseconds'],
@@ -107,7 +107,9 @@ test('a native program without symbols has addresses, and says how it gets names
   await drawn(page);
   await page.getByRole('row', { name: /^shop .*100.* flamelake debuginfo upload \.\/shop$/ }).waitFor();
   await page.locator('.table-row').first().waitFor();
-  for (const name of await functionNames(page)) expect(name).toMatch(/^shop!0x[0-9a-f]+$/);
+  expect(await functionNames(page)).toEqual(['[shop]']);
+  await page.getByRole('button', { name: 'Show addresses' }).click();
+  await expect.poll(async () => (await functionNames(page)).join(' ')).toMatch(/^shop!0x[0-9a-f]+ shop!0x[0-9a-f]+$/);
 });
 
 test('exports PNG, SVG, folded stacks and pprof', async ({ open }) => {

@@ -2,7 +2,7 @@
 
 import { fromLevels, isEmpty, scaled, type FlameTree } from '../flame/tree';
 import { pprof, type Call, type Query, type Stacks } from './api';
-import { isNameless, parseProfile, scaledProfile, treeOf } from './pprof';
+import { parseProfile, scaledProfile, treeOf } from './pprof';
 import { readings, type BinaryRow, type Note, type Reading, type Report } from './readings';
 import { functionTable, tableOf, TABLE_ROWS, type Source, type Table } from './tables';
 
@@ -22,11 +22,13 @@ export interface Graph {
   table: Table | null;
   /** The same for own code, if that was requested and the service has both own and other code. */
   ownTable?: Table;
-  /** Whether most of the cost is in addresses for which no names have been uploaded. */
+  /** Whether most of the cost is in the service's own binaries, for which no names have been uploaded. */
   nameless: boolean;
   /** The binaries of such addresses, the costliest first. */
   binaries?: BinaryRow[];
 }
+
+export const shareOf = (binaries: BinaryRow[]): number => binaries.reduce((sum, row) => sum + row.self.share, 0);
 
 /** Converts a flame graph of a report to a tree in the report's unit. */
 export function treeOfReport(graph: Report['tree']): FlameTree {
@@ -61,7 +63,7 @@ export async function graphOf(query: Query, { maxNodes, ...narrowed }: Stacks, c
     ...about,
     tree,
     table: tableOf([report], source),
-    nameless: isNameless(tree),
+    nameless: shareOf((report.unnamed_binaries ?? []).filter((row) => !row.is_from_distribution)) > 0.5,
   };
 }
 

@@ -162,14 +162,6 @@ export function treeOf({ samples, locations, functions, mappings }: Profile): Fl
   return builder.finish();
 }
 
-/** Whether most of a graph's own cost is in frames that are only addresses. */
-export function isNameless(tree: FlameTree): boolean {
-  const bare = Uint8Array.from(tree.names, (name) => (/!0x[0-9a-f]+$/.test(name) ? 1 : 0));
-  let cost = 0;
-  for (let node = 1; node < tree.x.length; node++) if (bare[tree.name[node]]) cost += tree.self[node];
-  return cost > tree.total[0] / 2;
-}
-
 /**
  * Multiplies all values of a profile, and rounds them to whole numbers. This turns a sum of profiles into their
  * average.

@@ -15,7 +15,7 @@ export interface Release {
 export interface Versions {
   /** The label that holds the version, or '' if there is none. */
   label: string;
-  /** All versions that ran in the range. */
+  /** The versions that ran in the range. A container with one version is left out if another one has several. */
   found: Release[];
   /** Those that began in the range, the oldest first. */
   releases: Release[];
@@ -25,6 +25,8 @@ export interface Versions {
 
 /** Labels that say which build runs, the most readable first. */
 const VERSION_LABELS = meanings.version;
+/** A sidecar shares the name of its pod's service, but has versions of its own. */
+const CONTAINER_LABELS = meanings.filters.filter((name) => name.includes('container') && !VERSION_LABELS.includes(name));
 export const VERSIONS_MAX = 2000;
 /** A version that has profiles this long before a range already ran at its start. */
 const LOOK_BACK_MS = 3.6e6;
@@ -46,6 +48,16 @@ export function lastReleases(found: Pick<Release, 'value' | 'first'>[]): [string
 
 type Group = Pick<GroupRow, 'labels' | 'first_ms'>;
 
+/** Divides the groups into those of each container of each service. */
+function byContainer(groups: Group[]): Group[][] {
+  const containers = new Map<string, Group[]>();
+  for (const group of groups) {
+    const key = JSON.stringify(['service_name', ...CONTAINER_LABELS].map((name) => group.labels[name]));
+    containers.set(key, [...(containers.get(key) ?? []), group]);
+  }
+  return [...containers.values()];
+}
+
 /** Lists each version with the time of its first profile. Profiles without the label have the version ''. */
 function firstProfiles(groups: Group[], label: string): Release[] {
   const found = new Map<string, Release>();
@@ -63,13 +75,17 @@ function firstProfiles(groups: Group[], label: string): Release[] {
  */
 export function pickVersions(labels: string[], groups: Group[], before: Group[], start: number): Versions {
   const choices = labels.map((label): Versions => {
-    const all = firstProfiles([...before, ...groups], label);
-    // The oldest version of a service comes last, and so stays in the map.
-    const begins = new Map(all.map(({ service, first }) => [service, first] as const).reverse());
-    const releases = all.filter(
-      ({ service, value, first }) => value && first >= start && first > (begins.get(service) ?? first) + TOGETHER_MS,
-    );
-    return { label, found: firstProfiles(groups, label).filter(({ value }) => value), releases, tooMany: false };
+    const later = byContainer([...before, ...groups]).flatMap((own) => {
+      const begin = Math.min(...own.map((group) => group.first_ms));
+      const versions = firstProfiles(own, label).filter(({ value, first }) => value && first > begin + TOGETHER_MS);
+      return own.filter(({ labels, first_ms: first }) =>
+        versions.some((version) => version.value === labels[label] && version.first === first),
+      );
+    });
+    const releases = firstProfiles(later, label).filter(({ first }) => first >= start);
+    const changing = byContainer(groups).filter((own) => firstProfiles(own, label).length > 1);
+    const found = firstProfiles(changing.length > 0 ? changing.flat() : groups, label).filter(({ value }) => value);
+    return { label, found, releases, tooMany: false };
   });
   return (
     choices.find(({ releases }) => releases.length > 0) ??
@@ -94,7 +110,8 @@ export async function versionsOf(query: Query, call: Call): Promise<Versions> {
   const names = await labelNames([query.selector], query, call);
   const labels = VERSION_LABELS.filter((label) => names.includes(label));
   if (!labels.length) return NONE;
-  const options = { groupBy: ['service_name', ...labels], limit: VERSIONS_MAX };
+  const containers = CONTAINER_LABELS.filter((label) => names.includes(label));
+  const options = { groupBy: ['service_name', ...containers, ...labels], limit: VERSIONS_MAX };
   const earlier = { ...query, start: Math.max(0, query.start - LOOK_BACK_MS), end: query.start };
   // The time before the range can be beyond the look-back limit. The oldest version in the range then counts as the one
   // that already ran.

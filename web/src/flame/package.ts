@@ -8,7 +8,7 @@ const SCRIPT = /\.(?:py|js|mjs|cjs|jsx|ts|tsx|rb|php)$/;
 /** The folders whose entries are installed packages. */
 const INSTALL_FOLDERS = ['node_modules/', 'site-packages/', 'dist-packages/', 'gems/'];
 /** C compilers number the copies and parts of a function: `write.part.0`, `write.3`. */
-const C_COPY = /^[^.]*\.(?:\d|(?:part|isra|constprop|cold|llvm|lto_priv|localalias)(?:\.\d[^.]*)*$)/;
+const C_COPY = /^[^.]*\.(?:\d|(?:(?:part|isra|constprop|cold|llvm|lto_priv|localalias|\d[^.]*)(?:\.|$))+$)/;
 const CAPITAL = /^\p{Uppercase}/u;
 
 /** The source files of functions, by their names. */
