@@ -35,7 +35,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         // Crates in the `services` layer call the roles only through the traits in `api::roles`.
         "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry", "wire"],
         "debuginfo" => &["api", "config", "model", "object-storage", "outgoing", "query-engine", "rpc", "runtime", "symbols"],
-        "findings" => &["analysis", "api", "config", "model", "object-storage", "outgoing", "rpc", "runtime", "wire"],
+        "findings" => &["analysis", "api", "catalog", "config", "model", "object-storage", "outgoing", "rpc", "runtime", "wire"],
         "promql" => &["model", "runtime"],
         "query-api" => &["analysis", "api", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry", "wire"],
         "recording-rules" => &["api", "config", "model", "object-storage", "outgoing", "rpc", "runtime"],
