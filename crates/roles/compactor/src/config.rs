@@ -11,8 +11,8 @@ flamelake_config::section! {
         /// not changed are listed less often.
         "compactor.cleanup-interval" => pub cleanup_interval: Duration = Duration::from_secs(15 * 60),
         /// How long a block stays on the storage after it has passed the retention. Queries do not show it. If you raise the retention within
-        /// this time, its profiles return. A smaller `compactor.retention-size` waits equally long. Only time during which a compactor runs
-        /// counts. 0 = remove the block at once.
+        /// this time, its profiles return. Findings, releases and a smaller `compactor.retention-size` wait equally long. Only time during
+        /// which a compactor runs counts, or a querier for findings and releases. 0 = remove the block at once.
         "compactor.retention-grace" => pub retention_grace: Duration = Duration::from_secs(48 * 3600),
         /// Maximum size of the profiles, uploads and write-ahead log of a single server, or a share of its disk such as `80%`. At that
         /// size, new profiles displace the oldest ones of all tenants, whatever their retention. They also do if the disk is full

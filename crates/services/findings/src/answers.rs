@@ -11,7 +11,7 @@ use flamelake_api::roles::QueryPriority;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 
 use crate::document::{FindingsDocument, StoredFinding, finding_id};
-use crate::reader::{is_watched, oldest_ms, select_service};
+use crate::reader::{is_watched, select_service};
 use crate::service::FindingsService;
 
 const WEEK_MS: i64 = 7 * DAY_MS;
@@ -63,8 +63,7 @@ impl FindingsService {
     async fn load_shown(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
-        let mut document = self.store.load(tenant).await?;
-        document.trim(oldest_ms(self.now_ms(), limits.retention_period));
+        let mut document = self.load_retained(tenant).await?;
         document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
         fold_advice(&mut document.findings);
@@ -219,7 +218,8 @@ impl FindingsService {
     ) -> Result<Finding, StatusError> {
         let change = |document: &mut FindingsDocument| {
             let missing = || format!("there is no finding with the id {:?}", id.chars().take(100).collect::<String>());
-            let stored = document.find_mut(id).ok_or_else(|| StatusError::new(ErrorCode::NotFound, missing()))?;
+            let stored = document.find_mut(id).filter(|stored| stored.age_ms() >= self.retained_from_ms(tenant));
+            let stored = stored.ok_or_else(|| StatusError::new(ErrorCode::NotFound, missing()))?;
             stored.finding.state = match (is_dismissed, stored.finding.resolved_ms) {
                 (true, _) => FindingState::Dismissed,
                 (false, None) => FindingState::Open,

@@ -39,9 +39,11 @@ impl FindingsService {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
         let now_ms = self.now_ms();
+        let retained_from_ms = self.retained_from_ms(tenant);
         let mut post = Vec::new();
         for stored @ StoredFinding { finding, alerted, .. } in &document.findings {
-            let is_open = finding.state == FindingState::Open && is_watched(&limits, &finding.service);
+            let is_shown = stored.age_ms() >= retained_from_ms && is_watched(&limits, &finding.service);
+            let is_open = is_shown && finding.state == FindingState::Open;
             if is_open
                 && (stored.needs_notification(now_ms) || stored.is_notified && format == WebhookFormat::Alertmanager)
             {

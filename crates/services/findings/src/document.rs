@@ -114,7 +114,7 @@ impl StoredFinding {
     /// was last seen.
     ///
     /// A regression contains the name of the service's previous version, so it must expire at the same time as its release.
-    fn age_ms(&self) -> i64 {
+    pub(crate) fn age_ms(&self) -> i64 {
         if self.finding.kind == FindingKind::Regression { self.finding.since_ms } else { self.finding.seen_ms }
     }
 
@@ -227,25 +227,31 @@ impl FindingsDocument {
         }
     }
 
-    /// Drops the findings and releases that are older than `oldest_ms`, and those above the maximum number of entries. Returns whether any
-    /// entry was dropped because of its age.
-    pub(crate) fn trim(&mut self, oldest_ms: i64) -> bool {
-        let has_expired = self.oldest_ms().is_some_and(|own_ms| own_ms < oldest_ms);
-        self.findings.retain(|stored| stored.age_ms() >= oldest_ms);
-        self.releases.retain(|stored| stored.release.since_ms >= oldest_ms);
+    /// Drops the findings and releases whose timestamp `is_dropped` accepts.
+    pub(crate) fn drop_by_time(&mut self, is_dropped: impl Fn(i64) -> bool) {
+        self.findings.retain(|stored| !is_dropped(stored.age_ms()));
+        self.releases.retain(|stored| !is_dropped(stored.release.since_ms));
+    }
+
+    /// Sorts the findings and releases, and drops those above the maximum number of entries.
+    pub(crate) fn trim(&mut self) {
         self.findings
             .sort_by_key(|stored| (stored.finding.state == FindingState::Resolved, Reverse(stored.finding.seen_ms)));
         self.releases.sort_by_key(|stored| Reverse(stored.release.since_ms));
         self.findings.truncate(FINDINGS_MAX);
         self.releases.truncate(RELEASES_MAX);
-        has_expired
     }
 
     /// The oldest timestamp among the findings and releases, in Unix milliseconds. That entry is the first to expire. `None` if there are
     /// no entries.
     pub(crate) fn oldest_ms(&self) -> Option<i64> {
+        self.list_times().min()
+    }
+
+    /// Lists the timestamp of each finding and release from which its retention period is counted.
+    pub(crate) fn list_times(&self) -> impl Iterator<Item = i64> {
         let releases = self.releases.iter().map(|stored| stored.release.since_ms);
-        self.findings.iter().map(StoredFinding::age_ms).chain(releases).min()
+        self.findings.iter().map(StoredFinding::age_ms).chain(releases)
     }
 
     /// Drops every finding and release that may be derived from deleted profiles. These entries do not record all labels of their profiles,

@@ -9,6 +9,7 @@ mod error;
 mod metrics;
 mod document;
 mod store;
+mod expiry;
 mod reader;
 mod requests;
 mod inspection;

@@ -41,7 +41,7 @@ impl FindingsService {
         if new.is_empty() {
             return Ok(());
         }
-        let known = &self.store.load(tenant).await?;
+        let known = &self.load_retained(tenant).await?;
         let mut changes = Vec::new();
         known.findings.iter().for_each(|stored| _ = new.remove(&stored.finding.service));
         for name in new.iter().take(SERVICES_MAX) {

@@ -38,7 +38,7 @@ impl FindingsService {
     /// Checks the tenant's profiles that are new since the last periodic check. Returns the updated findings and releases.
     pub(crate) async fn watch_tenant(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
         let reader = self.reader(tenant, QueryPriority::Background);
-        let known = self.store.load(tenant).await?;
+        let known = self.load_retained(tenant).await?;
         let until_ms = reader.now_ms - DELAY_MS;
         let (from_ms, occasion) = known
             .watched_ms
@@ -91,7 +91,7 @@ impl FindingsService {
             ));
         }
         let _guard = RefreshGuard(self, tenant);
-        let known = self.store.load(tenant).await?;
+        let known = self.load_retained(tenant).await?;
         let services = reader.list_services(&service.map_or_else(Selector::all, select_service), span).await?;
         let census = count_services(&reader, &services, span.until_ms).filter(|_| service.is_none());
         let (changes, failure) = self.inspect(&reader, &known, &services, span, InspectionTrigger::Refresh).await?;
@@ -144,8 +144,7 @@ impl FindingsService {
         Ok((changes, failure))
     }
 
-    /// Applies the results of a check to the tenant's stored findings, and drops expired entries. `known` is what was stored when the check
-    /// began.
+    /// Applies the results of a check to the tenant's stored findings. `known` is what was stored when the check began.
     pub(crate) async fn commit(
         &self,
         tenant: &TenantId,
@@ -153,7 +152,6 @@ impl FindingsService {
         changes: &[DocumentChange],
         finish: impl Fn(&mut FindingsDocument),
     ) -> Result<FindingsDocument, StatusError> {
-        let oldest_ms = oldest_ms(self.now_ms(), self.deps.limits.for_tenant(tenant).retention_period);
         let change = |document: &mut FindingsDocument| {
             // Profiles were deleted after this check began. Its results may contain names from those profiles, so they must not be stored.
             if document.erased.last() != known.erased.last() {
@@ -163,13 +161,10 @@ impl FindingsService {
             }
             changes.iter().for_each(|change| document.apply(change.clone()));
             finish(document);
-            Ok(document.trim(oldest_ms))
+            document.trim();
+            Ok(())
         };
-        let (document, has_expired) = self.store.change(tenant, change).await?;
-        // Older stored versions of the tenant's findings still contain the expired entries, so delete them.
-        if has_expired {
-            self.store.delete_states(tenant, 1).await?;
-        }
+        let (document, ()) = self.store.change(tenant, change).await?;
         self.update_open_gauge(tenant, &document);
         Ok(document)
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use flamelake_analysis::money::Prices;
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
+use flamelake_catalog::CatalogStore;
 use flamelake_config::LimitsSource;
 use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
@@ -36,6 +37,10 @@ pub struct FindingsServiceDeps {
     pub bucket: Bucket,
     /// Provides each tenant's settings for findings: whether they are enabled, the version labels, the prices and the retention.
     pub limits: Arc<dyn LimitsSource>,
+    /// Measures the grace periods of expired findings and releases.
+    pub catalog: Arc<CatalogStore>,
+    /// How long findings and releases stay stored after they have passed the retention.
+    pub retention_grace: Duration,
     /// Decides which tenants this process checks for findings.
     pub owns: ShouldCheckTenantFn,
     /// The source of time.
@@ -105,6 +110,7 @@ impl FindingsService {
     pub(crate) fn update_open_gauge(&self, tenant: &TenantId, document: &FindingsDocument) {
         let limits = self.deps.limits.for_tenant(tenant);
         let is_owner = (self.deps.owns)(tenant);
+        let document = self.without_expired(tenant, document.clone());
         self.metrics.set_open(tenant, document.count_open(|service| is_owner && is_watched(&limits, service)));
     }
 }

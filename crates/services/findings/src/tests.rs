@@ -8,12 +8,13 @@ use async_trait::async_trait;
 use axum::Json;
 use axum::http::StatusCode;
 use bytes::Bytes;
-use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
+use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
     ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery, ProfileTotalsReader,
     QueryPriority, SeriesGroupAggregate,
 };
+use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::{Limits, Secret};
 use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
@@ -26,11 +27,12 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 use serde_json::Value;
 
-use crate::document::{DocumentChange, FindingsDocument, StoredFinding, finding_id};
+use crate::document::{DocumentChange, FindingsDocument, StoredFinding, StoredRelease, finding_id};
 use crate::watch::WatchState;
 use crate::{FindingsConfig, FindingsService, FindingsServiceDeps};
 
 const NOW_MS: i64 = 1_800_000_000_000;
+const DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// A querier without profiles, which counts its queries.
 #[derive(Default)]
@@ -86,10 +88,18 @@ impl World {
     }
 
     fn start(&self, webhook_url: &str, is_owner: bool) -> FindingsService {
+        self.start_with_limits(webhook_url, is_owner, Limits::default())
+    }
+
+    fn start_with_limits(&self, webhook_url: &str, is_owner: bool, limits: Limits) -> FindingsService {
+        let clock = self.clock.to_shared_clock();
+        let catalog = CatalogStore::new(self.bucket.clone(), clock, CatalogConfig::default(), &Registry::new());
         let deps = FindingsServiceDeps {
             querier: Arc::clone(&self.querier) as Arc<dyn ProfileQueryRunner>,
             bucket: self.bucket.clone(),
-            limits: Arc::new(Arc::new(Limits::default())),
+            limits: Arc::new(Arc::new(limits)),
+            catalog: Arc::new(catalog),
+            retention_grace: 2 * DAY,
             owns: Arc::new(move |_| is_owner),
             clock: self.clock.to_shared_clock(),
             registry: Registry::new(),
@@ -250,10 +260,11 @@ async fn an_idle_tenant_gets_no_queries_but_its_findings_expire() {
     let stranger = world.start("", false);
     let mut agenda = WatchState::default();
     world.store(&findings, &[found(FindingKind::Leak, "cart", "secret", NOW_MS)]).await;
-    for _ in 0..31 {
+    // The retention is 30 days, and the grace period two more.
+    for _ in 0..33 {
         assert!(world.has_stored("secret").await);
         findings.visit_owned_tenants(&mut agenda).await.unwrap();
-        world.clock.advance(Duration::from_secs(24 * 3600));
+        world.clock.advance(DAY);
     }
     findings.visit_owned_tenants(&mut agenda).await.unwrap();
     assert!(!world.has_stored("secret").await);
@@ -263,6 +274,44 @@ async fn an_idle_tenant_gets_no_queries_but_its_findings_expire() {
     world.clock.advance(Duration::from_secs(900));
     findings.visit_owned_tenants(&mut agenda).await.unwrap();
     assert_eq!(world.querier.queries.load(Ordering::Relaxed), 1);
+}
+
+#[tokio::test]
+async fn a_retention_that_is_corrected_within_the_grace_period_erases_nothing() {
+    let world = World::new();
+    world.querier.claims_profiles.store(true, Ordering::Relaxed);
+    let findings = world.start("", true);
+    let since_ms = NOW_MS - 10 * DAY_MS;
+    let release = Release { service: "cart".to_owned(), verdict: ReleaseVerdict::Fail, since_ms, ..Release::default() };
+    let judged = DocumentChange::Judged(Box::new(StoredRelease { release, ..StoredRelease::default() }));
+    world.store(&findings, &[found(FindingKind::Leak, "cart", "secret", since_ms), judged]).await;
+    let id = finding_id(FindingKind::Leak, "cart", "secret");
+    findings.set_dismissed(&world.tenant, &id, true).await.unwrap();
+
+    // Each run is a new process. It returns the states of the findings and the verdicts that are shown at its end.
+    let run = async |retention_days: u32, hours: u32| {
+        let limits = Limits { retention_period: retention_days * DAY, ..Limits::default() };
+        let findings = world.start_with_limits("", true, limits);
+        let mut agenda = WatchState::default();
+        for _ in 0..hours {
+            findings.visit_owned_tenants(&mut agenda).await.unwrap();
+            world.clock.advance(DAY / 24);
+        }
+        let shown = findings.load_retained(&world.tenant).await.unwrap();
+        let states = Vec::from_iter(shown.findings.iter().map(|stored| stored.finding.state));
+        (states, Vec::from_iter(shown.releases.iter().map(|stored| stored.release.verdict)))
+    };
+    // The wait begins again after each correction.
+    for _ in 0..2 {
+        assert_eq!(run(2, 40).await, (vec![], vec![]));
+        assert_eq!(run(30, 1).await, (vec![FindingState::Dismissed], vec![ReleaseVerdict::Fail]));
+    }
+    // It goes on across restarts.
+    for _ in 0..2 {
+        assert!(world.has_stored("secret").await);
+        run(2, 35).await;
+    }
+    assert!(!world.has_stored("cart").await);
 }
 
 #[tokio::test]

@@ -14,7 +14,7 @@ use tracing::{info, warn};
 
 use crate::document::FindingsDocument;
 use crate::metrics::OpenCounts;
-use crate::reader::{is_watched, oldest_ms};
+use crate::reader::is_watched;
 use crate::round::{DELAY_MS, LATE_MS};
 use crate::service::FindingsService;
 
@@ -98,6 +98,7 @@ impl FindingsService {
         };
         for (tenant, _) in agenda.tenants.extract_if(.., is_gone) {
             self.metrics.set_open(&tenant, OpenCounts::default());
+            self.pause_expiry(&tenant);
         }
         for tenant in owned {
             let new = || TenantWatchState {
@@ -120,16 +121,17 @@ impl FindingsService {
         if limits.findings_enabled && (notes.has_work || self.has_new_profiles(tenant, notes).await) {
             let document = self.watch_tenant(tenant).await?;
             notes.unwatched_ms = now_ms - DELAY_MS;
+            let document = self.remove_overdue(tenant, document).await?;
             self.note(tenant, notes, &document);
             return Ok(());
         }
         let every_ms = if notes.has_open { RELOAD_OPEN_EVERY_MS } else { RELOAD_EVERY_MS };
         let is_stale = is_marked && notes.loaded_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= every_ms);
-        if is_stale || notes.oldest_ms.is_some_and(|at_ms| at_ms < oldest_ms(now_ms, limits.retention_period)) {
-            // Resolve findings that have not been seen for a long time, and drop expired entries. `commit` drops them even with an empty
-            // list of changes, and writes nothing if the document is unchanged.
+        if is_stale || self.is_expiring(tenant, notes.oldest_ms) {
+            // Resolve findings that have not been seen for a long time. `commit` writes nothing if the document is unchanged.
             let known = self.store.load(tenant).await?;
             let document = self.commit(tenant, &known, &[], |document| document.resolve_unseen(now_ms)).await?;
+            let document = self.remove_overdue(tenant, document).await?;
             self.note(tenant, notes, &document);
         }
         Ok(())
@@ -150,7 +152,9 @@ impl FindingsService {
 
     fn note(&self, tenant: &TenantId, notes: &mut TenantWatchState, document: &FindingsDocument) {
         let limits = self.deps.limits.for_tenant(tenant);
-        let mut releases = document.releases.iter().map(|stored| &stored.release);
+        let retained_from_ms = self.retained_from_ms(tenant);
+        let releases = document.releases.iter().map(|stored| &stored.release);
+        let mut releases = releases.filter(|release| release.since_ms >= retained_from_ms);
         let has_pending =
             releases.any(|release| release.verdict == ReleaseVerdict::Pending && is_watched(&limits, &release.service));
         notes.has_work = has_pending || self.has_pending_notifications(tenant, document);

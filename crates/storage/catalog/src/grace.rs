@@ -27,8 +27,10 @@ pub enum BlockRemovalCondition {
     Expired,
     /// The block is live, and is old enough for its profiles to be replaced by one sum per hour.
     Summable,
-    /// A file that a user has uploaded is older than the retention period. Unlike the other conditions, this one does not apply to blocks.
+    /// A file that a user has uploaded is older than the retention period. This condition does not apply to blocks.
     ExpiredUpload,
+    /// A finding or a release is older than the retention period. This condition does not apply to blocks, and a querier tracks it.
+    ExpiredFinding,
     /// The block's files are in the bucket, but the catalog does not list the block for queries.
     Unlisted,
 }
@@ -38,6 +40,7 @@ impl BlockRemovalCondition {
         let name = match self {
             Self::Expired => "expired",
             Self::ExpiredUpload => "uploads",
+            Self::ExpiredFinding => "findings",
             Self::Summable => "summable",
             Self::Unlisted => "unlisted",
         };
@@ -156,15 +159,19 @@ impl CatalogStore {
     /// takes over the tenant's cleanup. Otherwise, if the cleanup returns to this process, it would count the time in between as waiting
     /// time without having watched the blocks.
     pub fn pause_grace_periods(&self, tenant: &TenantId) {
-        let mut countdowns = self.inner.countdowns.lock();
         for condition in [
             BlockRemovalCondition::Expired,
             BlockRemovalCondition::ExpiredUpload,
             BlockRemovalCondition::Summable,
             BlockRemovalCondition::Unlisted,
         ] {
-            countdowns.remove(&(tenant.clone(), condition));
+            self.pause_grace_period(tenant, condition);
         }
+    }
+
+    /// Does what [`pause_grace_periods`](Self::pause_grace_periods) does, for one condition.
+    pub fn pause_grace_period(&self, tenant: &TenantId, condition: BlockRemovalCondition) {
+        self.inner.countdowns.lock().remove(&(tenant.clone(), condition));
     }
 
     async fn read_countdown(&self, key: &str) -> Result<GraceTimer, CatalogError> {

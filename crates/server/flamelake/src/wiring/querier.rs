@@ -148,6 +148,8 @@ fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<Fi
         querier: Arc::new(api.clone()),
         bucket: store.bucket.clone(),
         limits: Arc::clone(&deps.limits),
+        catalog: Arc::clone(&store.catalog),
+        retention_grace: deps.settings.compactor.retention_grace,
         owns,
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
