@@ -163,7 +163,7 @@ impl Checker<'_> {
         let selection = select(profile_type, &input.label_selector, range)?;
         let exemplars = exemplar_kind(input.exemplar_type)?;
         let group_by = unique(&input.group_by)?;
-        let filter = input.filter.check()?;
+        let filter = self.hide_expired(input.filter.check()?, range, step_ms);
         let query = TimeSeriesQuery { selection, filter, kind: kind::TimeSeries { group_by, step_ms, exemplars } };
         let limit = usize::try_from(input.limit).ok().filter(|limit| *limit > 0);
         Ok(Some(CheckedSeries { query, average: input.average, limit, shift_ms }))
@@ -183,6 +183,13 @@ impl Checker<'_> {
         right: &StacktracesInput,
     ) -> Result<FlameGraphNodeLimit, StatusError> {
         self.limits.max_nodes(left.max_nodes.max(right.max_nodes))
+    }
+
+    /// Keeps expired profiles out of the first time bucket, which covers the step before `range`.
+    fn hide_expired(&self, filter: SampleFilter, range: TimeRange, step_ms: i64) -> SampleFilter {
+        let retained = self.now.retained_range(self.limits.retention);
+        let reaches_expired = range.start().0.saturating_sub(step_ms) < retained.start().0;
+        SampleFilter { within: reaches_expired.then_some(retained), ..filter }
     }
 
     /// Validates only the time range.

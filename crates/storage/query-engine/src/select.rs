@@ -51,7 +51,11 @@ impl<'a> SeriesFilter<'a> {
     /// Creates the filter for a label query. It includes the series whose stacks were removed at ingestion by a sampling rule.
     pub(crate) fn for_labels(query: &'a Query) -> Self {
         let selection = &query.selection;
-        let (from, to) = query.scan_time_range();
+        let (mut from, mut to) = query.scan_time_range();
+        if let Some(within) = query.filter.within {
+            from = from.max(within.start_ns());
+            to = to.min(within.end_ns());
+        }
         let type_id = selection.profile_type.as_ref().map(ToString::to_string);
         Self { selection, type_id, stripped: true, sample_labels: None, processes: None, sums: None, from, to }
     }

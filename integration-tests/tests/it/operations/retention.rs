@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree};
+use flamelake_integration_tests::answers::{CPU, TimeRange, query_cpu_tree};
 use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu};
+use serde_json::json;
 
 const DAY_NS: i64 = 86_400_000_000_000;
 
@@ -51,4 +52,32 @@ async fn old_profiles_are_hidden_and_their_blocks_deleted() -> anyhow::Result<()
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     anyhow::bail!("{} blocks are still there", blocks()?)
+}
+
+#[tokio::test]
+async fn the_first_point_of_a_chart_has_no_expired_profiles() -> anyhow::Result<()> {
+    let mut server = Server::start(ServerOptions::new().flag("validation.reject-older-than=0")).await?;
+    let now = now_ns();
+    push_cpu(&server.client(), "shop", "main;expired 7770007", now - 5 * DAY_NS / 2).await?;
+    push_cpu(&server.client(), "shop", "main;retained 5550005", now - 7 * DAY_NS / 4).await?;
+    server.set_flags(&["retention-period=2d".to_owned()]);
+    server.restart().await?;
+
+    // With a step of a day, the first point is entirely before the retention, or reaches across its start.
+    let client = server.client();
+    let end = now / 1_000_000;
+    for start in [7 * DAY_NS, 7 * DAY_NS / 4].map(|age| (now - age) / 1_000_000) {
+        let mut request =
+            json!({"profileTypeID": CPU, "labelSelector": "{}", "start": start, "end": end, "step": 86_400});
+        let (_, chart) = client.json("querier.v1.QuerierService/SelectSeries", &request).await?;
+        request["queryType"] = "HEATMAP_QUERY_TYPE_INDIVIDUAL".into();
+        request["exemplarType"] = "EXEMPLAR_TYPE_INDIVIDUAL".into();
+        let (_, heatmap) = client.json("querier.v1.QuerierService/SelectHeatmap", &request).await?;
+        let path = format!("/api/v1/functions/series?query={CPU}&from={start}&until={end}&step=1d");
+        for answer in [chart.to_string(), heatmap.to_string(), client.get_text(&path).await?] {
+            let has_expired = ["7770007", "13320012"].iter().any(|value| answer.contains(value));
+            ensure!(answer.contains("5550005") && !has_expired, "{answer}");
+        }
+    }
+    Ok(())
 }

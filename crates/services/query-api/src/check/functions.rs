@@ -48,7 +48,7 @@ impl Checker<'_> {
         let step_ms = step_ms(input.step)?;
         let selection = select(profile_type, &input.label_selector, range)?;
         let group_by = unique(&input.group_by)?;
-        let filter = input.filter.check()?;
+        let filter = self.hide_expired(input.filter.check()?, range, step_ms);
         let functions = input.functions.check()?;
         Ok(Some(FunctionSeriesQuery { selection, filter, kind: kind::FunctionSeries { functions, group_by, step_ms } }))
     }

@@ -55,7 +55,7 @@ impl Checker<'_> {
         let group_by = unique(&input.group_by)?;
         let query = HeatmapQuery {
             selection,
-            filter: SampleFilter::default(),
+            filter: checker.hide_expired(SampleFilter::default(), range, step_ms),
             kind: kind::Heatmap { group_by, step_ms, dots: kind, labels },
         };
         Ok(Some(CheckedHeatmap { query, limit: usize::try_from(input.limit).ok().filter(|limit| *limit > 0) }))
