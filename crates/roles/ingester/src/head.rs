@@ -260,6 +260,11 @@ impl TenantHead {
     pub(crate) fn release_memory(&self, memory: &MemoryAccount) {
         self.drop_retained(memory, Duration::MAX);
         self.drop_idle_symbols(Duration::MAX);
+        self.retire_symbols();
+    }
+
+    /// Makes the next row of each service start a new symbol table.
+    pub(crate) fn retire_symbols(&self) {
         self.state.lock().symbols.values_mut().for_each(LiveSymbols::retire);
     }
 

@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_journal::{JournalError, LogStore, ReplayableLogHandle, open_replayable_logs};
-use flamelake_model::query::PartialAnswer;
+use flamelake_model::query::{Kind, PartialAnswer};
 use flamelake_model::{StatusError, TenantId};
 use futures::StreamExt;
 use parking_lot::Mutex;
@@ -86,6 +86,18 @@ impl SideHeads {
         });
     }
 
+    /// Drops the copy of the ingester `missing` if some of the tenant's rows in it are in blocks by now. They may have been deleted since,
+    /// and their names would still be in the copy's symbol tables.
+    fn drop_if_flushed(&self, missing: &str, request: &IngesterQuery) {
+        let flushed = BTreeMap::from_iter(request.watermarks.iter().map(|mark| (mark.log.clone(), mark.through)));
+        let mut heads = self.0.lock();
+        if let Some(SideHeadState::Head(side)) = heads.get(missing)
+            && side.shared.head.tenant(&request.tenant).is_some_and(|head| head.has_rows_in(&flushed))
+        {
+            heads.remove(missing);
+        }
+    }
+
     fn get_or_create(
         &self,
         missing: &str,
@@ -120,6 +132,10 @@ impl SideHeads {
         open: impl FnOnce() -> Arc<IngesterState>,
     ) -> Result<PartialAnswer, StatusError> {
         let to_status = |error: IngesterError| StatusError::from_error_with_code(&error);
+        // Only a search for functions reads names that no selected row has.
+        if matches!(request.query.kind, Kind::FunctionSearch(_)) {
+            self.drop_if_flushed(missing, &request);
+        }
         let side = self.get_or_create(missing, own.clock.monotonic(), open).map_err(to_status)?;
         if !self.catch_up(&side, logs, missing).await.map_err(to_status)? {
             // Discard the loaded rows. The query is planned again, and then loads them afresh.

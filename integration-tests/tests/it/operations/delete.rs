@@ -4,10 +4,11 @@ use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, ensure};
-use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};
+use flamelake_integration_tests::answers::{CPU, TimeRange, query_cpu_tree, tree_total};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::faults::{list_files, none_if_not_found};
-use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cpu};
+use flamelake_integration_tests::pushes::push;
+use flamelake_integration_tests::{Client, Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request};
 use flamelake_testkit::tools;
 use serde_json::{Value, json};
 
@@ -34,6 +35,31 @@ pub(crate) async fn wait_for_receipt(client: &Client, id: &str) -> anyhow::Resul
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     anyhow::bail!("not done: {last}")
+}
+
+/// Returns the answers about CPU profiles of the routes that return names from profiles, each with its route.
+pub(crate) async fn read_answers_with_names(
+    client: &Client,
+    range: TimeRange,
+) -> anyhow::Result<Vec<(String, String)>> {
+    let TimeRange { start_ms, end_ms } = range;
+    let mut answers = Vec::new();
+    for route in [
+        "/api/v1/functions?regex=.*".to_owned(),
+        "/api/v1/readings?query=cpu&include=tree,functions".to_owned(),
+        format!("/api/v1/functions/series?query={CPU}&limit=1000"),
+        format!("/pyroscope/render?query={CPU}%7B%7D"),
+    ] {
+        let answer = client.get_text(&format!("{route}&from={start_ms}&until={end_ms}")).await?;
+        answers.push((route, answer));
+    }
+    let request = json!({"profileTypeID": CPU, "labelSelector": "{}", "start": start_ms, "end": end_ms});
+    for method in ["SelectMergeStacktraces", "SelectMergeProfile", "Series", "LabelNames"] {
+        let (status, answer) = client.json(&format!("querier.v1.QuerierService/{method}"), &request).await?;
+        ensure!(status == 200, "{method}: {answer}");
+        answers.push((method.to_owned(), answer.to_string()));
+    }
+    Ok(answers)
 }
 
 /// Lists the files that may still hold deleted data: block and log files older than `since`, and files that contain `service` or `text`
@@ -84,6 +110,34 @@ async fn nothing_is_left_of_what_was_deleted() -> anyhow::Result<()> {
     ensure!(status == 400, "{status}: {answer}");
     ensure!(client.get_status("/api/v1/delete/01ARZ3NDEKTSV4RRFFQ69G5FAV").await? == 404);
     ensure!(server.logged_errors().is_empty(), "{:?}", server.logged_errors());
+    Ok(())
+}
+
+#[tokio::test]
+async fn after_the_receipt_no_answer_has_a_deleted_name_although_the_service_goes_on() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new().flags(FLAGS).answering_last_hour()).await?;
+    let client = server.client();
+    let list_routes_with_secret = async || {
+        let answers = read_answers_with_names(&client, TimeRange::around_now()).await?;
+        anyhow::Ok(Vec::from_iter(answers.into_iter().filter(|(_, answer)| answer.contains("secret")).map(|it| it.0)))
+    };
+    let labels = [("__name__", "process_cpu"), ("service_name", "shop"), ("secret_label", "a")];
+    push(&client, &push_request(&labels, vec![(cpu_profile("main;secret_function 1", now_ns()), "")])).await??;
+    server.flush().await?;
+    // The ingester will answer for this block from memory, with the symbols of the first one.
+    push_cpu(&client, "shop", "main;work 1", now_ns()).await?;
+    let routes = list_routes_with_secret().await?;
+    ensure!(routes.len() == 8, "only {routes:?} show the names");
+
+    let id = delete(&client, r#"{secret_label="a"}"#).await?;
+    push_cpu(&client, "shop", "main;work 1", now_ns()).await?;
+    wait_for_receipt(&client, &id).await?;
+    for _ in 0..2 {
+        push_cpu(&client, "shop", "main;work 1", now_ns()).await?;
+        let routes = list_routes_with_secret().await?;
+        ensure!(routes.is_empty(), "{routes:?} still show a deleted name");
+        server.flush().await?;
+    }
     Ok(())
 }
 

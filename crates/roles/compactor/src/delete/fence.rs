@@ -21,16 +21,22 @@ impl Compactor {
         }
         // Make sure that the list of ingesters is current. The rows of an ingester that has just joined would otherwise escape the delete.
         self.deps.ingesters.confirm().await.map_err(|(name, error)| ProfileDeletionError::Ingester { name, error })?;
-        let members = self.deps.ingesters.all_ingesters();
-        let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
-        for (member, flushed) in members.iter().zip(flushed) {
-            flushed.map_err(|error| ProfileDeletionError::Ingester { name: member.name.clone(), error })?;
-        }
+        self.flush_ingesters(tenant).await?;
         // First add any stored blocks that the catalog lacks. The delete request applies to the log positions that the catalog records now,
         // so it would otherwise miss the rows of those blocks.
         let (_, state) = self.deps.catalog.rebuild_from_stored_blocks(tenant).await?;
         folder
             .put_or_get(&LogPositionsAtDeleteStart::new(self.now_ms(), state.version, state.last_flushed_segments()))
             .await
+    }
+
+    /// Makes every ingester write the tenant's rows into blocks, and start new symbol tables for it.
+    pub(super) async fn flush_ingesters(&self, tenant: &TenantId) -> Result<(), ProfileDeletionError> {
+        let members = self.deps.ingesters.all_ingesters();
+        let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
+        for (member, flushed) in members.iter().zip(flushed) {
+            flushed.map_err(|error| ProfileDeletionError::Ingester { name: member.name.clone(), error })?;
+        }
+        Ok(())
     }
 }

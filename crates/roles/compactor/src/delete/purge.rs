@@ -36,6 +36,9 @@ impl Compactor {
         if non_live.iter().any(is_in_the_way) {
             return Ok(false);
         }
+        // Profiles that were pushed while the fence was being set may have been deleted too. Their names are in the symbol tables that began
+        // at the fence, so replace those as well.
+        self.flush_ingesters(tenant).await?;
         // Make every ingester purge its write-ahead log, which may still hold the deleted rows.
         let members = self.deps.ingesters.all_ingesters();
         let purged = join_all(members.iter().map(|member| member.api.purge_log())).await;

@@ -12,6 +12,7 @@ use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
 use flamelake_config::ByteSize;
 use flamelake_ingester::{Ingester, IngesterConfig, IngesterDeps, NoopRingRegistrar};
 use flamelake_journal::{JournalConfig, open_log_store};
+use flamelake_model::function_series::FunctionRegex;
 use flamelake_model::query::{PartialResult, Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange, TimestampMs};
@@ -61,9 +62,13 @@ impl Process {
     }
 
     pub(crate) async fn push(&self, service: &str) {
-        let id = service.bytes().fold(7, |id, byte| id * 31 + u128::from(byte));
+        self.push_function(service, "work").await;
+    }
+
+    async fn push_function(&self, service: &str, function: &str) {
+        let id = service.bytes().chain(function.bytes()).fold(7, |id, byte| id * 31 + u128::from(byte));
         let frame = ProfileFrameBuilder::cpu(service)
-            .folded_stacks("main;work 1")
+            .folded_stacks(&format!("main;{function} 1"))
             .id_from_number(id)
             .time_ns(500_000_000)
             .build();
@@ -131,6 +136,24 @@ async fn answers_for_the_living_and_the_dead() {
     three.ingester.recover_dead_ingester("one").await.unwrap();
     assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "");
     assert_eq!(two.catalog.load(&tenant()).await.unwrap().blocks.len(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_search_does_not_find_the_functions_of_rows_that_may_have_been_deleted() {
+    let bucket = Bucket::in_memory();
+    let one = Process::in_bucket("one", &bucket).await;
+    let two = Process::in_bucket("two", &bucket).await;
+    let search = async || {
+        let mut request = two.plan().await;
+        request.query.kind = kind::FunctionSearch { functions: FunctionRegex::new(".*").unwrap(), limit: 10 }.into();
+        let answers = [one.ingester.query(request.clone()).await, two.ingester.query_for("one", request).await];
+        answers.map(|answer| format!("{:?}", answer.unwrap().result).contains("secret"))
+    };
+    one.push_function("shop", "secret").await;
+    assert_eq!(search().await, [true; 2]);
+    one.ingester.flush(Some(tenant())).await.unwrap();
+    one.push("shop").await;
+    assert_eq!(search().await, [false; 2]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
