@@ -514,6 +514,8 @@ async fn first_segment_with_rows(epoch: &ReplayableLogHandle) -> Result<Option<u
         match segment {
             Ok(segment) if segment.entries.is_empty() => {}
             Ok(segment) => return Ok(Some(segment.seq)),
+            // Another ingester has deleted the segment since it was listed, because its rows are in blocks.
+            Err(JournalError::Vanished { .. }) => {}
             Err(JournalError::Damaged { .. } | JournalError::Missing { .. }) => return Ok(Some(0)),
             Err(error) => return Err(error.into()),
         }

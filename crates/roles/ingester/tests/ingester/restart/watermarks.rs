@@ -120,3 +120,35 @@ async fn an_ingester_without_pushes_deletes_old_tombstones() {
         assert_eq!(bucket.list(&log).await.unwrap().len(), objects);
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_segment_may_be_deleted_while_a_starting_ingester_looks_for_it() {
+    let store = Arc::new(InMemory::new());
+    let faults = StorageFaults::default();
+    let slow = Arc::new(FaultyStore::new(Arc::clone(&store) as _, faults.clone()));
+    let to_bucket = |store| Bucket::from_store(store, RetryPolicy::single_attempt(), BucketDependencies::default());
+    let bucket = to_bucket(store as _);
+    let old = Process::start(&bucket).await;
+    for number in 0..3 {
+        old.push(number).await.unwrap();
+    }
+    old.ingester.stop().await;
+    // The rows are in a block whose commit the starting ingester does not see, and the log still has them.
+    let segments = bucket.list("log/").await.unwrap();
+    old.ingester.flush(None).await.unwrap();
+    assert_eq!(bucket.list("log/").await.unwrap().len(), segments.len());
+    let commit = bucket.list("tenants/t/catalog/").await.unwrap().remove(0).key;
+    let content = bucket.get(&commit).await.unwrap();
+    bucket.delete(&commit).await.unwrap();
+
+    let key = &segments[1].key;
+    faults.inject_for_matching_keys(StorageOperation::Get, key, 0, 1, StorageFault::Delay(Duration::from_secs(10)));
+    let recovery_by_a_peer = async {
+        wait_a_second().await;
+        bucket.put(&commit, content).await.unwrap();
+        bucket.delete(key).await.unwrap();
+    };
+    let slow = to_bucket(slow as _);
+    let (new, ()) = tokio::join!(Process::start(&slow), recovery_by_a_peer);
+    new.check(0..3).await;
+}
