@@ -29,8 +29,10 @@ pub(crate) struct SizeAccount {
     pub(crate) failures: CatalogFailures,
     /// The value of `CatalogStore::flushed_bytes` up to which `debts` includes the new profiles.
     pub(crate) flushed_bytes: u64,
-    /// The value of `Bucket::count_pushes_in_disk_shortage` at the last check.
-    pub(crate) pushes_in_shortage: u64,
+    /// The value of `Bucket::count_bytes_pushed_in_disk_shortage` at the last check.
+    bytes_pushed_in_shortage: u64,
+    /// The size of the pushes of the current shortage, less the blocks that were written since.
+    waiting_bytes: u64,
     /// The monotonic time up to which `size` has counted its wait.
     counted_until: Duration,
     saved: Option<StoredAccount>,
@@ -62,13 +64,37 @@ impl SizeAccount {
             debts: saved.map(|saved| saved.debts).unwrap_or_default(),
             failures: CatalogFailures::default(),
             flushed_bytes: 0,
-            pushes_in_shortage: 0,
+            bytes_pushed_in_shortage: 0,
+            waiting_bytes: 0,
             counted_until: now,
             saved,
         };
         bucket.change_size_limit(size.limit());
         account.save(bucket).await;
         Some(account)
+    }
+
+    /// Applies a share of the disk to an enlarged disk. A smaller disk counts only from the next start, because some file systems report a
+    /// size that keeps changing.
+    pub(crate) fn follow_larger_disk(&mut self, bucket: &Bucket) {
+        if let Some(larger) = bucket.compute_configured_size_limit().filter(|limit| *limit > self.size.configured()) {
+            self.size = self.size.change_to(larger);
+            bucket.change_size_limit(self.size.limit());
+        }
+    }
+
+    /// Counts the blocks and the pushes since the last call. `flushed_bytes` is the value of `CatalogStore::flushed_bytes`. Returns the size
+    /// of the pushes that wait for room on the disk, or 0 if no push has arrived since the last call.
+    pub(crate) fn count_new_profiles(&mut self, flushed_bytes: u64, bucket: &Bucket) -> u64 {
+        let block_bytes = flushed_bytes - std::mem::replace(&mut self.flushed_bytes, flushed_bytes);
+        self.debts.add_new_profiles(block_bytes);
+        let all_pushed_bytes = bucket.count_bytes_pushed_in_disk_shortage();
+        let pushed_bytes = all_pushed_bytes - std::mem::replace(&mut self.bytes_pushed_in_shortage, all_pushed_bytes);
+        self.waiting_bytes = match bucket.measure_disk_shortage() {
+            Some(_) => (self.waiting_bytes + pushed_bytes).saturating_sub(block_bytes),
+            None => 0,
+        };
+        if pushed_bytes > 0 { self.waiting_bytes } else { 0 }
     }
 
     /// Adds the time since the last call to the wait of a smaller size.
@@ -132,7 +158,7 @@ mod tests {
 
     /// Starts a server with the size, lets it run for an hour, and returns the size in force and how long a smaller one has waited.
     async fn run_for_an_hour(bucket: &Bucket, bytes_max: u64) -> (u64, Option<Duration>) {
-        let bucket = bucket.clone().with_size_limit("tenants/", SizeLimit { bytes_max });
+        let bucket = bucket.clone().with_size_limit("tenants/", move || SizeLimit { bytes_max });
         let mut account = SizeAccount::open(&bucket, 5 * HOUR).await.unwrap();
         account.count_wait(6 * HOUR);
         account.save(&bucket).await;

@@ -31,14 +31,14 @@ impl Compactor {
     /// if there is no limit.
     pub(crate) async fn enforce_size_limit(&self) {
         let Some(account) = &self.size_account else { return std::future::pending().await };
-        let step_bytes = account.lock().await.size.configured().bytes_max / STEPS;
         let bucket = &self.deps.bucket;
         let clock = &self.deps.clock;
         // A block counts twice: when its files are written, and when the commit makes it a part of the history.
         let activity = || bucket.written_bytes() + self.deps.catalog.flushed_bytes();
         loop {
+            let step_bytes = account.lock().await.size.configured().bytes_max / STEPS;
             let checked_at = activity();
-            let pushes = bucket.count_pushes_in_disk_shortage();
+            let pushed_bytes = bucket.count_bytes_pushed_in_disk_shortage();
             if !self.try_to_make_room(&mut *account.lock().await).await {
                 clock.sleep(RETRY_PAUSE).await;
                 continue;
@@ -46,7 +46,8 @@ impl Compactor {
             // If the shortage has outlasted this attempt, the next push alone will not change that.
             let pause = if bucket.measure_disk_shortage().is_some() { RETRY_PAUSE } else { POLL };
             let retry_at = clock.monotonic() + pause;
-            let is_push_waiting = || bucket.count_pushes_in_disk_shortage() > pushes && clock.monotonic() >= retry_at;
+            let is_push_waiting =
+                || bucket.count_bytes_pushed_in_disk_shortage() > pushed_bytes && clock.monotonic() >= retry_at;
             while activity() - checked_at <= step_bytes && !is_push_waiting() {
                 clock.sleep(POLL).await;
             }
@@ -71,13 +72,10 @@ impl Compactor {
     /// Displaces the oldest blocks until their debts are paid.
     async fn make_room(&self, account: &mut SizeAccount) -> Result<(), CatalogError> {
         let bucket = &self.deps.bucket;
+        account.follow_larger_disk(bucket);
         let limit = account.size.limit();
         // The counter is read first, so that the measurement includes all blocks that it has counted.
-        let flushed_bytes = self.deps.catalog.flushed_bytes();
-        account.debts.add_new_profiles(flushed_bytes - account.flushed_bytes);
-        account.flushed_bytes = flushed_bytes;
-        let pushes = bucket.count_pushes_in_disk_shortage();
-        let is_push_waiting = std::mem::replace(&mut account.pushes_in_shortage, pushes) < pushes;
+        let waiting_bytes = account.count_new_profiles(self.deps.catalog.flushed_bytes(), bucket);
 
         let stored_bytes: u64 = bucket.measure_folders().await?.values().sum();
         if stored_bytes <= limit.history_bytes() && bucket.measure_disk_shortage().is_none() {
@@ -92,7 +90,7 @@ impl Compactor {
                 lasting_bytes: census.lasting_bytes,
                 excess_bytes: census.lasting_bytes.saturating_sub(limit.history_bytes()),
                 shortage: bucket.measure_disk_shortage(),
-                is_push_waiting,
+                waiting_bytes,
             });
             // A full disk counts as a reached size.
             let line = census.line_up_blocks(limit.min(SizeLimit::reached_by(census.lasting_bytes)));

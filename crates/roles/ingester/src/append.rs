@@ -78,7 +78,8 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
     if shared.stopping.is_cancelled() {
         return Err(to_status(IngesterError::ShuttingDown));
     }
-    shared.bucket.check_free_space_for_push().map_err(|error| StatusError::from_error_with_code(&error))?;
+    let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
+    shared.bucket.check_free_space_for_push(bytes).map_err(|error| StatusError::from_error_with_code(&error))?;
     let head = shared.open_tenant(&request.tenant).await.map_err(to_status)?;
     let journal = shared.journal();
     // Before writing, make sure that the tenant's catalog directs queries to this ingester. Without that entry (a mark), a query could miss
@@ -89,7 +90,6 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
         }
         _ => None,
     };
-    let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
     // Reserve memory before writing, because a profile that is in the write-ahead log can no longer be refused.
     let reservation = reserve_memory(shared, bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {
         shared.metrics.head_full_total.inc();

@@ -9,8 +9,8 @@ use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, WriteAheadLogRange};
 use flamelake_block::writer::{FinishedBlock, block_folder};
 use flamelake_catalog::{CatalogCommitOutcome, CatalogError, CatalogState, Commit};
-use flamelake_model::TenantId;
-use flamelake_object_storage::StorageError;
+use flamelake_model::{ErrorCode, HasErrorCode as _, TenantId};
+use flamelake_object_storage::RoomPurpose;
 use futures::future::try_join_all;
 use tracing::field::Empty;
 use tracing::{Instrument as _, Span, debug, info, warn};
@@ -164,6 +164,8 @@ async fn encode(
 /// Uploads the blocks. `block.json` is written last, because it marks a block as complete.
 async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[FinishedBlock]) -> Result<(), IngesterError> {
     let failed = |source| IngesterError::Upload { tenant: tenant.clone(), source };
+    let check_free_space = |bytes| shared.bucket.check_free_space_for_block(bytes, RoomPurpose::Addition);
+    check_free_space(blocks.iter().map(|block| block.meta.bytes).sum()).map_err(failed)?;
     for (at, block) in blocks.iter().enumerate() {
         let folder = block_folder(tenant, block.meta.ulid);
         let Some((description, tables)) = block.files.split_last() else { continue };
@@ -173,7 +175,9 @@ async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[Finishe
             let bytes = bytes.clone();
             async move { bucket.put(&key, bytes).await }
         };
-        if let Err(error) = try_join_all(tables.iter().map(put)).await {
+        // Other tenants are flushed at the same time, so check the space again before the block is complete.
+        let uploaded = try_join_all(tables.iter().map(put)).await;
+        if let Err(error) = uploaded.and_then(|_| check_free_space(description.1.len() as u64)) {
             discard(shared, tenant, blocks).await;
             return Err(failed(error));
         }
@@ -181,7 +185,7 @@ async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[Finishe
             // Clean up only if the upload certainly failed: either more blocks were still to be uploaded, or the storage is full. Otherwise
             // the last file may have been stored despite the error. The blocks would then be complete, and a catalog repair could add them
             // to the catalog at any time.
-            if at + 1 < blocks.len() || matches!(error, StorageError::OutOfSpace { .. }) {
+            if at + 1 < blocks.len() || error.code() == ErrorCode::ResourceExhausted {
                 discard(shared, tenant, blocks).await;
             }
             return Err(failed(error));

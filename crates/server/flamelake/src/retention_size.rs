@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::ensure;
 use flamelake_compactor::RetentionSize;
 use flamelake_config::{ByteSize, ConfigValueType as _, ConfiguredValues};
-use flamelake_object_storage::{Bucket, SizeLimit};
+use flamelake_object_storage::{Bucket, SizeLimit, StorageConfig};
 
 use crate::config::ServerSettings;
 
@@ -25,17 +25,21 @@ const DISK_PERCENT_MAX: u64 = 85;
 
 /// Returns `compactor.retention-size` in bytes, or 0 if there is no limit.
 fn resolve(settings: &ServerSettings) -> u64 {
-    match settings.compactor.retention_size {
+    to_bytes(settings.compactor.retention_size, &settings.storage)
+}
+
+fn to_bytes(size: RetentionSize, storage: &StorageConfig) -> u64 {
+    match size {
         RetentionSize::Bytes(size) => size.0,
-        RetentionSize::PercentOfDisk(percent) => measure_disk(settings).unwrap_or(0) / 100 * u64::from(percent),
+        RetentionSize::PercentOfDisk(percent) => measure_disk(storage).unwrap_or(0) / 100 * u64::from(percent),
     }
 }
 
 /// Returns the size of the disk that holds the blocks. `None` if they are in a bucket, or if the disk reports no size.
-fn measure_disk(settings: &ServerSettings) -> Option<u64> {
-    let folder = Path::new(&settings.storage.filesystem.dir);
+fn measure_disk(storage: &StorageConfig) -> Option<u64> {
+    let folder = Path::new(&storage.filesystem.dir);
     let bytes = folder.ancestors().chain([Path::new(".")]).find_map(|path| fs4::total_space(path).ok());
-    bytes.filter(|bytes| settings.storage.backend == "filesystem" && *bytes > 0)
+    bytes.filter(|bytes| storage.backend == "filesystem" && *bytes > 0)
 }
 
 /// Lowers the size limits of the write-ahead log to fit `compactor.retention-size`, unless the operator has set them.
@@ -56,12 +60,15 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &ConfiguredValues) {
 
 /// Limits the tenants' files in `bucket` to the space that the write-ahead log leaves. The settings must have passed [`derive()`].
 pub(crate) fn limit(bucket: Bucket, settings: &ServerSettings) -> Bucket {
-    let size = resolve(settings);
-    if size == 0 {
+    if resolve(settings) == 0 {
         return bucket;
     }
-    let bytes_max = size.saturating_sub(settings.journal.bytes_max.0.saturating_mul(LOG_COPIES));
-    bucket.with_size_limit("tenants/", SizeLimit { bytes_max })
+    let size = settings.compactor.retention_size;
+    let storage = settings.storage.clone();
+    let log_bytes = settings.journal.bytes_max.0.saturating_mul(LOG_COPIES);
+    bucket.with_size_limit("tenants/", move || SizeLimit {
+        bytes_max: to_bytes(size, &storage).saturating_sub(log_bytes),
+    })
 }
 
 /// Refuses a size that cannot work, and returns a warning if it does not fit the disk.
@@ -85,7 +92,7 @@ pub(crate) fn check(settings: &ServerSettings, values: &ConfiguredValues) -> any
         !values.is_explicitly_set("log.bytes-max") || settings.journal.bytes_max.0 <= size.0 / 4,
         "log.bytes-max is more than a quarter of compactor.retention-size, which includes the log: lower it, or leave it out"
     );
-    Ok(measure_disk(settings).filter(|bytes| size.0 > bytes / 100 * DISK_PERCENT_MAX).map(|bytes| {
+    Ok(measure_disk(&settings.storage).filter(|bytes| size.0 > bytes / 100 * DISK_PERCENT_MAX).map(|bytes| {
         format!(
             "compactor.retention-size is {}, but the disk has {} MiB, so it can fill up and refuse pushes: set at most \
              {DISK_PERCENT_MAX} % of the disk",

@@ -26,7 +26,7 @@ use tracing::{Instrument as _, Span};
 
 use self::arbiter::ConcurrentWriteArbiter;
 use self::local_cache::ObjectDiskCache;
-use self::size_limit::SizeLedger;
+use self::size_limit::{RoomPurpose, SizeLedger};
 use self::upload::ObjectUpload;
 use crate::disk::{Disk, DiskShortage, FreeSpaceLevel};
 use crate::error::StorageError;
@@ -255,18 +255,19 @@ impl Bucket {
         self.inner.disk.as_ref()?.measure_shortage(&self.inner.clock)
     }
 
-    /// Does what [`Self::check_free_space`] does, and counts the push if space is short. The retention by size then makes room for it.
-    pub fn check_free_space_for_push(&self) -> Result<(), StorageError> {
+    /// Does what [`Self::check_free_space`] does, and counts the push's `bytes` if space is short. The retention by size then makes room
+    /// for them.
+    pub fn check_free_space_for_push(&self, bytes: u64) -> Result<(), StorageError> {
         let Some(disk) = self.inner.disk.as_ref().filter(|_| self.measure_disk_shortage().is_some()) else {
             return Ok(());
         };
-        disk.pushes_in_shortage.fetch_add(1, Ordering::Relaxed);
+        disk.bytes_pushed_in_shortage.fetch_add(bytes, Ordering::Relaxed);
         self.check_free_space()
     }
 
-    /// Returns how many pushes have arrived while the disk was short of space, whether they were accepted or not.
-    pub fn count_pushes_in_disk_shortage(&self) -> u64 {
-        self.inner.disk.as_ref().map_or(0, |disk| disk.pushes_in_shortage.load(Ordering::Relaxed))
+    /// Returns the size of the pushes that have arrived while the disk was short of space, whether they were accepted or not.
+    pub fn count_bytes_pushed_in_disk_shortage(&self) -> u64 {
+        self.inner.disk.as_ref().map_or(0, |disk| disk.bytes_pushed_in_shortage.load(Ordering::Relaxed))
     }
 
     /// Fails if the disk has only its reserve left (`storage.filesystem.reserve-bytes`). That space is kept for flushes, deletes and
@@ -277,6 +278,13 @@ impl Bucket {
         } else {
             Ok(())
         }
+    }
+
+    /// Fails if `bytes` of a block would take the part of the disk's reserve that the catalogs and the cleanup need. Other writers use the
+    /// disk too, so call this again before the last file of a block.
+    pub fn check_free_space_for_block(&self, bytes: u64, purpose: RoomPurpose) -> Result<(), StorageError> {
+        let has_room = self.inner.disk.as_ref().is_none_or(|disk| disk.has_room_for_block(bytes, purpose));
+        if has_room { Ok(()) } else { Err(StorageError::OnlyReserveLeft) }
     }
 
     pub(crate) fn arbiter(&self) -> Option<Arc<dyn ConcurrentWriteArbiter>> {

@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use flamelake_runtime::clock::SharedClock;
 
+use crate::RoomPurpose;
+
 /// Limits the disk space that is kept free to the disk's size divided by this number, so that a small volume stays usable. For example, a
 /// 10 GiB disk keeps at most 0.5 GiB free.
 const RESERVE_SHARE: u64 = 20;
@@ -15,6 +17,10 @@ const RESERVE_SHARE: u64 = 20;
 const PLENTY_BYTES: u64 = 4 << 30;
 /// How long a measurement of the free disk space is reused if it found plenty of space. This matters because every push checks the space.
 const PLENTY_FOR_MS: u64 = 1000;
+/// Every block leaves `1 / CATALOG_SHARE` of the reserve free. A disk on which no catalog can be written cannot be cleaned up.
+const CATALOG_SHARE: u64 = 16;
+/// A block that adds profiles leaves `1 / CLEANUP_SHARE` of the reserve free, for the catalogs and for the rewrites that free space.
+const CLEANUP_SHARE: u64 = 2;
 
 /// How much free space a bucket has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,8 +71,8 @@ pub(crate) struct Disk {
     reserve_bytes_max: u64,
     /// Until when, in monotonic milliseconds, the last measurement is reused.
     has_plenty_until_ms: AtomicU64,
-    /// How many pushes have arrived during a shortage.
-    pub(crate) pushes_in_shortage: AtomicU64,
+    /// The size of the pushes that have arrived during a shortage.
+    pub(crate) bytes_pushed_in_shortage: AtomicU64,
 }
 
 impl Disk {
@@ -75,7 +81,7 @@ impl Disk {
             folder,
             reserve_bytes_max,
             has_plenty_until_ms: AtomicU64::new(0),
-            pushes_in_shortage: AtomicU64::new(0),
+            bytes_pushed_in_shortage: AtomicU64::new(0),
         }
     }
 
@@ -93,6 +99,18 @@ impl Disk {
             self.has_plenty_until_ms.store(now_ms + PLENTY_FOR_MS, Ordering::Relaxed);
         }
         find_shortage(available, size, self.reserve_bytes_max)
+    }
+
+    /// Whether `bytes` of a block fit without taking the part of the reserve that blocks must leave.
+    pub(crate) fn has_room_for_block(&self, bytes: u64, purpose: RoomPurpose) -> bool {
+        let Ok(stats) = fs4::statvfs(&self.folder) else { return true };
+        let left_bytes = stats.available_space().saturating_sub(bytes);
+        let share = match purpose {
+            RoomPurpose::Addition => CLEANUP_SHARE,
+            RoomPurpose::Replacement => CATALOG_SHARE,
+        };
+        find_shortage(left_bytes, stats.total_space(), self.reserve_bytes_max)
+            .is_none_or(|shortage| left_bytes >= shortage.reserve_bytes / share)
     }
 }
 

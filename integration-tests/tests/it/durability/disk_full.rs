@@ -29,6 +29,14 @@ pub(crate) fn fill_disk(server: &Server, name: &str) -> anyhow::Result<PathBuf> 
     Ok(path)
 }
 
+/// Like [`fill_disk`], but leaves `free_bytes` free.
+pub(crate) fn fill_disk_except(server: &Server, name: &str, free_bytes: u64) -> anyhow::Result<PathBuf> {
+    let path = fill_disk(server, name)?;
+    let file = File::options().write(true).open(&path)?;
+    file.set_len(file.metadata()?.len() - free_bytes)?;
+    Ok(path)
+}
+
 /// Pushes until a push is rejected with an error that says to free space.
 async fn push_until_rejected(server: &Server) -> anyhow::Result<()> {
     let labels = [("__name__", "process_cpu"), ("service_name", "filler")];
@@ -190,5 +198,49 @@ async fn with_a_retention_by_size_pushes_go_on_and_the_newest_stay() -> anyhow::
     let last_gone_ms = times_ns[times_ns.len() - kept - 1] / 1_000_000;
     let older = sum_of(TimeRange { end_ms: last_gone_ms + 1, ..TimeRange::around_now() }).await?;
     ensure!(older == 0.0, "older profiles are kept instead of the newest");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_flush_leaves_room_for_the_hourly_sums_that_free_the_disk() -> anyhow::Result<()> {
+    const DAY_NS: i64 = 86_400_000_000_000;
+    let flags = [
+        "validation.reject-older-than=0",
+        "findings.enabled=false",
+        "hourly-retention-period=400d",
+        "catalog.upgrade-delay=0s",
+        "compactor.compaction-interval=1h",
+        "compactor.cleanup-interval=200ms",
+    ];
+    // The reserve is 400 KiB.
+    let options = ServerOptions::new().high_rate_limits().flags(flags);
+    let Some(mut server) = Server::start_on_tmpfs(options, "8000k").await? else { return Ok(()) };
+    push_cpu(&server.client(), "old", "main;work 1", now_ns() - 10 * DAY_NS).await?;
+    server.flush().await?;
+    let block_bytes = async |server: &Server, seed| {
+        let measure = || {
+            let files = list_files(&server.data_folder().join("tenants/anonymous/blocks"))?;
+            files.iter().map(|file| Ok(file.metadata()?.len().next_multiple_of(4096))).sum::<anyhow::Result<u64>>()
+        };
+        let before = measure()?;
+        push_cpu(&server.client(), "shop", &random_stacks(seed, 1000), now_ns()).await?;
+        server.flush().await?;
+        anyhow::Ok(measure()? - before)
+    };
+    let bytes = block_bytes(&server, 1).await?;
+
+    // The next block would fit, and leave two pages.
+    push_cpu(&server.client(), "shop", &random_stacks(2, 1000), now_ns()).await?;
+    fill_disk_except(&server, "ballast", bytes + 8192)?;
+    ensure!(server.flush().await.is_err(), "the block has taken the rest of the reserve");
+    server.kill()?;
+    server.set_flags(&["retention-period=2d".to_owned()]);
+    server.launch().await?;
+    let has_sums = || {
+        let files = list_files(&server.data_folder().join("tenants/anonymous/catalog")).unwrap_or_default();
+        files.iter().any(|file| fs::read_to_string(file).is_ok_and(|commit| commit.contains("is_hourly")))
+    };
+    wait_until("the commit of the hourly sums", async || Ok(has_sums())).await?;
+    ensure!(query_cpu_sum(&server.client(), r#"{service_name="shop"}"#, TimeRange::around_now()).await? == 2000.0);
     Ok(())
 }

@@ -10,7 +10,7 @@ use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_cp
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 
-use crate::durability::disk_full::fill_disk;
+use crate::durability::disk_full::{fill_disk, fill_disk_except};
 use crate::durability::retries_elsewhere::options_for_old_profiles;
 use crate::operations::backup::{expect_refusal, folder, run};
 use crate::operations::delete::delete;
@@ -291,8 +291,7 @@ async fn start_on_small_disk() -> anyhow::Result<Option<Server>> {
 #[tokio::test]
 async fn on_a_disk_that_other_files_fill_new_profiles_displace_old_ones() -> anyhow::Result<()> {
     let Some(server) = start_on_small_disk().await? else { return Ok(()) };
-    let other = std::fs::File::options().write(true).open(fill_disk(&server, "other")?)?;
-    other.set_len(other.metadata()?.len() - (200 << 10))?;
+    fill_disk_except(&server, "other", 200 << 10)?;
     ensure!(count_after_cleanup(&server).await? == 2 * DAYS, "history was destroyed without a push");
 
     for _ in 0..2 * DAYS {
@@ -324,6 +323,42 @@ async fn a_program_that_takes_each_free_byte_does_not_get_the_history() -> anyho
     }
     let lost = 2 * DAYS + accepted - count_after_cleanup(&server).await?;
     ensure!((1..=accepted + 2 * DAYS / 10 + 1).contains(&lost), "{accepted} new profiles have displaced {lost}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_mistyped_reserve_costs_no_more_than_was_pushed() -> anyhow::Result<()> {
+    // With the typo, the reserve is 819 KiB. Pushes are then accepted in a shortage, or refused.
+    for free_kib in [1000, 700] {
+        let Some(mut server) = start_on_small_disk().await? else { return Ok(()) };
+        restart_with(&mut server, &["storage.filesystem.reserve-bytes=256MiB"]).await?;
+        fill_disk_except(&server, "other", free_kib << 10)?;
+        for _ in 0..3 {
+            let pushed = push_cpu(&server.tenant("globex"), "tiny", "main;work 1", now_ns()).await;
+            ensure!(pushed.is_ok() || free_kib < 819, "{pushed:?}");
+            wait_for_cleanup(&server.client()).await?;
+        }
+        restart_with(&mut server, &[]).await?;
+        let count = count_after_cleanup(&server).await?;
+        ensure!(count >= 2 * DAYS - 1, "{count} profiles are left with {free_kib} KiB free");
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_share_of_the_disk_grows_with_the_disk() -> anyhow::Result<()> {
+    let options = options().flags(["compactor.retention-size=50%", "log.bytes-max=1MiB"]);
+    let Some(server) = Server::start_on_tmpfs(options, "10m").await? else { return Ok(()) };
+    push_history(&server).await?;
+    let before = count_after_cleanup(&server).await?;
+    ensure!(before < 2 * DAYS, "the server is not full");
+
+    let mut mount = std::process::Command::new("mount");
+    ensure!(mount.args(["-o", "remount,size=40m"]).arg(server.data_folder()).status()?.success());
+    for _ in 0..DAYS {
+        push_day(&server, "globex", 0).await?;
+    }
+    ensure!(count_after_cleanup(&server).await? == before + DAYS, "new profiles still displace old ones");
     Ok(())
 }
 

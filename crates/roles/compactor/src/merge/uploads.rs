@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flamelake_block::writer::{FinishedBlock, UploadPart};
 use flamelake_model::{ErrorCode, HasErrorCode as _};
-use flamelake_object_storage::{Bucket, ObjectUpload, StorageError};
+use flamelake_object_storage::{Bucket, ObjectUpload, RoomPurpose, StorageError};
 use tracing::warn;
 
 use crate::error::MergeError;
@@ -28,6 +28,7 @@ impl Uploads {
         for UploadPart { file_name: file, bytes: part } in parts {
             let key = format!("{}{file}", self.folder);
             let failed = |source| MergeError::Upload { key: key.clone(), source };
+            self.check_free_space(&key, &part)?;
             if !self.begun.contains_key(&file) {
                 let upload = self.bucket.start_upload(&key).await.map_err(failed)?;
                 self.begun.insert(file.clone(), upload);
@@ -62,6 +63,7 @@ impl Uploads {
     async fn store_rest(&mut self, block: &FinishedBlock) -> Result<(), MergeError> {
         for (file, rest) in &block.files {
             let key = format!("{}{file}", self.folder);
+            self.check_free_space(&key, rest)?;
             let done: Result<(), StorageError> = match self.begun.remove(file) {
                 None => self.bucket.put(&key, rest.clone()).await,
                 Some(mut upload) => match upload.write(rest.clone()).await {
@@ -75,6 +77,11 @@ impl Uploads {
             done.map_err(|source| MergeError::Upload { key, source })?;
         }
         Ok(())
+    }
+
+    fn check_free_space(&self, key: &str, bytes: &[u8]) -> Result<(), MergeError> {
+        let checked = self.bucket.check_free_space_for_block(bytes.len() as u64, RoomPurpose::Replacement);
+        checked.map_err(|source| MergeError::Upload { key: key.to_owned(), source })
     }
 
     /// Aborts the unfinished uploads.

@@ -23,8 +23,8 @@ pub(crate) struct Pressure {
     /// The part of it that is beyond the history which the size in force allows.
     pub(crate) excess_bytes: u64,
     pub(crate) shortage: Option<DiskShortage>,
-    /// Whether a push has arrived during the shortage.
-    pub(crate) is_push_waiting: bool,
+    /// The size of the pushes that have arrived during the shortage, and are not in blocks.
+    pub(crate) waiting_bytes: u64,
 }
 
 /// The room that old profiles must make now.
@@ -73,11 +73,13 @@ impl Debts {
     }
 
     /// Returns how much may be displaced to end the shortage. A push needs room in the log before it is in a block, so it gets an advance.
+    /// That is never more than was pushed, because the shortage may be the result of a mistyped reserve.
     fn allow_for_disk(self, shortage: DiskShortage, pressure: Pressure) -> u64 {
-        let advance_bytes = (pressure.lasting_bytes / ADVANCE_SHARE).min(shortage.enough_bytes());
+        let advance_bytes =
+            (pressure.lasting_bytes / ADVANCE_SHARE).min(shortage.enough_bytes()).min(pressure.waiting_bytes);
         let with_advance = at_least_zero(self.disk_bytes.saturating_add_unsigned(advance_bytes));
         let lets_pushes_in = shortage.available_bytes + with_advance > shortage.reserve_bytes;
-        if pressure.is_push_waiting && lets_pushes_in { with_advance } else { at_least_zero(self.disk_bytes) }
+        if lets_pushes_in { with_advance } else { at_least_zero(self.disk_bytes) }
     }
 
     /// Records that displaced blocks have freed `bytes`.
@@ -108,7 +110,7 @@ mod tests {
     fn on_disk(lasting_bytes: u64, available_bytes: u64) -> Pressure {
         let shortage = DiskShortage { available_bytes, reserve_bytes: RESERVE_BYTES };
         let shortage = (shortage.missing_bytes() > 0).then_some(shortage);
-        Pressure { lasting_bytes, excess_bytes: 0, shortage, is_push_waiting: true }
+        Pressure { lasting_bytes, excess_bytes: 0, shortage, waiting_bytes: u64::MAX }
     }
 
     #[test]
@@ -138,7 +140,17 @@ mod tests {
         assert_eq!(due(on_disk(5000, 20)), Demand { bytes: 80, cause: Cause::Disk });
         assert_eq!(due(on_disk(400, 20)).bytes, 40, "a tenth of the history");
         assert_eq!(due(on_disk(200, 20)).bytes, 0, "a tenth would not be enough");
-        assert_eq!(due(Pressure { is_push_waiting: false, ..on_disk(5000, 20) }).bytes, 0);
+        assert_eq!(due(Pressure { waiting_bytes: 0, ..on_disk(5000, 20) }).bytes, 0);
+    }
+
+    #[test]
+    fn an_advance_is_no_larger_than_what_was_pushed() {
+        let due = |waiting_bytes, available_bytes| {
+            Debts::default().settle(Pressure { waiting_bytes, ..on_disk(5000, available_bytes) }).bytes
+        };
+        assert_eq!(due(3, 70), 3);
+        assert_eq!(due(3, 20), 0, "pushes would still be refused");
+        assert_eq!(due(35, 20), 35);
     }
 
     proptest! {

@@ -4,6 +4,7 @@
 //! Only the first measurement lists all objects. Later ones list just the folders in which this process has written or deleted something.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -78,10 +79,20 @@ impl Drop for RoomClaim {
     }
 }
 
+/// Computes the configured limit, which may be a share of a disk that can grow.
+struct ConfiguredLimit(Box<dyn Fn() -> SizeLimit + Send + Sync>);
+
+impl fmt::Debug for ConfiguredLimit {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ConfiguredLimit").finish_non_exhaustive()
+    }
+}
+
 /// What this process knows about the size of the limited objects.
 #[derive(Debug)]
 pub(super) struct SizeLedger {
     root: &'static str,
+    configured: ConfiguredLimit,
     limit: Mutex<SizeLimit>,
     /// The last measurement, or `None` if the next one must list everything. The lock lets only one measurement or claim run at a time.
     measured: tokio::sync::Mutex<Option<BytesByFolder>>,
@@ -91,10 +102,15 @@ pub(super) struct SizeLedger {
 
 impl Bucket {
     /// Limits the size of the objects below the folder `root`. Writes are not refused: a writer asks with [`Self::claim_room`] first.
-    pub fn with_size_limit(self, root: &'static str, limit: SizeLimit) -> Self {
+    pub fn with_size_limit(
+        self,
+        root: &'static str,
+        configured: impl Fn() -> SizeLimit + Send + Sync + 'static,
+    ) -> Self {
         let ledger = SizeLedger {
             root,
-            limit: Mutex::new(limit),
+            limit: Mutex::new(configured()),
+            configured: ConfiguredLimit(Box::new(configured)),
             measured: tokio::sync::Mutex::default(),
             changed_folders: Mutex::default(),
             claimed_bytes: AtomicU64::default(),
@@ -105,6 +121,11 @@ impl Bucket {
     /// Returns the size limit, if there is one.
     pub fn size_limit(&self) -> Option<SizeLimit> {
         self.inner.sizes.as_ref().map(|ledger| *ledger.limit.lock())
+    }
+
+    /// Computes the configured size limit again, if there is one. It does not change the limit that applies.
+    pub fn compute_configured_size_limit(&self) -> Option<SizeLimit> {
+        self.inner.sizes.as_ref().map(|ledger| (ledger.configured.0)())
     }
 
     /// Replaces the size limit of this bucket and its clones. A bucket without a limit stays without one.
@@ -197,7 +218,7 @@ mod tests {
     async fn only_changed_folders_are_listed_again() {
         let other_process = Bucket::in_memory();
         other_process.put("t/a/1", "x".into()).await.unwrap();
-        let bucket = other_process.clone().with_size_limit("t/", SizeLimit { bytes_max: 100 * PAGE });
+        let bucket = other_process.clone().with_size_limit("t/", || SizeLimit { bytes_max: 100 * PAGE });
         assert_eq!(measure(&bucket).await, PAGE);
 
         other_process.put("t/a/2", "x".into()).await.unwrap();
@@ -219,7 +240,7 @@ mod tests {
 
     #[tokio::test]
     async fn claims_share_the_free_room_and_additions_leave_some_for_merges() {
-        let bucket = Bucket::in_memory().with_size_limit("t/", SizeLimit { bytes_max: 100 * PAGE });
+        let bucket = Bucket::in_memory().with_size_limit("t/", || SizeLimit { bytes_max: 100 * PAGE });
         bucket.put("t/a/1", vec![0; 90 * PAGE as usize].into()).await.unwrap();
         let upload = bucket.claim_room(4 * PAGE, RoomPurpose::Addition).await.unwrap();
         let refusal = bucket.claim_room(2 * PAGE, RoomPurpose::Addition).await.unwrap_err();
