@@ -17,6 +17,7 @@ mod sums;
 mod ahead;
 mod samples_ahead;
 mod salvage;
+mod lost_meta;
 mod unknown;
 
 use std::ops::Range;
@@ -34,10 +35,11 @@ pub use self::ahead::{PartitionDataToRead, PrefetchedBuffers, READ_AHEAD_BYTES_M
 use self::cached_samples::SampleCache;
 use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
+pub use self::lost_meta::derive_block_meta;
 use self::piece_cache::PieceCache;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
-use self::salvage::Salvage;
 pub use self::salvage::SalvageLevel;
+use self::salvage::{Salvage, SalvagedSymbols};
 use self::samples::{Piece, Samples, batches, column_names, piece_positions, pieces};
 pub use self::samples_ahead::{SampleFetchPlan, SelectedSeriesInPartition};
 use self::symbols::{BlockSymbols, FunctionTree, LocationTable};
@@ -139,6 +141,8 @@ struct PartitionCache {
     functions: OnceCell<Arc<BlockSymbols>>,
     frames: OnceCell<Arc<BlockSymbols>>,
     locations: OnceCell<Arc<BlockSymbols>>,
+    /// The symbols that a salvaging reader has made in place of damaged ones.
+    salvaged: OnceCell<SalvagedSymbols>,
     samples: SampleCache,
     rollups: OnceCell<Rollups>,
     /// The cached stacks and values of the partition's rollups (precomputed sums of samples over time).
@@ -311,9 +315,10 @@ impl BlockReader {
         detail: SymbolDetailLevel,
     ) -> Result<Arc<dyn SymbolSource>, ReadError> {
         let kept = self.kept(partition_number)?;
-        if self.salvage.as_ref().is_some_and(|salvage| salvage.has_only_names(partition_number)) {
-            let symbols = BlockSymbols::from_names(Box::pin(self.trees(partition_number)).await?);
-            return Ok(Arc::new(symbols) as Arc<dyn SymbolSource>);
+        if let Some(salvage) = &self.salvage
+            && let Some(salvaged) = Box::pin(self.salvage_symbols(salvage, partition_number)).await?
+        {
+            return Ok(Arc::clone(&salvaged.symbols));
         }
         if let Some(more) = kept.locations.get() {
             return Ok(Arc::clone(more) as Arc<dyn SymbolSource>);

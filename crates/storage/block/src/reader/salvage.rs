@@ -2,14 +2,16 @@
 //!
 //! A salvaging reader leaves out the partitions and profiles that depend on damaged bytes. Every byte that it does use is verified as usual.
 
+use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
 use flamelake_model::rows::{OptionalSampleColumns, SampleBatch};
 use flamelake_runtime::boxed;
-use flamelake_symbols::SymbolDetailLevel;
+use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable};
 
 use super::samples::{Piece, batches, column_names};
+use super::symbols::{BlockSymbols, FunctionTree};
 use super::table_reader::TableReader;
 use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
 use crate::table::Table;
@@ -37,16 +39,41 @@ pub(super) struct Salvage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PartitionHealth {
     Intact,
+    /// The tree of function names is damaged. It can be derived from the other symbols, so no data is lost.
+    LocationsOnly,
     /// The symbols are damaged, except for the tree of function names.
     NamesOnly,
     Lost,
 }
 
-impl Salvage {
-    pub(super) fn has_only_names(&self, part: u16) -> bool {
-        self.partitions.get(usize::from(part)) == Some(&PartitionHealth::NamesOnly)
-    }
+/// Complete symbols that were made of the intact part of a partition's symbols.
+pub(super) struct SalvagedSymbols {
+    pub(super) symbols: Arc<dyn SymbolSource>,
+    /// The id in `symbols` of each stored stack.
+    new_stacks: Vec<u32>,
+}
 
+impl fmt::Debug for SalvagedSymbols {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SalvagedSymbols").field("stacks", &self.new_stacks.len()).finish_non_exhaustive()
+    }
+}
+
+impl SalvagedSymbols {
+    fn renumber(&self, stacks: &[u32]) -> Vec<u32> {
+        stacks.iter().map(|stack| self.new_stacks[*stack as usize]).collect()
+    }
+}
+
+/// Returns whether a read has succeeded. Fails if it could succeed in another attempt.
+fn was_read<T>(read: Result<T, ReadError>) -> Result<bool, ReadError> {
+    match read {
+        Err(error) if error.is_missing_or_damaged() => Ok(false),
+        read => read.map(|_| true),
+    }
+}
+
+impl Salvage {
     /// Divides profiles into those whose `columns` are intact, and the others. `first_row` is the partition's first row in `table`.
     fn divide<'a>(
         &self,
@@ -104,18 +131,52 @@ impl BlockReader {
     async fn examine_partition(&self, part: u16, level: SalvageLevel) -> Result<PartitionHealth, ReadError> {
         let read_essentials = async {
             self.table(Table::Samples).await?;
-            self.index(part).await?;
-            self.trees(part).await
+            self.index(part).await
         };
-        match Box::pin(read_essentials).await {
-            Err(error) if error.is_missing_or_damaged() => return Ok(PartitionHealth::Lost),
-            read => read?,
+        if !was_read(Box::pin(read_essentials).await)? {
+            return Ok(PartitionHealth::Lost);
+        }
+        let has_names = was_read(Box::pin(self.trees(part)).await)?;
+        let has_locations = was_read(Box::pin(self.decode_without_function_tree(part)).await)?;
+        Ok(match (has_names, has_locations) {
+            (true, true) => PartitionHealth::Intact,
+            (false, true) => PartitionHealth::LocationsOnly,
+            (true, false) if level == SalvageLevel::FlameGraph => PartitionHealth::NamesOnly,
+            (_, false) => PartitionHealth::Lost,
+        })
+    }
+
+    async fn decode_without_function_tree(&self, part: u16) -> Result<BlockSymbols, ReadError> {
+        let locations = self.decode_location_table(part, SymbolDetailLevel::Locations).await?;
+        let rows = [self.rows(part, Table::Functions)?];
+        let functions = self.table(Table::Functions).await?.read(&["name"], &rows).await?;
+        let names = FunctionTree::decode_names(&functions, &locations)?;
+        Ok(BlockSymbols::new(Arc::new(names), Some(locations)))
+    }
+
+    /// Returns what replaces the symbols of a partition, or `None` if they are not partly damaged.
+    pub(super) async fn salvage_symbols(
+        &self,
+        salvage: &Salvage,
+        part: u16,
+    ) -> Result<Option<&SalvagedSymbols>, ReadError> {
+        let cell = &self.kept(part)?.salvaged;
+        let from_names = || async {
+            let tree = self.trees(part).await?;
+            let symbols = Arc::new(BlockSymbols::from_names(tree));
+            Ok(SalvagedSymbols { symbols, new_stacks: tree.stack_nodes().to_vec() })
         };
-        match Box::pin(self.decode_location_table(part, SymbolDetailLevel::Locations)).await {
-            Ok(_) => Ok(PartitionHealth::Intact),
-            Err(error) if !error.is_missing_or_damaged() => Err(error),
-            Err(_) if level == SalvageLevel::FlameGraph => Ok(PartitionHealth::NamesOnly),
-            Err(_) => Ok(PartitionHealth::Lost),
+        let from_locations = || async {
+            // A symbol table builds the tree of function names from the stacks that it is given.
+            let stored = self.decode_without_function_tree(part).await?;
+            let mut table = SymbolTable::new();
+            let new_stacks = table.import_stacks_and_map_ids(&stored);
+            Ok(SalvagedSymbols { symbols: Arc::new(table.snapshot()), new_stacks })
+        };
+        match salvage.partitions.get(usize::from(part)) {
+            Some(PartitionHealth::NamesOnly) => cell.get_or_try_init(from_names).await.map(Some),
+            Some(PartitionHealth::LocationsOnly) => cell.get_or_try_init(from_locations).await.map(Some),
+            _ => Ok(None),
         }
     }
 
@@ -138,10 +199,9 @@ impl BlockReader {
             SalvageLevel::FlameGraph => salvage.divide(table, rows.start, &damaged, without_ids)?.0,
         };
 
-        // In symbols that have only names, the stacks are the nodes of the function tree.
-        let tree = if salvage.has_only_names(part) { Some(Arc::clone(self.trees(part).await?)) } else { None };
-        let mut renumber = |batch: SampleBatch<'_>| match &tree {
-            Some(tree) => sink(SampleBatch { stacks: &tree.find_nodes(batch.stacks), ..batch }),
+        let salvaged = self.salvage_symbols(salvage, part).await?;
+        let mut renumber = |batch: SampleBatch<'_>| match salvaged {
+            Some(salvaged) => sink(SampleBatch { stacks: &salvaged.renumber(batch.stacks), ..batch }),
             None => sink(batch),
         };
         let index = self.index(part).await?;

@@ -144,13 +144,22 @@ impl FunctionTree {
         Ok(Self { stack_nodes, trie, function_names })
     }
 
+    /// Decodes only the column `functions(name)`. The tree has just its root, in which all stacks of `locations` end.
+    pub(super) fn decode_names(functions: &Columns<'_>, locations: &LocationTable) -> Result<Self, ReadError> {
+        let (names, function_names) = names(functions)?;
+        let name_ends = names.ends.into_iter().map(|end| end as usize).collect();
+        let trie = CallTrie::from_preorder(vec![0], vec![0], names.text, name_ends);
+        let trie = Arc::new(trie.ok_or_else(|| functions.damaged(NO_ROOT))?);
+        Ok(Self { stack_nodes: vec![0; locations.stack_parents.len()], trie, function_names })
+    }
+
     pub(super) fn stack_count(&self) -> u32 {
         self.stack_nodes.len() as u32
     }
 
-    /// Returns the node in which each of the stacks ends.
-    pub(super) fn find_nodes(&self, stacks: &[u32]) -> Vec<u32> {
-        stacks.iter().map(|stack| self.stack_nodes[*stack as usize]).collect()
+    /// Returns the node in which each stack ends.
+    pub(super) fn stack_nodes(&self) -> &[u32] {
+        &self.stack_nodes
     }
 
     pub(super) fn memory_bytes(&self) -> usize {

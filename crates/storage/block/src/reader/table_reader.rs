@@ -286,7 +286,7 @@ fn decode(bytes: FetchedBytes, metadata: ArrowReaderMetadata, plan: Plan) -> Res
 }
 
 /// Runs Parquet code and turns a panic into an error. The library can panic on a malformed footer, which counts as damage too.
-fn catch_panic<T>(act: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, String> {
+pub(super) fn catch_panic<T>(act: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, String> {
     match catch_unwind(AssertUnwindSafe(act)) {
         Ok(result) => result.map_err(|error| error.to_string()),
         Err(panic) => Err(format!("the Parquet decoder panicked: {}", panic_text(&*panic))),
