@@ -146,6 +146,11 @@ pub(crate) async fn put(
     Ok(bucket.put(key, content).await?)
 }
 
+pub(crate) async fn delete_folder(bucket: &Bucket, folder: &str) -> anyhow::Result<()> {
+    let keys = Vec::from_iter(bucket.list(folder).await?.into_iter().map(|file| file.key));
+    Ok(bucket.delete_all(&keys).await?)
+}
+
 /// Whether `error` says that an object does not exist, for example because it was deleted after it was listed.
 pub(crate) fn is_not_found(error: &anyhow::Error) -> bool {
     let storage_error = match error.downcast_ref() {

@@ -18,6 +18,7 @@ mod tenant;
 mod transfer;
 mod checkpoint;
 mod additions;
+mod divided_pushes;
 mod repair;
 mod damaged;
 mod salvage;

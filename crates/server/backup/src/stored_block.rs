@@ -6,11 +6,11 @@ use flamelake_block::meta::{
 };
 use flamelake_block::writer::block_folder;
 use flamelake_model::TenantId;
-use flamelake_object_storage::Bucket;
+use flamelake_object_storage::{Bucket, RoomPurpose};
 use serde_json::{Map, Value, json};
 
 use crate::ProgressReporter;
-use crate::objects::{DamagedObject, Digest, ExpectedContent, SourceObject, put};
+use crate::objects::{DamagedObject, Digest, ExpectedContent, SourceObject, delete_folder, put};
 
 /// A block in a bucket, with its whole `block.json`.
 #[derive(Clone, Debug)]
@@ -28,6 +28,14 @@ pub(crate) struct BlockAddress<'a> {
     pub(crate) bucket: &'a Bucket,
     pub(crate) tenant: &'a TenantId,
     pub(crate) id: Ulid,
+}
+
+impl BlockAddress<'_> {
+    /// Deletes the files of a block that is not live. `block.json` goes first, so that the rest never looks complete.
+    pub(crate) async fn discard(self) -> anyhow::Result<()> {
+        self.bucket.delete(&block_json_key(self.tenant, self.id)).await?;
+        delete_folder(self.bucket, &block_folder(self.tenant, self.id)).await
+    }
 }
 
 impl StoredBlock {
@@ -67,6 +75,25 @@ impl StoredBlock {
         Ok(())
     }
 
+    /// Copies all files but `block.json` to a new block in a storage, without using up the reserve of its disk. After an error, the caller
+    /// must [discard](BlockAddress::discard) the block.
+    pub(crate) async fn upload_tables(
+        &self,
+        address: BlockAddress<'_>,
+        purpose: RoomPurpose,
+        report: ProgressReporter<'_>,
+    ) -> anyhow::Result<()> {
+        let BlockAddress { bucket, tenant, id } = address;
+        bucket.check_free_space_for_block(self.meta.bytes, purpose)?;
+        self.copy_tables(bucket, &block_folder(tenant, id), report).await?;
+        Ok(bucket.check_free_space_for_block(self.description.len() as u64, purpose)?)
+    }
+
+    /// Returns this block with the shard of `other`, which must include all its services. Nothing is written.
+    pub(crate) fn to_shard_of(&self, address: BlockAddress<'_>, other: &BlockMeta) -> anyhow::Result<Self> {
+        self.relabel(address, [("shard", json!(other.shard)), ("version", json!(self.meta.version.max(other.version)))])
+    }
+
     /// Returns this block with new metadata for storing it at `address`. The metadata makes it look like a block that an ingester has
     /// flushed from the log segments in `range`. Nothing is written.
     pub(crate) fn to_flush(&self, address: BlockAddress<'_>, range: WriteAheadLogRange) -> anyhow::Result<Self> {
@@ -80,6 +107,8 @@ impl StoredBlock {
             ("sources", json!([original.ulid])),
             ("level", json!(original.level)),
             ("shard", json!(original.shard)),
+            // Earlier versions cannot express every shard and log range.
+            ("version", json!(self.meta.version.max(original.version))),
         ];
         self.relabel(address, changes)
     }

@@ -9,6 +9,7 @@ use flamelake_object_storage::{DISK_PAGE_BYTES, StorageError};
 use flamelake_runtime::boxed;
 use futures::stream::{self, StreamExt, TryStreamExt};
 
+use crate::ranges::share_rows;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
 /// Maximum number of `block.json` files that are read concurrently.
@@ -109,6 +110,22 @@ impl CatalogStore {
     ) -> Result<BTreeSet<Ulid>, CatalogError> {
         let inventory = self.take_inventory(tenant).await?;
         Ok(state.blocks.values().filter(|meta| !inventory.is_complete(meta)).map(|meta| meta.ulid).collect())
+    }
+
+    /// Returns the stored blocks that are not live and share rows with `block`, newest first. These are mostly the blocks from which it was
+    /// merged or rewritten. They may also hold other rows, including deleted ones.
+    #[boxed]
+    pub async fn list_other_copies(
+        &self,
+        tenant: &TenantId,
+        block: &BlockMeta,
+    ) -> Result<Vec<Arc<BlockMeta>>, CatalogError> {
+        let inventory = self.take_inventory(tenant).await?;
+        let state = self.load(tenant).await?;
+        let others = inventory.blocks().filter(|other| !state.blocks.contains_key(other)).collect();
+        let metas = self.read_metas(tenant, others).await?;
+        let is_copy = |other: &&Arc<BlockMeta>| other.ulid != block.ulid && share_rows(other, block);
+        Ok(metas.values().rev().filter_map(StoredMeta::read).filter(is_copy).cloned().collect())
     }
 
     /// Lists all block files of a tenant.

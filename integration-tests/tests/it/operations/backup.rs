@@ -4,6 +4,8 @@ mod snapshots;
 mod counts;
 mod outcomes;
 pub(crate) mod damage;
+mod every_file;
+pub(crate) mod divided_pushes;
 mod room;
 mod uploads;
 mod rehearsal;
@@ -81,7 +83,7 @@ async fn push(server: &Server, tenant: &str, service: &str, value: u32) -> anyho
 }
 
 /// Deletes profiles, and waits until no query shows them.
-async fn delete_now(client: &Client, selector: &str) -> anyhow::Result<String> {
+pub(crate) async fn delete_now(client: &Client, selector: &str) -> anyhow::Result<String> {
     let id = delete(client, selector).await?;
     let path = format!("/api/v1/delete/{id}");
     wait_until("the rewrite", async || Ok(client.get_text(&path).await?.contains("rewritten_at_ms"))).await?;

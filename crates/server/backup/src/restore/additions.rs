@@ -7,21 +7,24 @@
 //! - The servers' regular cleanup of uncommitted blocks also cleans up after an interrupted restore.
 //! - Earlier delete requests leave the rows alone, because each applies only to the log positions that existed when it began.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use anyhow::{anyhow, bail, ensure};
 use flamelake_admin::RestoreBillingExempter;
 use flamelake_block::meta::{BlockMeta, Ulid, WriteAheadLogRange};
-use flamelake_block::writer::block_folder;
 use flamelake_catalog::delete_objects::{
     DELETE_REQUEST_FILE_NAME, DELETION_APPLIED_FILE_NAME, LogPositionsAtDeleteStart,
 };
 use flamelake_catalog::{BACKUP_RESTORE_LOG_NAME_PREFIX, CatalogCommitOutcome, Commit};
+use flamelake_object_storage::RoomPurpose;
 use futures::stream::{self, StreamExt as _};
 
 use super::census::{Census, is_near};
+use super::comparison::Comparison;
 use super::deletes::{delete_key, parse_delete_key};
+use super::divided_pushes::Guests;
 use super::plan::Scope;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
@@ -32,10 +35,18 @@ use crate::stored_block::{BlockAddress, StoredBlock, block_json_key};
 
 const RIVAL: &str = "another restore of this tenant is running: run the command again when it has ended";
 
+/// A block with rows that the target lacks.
+#[derive(Debug)]
+pub(super) struct MissingRows {
+    pub(super) block: LocatedBlock,
+    /// The target's block that has the other series of the same pushes, if there are any.
+    host: Option<Arc<BlockMeta>>,
+}
+
 /// A block whose Parquet files have been copied to the storage, but whose `block.json` has not been written yet.
 #[derive(Debug)]
 struct Upload {
-    source: LocatedBlock,
+    source: MissingRows,
     stored: StoredBlock,
     id: Ulid,
 }
@@ -67,6 +78,7 @@ impl Transfer<'_> {
         }
         self.commit_missing_rows(&census).await?;
         self.check_no_new_delete().await?;
+        Box::pin(self.join_divided_pushes(&census)).await?;
 
         // Store the delete requests that the restore has already applied by leaving out their rows. The compactor then also deletes the
         // analysis results (findings, such as regressions) that came from those rows. Each request is stored with a cutoff that covers no
@@ -135,66 +147,111 @@ impl Transfer<'_> {
     }
 
     async fn commit_missing_rows(&self, census: &Census<'_>) -> anyhow::Result<()> {
+        let storage = self.run.request.storage;
+        let tenant = &self.target.tenant;
         let log = self.name_log();
-        let first = self.run.request.storage.catalog.load(&self.target.tenant).await?.last_flushed_segment(&log);
+        let first = storage.catalog.load(tenant).await?.last_flushed_segment(&log);
         let own_flushes = WriteAheadLogRange::new(&log, first, u64::MAX);
+        let unfinished = RefCell::default();
+        let failure = RefCell::new(None);
         let upload = async |block: &LocatedBlock| {
-            (block.meta.ulid, Box::pin(self.upload_missing_rows(block, census, &own_flushes)).await)
+            (block.meta.ulid, Box::pin(self.upload_missing_rows(block, census, &own_flushes, &unfinished)).await)
         };
         let mut blocks = census.list_blocks();
         blocks.retain(|block| !self.displaced_blocks.borrow().contains(&block.meta.ulid));
+        // After a failure, the running uploads still end, so that their files can be deleted.
+        let blocks = blocks.into_iter().take_while(|_| failure.borrow().is_none());
         let mut uploads = stream::iter(blocks).map(upload).buffered(OBJECTS_AT_ONCE);
 
         let mut flushes = Flushes { log, watermark: first, credit: self.new_restore_credit() };
         while let Some((source, outcome)) = uploads.next().await {
-            match outcome {
-                Ok(Some(upload)) => Box::pin(self.commit(upload, &mut flushes)).await?,
-                Ok(None) => {}
-                Err(error) if is_missing_or_damaged(&error) => self.faults.add_block(source, &error),
-                Err(error) => return Err(error),
-            }
+            let committed = match outcome {
+                _ if failure.borrow().is_some() => continue,
+                Ok(uploads) => Box::pin(self.commit_all(uploads, &mut flushes, &unfinished)).await,
+                Err(error) if is_missing_or_damaged(&error) => {
+                    self.faults.add_block(source, &error);
+                    continue;
+                }
+                Err(error) => Err(error),
+            };
+            failure.replace(committed.err());
         }
-        Ok(())
+        // The disk may be full, and the servers' cleanup would leave these files for a day.
+        for id in unfinished.take() {
+            _ = BlockAddress { bucket: &storage.bucket, tenant, id }.discard().await;
+        }
+        failure.take().map_or(Ok(()), Err)
     }
 
-    /// Returns a block with the rows of `block` that the target lacks, or `None` if the target already has all of them.
+    /// Returns blocks with the rows of `block` that the target lacks. There is one for each block of the target that has the rest of their
+    /// pushes, and one for the other rows.
     pub(super) async fn extract_missing_rows(
         &self,
         block: &LocatedBlock,
         census: &Census<'_>,
         own_flushes: Option<&WriteAheadLogRange>,
-    ) -> anyhow::Result<Option<LocatedBlock>> {
-        let comparison = census.compare(block, own_flushes).await?;
-        match comparison.missing {
-            missing if missing.is_empty() => Ok(None),
-            _ if comparison.are_all_missing => Ok(Some(block.clone())),
-            missing => self.keep_only(block, missing).await,
+    ) -> anyhow::Result<Vec<MissingRows>> {
+        let Comparison { mut missing, are_all_missing, .. } = census.compare(block, own_flushes).await?;
+        if missing.is_empty() {
+            return Ok(Vec::new());
         }
+        if are_all_missing {
+            return Ok(vec![MissingRows { block: block.clone(), host: None }]);
+        }
+        let mut parts = Vec::new();
+        for Guests { host, profiles } in census.find_hosts(block, Some(&missing)).await? {
+            for (series, ids) in &profiles {
+                let ids = HashSet::<_>::from_iter(ids);
+                missing.entry(series.clone()).or_default().retain(|id| !ids.contains(id));
+            }
+            parts.extend(self.keep_only(block, profiles).await?.map(|block| MissingRows { block, host: Some(host) }));
+        }
+        if missing.values().any(|ids| !ids.is_empty()) {
+            parts.extend(self.keep_only(block, missing).await?.map(|block| MissingRows { block, host: None }));
+        }
+        Ok(parts)
     }
 
-    /// Uploads a block with the rows of `block` that the target lacks. Returns `None` if the target already has all of them.
+    /// Uploads the rows of `block` that the target lacks. Adds the ids of the new blocks to `unfinished` before it writes them.
     async fn upload_missing_rows(
         &self,
         block: &LocatedBlock,
         census: &Census<'_>,
         own_flushes: &WriteAheadLogRange,
-    ) -> anyhow::Result<Option<Upload>> {
+        unfinished: &RefCell<BTreeSet<Ulid>>,
+    ) -> anyhow::Result<Vec<Upload>> {
         let RestoreRequest { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
-        let Some(source) = self.extract_missing_rows(block, census, Some(own_flushes)).await? else { return Ok(None) };
+        let mut uploads = Vec::new();
+        for source in self.extract_missing_rows(block, census, Some(own_flushes)).await? {
+            count(&report.progress.bytes_planned, source.block.meta.bytes);
+            let id = storage.catalog.generate_block_id(&*storage.catalog.load(target).await?);
+            let address = BlockAddress { bucket: &storage.bucket, tenant: target, id };
+            unfinished.borrow_mut().insert(id);
+            let built = source.block.open().await?;
+            built.upload_tables(address, RoomPurpose::Addition, *report).await?;
+            // Only blocks of the same shard can be merged.
+            let stored = built.to_shard_of(address, source.host.as_deref().unwrap_or(&built.meta))?;
+            // Convert the error to plain text, so that it is not treated as damage in the backup: a failed write can succeed in the next run.
+            stored.verify().await.map_err(|error| anyhow!("cannot verify the block after restoring it: {error:#}"))?;
+            self.verified_blocks.borrow_mut().insert(id);
+            uploads.push(Upload { source, stored, id });
+        }
+        Ok(uploads)
+    }
 
-        count(&report.progress.bytes_planned, source.meta.bytes);
-        let stored = source.open().await?;
-        let id = storage.catalog.generate_block_id(&*storage.catalog.load(target).await?);
-        stored.copy_tables(&storage.bucket, &block_folder(target, id), *report).await?;
-        // Build the metadata of the copied block in order to verify its Parquet files. `to_flush` requires a range of log segments, which
-        // does not matter here, so pass an empty one.
-        let address = BlockAddress { bucket: &storage.bucket, tenant: target, id };
-        let written = stored.to_flush(address, WriteAheadLogRange::new("", 0, 0))?;
-        // Convert the error to plain text, so that it is not treated as damage in the backup: a failed write can succeed in the next run.
-        written.verify().await.map_err(|error| anyhow!("cannot verify the block after restoring it: {error:#}"))?;
-        self.verified_blocks.borrow_mut().insert(id);
-        Ok(Some(Upload { source, stored, id }))
+    async fn commit_all(
+        &self,
+        uploads: Vec<Upload>,
+        flushes: &mut Flushes,
+        unfinished: &RefCell<BTreeSet<Ulid>>,
+    ) -> anyhow::Result<()> {
+        for upload in uploads {
+            // Once a block may be complete, the servers may add it to the catalog, so it must not be deleted.
+            unfinished.borrow_mut().remove(&upload.id);
+            self.commit(upload, flushes).await?;
+        }
+        Ok(())
     }
 
     /// Adds an uploaded block to the catalog.
@@ -210,7 +267,10 @@ impl Transfer<'_> {
         let first = state.last_flushed_segment(&flushes.log);
         ensure!(first == flushes.watermark || first == 0, RIVAL);
 
-        flushes.credit.exempt_block_from_billing(&source.place.bucket, &source.tenant, &source.meta, &state).await?;
+        // Usage counts pushes, and those with a host are counted already.
+        if let MissingRows { block, host: None } = &source {
+            flushes.credit.exempt_block_from_billing(&block.place.bucket, &block.tenant, &block.meta, &state).await?;
+        }
         flushes.watermark = first + 1;
         let range = WriteAheadLogRange::new(&flushes.log, first, flushes.watermark);
         let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;

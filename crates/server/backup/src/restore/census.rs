@@ -49,7 +49,7 @@ pub(super) struct Window<'a> {
 /// The error for a block of the target that was merged and deleted while it was being read. The comparison is then retried.
 #[derive(Debug, thiserror::Error)]
 #[error("the tenant's blocks kept changing while they were compared with the snapshot: run the command again")]
-struct BlockMoved;
+pub(super) struct BlockMoved;
 
 impl<'a> Census<'a> {
     /// Prepares the comparison of a snapshot with the destination tenant. `damaged` lists blocks of that tenant that are known to be
@@ -245,7 +245,10 @@ impl<'a> Census<'a> {
         Ok(sides)
     }
 
-    async fn list_stored_blocks(&self, own_flushes: Option<&WriteAheadLogRange>) -> anyhow::Result<Vec<LocatedBlock>> {
+    pub(super) async fn list_stored_blocks(
+        &self,
+        own_flushes: Option<&WriteAheadLogRange>,
+    ) -> anyhow::Result<Vec<LocatedBlock>> {
         let storage = self.transfer.run.request.storage;
         let target = &self.transfer.target.tenant;
         let state = storage.catalog.load(target).await?;
@@ -261,7 +264,7 @@ impl<'a> Census<'a> {
     }
 
     /// Reads the rows of one of the target's blocks. A damaged block counts as empty, so that its profiles are restored.
-    async fn read_stored_rows(
+    pub(super) async fn read_stored_rows(
         &self,
         block: &LocatedBlock,
         window: Window<'_>,

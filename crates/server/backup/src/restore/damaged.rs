@@ -11,6 +11,7 @@ use flamelake_block::meta::BlockMeta;
 use flamelake_block::reader::SalvageLevel;
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::{CatalogCommitOutcome, RemovalReason, Shard, estimate_disk_bytes};
+use flamelake_object_storage::RoomPurpose;
 
 use super::RestoreRequest;
 use super::census::{Census, Window, group_services, is_near, period_of, read_rows};
@@ -21,8 +22,8 @@ use super::salvage::{ProfileGroup, Salvage};
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use crate::format_timestamp;
-use crate::objects::is_missing_or_damaged;
-use crate::stored_block::BlockAddress;
+use crate::objects::{delete_folder, is_missing_or_damaged};
+use crate::stored_block::{BlockAddress, StoredBlock};
 
 /// At most so many services are named in a note.
 const SERVICES_NAMED_MAX: usize = 10;
@@ -31,6 +32,7 @@ const SERVICES_NAMED_MAX: usize = 10;
 #[derive(Debug)]
 struct Replacement {
     intact: u64,
+    from_sources: u64,
     from_backup: u64,
     /// The profiles of which only the flame graph is left.
     incomplete: u64,
@@ -90,17 +92,17 @@ impl Transfer<'_> {
         census.remove_stored(meta, &mut salvage.wanted).await?;
 
         let intact = salvage.keep_readable(SalvageLevel::Complete).await?;
+        let from_sources = Box::pin(self.take_from_sources(&mut salvage)).await?;
         let from_backup = Box::pin(self.take_from_backup(&mut salvage, census)).await?;
         let incomplete = salvage.keep_readable(SalvageLevel::FlameGraph).await?;
         let lost = salvage.list_lost();
         let keeps_files = incomplete > 0 || !lost.is_empty() || !salvage.unlisted.is_empty();
-        let replacement = Replacement { intact, from_backup, incomplete, lost, keeps_files };
+        let replacement = Replacement { intact, from_sources, from_backup, incomplete, lost, keeps_files };
 
         Box::pin(self.commit_replacement(meta, salvage.merge_pieces().await?, keeps_files)).await?;
         self.report_replacement(meta, &replacement);
         // A repair of the catalog must not find the block and bring it back.
-        let files = storage.bucket.list(&block_folder(tenant, meta.ulid)).await?;
-        storage.bucket.delete_all(&Vec::from_iter(files.into_iter().map(|file| file.key))).await?;
+        BlockAddress { bucket: &storage.bucket, tenant, id: meta.ulid }.discard().await?;
         if !replacement.lost.is_empty() {
             self.keep_lost_profiles_billed(meta).await;
         }
@@ -118,6 +120,37 @@ impl Transfer<'_> {
             );
             self.run.request.report.note(note);
         }
+    }
+
+    /// Adds the profiles that are still wanted from the blocks that the damaged one has replaced, which the storage keeps for a while.
+    /// Returns their number.
+    async fn take_from_sources(&self, salvage: &mut Salvage) -> anyhow::Result<u64> {
+        let storage = self.run.request.storage;
+        let tenant = &self.target.tenant;
+        let mut taken = 0;
+        for meta in storage.catalog.list_other_copies(tenant, &salvage.damaged).await? {
+            if salvage.is_complete() {
+                break;
+            }
+            // Another block may have single profiles where the damaged one has their hourly sums.
+            if meta.is_hourly != salvage.damaged.is_hourly {
+                continue;
+            }
+            // Each source is treated like a snapshot, because it may have rows that were deleted after it was written.
+            let source = LocatedBlock::new(storage, tenant, &meta);
+            let plan = Box::pin(self.run.plan_without_backup(tenant, Some(&meta), vec![source.clone()])).await?;
+            let transfer = Transfer::new(self.run, self.directory, &plan, self.settings.clone(), self.faults);
+            transfer.verified_blocks.swap(&self.verified_blocks);
+            let census = Census::new(&transfer, BTreeSet::from([salvage.damaged.ulid])).await?;
+            let profiles = Box::pin(transfer.take_from_block(&source, salvage, &census)).await;
+            transfer.verified_blocks.swap(&self.verified_blocks);
+            match profiles {
+                // The cleanup may delete a source at any time.
+                Err(error) if is_missing_or_damaged(&error) => {}
+                profiles => taken += profiles?,
+            }
+        }
+        Ok(taken)
     }
 
     /// Adds the snapshot's copies of the profiles that are still wanted. Returns their number.
@@ -167,29 +200,33 @@ impl Transfer<'_> {
         replacement: Option<LocatedBlock>,
         keeps_files: bool,
     ) -> anyhow::Result<()> {
-        let RestoreRequest { storage, report, .. } = self.run.request;
+        let storage = self.run.request.storage;
         let tenant = &self.target.tenant;
         if let Some(replacement) = &replacement {
-            self.run.make_room_for_repair(estimate_disk_bytes(&replacement.meta)).await?;
+            self.run.make_room_for_replacement(estimate_disk_bytes(&replacement.meta)).await?;
         }
         self.check_life().await?;
         self.check_no_new_delete().await?;
-        // This comes first, because the servers' cleanup may prefer a complete replacement to a block that lacks files.
-        if keeps_files {
-            storage.keep_block_files(tenant, damaged.ulid).await?;
-        }
-        let mut added = Vec::new();
-        if let Some(replacement) = replacement {
-            let state = storage.catalog.load(tenant).await?;
-            let id = storage.catalog.generate_replacement_block_id(&state, &[damaged.ulid]);
-            let built = replacement.open().await?;
-            built.copy_tables(&storage.bucket, &block_folder(tenant, id), *report).await?;
-            let stored = built.to_rewrite_of(BlockAddress { bucket: &storage.bucket, tenant, id }, damaged)?;
-            stored.verify().await.map_err(|error| anyhow!("cannot verify the new block: {error:#}"))?;
-            stored.write_description(*report).await?;
+        let state = storage.catalog.load(tenant).await?;
+        let id = storage.catalog.generate_replacement_block_id(&state, &[damaged.ulid]);
+        let address = BlockAddress { bucket: &storage.bucket, tenant, id };
+        let stored = match self.upload_replacement(damaged, replacement, address, keeps_files).await {
+            Ok(stored) => stored,
+            Err(error) => {
+                // The disk may be full, and the servers' cleanup would leave these files for a day. The first error explains the failure.
+                _ = address.discard().await;
+                if keeps_files {
+                    _ = delete_folder(&storage.bucket, &kept_block_folder(tenant, damaged.ulid)).await;
+                }
+                return Err(error);
+            }
+        };
+        // This completes the replacement, which the servers' cleanup may then prefer to a block that lacks files.
+        if let Some(stored) = &stored {
+            stored.write_description(self.run.request.report).await?;
             self.verified_blocks.borrow_mut().insert(id);
-            added.push(Arc::new(stored.meta));
         }
+        let added = Vec::from_iter(stored.map(|stored| Arc::new(stored.meta)));
         match storage.catalog.replace_blocks(tenant, &[damaged.ulid], added, RemovalReason::Merged).await? {
             CatalogCommitOutcome::Committed(_) | CatalogCommitOutcome::AlreadyDone(_) => Ok(()),
             CatalogCommitOutcome::Invalid { .. } | CatalogCommitOutcome::Rebuild { .. } => {
@@ -198,13 +235,36 @@ impl Transfer<'_> {
         }
     }
 
+    /// Writes everything that takes room: the kept files of the damaged block, and the tables of its replacement.
+    async fn upload_replacement(
+        &self,
+        damaged: &BlockMeta,
+        replacement: Option<LocatedBlock>,
+        address: BlockAddress<'_>,
+        keeps_files: bool,
+    ) -> anyhow::Result<Option<StoredBlock>> {
+        let RestoreRequest { storage, report, .. } = self.run.request;
+        if keeps_files {
+            storage.keep_block_files(address.tenant, damaged.ulid).await?;
+        }
+        let Some(replacement) = replacement else { return Ok(None) };
+        let built = replacement.open().await?;
+        built.upload_tables(address, RoomPurpose::Replacement, *report).await?;
+        let stored = built.to_rewrite_of(address, damaged)?;
+        stored.verify().await.map_err(|error| anyhow!("cannot verify the new block: {error:#}"))?;
+        Ok(Some(stored))
+    }
+
     fn report_replacement(&self, damaged: &BlockMeta, replacement: &Replacement) {
-        let Replacement { intact, from_backup, incomplete, lost, keeps_files } = replacement;
+        let Replacement { intact, from_sources, from_backup, incomplete, lost, keeps_files } = replacement;
         let tenant = &self.target.tenant;
         let mut sentences = vec![
             format!("{tenant}: the damaged block {} was replaced", damaged.ulid),
             format!("Its profiles: {}, intact: {intact}, from the backup: {from_backup}", damaged.profile_count()),
         ];
+        if *from_sources > 0 {
+            sentences.push(format!("From the blocks that it had replaced: {from_sources}"));
+        }
         if *incomplete > 0 {
             sentences.push(format!("Kept without their source lines or trace ids: {incomplete}"));
         }

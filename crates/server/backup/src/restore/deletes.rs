@@ -150,23 +150,23 @@ impl Run<'_> {
         Ok(deletes)
     }
 
-    /// Reads the tenant's delete requests that apply to the rows of a block which was salvaged from a former block of the tenant.
-    pub(super) async fn read_deletes_of_salvaged(
+    /// Reads the tenant's delete requests that apply to the rows of one of its blocks that is not live.
+    pub(super) async fn read_deletes_of_former_block(
         &self,
         tenant: &TenantId,
-        salvaged: &BlockMeta,
+        former: &BlockMeta,
     ) -> anyhow::Result<Vec<Delete>> {
         let stored = DeleteSource::list(self.request.storage, tenant).await?;
         let mut known = KnownDeletes::default();
         known.add(&stored.folders);
-        let written_ms = salvaged.sources.first().map_or(0, |original| original.timestamp_ms() as i64);
+        let written_ms = former.ulid.timestamp_ms() as i64;
         let mut deletes = Vec::new();
         for id in known.requested {
             let request = read_request(&[&stored], id).await?;
             let fence: Option<LogPositionsAtDeleteStart> = stored.read(id, DELETE_LOG_POSITIONS_FILE_NAME).await?;
-            // The fence alone is not enough. Once the original block had left the catalog, the catalog may have forgotten its logs, and
+            // The fence alone is not enough. Once the block had left the catalog, the catalog may have forgotten its logs, and
             // later fences then lack them.
-            if request.at_ms >= written_ms || fence.is_none_or(|fence| fence.applies_to(salvaged)) {
+            if request.at_ms >= written_ms || fence.is_none_or(|fence| fence.applies_to(former)) {
                 let is_undone = known.undone.contains(&id);
                 deletes.push(Delete {
                     id,

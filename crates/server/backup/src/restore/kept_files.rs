@@ -72,7 +72,7 @@ impl Transfer<'_> {
         let complete = salvage.keep_readable(SalvageLevel::Complete).await?;
         let readable = complete + salvage.keep_readable(SalvageLevel::FlameGraph).await?;
 
-        let plan = self.run.plan_without_backup(tenant, salvage.pieces).await?;
+        let plan = self.run.plan_without_backup(tenant, Some(&salvage.damaged), salvage.pieces).await?;
         let transfer = Transfer::new(self.run, self.directory, &plan, self.settings.clone(), self.faults);
         let count = async || Census::new(&transfer, BTreeSet::new()).await?.count().await;
         let found_before = Box::pin(count()).await?.found;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail};
 use flamelake_admin::{TenantSettings, TenantsAndTokensSnapshot};
-use flamelake_block::meta::Ulid;
+use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::CatalogState;
 use flamelake_model::TenantId;
 
@@ -157,17 +157,18 @@ impl Run<'_> {
         Ok(Plan { snapshot, target, relation, deletes, earlier_deletes: ignored, knows_all_deletes, scope, method })
     }
 
-    /// Plans the restore of `blocks`, which were salvaged from a block that the tenant once had. The list may be empty.
+    /// Plans the restore of `blocks`, which have the rows of the block `former` that the tenant once had. Both may be absent.
     pub(super) async fn plan_without_backup(
         &self,
         tenant: &TenantId,
+        former: Option<&BlockMeta>,
         blocks: Vec<LocatedBlock>,
     ) -> anyhow::Result<Plan> {
         let storage = self.request.storage;
         let target = self.inspect(tenant, &TenantsAndTokensSnapshot::read(&storage.bucket).await?).await?;
         // The deletes are read second, so that a request is either among them or stops the restore as a new one.
-        let deletes = match blocks.first() {
-            Some(block) => self.read_deletes_of_salvaged(tenant, &block.meta).await?,
+        let deletes = match former {
+            Some(former) => self.read_deletes_of_former_block(tenant, former).await?,
             None => Vec::new(),
         };
         let snapshot = TenantSnapshot {

@@ -38,7 +38,7 @@ pub struct RepairRequest<'a> {
 pub struct RepairCounts {
     /// The number of damaged blocks that were repaired or replaced.
     pub blocks: u64,
-    /// The number of their profiles that could not be read, and were not in the backup either.
+    /// The number of their profiles that could not be read, and were in no other copy either.
     pub lost: u64,
     /// The number of profiles that were brought back from the folder `damaged/`.
     pub recovered: u64,
@@ -113,7 +113,7 @@ impl<'a> RepairRequest<'a> {
     async fn plan(&self, run: &Run<'_>) -> anyhow::Result<Plan> {
         let tenant = &self.tenant;
         if self.backup.is_none() {
-            return run.plan_without_backup(tenant, Vec::new()).await;
+            return run.plan_without_backup(tenant, None, Vec::new()).await;
         }
         let newest = *run.choose_versions(tenant).await?.first().context("the backup has no snapshot of the tenant")?;
         let stored = TenantsAndTokensSnapshot::read(&self.storage.bucket).await?;

@@ -65,9 +65,9 @@ impl Run<'_> {
         }
     }
 
-    /// Makes room for the replacement of a damaged block. Like the rewrite of a delete, a repair goes on even if it does not fit. The block
+    /// Makes room for the replacement of a block. Like the rewrite of a delete, the caller goes on even if it does not fit. The block
     /// can be older than the size, or a smaller size can still be waiting.
-    pub(super) async fn make_room_for_repair(&self, bytes: u64) -> anyhow::Result<()> {
+    pub(super) async fn make_room_for_replacement(&self, bytes: u64) -> anyhow::Result<()> {
         match self.make_room(bytes, RoomPurpose::Replacement).await {
             Err(error) if is_no_room(&error) => Ok(()),
             made => made,
@@ -130,7 +130,7 @@ impl Transfer<'_> {
         for addition in additions.iter_mut().filter(|addition| !addition.is_whole_block) {
             addition.bytes = match Box::pin(self.extract_missing_rows(addition.source, census, None)).await {
                 Err(error) if is_missing_or_damaged(&error) => 0,
-                part => part?.map_or(0, |part| estimate_disk_bytes(&part.meta)),
+                parts => parts?.iter().map(|part| estimate_disk_bytes(&part.block.meta)).sum(),
             };
         }
         let checked = match self.run.make_room(add_up(&additions), RoomPurpose::Addition).await {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, RowTimeBounds, Ulid};
-use flamelake_block::reader::{BlockReader, ReadError, SalvageLevel};
+use flamelake_block::reader::{BlockReader, ReadError, SalvageLevel, derive_block_meta};
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::CatalogState;
 use flamelake_compactor::BlockRewrite;
@@ -16,8 +16,8 @@ use super::profile_set::ProfileSet;
 use super::rewrite::ROWS_BYTES_MAX;
 use super::snapshot::LocatedBlock;
 use crate::index::IndexEntry;
-use crate::objects::is_not_found;
-use crate::stored_block::BlockAddress;
+use crate::objects::{is_missing_or_damaged, is_not_found};
+use crate::stored_block::{BlockAddress, block_json_key};
 use crate::{ProgressCounters, ProgressReporter, StorageOrBackup};
 
 /// Some profiles of a damaged block, known only by their number and their times.
@@ -86,9 +86,21 @@ impl Salvage {
         Ok(salvage)
     }
 
-    async fn list_profiles(&mut self) -> Result<(), ReadError> {
-        let mut reader = match BlockReader::open(self.folder.bucket.clone(), &self.tenant, self.damaged.ulid).await {
-            Err(error) if error.is_missing_or_damaged() => {
+    /// Opens the copy of the damaged block. If its `block.json` cannot be read, the copy gets one that is derived from the tables.
+    async fn open_copy(&self) -> anyhow::Result<BlockReader> {
+        let Self { folder: StorageOrBackup { bucket, .. }, tenant, damaged, .. } = self;
+        match BlockReader::open(bucket.clone(), tenant, damaged.ulid).await {
+            Err(error) if error.is_missing_or_damaged() => {}
+            opened => return Ok(opened?),
+        }
+        let derived = derive_block_meta(bucket, tenant, damaged).await?;
+        bucket.put(&block_json_key(tenant, damaged.ulid), derived.to_json().into()).await?;
+        Ok(BlockReader::open(bucket.clone(), tenant, damaged.ulid).await?)
+    }
+
+    async fn list_profiles(&mut self) -> anyhow::Result<()> {
+        let mut reader = match self.open_copy().await {
+            Err(error) if is_missing_or_damaged(&error) => {
                 let count = self.damaged.profile_count();
                 self.unlisted.push(ProfileGroup { service: None, period: period_of(&self.damaged), count });
                 return Ok(());
@@ -130,7 +142,12 @@ impl Salvage {
         }
     }
 
-    /// Makes a profile of a backup wanted, if it may be one of the unlisted ones.
+    /// Whether every profile of the damaged block is in a piece.
+    pub(super) fn is_complete(&self) -> bool {
+        self.wanted.is_empty() && self.unlisted.iter().all(|group| group.count == 0)
+    }
+
+    /// Makes a profile of another copy wanted, if it may be one of the unlisted ones.
     pub(super) fn identify(&mut self, series: &Labels, row: &ProfileRow) {
         let service = series.value_or_empty(label_name::SERVICE_NAME);
         let groups = self.unlisted.iter_mut().filter(|group| group.may_have(service, row.time_ns));

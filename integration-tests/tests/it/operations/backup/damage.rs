@@ -239,7 +239,7 @@ async fn the_profiles_that_the_backup_lacks_are_named_and_their_files_kept() -> 
     let mut day = MergedDay::create(1).await?;
     for (damage, loss) in [
         (Damage::Lost("profiles.parquet"), r#"Lost: 5 of "api" from"#),
-        (Damage::Changed("block.json", 50), "Lost: 15 from"),
+        (Damage::Changed("series.parquet", 50), r#"Lost: 5 of "api" from"#),
         (Damage::Changed("samples.parquet", 10), r#"Lost: 5 of "api" from"#),
     ] {
         day.start_with(damage).await?;
@@ -320,7 +320,7 @@ async fn a_delete_that_waits_for_a_damaged_block_ends_after_the_repair() -> anyh
 async fn what_release_0_5_0_has_moved_aside_comes_back_unless_it_was_deleted() -> anyhow::Result<()> {
     let mut day = MergedDay::create(1).await?;
     // That release moved the whole block aside, and put the backup's profiles in its place.
-    day.start_with(Damage::Lost("block.json")).await?;
+    day.start_with(Damage::Lost("series.parquet")).await?;
     run("restore anonymous", &day.storage(), &day.backup()).await?;
     let kept = day.folder_in("damaged");
     fs::remove_dir_all(&kept)?;

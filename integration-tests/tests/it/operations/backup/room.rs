@@ -2,10 +2,12 @@
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_sum};
+use flamelake_integration_tests::faults::list_files;
 use flamelake_integration_tests::pushes::random_stacks;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, wait_until};
 
-use super::{StorageSettings, delete_now, flip_a_bit, folder, run};
+use super::{StorageSettings, delete_now, expect_refusal, flip_a_bit, folder, run};
+use crate::durability::disk_full::fill_disk_except;
 use crate::durability::retries_elsewhere::{options_for_old_profiles, total};
 
 const DAY_NS: i64 = 86_400_000_000_000;
@@ -92,5 +94,38 @@ async fn an_undo_needs_room_only_for_the_deleted_profiles() -> anyhow::Result<()
     let range = TimeRange { start_ms: (now_ns() - 9 * DAY_NS) / 1_000_000, end_ms: now_ns() / 1_000_000 };
     ensure!(query_cpu_sum(&client, sidecar, range).await? == 21.0);
     ensure!(total(&client).await? == 7 * STACKS + 21, "the undo has displaced profiles");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_repair_or_restore_that_fills_the_disk_gives_the_room_back() -> anyhow::Result<()> {
+    // The reserve is 200 KiB.
+    let options = options().flags(["compactor.retention-size=0", "log.url=bucket"]);
+    let Some(mut server) = Server::start_on_tmpfs(options, "4000k").await? else { return Ok(()) };
+    let storage = folder(&server.data_folder());
+    let to = tempfile::tempdir()?;
+    for days_ago in 1..=3 {
+        push_day(&server, days_ago).await?;
+    }
+    run("backup", &storage, &folder(to.path())).await?;
+    server.stop().await?;
+    flip_a_bit(&server.data_folder(), |file| file.ends_with("frames.parquet"))?;
+
+    let tenants = server.data_folder().join("tenants");
+    let before = list_files(&tenants)?;
+    let ballast = fill_disk_except(&server, "ballast", 250 << 10)?;
+    expect_refusal("blocks repair anonymous", &storage, &Vec::new(), "the disk is full").await?;
+    ensure!(list_files(&tenants)? == before, "the repair has left files");
+
+    // There is room for one of the three blocks.
+    std::fs::remove_file(&ballast)?;
+    fill_disk_except(&server, "ballast", 500 << 10)?;
+    expect_refusal("restore anonymous --as copy", &storage, &folder(to.path()), "the disk is full").await?;
+    for block in std::fs::read_dir(tenants.join("copy/blocks")).into_iter().flatten() {
+        ensure!(block?.path().join("block.json").exists(), "the restore has left an unfinished block");
+    }
+
+    std::fs::remove_file(&ballast)?;
+    ensure!(run("blocks repair anonymous", &storage, &Vec::new()).await?.contains("profiles lost: 0,"));
     Ok(())
 }
