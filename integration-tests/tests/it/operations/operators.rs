@@ -9,6 +9,8 @@
 //! - No repair or restore lowers the number of readable profiles. `copies` counts them around each repair, which the model cannot predict.
 //! - On a server at its size limit, old profiles make room only for new ones. `history` fills the server of every fourth story.
 //! - A setting that is changed back within the grace period has destroyed nothing that would have stayed. `typos` tries that between actions.
+//! - After the receipt of a delete, no answer has a name that only the deleted profiles had, although pushes go on.
+//! - After an undo, rates and averages are as before. `mistaken_deletes` tries that between actions.
 //!
 //! A failing story prints its actions. `FLAMELAKE_SEED` sets the seed of the first story, and `FLAMELAKE_STORIES` the number of stories.
 
@@ -21,6 +23,7 @@ mod neighbours;
 pub(crate) mod checks;
 mod history;
 mod typos;
+mod mistaken_deletes;
 
 use anyhow::ensure;
 use flamelake_testkit::{seed_for_test, test_iteration_count};
@@ -30,12 +33,14 @@ use rand::rngs::StdRng;
 
 use self::history::History;
 use self::installation::Installation;
+use self::mistaken_deletes::MistakenDelete;
 use self::model::Model;
 use self::story::StepGenerator;
 use self::typos::Typo;
 
 const STEPS: usize = 40;
 const STEPS_PER_TYPO: usize = 10;
+const STEPS_PER_MISTAKEN_DELETE: usize = 15;
 /// How many action sequences run concurrently. They spend most of their time waiting for the compactor, so they need little CPU.
 const STORIES_AT_ONCE: usize = 3;
 
@@ -47,7 +52,7 @@ async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
         true => Some(History::fill(&mut installation).await?),
         false => None,
     };
-    let mut typos = StdRng::seed_from_u64(seed);
+    let mut mistakes = StdRng::seed_from_u64(seed);
     for number in 1..=STEPS {
         let step = story.next_step(&model);
         played.push(format!("{step:?}"));
@@ -55,10 +60,15 @@ async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
         installation.play(&step, &mut model).await?;
         installation.compare(&model.live).await?;
         if number % STEPS_PER_TYPO == 0 {
-            let typo = Typo::draw(&mut typos);
+            let typo = Typo::draw(&mut mistakes);
             played.push(format!("{typo:?}"));
             installation.mistype_and_correct(typo, &model, history.as_ref()).await?;
             installation.compare(&model.live).await?;
+        }
+        if number % STEPS_PER_MISTAKEN_DELETE == 0 {
+            let mistake = MistakenDelete::draw(&mut mistakes);
+            played.push(format!("{mistake:?}"));
+            installation.delete_and_undo(mistake, &format!("visitor-{number}")).await?;
         }
         if let Some(history) = &mut history {
             history.check_losses(&installation).await?;

@@ -20,9 +20,13 @@ impl Installation {
         if step.action.is_backup_or_restore() {
             self.play_backup_or_restore(step, model).await?;
         } else {
+            let before = model.live.clone();
             self.perform(&step.action, step.interruption.is_some(), model).await?;
             if step.is_repeated {
                 self.repeat(&step.action, model).await?;
+            }
+            if let Action::Delete(name, _, ref later) = step.action {
+                self.go_on_after_delete(name, later, &before.tenants[name], model.tenant(name)).await?;
             }
         }
         model.live.tenants.values_mut().for_each(Tenant::apply_retention);
@@ -55,8 +59,11 @@ impl Installation {
                 self.admin(&format!("tokens revoke {name} --for {tenant}")).await?.expect_success()?;
                 model.live.revoke(token);
             }
-            Action::Push(name, ref profiles) => self.push(name, profiles, model.tenant(name)).await?,
-            Action::Delete(name, selection) => {
+            Action::Push(name, ref profiles) => {
+                self.push(name, profiles, model.tenant(name)).await?;
+                self.flush().await?;
+            }
+            Action::Delete(name, selection, _) => {
                 return self.delete(name, selection, kills_server, model.tenant(name)).await;
             }
             Action::Retain(name, retention) => {
@@ -100,7 +107,7 @@ impl Installation {
     }
 
     /// Removes a tenant without a grace period, and waits until its data is erased.
-    pub(super) async fn erase(&self, name: Name) -> anyhow::Result<()> {
+    pub(super) async fn erase(&self, name: &str) -> anyhow::Result<()> {
         self.admin(&format!("tenants remove {name} --grace 0s --yes --wait")).await?.expect_success().map(drop)
     }
 
@@ -134,7 +141,28 @@ impl Installation {
         self.admin_with(&self.tokens[author].secret, &words).await?.expect_success().map(drop)
     }
 
-    async fn push(&mut self, name: Name, profiles: &[Profile], tenant: &mut Tenant) -> anyhow::Result<()> {
+    /// Pushes `later`, and checks that no answer names a deleted profile while the new ones are in the ingester's memory.
+    async fn go_on_after_delete(
+        &mut self,
+        name: Name,
+        later: &[Profile],
+        before: &Tenant,
+        tenant: &mut Tenant,
+    ) -> anyhow::Result<()> {
+        self.push(name, later, tenant).await?;
+        let deleted = before.rows.keys().filter(|profile| !tenant.rows.contains_key(profile));
+        let names = Vec::from_iter(deleted.map(|profile| format!(r#""f{}""#, profile.number)));
+        self.expect_names_gone(&self.as_tenant(name), &names).await?;
+        self.flush().await
+    }
+
+    pub(super) async fn flush(&mut self) -> anyhow::Result<()> {
+        ensure!(self.operator().post_status("/ingester/flush").await? < 300);
+        self.flushes += 1;
+        Ok(())
+    }
+
+    async fn push(&self, name: Name, profiles: &[Profile], tenant: &mut Tenant) -> anyhow::Result<()> {
         for profile in profiles {
             let Profile { number, service, pod, age_days, is_in_first_half } = *profile;
             let time_ms = self.hour_ms(age_days) + i64::from(!is_in_first_half) * HALF_HOUR_MS + number * 1000;
@@ -148,8 +176,6 @@ impl Installation {
                 tenant.add(*profile);
             }
         }
-        ensure!(self.operator().post_status("/ingester/flush").await? < 300);
-        self.flushes += 1;
         Ok(())
     }
 

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::{query_cpu_sum, query_cpu_tree};
-use flamelake_integration_tests::wait_until;
+use flamelake_integration_tests::{Client, wait_until};
 use serde_json::{Value, json};
 
 use super::installation::{DAY_MS, Installation, Token, get_json};
 use super::model::{AGES_DAYS, Name, Selection, StorageState, StoredForm, TENANTS, Tenant};
+use crate::operations::delete::read_answers_with_names;
 
 /// Formats the month of a time as `2026-12`.
 pub(crate) fn to_month(time_ms: i64) -> String {
@@ -39,6 +40,15 @@ impl Installation {
             }
         }
         self.compare_tokens(state).await
+    }
+
+    /// Checks that no answer has one of the `names`, which only deleted profiles had.
+    pub(super) async fn expect_names_gone(&self, client: &Client, names: &[String]) -> anyhow::Result<()> {
+        for (route, answer) in read_answers_with_names(client, self.all_time()).await? {
+            let left = Vec::from_iter(names.iter().filter(|name| answer.contains(*name)));
+            ensure!(left.is_empty(), "{route} still has {left:?} after the receipt: {answer}");
+        }
+        Ok(())
     }
 
     /// Waits until the retention has been applied: each block's age and form (single profiles or hourly sums) also occurs in the model.

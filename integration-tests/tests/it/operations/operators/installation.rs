@@ -53,13 +53,15 @@ pub(super) struct Token {
     pub(super) secret: String,
 }
 
-/// One of the two folders that backups are written to.
+/// One of the folders that backups are written to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BackupFolder {
     /// The folder for backups of all tenants.
     AllTenants,
     /// The folder for backups of only the tenants that the command lists.
     ListedTenants,
+    /// The folder for backups of the tenants that exist only for a mistaken delete.
+    Visitors,
 }
 
 /// The exit code and the output of a command.
@@ -176,7 +178,7 @@ impl Installation {
     }
 
     /// Returns a client that sends the operator's token and the given tenant.
-    pub(super) fn as_tenant(&self, name: Name) -> Client {
+    pub(super) fn as_tenant(&self, name: &str) -> Client {
         self.operator().with_tenant(name)
     }
 

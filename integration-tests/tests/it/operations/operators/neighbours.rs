@@ -64,7 +64,7 @@ impl Installation {
             | Action::CreateOwnToken(name, _)
             | Action::ShadowNeighbour(name, _)
             | Action::Push(name, _)
-            | Action::Delete(name, _)
+            | Action::Delete(name, ..)
             | Action::Retain(name, _)
             | Action::Suspend(name)
             | Action::Remove(name)

@@ -22,7 +22,8 @@ pub(super) enum Action {
     ShadowNeighbour(Name, usize),
     Revoke(usize),
     Push(Name, Vec<Profile>),
-    Delete(Name, Selection),
+    /// Deletes the selection. The agents then go on, and push these profiles.
+    Delete(Name, Selection, Vec<Profile>),
     Retain(Name, Retention),
     Suspend(Name),
     /// Starts the removal of a tenant with a grace period, or repeats that command.
@@ -127,7 +128,7 @@ impl StepGenerator {
         }
         choices.extend(self.draw_undo(name, model).map(|undo| (6, undo)));
         let action = choices.choose_weighted(&mut self.random, |it| it.0).expect("every state has an action").1.clone();
-        if let Action::Push(_, profiles) = &action {
+        if let Action::Push(_, profiles) | Action::Delete(_, _, profiles) = &action {
             self.pushed.extend(profiles);
         }
         action
@@ -195,7 +196,8 @@ impl StepGenerator {
     }
 
     fn list_for_tenant(&mut self, name: Name, tenant: &Tenant) -> Vec<(u32, Action)> {
-        let push = Action::Push(name, self.draw_profiles(tenant));
+        let profiles = self.draw_profiles(tenant);
+        let push = Action::Push(name, profiles.clone());
         let remove = Action::Remove(name);
         let erase = Action::Erase(name);
         if !tenant.is_active() {
@@ -220,7 +222,7 @@ impl StepGenerator {
         ];
         vec![
             (5, push),
-            (5, Action::Delete(name, self.pick(&selections))),
+            (5, Action::Delete(name, self.pick(&selections), profiles)),
             (5, Action::Retain(name, retentions[0])),
             (2, Action::Retain(name, retentions[1])),
             (1, Action::CreateToken(name)),
