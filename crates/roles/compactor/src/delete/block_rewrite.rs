@@ -79,6 +79,12 @@ impl<'a> BlockRewrite<'a> {
         Box::pin(async move { Ok(self.write(KeptRows::All, other_blocks).await?.0) })
     }
 
+    /// Rewrites the block as hourly sums that keep `hourly_labels`. Returns `None` if it is empty.
+    pub fn sum_by_hour(self, hourly_labels: Vec<String>) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, MergeError>> {
+        let task = MergeTask { hourly_labels: Some(hourly_labels), ..self.to_task(&[]) };
+        Box::pin(async move { Ok(self.run(&task, KeptRows::All).await?.0) })
+    }
+
     /// Uploads a new block with the rows that do not match the delete. If all rows match, records in the delete's folder that the block was
     /// emptied.
     pub(super) async fn remove_matches(
@@ -99,14 +105,25 @@ impl<'a> BlockRewrite<'a> {
         kept: KeptRows<'_>,
         other_blocks: &[Ulid],
     ) -> Result<(Option<Arc<BlockMeta>>, MergeCounts), MergeError> {
-        let blocks = [&[self.source.ulid], other_blocks].concat();
+        self.run(&self.to_task(other_blocks), kept).await
+    }
+
+    fn to_task(&self, other_blocks: &[Ulid]) -> MergeTask {
+        MergeTask::from(MergeInputs { level: self.source.level, blocks: [&[self.source.ulid], other_blocks].concat() })
+    }
+
+    async fn run(
+        &self,
+        task: &MergeTask,
+        kept: KeptRows<'_>,
+    ) -> Result<(Option<Arc<BlockMeta>>, MergeCounts), MergeError> {
         let job = MergeJob {
             ulids: &[self.result],
-            task: &MergeTask::from(MergeInputs { level: self.source.level, blocks: blocks.clone() }),
+            task,
             is_format_2: self.is_format_2,
             rows_bytes_max: self.rows_bytes_max,
             kept,
-            may_lose_unknown_data: &blocks,
+            may_lose_unknown_data: &task.job.blocks,
         };
         let MergeOutput { mut blocks, counts } = merge(self.bucket, self.tenant, job).await?;
         match blocks.pop().filter(|merged| !merged.block.meta.partitions.is_empty()) {

@@ -91,8 +91,9 @@ impl Transfer<'_> {
         let mut salvage = Salvage::begin(storage, tenant, Arc::clone(meta), &block_folder(tenant, meta.ulid)).await?;
         census.remove_stored(meta, &mut salvage.wanted).await?;
 
+        let summed_again = Box::pin(self.sum_source_again(&mut salvage)).await?;
         let intact = salvage.keep_readable(SalvageLevel::Complete).await?;
-        let from_sources = Box::pin(self.take_from_sources(&mut salvage)).await?;
+        let from_sources = summed_again + Box::pin(self.take_from_sources(&mut salvage)).await?;
         let from_backup = Box::pin(self.take_from_backup(&mut salvage, census)).await?;
         let incomplete = salvage.keep_readable(SalvageLevel::FlameGraph).await?;
         let lost = salvage.list_lost();
@@ -122,6 +123,23 @@ impl Transfer<'_> {
         }
     }
 
+    /// If the damaged block has the hourly sums of a block that is still stored, computes all of them again. Returns their number. They
+    /// cannot be mixed with the stored ones, because the sums of a large service are divided according to the available memory.
+    async fn sum_source_again(&self, salvage: &mut Salvage) -> anyhow::Result<u64> {
+        let storage = self.run.request.storage;
+        let tenant = &self.target.tenant;
+        let Some(labels) = salvage.damaged.hourly_labels.clone() else { return Ok(0) };
+        let copies = storage.catalog.list_other_copies(tenant, &salvage.damaged).await?;
+        let Some(source) = copies.iter().find(|meta| !meta.is_hourly && salvage.damaged.sources == [meta.ulid]) else {
+            return Ok(0);
+        };
+        match self.sum_by_hour(&LocatedBlock::new(storage, tenant, source), labels).await {
+            Ok(Some(sums)) => salvage.keep_whole_copy(&sums).await,
+            Err(error) if !is_missing_or_damaged(&error) => Err(error),
+            Ok(None) | Err(_) => Ok(0),
+        }
+    }
+
     /// Adds the profiles that are still wanted from the blocks that the damaged one has replaced, which the storage keeps for a while.
     /// Returns their number.
     async fn take_from_sources(&self, salvage: &mut Salvage) -> anyhow::Result<u64> {
@@ -132,7 +150,7 @@ impl Transfer<'_> {
             if salvage.is_complete() {
                 break;
             }
-            // Another block may have single profiles where the damaged one has their hourly sums.
+            // A block holds either single profiles or hourly sums, never both.
             if meta.is_hourly != salvage.damaged.is_hourly {
                 continue;
             }

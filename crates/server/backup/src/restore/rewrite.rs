@@ -78,6 +78,17 @@ impl Transfer<'_> {
         Ok(meta.map(|meta| LocatedBlock::new(&staged.place, &staged.tenant, &meta)))
     }
 
+    /// Builds a block with the hourly sums of `source`.
+    pub(super) async fn sum_by_hour(
+        &self,
+        source: &LocatedBlock,
+        labels: Vec<String>,
+    ) -> anyhow::Result<Option<LocatedBlock>> {
+        let staged = stage(source).await?;
+        let meta = self.prepare_rewrite(&staged).sum_by_hour(labels).await?;
+        Ok(meta.map(|meta| LocatedBlock::new(&staged.place, &staged.tenant, &meta)))
+    }
+
     fn prepare_rewrite<'b>(&self, staged: &'b LocatedBlock) -> BlockRewrite<'b> {
         let catalog = &self.plan.snapshot.catalog;
         BlockRewrite {

@@ -173,6 +173,14 @@ impl Salvage {
         self.add_piece(&Arc::new(piece.meta)).await
     }
 
+    /// Makes an intact block that has all rows of the damaged one the only piece. Returns their number.
+    pub(super) async fn keep_whole_copy(&mut self, block: &LocatedBlock) -> anyhow::Result<u64> {
+        self.pieces.clear();
+        self.unlisted.clear();
+        self.wanted = ProfileSet::default();
+        self.keep_block(block).await
+    }
+
     async fn add_piece(&mut self, meta: &Arc<BlockMeta>) -> anyhow::Result<u64> {
         let piece = LocatedBlock::new(&self.folder, &self.tenant, meta);
         let services = self.wanted.list_services();

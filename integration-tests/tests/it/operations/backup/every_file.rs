@@ -14,11 +14,19 @@ use tempfile::TempDir;
 
 use super::{StorageSettings, delete_now, folder, run};
 use crate::durability::retries_elsewhere::options_for_old_profiles;
+use crate::operations::size_limit::restart_with;
 
 const DAY_MS: i64 = 86_400_000;
 /// Each of two flushes has so many profiles of a service. From 1,000 profiles on, a merged block has all optional tables.
 const SERVICES: [(&str, i64); 3] = [("cart", 2), ("mail", 3), ("shop", 600)];
 const FILES_OF_A_BLOCK: usize = 13;
+const HOURLY_SUMS: [&str; 5] = [
+    "retention-period=1d",
+    "hourly-retention-period=400d",
+    "compactor.retention-grace=0s",
+    "compactor.cleanup-interval=200ms",
+    "compactor.compaction-interval=200ms",
+];
 /// The files whose content cannot be derived from the others. Flame graphs can do without `frames.parquet`.
 const ORIGINALS: [&str; 5] =
     ["series.parquet", "profiles.parquet", "samples.parquet", "stacks.parquet", "functions.parquet"];
@@ -31,6 +39,8 @@ enum OtherCopy {
     Sources,
     /// The blocks from before a delete, which also hold deleted profiles.
     SourcesWithDeletedRows,
+    /// The block whose profiles it has replaced with hourly sums.
+    SingleProfiles,
     /// A backup from before the merge.
     Backup,
 }
@@ -102,11 +112,15 @@ impl Storage {
         push_half(&server, start_ms + 6_060_000).await?;
         run("backup", &storage, &folder(backup.path())).await?;
 
-        server.set_flags(&["compactor.compaction-interval=200ms".to_owned()]);
-        server.restart().await?;
+        restart_with(&mut server, &["compactor.compaction-interval=200ms"]).await?;
         wait_until("the merge", async || Ok(list_live_blocks(&storage).await?.len() == 1)).await?;
         if copy == OtherCopy::SourcesWithDeletedRows {
             delete_now(&server.client(), r#"{service_name="mail"}"#).await?;
+        }
+        if copy == OtherCopy::SingleProfiles {
+            let merged = list_live_blocks(&storage).await?;
+            restart_with(&mut server, &HOURLY_SUMS).await?;
+            wait_until("the hourly sums", async || Ok(list_live_blocks(&storage).await? != merged)).await?;
         }
         let tree = query_cpu_tree(&server.client(), "{}", day).await?;
         server.stop().await?;
@@ -154,7 +168,7 @@ impl Storage {
 async fn damage_every_file(copy: OtherCopy) -> anyhow::Result<()> {
     let storage = Storage::create(copy).await?;
     let files = list_files(&storage.intact.path().join(&storage.block))?;
-    ensure!(files.len() == FILES_OF_A_BLOCK, "the block has {files:?}");
+    ensure!(files.len() == FILES_OF_A_BLOCK || copy == OtherCopy::SingleProfiles, "the block has {files:?}");
     for file in &files {
         let name = file.file_name().and_then(|name| name.to_str()).context("a name")?;
         for harm in [Harm::ChangedByte, Harm::Truncated, Harm::Deleted] {
@@ -177,6 +191,11 @@ async fn no_profile_is_lost_while_the_sources_of_a_merge_are_stored() -> anyhow:
 #[tokio::test]
 async fn the_sources_do_not_bring_deleted_profiles_back() -> anyhow::Result<()> {
     damage_every_file(OtherCopy::SourcesWithDeletedRows).await
+}
+
+#[tokio::test]
+async fn no_hourly_sum_is_lost_while_its_profiles_are_stored() -> anyhow::Result<()> {
+    damage_every_file(OtherCopy::SingleProfiles).await
 }
 
 #[tokio::test]
