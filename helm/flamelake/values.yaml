@@ -3,7 +3,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.6.0-2b6036fe
+defaultsOf: 0.6.0-fce853bd
 
 nameOverride: ""
 fullnameOverride: ""
@@ -20,7 +20,7 @@ architecture:
   # to create a Role. Without the job, all zones are updated at once. Argo CD does not need the job, because the StatefulSets have sync waves.
   zoneRollout:
     enabled: true
-    image: registry.k8s.io/kubectl:v1.33.4
+    image: {registry: registry.k8s.io, repository: kubectl, tag: v1.33.4}
     resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
 
 # If enabled, Helm refuses an installation whose volumes or agents could never start. Its user must be allowed to list StorageClasses and nodes.
@@ -29,6 +29,7 @@ clusterChecks:
 
 global:
   # A mirror of all images. It replaces the registry and keeps the path: MIRROR/flamelake/flamelake, MIRROR/coreos/etcd, MIRROR/kubectl.
+  # Each image of a third party is {registry, repository, tag, digest}, or one string.
   imageRegistry: ""
   imagePullSecrets: []
 
@@ -216,10 +217,10 @@ storage:
 # own node. It needs no backup. Do not use it with `log.arbiter: etcd`: then etcd decides which writes count and must never be lost or restored.
 etcd:
   enabled: false
-  image: quay.io/coreos/etcd:v3.5.36
+  image: {registry: quay.io, repository: coreos/etcd, tag: v3.5.36}
   # An image with a static /bin/busybox, which runs the script that brings back a member with a lost volume. Also used by trial.etcd.
-  # Empty: busybox:1.37.0-musl.
-  shellImage: ""
+  shell:
+    image: {repository: busybox, tag: 1.37.0-musl}
   replicaCount: 3
   tls:
     # If enabled, cert-manager creates the certificates, with its own CA or with issuerRef: {name: …, kind: ClusterIssuer}.
@@ -251,13 +252,13 @@ externalEtcd:
 trial:
   etcd:
     enabled: false
-    image: quay.io/coreos/etcd:v3.5.36
+    image: {registry: quay.io, repository: coreos/etcd, tag: v3.5.36}
     replicaCount: 3
     persistence: {enabled: true, size: 2Gi, storageClassName: ""}
     resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
   s3:
     enabled: false
-    image: versity/versitygw:v1.8.0
+    image: {repository: versity/versitygw, tag: v1.8.0}
     # The access key is random. If Helm cannot see the cluster, as with Argo CD, the key is derived from the names of namespace and release, which
     # others may know.
     bucketName: profiles
@@ -290,7 +291,7 @@ serviceAccount:
 # One address for all roles of a cluster: the service NAME-gateway. With tls.public, the certificate must also have that name.
 gateway:
   enabled: false
-  image: nginxinc/nginx-unprivileged:1.30-alpine
+  image: {repository: nginxinc/nginx-unprivileged, tag: 1.30-alpine}
   replicaCount: 2
   # Enough for 10,000 agents per pod. With tls.public, each takes 30 kB.
   resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 512Mi}}
@@ -320,8 +321,9 @@ route:
   labels: {}
   parentRefs: []
   hostnames: []
-  # If true, requests may take `ingress.timeoutSeconds`, and uploads and deletes an hour. Turn it off if your gateway does not support timeouts.
-  timeouts: true
+  # If true, requests may take `ingress.timeoutSeconds`, and uploads and deletes an hour. A gateway without timeouts may reject the whole route.
+  # auto: true, except on GKE, whose own gateway does that.
+  timeouts: auto
   grpc: true
   # If true, /metrics and all other paths of the public port are reachable too.
   exposeAll: false
@@ -329,7 +331,7 @@ route:
 # A proxy in front of the public port that checks users against a password file and sets the tenant. It takes the place of the gateway.
 authProxy:
   enabled: false
-  image: nginxinc/nginx-unprivileged:1.30-alpine
+  image: {repository: nginxinc/nginx-unprivileged, tag: 1.30-alpine}
   replicaCount: 2
   # A Secret with the password file (htpasswd). The user name becomes the tenant. The tenant that the client names is ignored.
   existingSecret: {name: "", key: .htpasswd}
@@ -409,7 +411,7 @@ canary:
 # the processes of their node, so the namespace must allow that (docs/operations/kubernetes.md#profile-every-pod).
 profiler:
   enabled: false
-  image: docker.io/otel/opentelemetry-collector-ebpf-profiler:0.165.0
+  image: {registry: docker.io, repository: otel/opentelemetry-collector-ebpf-profiler, tag: 0.165.0}
   # With multi-tenancy, all profiles belong to this tenant. With tenantPerNamespace, only those of processes outside of pods do.
   tenant: pods
   # The same as for tests. The token needs the right `push`.

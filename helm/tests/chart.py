@@ -947,6 +947,68 @@ def every_rule_of_the_route_has_a_timeout() -> None:
     assert set(read_timeouts(timeouts=False).values()) == {None}
 
 
+def the_route_has_no_timeouts_on_gke() -> None:
+    gke = "v1.34.1-gke.1829001"
+
+    def has_timeouts(*flags: str, **own: object) -> bool:
+        objects = yaml.load_all(helm("template", "fl", str(CHART), "--show-only=templates/routes.yaml", *flags, values={"route": ALL_ON["route"] | own}), LOADER)
+        return any("timeouts" in rule for each in objects if each for rule in each["spec"]["rules"])
+
+    assert has_timeouts() and has_timeouts(f"--kube-version={gke}", timeouts=True)
+    assert not has_timeouts(f"--kube-version={gke}") and not has_timeouts("--api-versions=networking.gke.io/v1")
+    assert not has_timeouts(f"--values={ROOT / 'helm/tests/environments/gke.yaml'}")
+    assert "route.timeouts=true" in notes({"route": ALL_ON["route"]}, gke)
+    assert "WARNING: GKE's own gateway rejects" in notes({"route": ALL_ON["route"] | {"timeouts": True}}, gke)
+    elsewhere = notes({"route": ALL_ON["route"]})
+    assert "describe httproute fl-flamelake" in elsewhere and "GKE" not in elsewhere and "httproute" not in notes({})
+
+
+def alloy_follows_no_redirect() -> None:
+    scrapes = re.findall(r'^pyroscope\.scrape "\w+" {\n(.*?)^}', alloy_of()[1], re.M | re.S)
+    assert len(scrapes) == 6 and all("\n  follow_redirects = false\n" in body for body in scrapes), scrapes
+
+    def warns(content: str) -> bool:
+        values = {"alloy": {"enabled": True, "alloy": {"configMap": {"content": content}}}, "tenantPerNamespace": {"enabled": True},
+                  "flamelake": {"multitenancyEnabled": True}}
+        return "follows redirects" in notes(values)
+    safe = 'pyroscope.scrape "a" { follow_redirects = false }\n'
+    assert warns(safe + 'pyroscope.scrape "b" { }') and not warns(safe)
+
+
+def list_image_values(tree: dict, path: str = "") -> dict[str, object]:
+    """The values of all keys named `image`, by their paths."""
+    found = {path + "image": tree["image"]} if "image" in tree else {}
+    for name, value in tree.items():
+        if isinstance(value, dict):
+            found |= list_image_values(value, f"{path}{name}.")
+    return found
+
+
+def dependabot_can_update_every_image_and_strings_still_work() -> None:
+    defaults = list_image_values(yaml.safe_load((CHART / "values.yaml").read_text()))
+    del defaults["flamelake.image"]
+    for path, image in defaults.items():
+        # Dependabot joins these three texts. It would put a slash in front for an empty registry.
+        assert isinstance(image, dict) and isinstance(image["tag"], str) and image["repository"] and image.get("registry") != "", path
+    common = {"externalEtcd": {"endpoints": []}, "profiler": {"enabled": True}, "alloy": {"enabled": True}}
+    installations = [common | {"trial": {"s3": {"enabled": True}, "etcd": {"enabled": True}}, "gateway": {"enabled": True}},
+                     common | ALL_ON | {"etcd": {"enabled": True, "tls": {"existingSecret": "mine"}}}]
+
+    def list_images(*settings: str) -> set[str]:
+        flags = [f"--values={CHART / 'values-zones.yaml'}", *(f"--set={each}" for each in settings)]
+        text = "".join(helm("template", "fl", str(CHART), *flags, values=values) for values in installations)
+        return {image for image in re.findall(r"^ *image: (\S+)$", text, re.M) if "/flamelake/flamelake:" not in image}
+
+    names = {"/".join(filter(None, [image.get("registry"), image["repository"]])): image["tag"] for image in defaults.values()}
+    assert list_images() == {f"{name}:{tag}" for name, tag in names.items()}, "every image of a third party is a value"
+    assert list_images(*(f"{path}.tag=next" for path in defaults)) == {f"{name}:next" for name in names}
+    digest = "sha256:" + "0" * 64
+    assert list_images(*(f"{path}.digest={digest}" for path in defaults)) == {f"{name}@{digest}" for name in names}
+    strings = {path: f"mine.example/{path.lower()}:1" for path in defaults}
+    assert list_images(*(f"{path}={image}" for path, image in strings.items())) == set(strings.values())
+    assert "mine.example/shell:1" in list_images("etcd.shellImage=mine.example/shell:1")
+
+
 def identity_instead_of_keys():
     values = {"storage": {"backend": "gcs", "gcs": {"bucketName": "b"}},
               "serviceAccount": {"annotations": {"iam.gke.io/gcp-service-account": "a@b"}}}
@@ -1170,7 +1232,8 @@ def main():
                  both_agents_give_a_pod_the_same_service, a_configuration_of_the_user_runs_as_in_the_chart_of_alloy, what_a_cluster_cannot_run_is_said,
                  the_values_of_every_release_render, services_keep_their_names, rights_in_one_namespace_are_enough, the_notes_give_advice_that_works,
                  the_tag_of_a_role_is_reported_and_can_be_removed, the_manual_gives_the_requests_of_each_size, a_restore_has_all_that_the_backup_has,
-                 numbers_arrive_as_they_were_typed, every_rule_of_the_route_has_a_timeout):
+                 numbers_arrive_as_they_were_typed, every_rule_of_the_route_has_a_timeout, the_route_has_no_timeouts_on_gke, alloy_follows_no_redirect,
+                 dependabot_can_update_every_image_and_strings_still_work):
         check(test.__name__, test)
 
     refused("additional ?propert.*flamelak", {"flamelak": {}})

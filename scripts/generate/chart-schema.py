@@ -92,8 +92,9 @@ RESOURCES = obj({"requests": ANY, "limits": ANY, "claims": LIST})
 PROBE = {"type": "object", "properties": {name: COUNT for name in ("periodSeconds", "failureThreshold", "timeoutSeconds")}}
 DISK = {"enabled": BOOL, "size": SIZE, "storageClassName": TEXT}
 TENANT_OR_PATTERN = r"^~?[A-Za-z0-9!_.*'()-]{1,150}$"
-IMAGE = obj({"registry": TEXT, "repository": TEXT, "tag": TEXT, "digest": {"type": "string", "pattern": "^(sha256:[0-9a-f]{64})?$"},
-             "pullPolicy": enum("Always", "IfNotPresent", "Never")})
+IMAGE_NAME = {"registry": TEXT, "repository": TEXT, "tag": TEXT, "digest": {"type": "string", "pattern": "^(sha256:[0-9a-f]{64})?$"}}
+IMAGE = obj(IMAGE_NAME | {"pullPolicy": enum("Always", "IfNotPresent", "Never")})
+OTHER_IMAGE = obj(IMAGE_NAME) | {"type": ["object", "string"]}
 SERVICE_ACCOUNT = obj({"create": BOOL, "name": TEXT, "annotations": TEXT_MAP, "labels": TEXT_MAP})
 ZONE = obj({"name": {"type": "string", "pattern": "^[a-z0-9]([a-z0-9-]*[a-z0-9])?$", "maxLength": 10}, "topologyZone": TEXT,
             "replicaCount": COUNT}, ["name", "topologyZone"])
@@ -136,7 +137,7 @@ def schema() -> dict[str, Any]:
                       "tolerations": OBJECTS, "priorityClassName": TEXT}
     # `alloy` and `controller` are sections of Alloy's own chart.
     alloy = obj(agent | {
-        "ebpf": BOOL, "image": obj({"registry": TEXT, "repository": TEXT, "tag": TEXT}),
+        "ebpf": BOOL, "image": OTHER_IMAGE,
         "alloy": obj({"configMap": obj({"create": BOOL, "name": {"type": ["string", "null"]}, "key": {"type": ["string", "null"]}, "content": TEXT}),
                       "stabilityLevel": TEXT, "clustering": ANY, "resources": RESOURCES, "securityContext": ANY, "extraEnv": OBJECTS}),
         "controller": obj({"type": TEXT, "replicas": COUNT} | {name: agent[name] for name in ("podAnnotations", "podLabels", "nodeSelector", "affinity", "tolerations", "priorityClassName")})})
@@ -153,9 +154,9 @@ def schema() -> dict[str, Any]:
         "defaultsOf": TEXT, "nameOverride": TEXT, "fullnameOverride": TEXT,
         "global": {"type": "object", "properties": {"imageRegistry": TEXT, "imagePullSecrets": OBJECTS}},
         "architecture": obj({"microservices": obj({"enabled": BOOL}), "stopped": BOOL, "zones": {"type": "array", "items": ZONE},
-                             "zoneRollout": obj({"enabled": BOOL, "image": TEXT, "resources": RESOURCES})}),
+                             "zoneRollout": obj({"enabled": BOOL, "image": OTHER_IMAGE, "resources": RESOURCES})}),
         "flamelake": {"$ref": "#/definitions/flamelake"}, "pyroscope": {"$ref": "#/definitions/flamelake"},
-        "profiler": obj(agent | {"image": TEXT, "config": ANY}), "alloy": {"if": off, "else": alloy}, "agent": off, "minio": off,
+        "profiler": obj(agent | {"image": OTHER_IMAGE, "config": ANY}), "alloy": {"if": off, "else": alloy}, "agent": off, "minio": off,
         "storage": obj({
             "backend": enum("filesystem", "s3", "gcs", "azure", "in-memory"),
             "prefix": {"type": "string", "pattern": "^[A-Za-z0-9_./-]*$"},
@@ -165,16 +166,17 @@ def schema() -> dict[str, Any]:
             "azure": obj({"accountName": TEXT, "containerName": TEXT, "endpoint": TEXT, "existingSecret": secret("key")}),
         }),
         "etcd": obj({
-            "enabled": BOOL, "image": TEXT, "shellImage": TEXT, "replicaCount": {"type": "integer", "enum": [3, 5]}, "persistence": obj(DISK), "resources": RESOURCES,
+            "enabled": BOOL, "image": OTHER_IMAGE, "shell": obj({"image": OTHER_IMAGE}), "shellImage": TEXT,
+            "replicaCount": {"type": "integer", "enum": [3, 5]}, "persistence": obj(DISK), "resources": RESOURCES,
             "nodeSelector": TEXT_MAP, "tolerations": OBJECTS, "podAnnotations": TEXT_MAP, "podLabels": TEXT_MAP,
             "tls": obj({"existingSecret": TEXT, "certManager": obj({"enabled": BOOL, "issuerRef": ANY})})}),
         "externalEtcd": obj({
             "endpoints": TEXTS, "prefix": TEXT, "existingSecret": secret("usernameKey", "passwordKey"),
             "tls": obj({"enabled": BOOL, "existingSecret": TEXT, "keys": obj({"ca": TEXT, "cert": TEXT, "key": TEXT}), "serverName": TEXT})}),
         "trial": obj({
-            "etcd": obj({"enabled": BOOL, "image": TEXT, "replicaCount": {"type": "integer", "enum": [1, 3, 5]}, "persistence": obj(DISK),
+            "etcd": obj({"enabled": BOOL, "image": OTHER_IMAGE, "replicaCount": {"type": "integer", "enum": [1, 3, 5]}, "persistence": obj(DISK),
                          "resources": RESOURCES}),
-            "s3": obj({"enabled": BOOL, "image": TEXT, "bucketName": TEXT, "persistence": obj(DISK), "resources": RESOURCES})}),
+            "s3": obj({"enabled": BOOL, "image": OTHER_IMAGE, "bucketName": TEXT, "persistence": obj(DISK), "resources": RESOURCES})}),
         "tls": obj({"public": port(["ca", "clientCa"], clientAuth=enum("none", "request", "require")), "admin": port([]),
                     "internal": port(["ca"], serverName=TEXT)}),
         "tokens": obj({"existingSecret": secret("key")}),
@@ -183,11 +185,11 @@ def schema() -> dict[str, Any]:
                         "pathType": enum("Prefix", "Exact", "ImplementationSpecific"), "hosts": TEXTS, "tls": OBJECTS,
                         "bodySizeMax": TEXT, "timeoutSeconds": COUNT, "grpc": BOOL, "exposeAll": BOOL}),
         "route": obj({"enabled": BOOL, "annotations": TEXT_MAP, "labels": TEXT_MAP, "parentRefs": OBJECTS, "hostnames": TEXTS, "grpc": BOOL,
-                      "timeouts": BOOL, "exposeAll": BOOL}),
-        "gateway": obj({"enabled": BOOL, "image": TEXT, "replicaCount": COUNT, "resources": RESOURCES}),
+                      "timeouts": {"enum": [True, False, "auto"]}, "exposeAll": BOOL}),
+        "gateway": obj({"enabled": BOOL, "image": OTHER_IMAGE, "replicaCount": COUNT, "resources": RESOURCES}),
         "tenantPerNamespace": obj({"enabled": BOOL, "prefix": {"type": "string", "pattern": r"^[A-Za-z0-9!_.'()-]*$"}}),
         "clusterChecks": obj({"enabled": BOOL}),
-        "authProxy": obj({"enabled": BOOL, "image": TEXT, "replicaCount": COUNT, "existingSecret": secret("key"),
+        "authProxy": obj({"enabled": BOOL, "image": OTHER_IMAGE, "replicaCount": COUNT, "existingSecret": secret("key"),
                           "bodySizeMax": TEXT, "resources": RESOURCES}),
         "networkPolicy": obj({
             "enabled": BOOL, "clients": OBJECTS, "metrics": OBJECTS, "storage": obj({"ports": PORTS, "to": OBJECTS}),

@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.6.0-2b6036fe
+defaultsOf: 0.6.0-fce853bd
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -9,7 +9,7 @@ architecture:
   zones: []
   zoneRollout:
     enabled: true
-    image: registry.k8s.io/kubectl:v1.33.4
+    image: {registry: registry.k8s.io, repository: kubectl, tag: v1.33.4}
     resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {memory: 128Mi}}
 clusterChecks:
   enabled: false
@@ -164,8 +164,9 @@ storage:
     existingSecret: {name: "", key: account-key}
 etcd:
   enabled: false
-  image: quay.io/coreos/etcd:v3.5.36
-  shellImage: ""
+  image: {registry: quay.io, repository: coreos/etcd, tag: v3.5.36}
+  shell:
+    image: {repository: busybox, tag: 1.37.0-musl}
   replicaCount: 3
   tls:
     certManager: {enabled: false, issuerRef: {}}
@@ -188,13 +189,13 @@ externalEtcd:
 trial:
   etcd:
     enabled: false
-    image: quay.io/coreos/etcd:v3.5.36
+    image: {registry: quay.io, repository: coreos/etcd, tag: v3.5.36}
     replicaCount: 3
     persistence: {enabled: true, size: 2Gi, storageClassName: ""}
     resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
   s3:
     enabled: false
-    image: versity/versitygw:v1.8.0
+    image: {repository: versity/versitygw, tag: v1.8.0}
     bucketName: profiles
     persistence: {enabled: true, size: 20Gi, storageClassName: ""}
     resources: {requests: {cpu: 100m, memory: 128Mi}, limits: {memory: 512Mi}}
@@ -211,7 +212,7 @@ serviceAccount:
   labels: {}
 gateway:
   enabled: false
-  image: nginxinc/nginx-unprivileged:1.30-alpine
+  image: {repository: nginxinc/nginx-unprivileged, tag: 1.30-alpine}
   replicaCount: 2
   resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 512Mi}}
 ingress:
@@ -232,12 +233,12 @@ route:
   labels: {}
   parentRefs: []
   hostnames: []
-  timeouts: true
+  timeouts: auto
   grpc: true
   exposeAll: false
 authProxy:
   enabled: false
-  image: nginxinc/nginx-unprivileged:1.30-alpine
+  image: {repository: nginxinc/nginx-unprivileged, tag: 1.30-alpine}
   replicaCount: 2
   existingSecret: {name: "", key: .htpasswd}
   bodySizeMax: 64m
@@ -290,7 +291,7 @@ canary:
   clientCertificate: {existingSecret: {name: "", key: client.pem}}
 profiler:
   enabled: false
-  image: docker.io/otel/opentelemetry-collector-ebpf-profiler:0.165.0
+  image: {registry: docker.io, repository: otel/opentelemetry-collector-ebpf-profiler, tag: 0.165.0}
   tenant: pods
   token: {existingSecret: {name: "", key: token}}
   clientCertificate: {existingSecret: {name: "", key: client.pem}}

@@ -83,6 +83,8 @@ pyroscope.ebpf "node" {
 pyroscope.scrape "{{ $kind }}" {
   targets = array.concat(discovery.relabel.{{ $kind }}.output, discovery.relabel.{{ $kind }}_undeclared.output)
   forward_to = [pyroscope.write.flamelake.receiver]
+  // With a redirect, a pod could have the profiles of any other pod stored as its own.
+  follow_redirects = false
   profiling_config {
     {{- range $other, $profile := $kinds }}
     profile.{{ $profile }} {

@@ -8,6 +8,11 @@ whether it may list a kind, and Helm fails if it may not. So these checks need c
 {{- dict "items" $items | toJson -}}
 {{- end }}
 
+{{/* Not empty on GKE. Argo CD passes the cluster's APIs, but may cut the vendor's suffix off its version. */}}
+{{- define "flamelake.isGke" -}}
+{{- if or (contains "-gke." .Capabilities.KubeVersion.Version) (.Capabilities.APIVersions.Has "networking.gke.io/v1") }}true{{ end -}}
+{{- end }}
+
 {{/* The values that leave the StorageClass of a volume to the cluster, with commas. */}}
 {{- define "flamelake.classlessVolumes" -}}
 {{- $volumes := dict -}}

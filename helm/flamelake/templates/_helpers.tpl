@@ -53,14 +53,21 @@ pulled. The name stays, because users have loaded their own builds onto their no
 {{- end }}
 
 {{/* The image of etcd or another third party. Called with {root, image}. global.imageRegistry replaces the public registries that the
-defaults come from. An image that names any other registry was chosen by the user, and stays as it is. */}}
+defaults come from. An image that names any other registry was chosen by the user, and stays as it is.
+
+The defaults are maps, because Dependabot updates a `repository` with a `tag`. Users may also give a string. */}}
 {{- define "flamelake.otherImage" -}}
+{{- $name := .image -}}
+{{- if kindIs "map" .image -}}
+{{- $name = list .image.registry .image.repository | compact | join "/" -}}
+{{- $name = ternary (printf "%s:%s" $name .image.tag) (printf "%s@%s" $name .image.digest) (empty .image.digest) -}}
+{{- end -}}
 {{- $registry := .root.Values.global.imageRegistry -}}
-{{- $path := regexReplaceAll "^(docker\\.io|quay\\.io|registry\\.k8s\\.io)/" .image "" -}}
-{{- if and $registry (not (hasPrefix (printf "%s/" $registry) .image)) (not (regexMatch "^([^/]*[.:][^/]*|localhost)/" $path)) -}}
+{{- $path := regexReplaceAll "^(docker\\.io|quay\\.io|registry\\.k8s\\.io)/" $name "" -}}
+{{- if and $registry (not (hasPrefix (printf "%s/" $registry) $name)) (not (regexMatch "^([^/]*[.:][^/]*|localhost)/" $path)) -}}
 {{ $registry }}/{{ $path }}
 {{- else -}}
-{{ .image }}
+{{ $name }}
 {{- end -}}
 {{- end }}
 

@@ -34,12 +34,18 @@
 {{- dict "routes" $routes | toJson -}}
 {{- end }}
 
+{{/* Not empty if the HTTPRoute gets timeouts. GKE's gateway rejects a route that has any, and Helm does not notice that. */}}
+{{- define "flamelake.routeHasTimeouts" -}}
+{{- $wanted := toString .Values.route.timeouts -}}
+{{- if or (eq $wanted "true") (and (eq $wanted "auto") (not (include "flamelake.isGke" .))) }}true{{ end -}}
+{{- end }}
+
 {{/* The timeout of a rule of the HTTPRoute, without which Envoy ends a request after 15 s. It covers the whole request, whereas that of the Ingress
 covers only a silence, so long requests get the server's hour. The API takes five digits at most. Called with {root, isLong}. */}}
 {{- define "flamelake.routeTimeouts" -}}
 {{- $seconds := int .root.Values.ingress.timeoutSeconds -}}
 {{- if and .isLong $seconds }}{{ $seconds = max $seconds 3600 }}{{ end -}}
-{{- if .root.Values.route.timeouts }}
+{{- if include "flamelake.routeHasTimeouts" .root }}
       timeouts: {request: {{ min $seconds 99999 }}s}
 {{- end -}}
 {{- end }}

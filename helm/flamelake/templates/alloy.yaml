@@ -15,7 +15,7 @@
 {{- if $plan.isCluster }}
 {{- $args = concat $args (list "--server.http.listen-addr=0.0.0.0:12345" "--cluster.enabled=true" (printf "--cluster.name=%s.%s" $name .Release.Namespace) (printf "--cluster.join-addresses=%s-cluster" $name)) }}
 {{- end }}
-{{- include "flamelake.agent" (dict "root" . "agent" "alloy" "values" $own "image" (printf "%s/%s:%s" $own.image.registry $own.image.repository $own.image.tag)
+{{- include "flamelake.agent" (dict "root" . "agent" "alloy" "values" $own "image" $own.image
   "usesEbpf" $own.ebpf "file" $plan.file "config" $config "configMap" $plan.configMap "env" $inner.extraEnv "args" $args
   "nodeVariables" (list "HOSTNAME" "K8S_NODE_NAME") "isUsersConfig" $plan.isUsersConfig "replicas" $plan.replicas "peerPort" (ternary 12345 0 $plan.isCluster)) }}
 {{- if $plan.isCluster }}

@@ -66,7 +66,7 @@ spec:
       # The image of etcd has no shell.
       initContainers:
         - name: shell
-          image: {{ include "flamelake.otherImage" (dict "root" . "image" (default "busybox:1.37.0-musl" .Values.etcd.shellImage)) }}
+          image: {{ include "flamelake.otherImage" (dict "root" . "image" (default .Values.etcd.shell.image .Values.etcd.shellImage)) }}
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext: {{- toYaml .Values.flamelake.securityContext | nindent 12 }}
           command: [cp, /bin/busybox, /shell/busybox]

@@ -7,3 +7,5 @@ storage:
   gcs: {bucketName: flamelake-profiles}
 etcd: {enabled: true, tls: {certManager: {enabled: true}}}
 networkPolicy: {enabled: true}
+# GKE's gateway rejects a route with timeouts, and `helm template` cannot see that the cluster is GKE.
+route: {timeouts: false}
