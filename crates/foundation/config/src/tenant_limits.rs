@@ -196,11 +196,12 @@ impl TenantLimits {
         named.chain(state.of_file.list_patterns().map(|(pattern, limits)| (pattern.to_string(), limits))).collect()
     }
 
-    /// Returns a warning for each line of the file whose name was probably meant as a pattern.
+    /// Returns a warning for each line of the file that probably applies to other tenants than its author has meant.
     pub fn list_warnings(&self) -> Vec<String> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
-        let warnings = state.of_file.list_named_tenants().filter_map(TenantSelector::warn_of_star);
-        warnings.map(|warning| format!("runtime-config.file: {warning}")).collect()
+        let of_names = state.of_file.list_named_tenants().filter_map(TenantSelector::warn_of_star);
+        let of_patterns = state.of_file.list_patterns().filter_map(|(pattern, _)| pattern.warn_of_regex());
+        of_names.chain(of_patterns).map(|warning| format!("runtime-config.file: {warning}")).collect()
     }
 
     /// The limits of each tenant that has overrides under its own name.

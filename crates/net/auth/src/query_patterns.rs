@@ -50,6 +50,12 @@ impl QueryPatterns {
         }
         readable.sort();
         readable.dedup();
+        // Other entries of the header may match, so the answer would lack the tenants of such a pattern without any sign.
+        let is_unmatched = |pattern: &&NamePattern| !readable.iter().any(|tenant| pattern.matches(tenant.as_str()));
+        if let Some(warning) = self.patterns.iter().filter(is_unmatched).find_map(NamePattern::warn_of_regex) {
+            let why = format!("a pattern matches none of the tenants that you may query: {warning}");
+            return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
+        }
         let patterns = Vec::from_iter(self.patterns.iter().map(ToString::to_string)).join("|");
         let why = match readable.len() {
             0 => format!(

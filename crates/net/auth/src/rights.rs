@@ -111,10 +111,13 @@ impl TenantScope {
         matches!(self, Self::Some { patterns, .. } if !patterns.is_empty())
     }
 
-    /// Returns a warning for each name that was probably meant as a pattern.
+    /// Returns a warning for each name that was probably meant as a pattern, and each pattern that was meant as a regular expression.
     pub fn list_warnings(&self) -> Vec<String> {
         match self {
-            Self::Some { names, .. } => names.iter().filter_map(TenantSelector::warn_of_star).collect(),
+            Self::Some { names, patterns } => {
+                let of_names = names.iter().filter_map(TenantSelector::warn_of_star);
+                of_names.chain(patterns.iter().filter_map(NamePattern::warn_of_regex)).collect()
+            }
             Self::All => Vec::new(),
         }
     }

@@ -192,10 +192,16 @@ impl TokensFile {
         tokens
     }
 
-    /// Returns a warning for each tenant name that was probably meant as a pattern.
+    /// Returns a warning for each name or pattern that probably applies to other tenants or groups than its author has meant.
     pub fn list_warnings(&self) -> Vec<String> {
         let grants = Arc::clone(&self.state.read().grants);
-        let warnings = BTreeSet::from_iter(grants.values().flat_map(|identity| identity.grant.tenants.list_warnings()));
+        let mut warnings = BTreeSet::new();
+        for (holder, identity) in grants.iter() {
+            warnings.extend(identity.grant.tenants.list_warnings());
+            if let Holder::Groups(pattern) = holder {
+                warnings.extend(pattern.warn_of_regex());
+            }
+        }
         warnings.iter().map(|warning| format!("auth.tokens-file: {warning}")).collect()
     }
 
@@ -419,6 +425,14 @@ mod tests {
         assert_eq!(may(&["team a", "ops"], None).unwrap(), "* query,admin");
         assert_eq!(may(&["team a"], Some(AccessRight::Push)).unwrap(), "a query");
         assert_eq!(may(&["x"], None), None);
+    }
+
+    #[test]
+    fn regular_expressions_of_groups_and_tenants_are_warned_of() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "groups:~^team-.*$ ~ns-.* query\n").unwrap();
+        let warnings = TokensFile::open(file.path()).unwrap().list_warnings().concat();
+        assert!(warnings.contains("write \"~team-*\"") && warnings.contains("write \"~ns-*\""), "{warnings}");
     }
 
     #[test]

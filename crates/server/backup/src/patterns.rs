@@ -50,7 +50,8 @@ fn select(tenants: &[TenantId], patterns: &[NamePattern], place: &str) -> anyhow
     let mut selected = BTreeSet::new();
     for pattern in patterns {
         let matching = Vec::from_iter(tenants.iter().filter(|tenant| pattern.matches(tenant.as_str())).cloned());
-        ensure!(!matching.is_empty(), "{place} has no tenant that matches {pattern}: check the pattern");
+        let advice = pattern.warn_of_regex().unwrap_or_else(|| "check the pattern".to_owned());
+        ensure!(!matching.is_empty(), "{place} has no tenant that matches {pattern}: {advice}");
         selected.extend(matching);
     }
     Ok(selected)

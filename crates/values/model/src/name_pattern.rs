@@ -51,6 +51,26 @@ impl NamePattern {
     pub fn precedence(&self) -> (usize, usize) {
         (self.before.len() + self.after.len(), self.before.len())
     }
+
+    /// Returns a warning if the author has probably meant the pattern as a regular expression, as in `~team-.*`.
+    ///
+    /// Such a pattern keeps its meaning, because names may contain dots. To read it otherwise would give a token more tenants.
+    pub fn warn_of_regex(&self) -> Option<String> {
+        let meant = self.remove_regex_syntax();
+        (meant != *self).then(|| {
+            format!(
+                "\"{self}\" is not a regular expression, and every character but * stands for itself, even a dot: for any text, write \"{meant}\""
+            )
+        })
+    }
+
+    /// Removes the anchors, and the dot or the class of characters before the `*`. Only the name of a group can have anchors and classes.
+    fn remove_regex_syntax(&self) -> Self {
+        let before = self.before.strip_prefix('^').unwrap_or(&self.before);
+        let without_class = || Some(before.strip_suffix(']')?.rsplit_once('[')?.0);
+        let before = before.strip_suffix('.').or_else(without_class).unwrap_or(before);
+        Self { before: before.into(), after: self.after.strip_suffix('$').unwrap_or(&self.after).into() }
+    }
 }
 
 impl fmt::Display for NamePattern {
@@ -93,9 +113,11 @@ impl TenantSelector {
 
     /// Returns a warning if the author of a rule has probably meant `name` as a pattern.
     pub fn warn_of_star(name: &TenantId) -> Option<String> {
-        name.as_str().contains('*').then(|| {
-            format!("\"{name}\" is not a pattern, and applies only to a tenant of exactly that name: for a pattern, write \"~{name}\"")
-        })
+        let (before, after) = name.as_str().split_once('*')?;
+        let meant = NamePattern { before: before.into(), after: after.into() }.remove_regex_syntax();
+        Some(format!(
+            "\"{name}\" is not a pattern, and applies only to a tenant of exactly that name: for a pattern, write \"{meant}\""
+        ))
     }
 }
 
@@ -131,6 +153,25 @@ mod tests {
             assert_eq!(parsed.capture(name), captured, "{pattern} {name}");
             assert_eq!(parsed.to_string(), pattern);
         }
+    }
+
+    #[test]
+    fn a_regular_expression_gets_the_pattern_that_was_meant() {
+        let warn = |text: &str| NamePattern::parse(text).unwrap().warn_of_regex();
+        for (text, meant) in [
+            ("~team-.*", "~team-*"),
+            ("~.*", "~*"),
+            ("~.*-test", "~*-test"),
+            ("~^team-.*$", "~team-*"),
+            ("~team-[a-z]*", "~team-*"),
+        ] {
+            assert!(warn(text).unwrap().ends_with(&format!("write \"{meant}\"")), "{text}");
+        }
+        for text in ["~*", "~team-*", "~*.example.com", "~a.b-*"] {
+            assert_eq!(warn(text), None);
+        }
+        let name = TenantId::parse("team-.*").unwrap();
+        assert!(TenantSelector::warn_of_star(&name).unwrap().ends_with("write \"~team-*\""));
     }
 
     #[test]

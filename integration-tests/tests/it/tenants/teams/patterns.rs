@@ -4,6 +4,7 @@ use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::CPU;
 use flamelake_integration_tests::now_ns;
 use flamelake_integration_tests::pushes::{push, push_cpu};
+use flamelake_integration_tests::server::flamelake_command;
 use serde_json::{Value, json};
 
 use super::{Platform, SPLIT, expect_refusal, request, total};
@@ -112,6 +113,33 @@ async fn each_limit_names_its_line() -> anyhow::Result<()> {
         ensure!(rows.iter().any(|found| found == row), "{row}: {shown}");
     }
     ensure!(platform.server.log().contains("is not a pattern"));
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_regular_expression_is_explained_wherever_a_pattern_can_stand() -> anyhow::Result<()> {
+    const ADVICE: &str = "is not a regular expression";
+    let platform = Platform::start(&[SPLIT, "~ns-.*: {retention_period: 90d}"], &[("wide", "~ns-.*", "query")]).await?;
+    push_three_teams(&platform).await?;
+    for key in ["runtime-config.file", "auth.tokens-file"] {
+        let log = platform.server.log();
+        ensure!(log.lines().any(|line| line.contains(key) && line.contains(ADVICE)), "{key}: {log}");
+    }
+    expect_refusal(total(&platform.client("wide", "ns-shop")).await, "does not allow")?;
+    for header in ["~ns-.*", "pods|~ns-.*"] {
+        expect_refusal(total(&platform.client("operator", header)).await, ADVICE)?;
+    }
+    for words in ["token", "admin tokens create other"] {
+        let mut command = flamelake_command()?;
+        command.args(words.split(' ')).args(["--for", "~ns-.*", "--right", "query"]);
+        command.env("FLAMELAKE_URL", platform.server.url()).env("FLAMELAKE_TOKEN", &platform.tokens["operator"]);
+        let text = String::from_utf8(command.output()?.stderr)?;
+        ensure!(text.contains(ADVICE) && text.contains(r#"write "~ns-*""#), "{words}: {text}");
+    }
+    let place = platform.folder.path().join("backup");
+    let (is_done, text) =
+        admin(&platform.server, &format!("backup ~ns-.* --backup.filesystem.dir={}", place.display()))?;
+    ensure!(!is_done && text.contains(ADVICE), "{text}");
     Ok(())
 }
 
