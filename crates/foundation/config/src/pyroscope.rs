@@ -15,7 +15,7 @@ pub(crate) enum Counterpart {
     Unsupported(&'static str),
 }
 
-/// Names in YAML and names of flags, normalised and separated by spaces. A final `*` stands for any rest. The first match counts. A
+/// Names in YAML and names of flags, normalised and separated by spaces. A `*` stands for any text. The first match counts. A
 /// `*` must not cover a key that the user could need, because the advice would be to remove it.
 #[rustfmt::skip]
 const TABLE: &[(&str, Counterpart)] = &[
@@ -51,6 +51,10 @@ const TABLE: &[(&str, Counterpart)] = &[
     ("limits.s3-sse-*", Unsupported("storage.s3.sse.type and storage.s3.sse.kms-key-id apply to all tenants")),
     ("storage.s3.http.insecure-skip-verify",
         Unsupported("certificates are always checked, so give the CA certificate in storage.s3.tls-ca-path")),
+    ("storage.s3.http.tls-ca-path storage.s3.http.tls-config.ca-file", Key("storage.s3.tls-ca-path")),
+    ("storage.s3.http.tls-cert-path storage.s3.http.tls-key-path storage.s3.http.tls-server-name storage.s3.http.tls-config.* \
+      storage.gcs.http.insecure-skip-verify",
+        Unsupported("the bucket's certificate is always checked against its host name, and Flamelake sends no client certificate")),
     ("storage.s3.http.* storage.gcs.http.* storage.s3.max-* storage.s3.expect-continue-timeout storage.s3.tls-handshake-timeout",
         NotNeeded("Flamelake manages its connections to the bucket itself")),
     ("storage.azure.max-retries", Key("storage.attempts-max")),
@@ -97,12 +101,32 @@ const TABLE: &[(&str, Counterpart)] = &[
     ("embedded-grafana.*", NotNeeded("Flamelake has its own web UI")),
     ("scrape-configs scrape-configs.*", Unsupported("the server does not scrape, so run `flamelake scrape` or Grafana Alloy")),
 
+    // TLS between processes. Pyroscope has these keys once for each of its clients.
+    ("*grpc-client-config.tls-enabled querier.frontend-client.tls-enabled", Key("rpc.tls-enabled")),
+    ("*grpc-client-config.tls-ca-path querier.frontend-client.tls-ca-path", Key("rpc.tls-ca-path")),
+    ("*grpc-client-config.tls-cert-path querier.frontend-client.tls-cert-path", Key("rpc.tls-cert-path")),
+    ("*grpc-client-config.tls-key-path querier.frontend-client.tls-key-path", Key("rpc.tls-key-path")),
+    ("*grpc-client-config.tls-server-name querier.frontend-client.tls-server-name", Key("rpc.tls-server-name")),
+    ("*grpc-client-config.tls-* querier.frontend-client.tls-*",
+        Unsupported("with rpc.tls-enabled, processes always check certificates, and use TLS 1.2 or 1.3")),
+    ("memberlist.tls-*", Unsupported("members find each other through etcd, so use ring.etcd.tls-enabled and the keys beside it")),
+
+    // Recording rules.
+    ("compaction-worker.metrics-exporter.remote-write-address", Key("recording-rules.remote-write-url")),
+    ("compaction-worker.metrics-exporter.rules-source.static", Key("limits.recording-rules")),
+    ("compaction-worker.metrics-exporter.enabled", Key("tenant-settings.recording-rules.enabled")),
+    ("compaction-worker.metrics-exporter.*",
+        Unsupported("queriers evaluate the rules if tenant-settings.recording-rules.enabled and recording-rules.remote-write-url are set")),
+
     // The cluster.
-    ("ingester.lifecycler.ring.kvstore.etcd.endpoints etcd.endpoints", Key("ring.etcd.endpoints")),
-    ("ingester.lifecycler.ring.kvstore.etcd.* etcd.*", Unsupported("the keys below ring.etcd configure the connection to etcd")),
-    ("ingester.lifecycler.availability-zone ingester.availability-zone", Key("ring.instance-zone")),
-    ("ingester.lifecycler.address ingester.lifecycler.addr", Key("ring.instance-addr")),
-    ("ingester.lifecycler.id", Key("ring.instance-id")),
+    ("*.etcd.endpoints etcd.endpoints", Key("ring.etcd.endpoints")),
+    ("*.kvstore.etcd.* distributor.ring.etcd.* compactor.ring.etcd.* store-gateway.sharding-ring.etcd.* segment-writer.*etcd.* etcd.*",
+        Unsupported("the keys below ring.etcd configure the connection to etcd")),
+    ("*.availability-zone *.instance-availability-zone", Key("ring.instance-zone")),
+    ("*.lifecycler.address *.lifecycler.addr *.ring.instance-addr *.sharding-ring.instance-addr frontend.instance-addr \
+      query-frontend.instance-addr memberlist.advertise-addr",
+        Key("ring.instance-addr")),
+    ("*.lifecycler.id *.ring.instance-id *.sharding-ring.instance-id", Key("ring.instance-id")),
     ("ingester.lifecycler.ring.replication-factor distributor.replication-factor store-gateway.sharding-ring.replication-factor",
         NotNeeded("the write-ahead log keeps each profile safe, so profiles are not replicated")),
     ("ingester.lifecycler.min-ready-duration ingester.min-ready-duration ingester.lifecycler.final-sleep ingester.final-sleep",
@@ -148,11 +172,16 @@ const TABLE: &[(&str, Counterpart)] = &[
 /// Looks up a normalised name. Limits are also found without `limits.`, as they are written in the overrides of a tenant.
 pub(crate) fn find_counterpart(name: &str) -> Option<Counterpart> {
     let find = |name: &str| {
-        let is_match =
-            |pattern: &str| pattern.strip_suffix('*').map_or(pattern == name, |start| name.starts_with(start));
-        TABLE.iter().find(|(patterns, _)| patterns.split(' ').any(is_match)).map(|(_, counterpart)| *counterpart)
+        let row = TABLE.iter().find(|(patterns, _)| patterns.split(' ').any(|pattern| is_match(pattern, name)));
+        row.map(|(_, counterpart)| *counterpart)
     };
     find(name).or_else(|| find(&format!("limits.{name}")))
+}
+
+fn is_match(pattern: &str, name: &str) -> bool {
+    let Some((start, rest_of_pattern)) = pattern.split_once('*') else { return pattern == name };
+    let Some(rest) = name.strip_prefix(start) else { return false };
+    (0..=rest.len()).filter_map(|skipped| rest.get(skipped..)).any(|end| is_match(rest_of_pattern, end))
 }
 
 #[cfg(test)]
@@ -164,6 +193,38 @@ mod tests {
         for (patterns, counterpart) in TABLE {
             for pattern in patterns.split(' ') {
                 assert_eq!(find_counterpart(&pattern.replace('*', "x")), Some(*counterpart), "{pattern}");
+            }
+        }
+    }
+
+    #[test]
+    fn typos_of_our_keys_are_not_taken_for_keys_of_pyroscope() {
+        for name in ["ring.etcd.endponts", "ring.instance-adr", "rpc.tls-enable", "recording-rules.remote-write-ur"] {
+            assert_eq!(find_counterpart(name), None, "{name}");
+        }
+    }
+
+    #[test]
+    fn no_key_that_protects_a_connection_is_called_unneeded() {
+        let clients = [
+            "frontend.grpc-client-config",
+            "frontend-worker.grpc-client-config",
+            "query-frontend.grpc-client-config",
+            "query-scheduler.grpc-client-config",
+            "query-backend.grpc-client-config",
+            "metastore.grpc-client-config",
+            "segment-writer.grpc-client-config",
+            "querier.frontend-client",
+            "memberlist",
+            "distributor.ring.etcd",
+            "compactor.sharding-ring.kvstore.etcd",
+            "store-gateway.sharding-ring.etcd",
+            "segment-writer.lifecycler.ring.kvstore.etcd",
+        ];
+        for client in clients {
+            for key in ["enabled", "ca-path", "cert-path", "key-path", "server-name", "min-version", "cipher-suites"] {
+                let name = format!("{client}.tls-{key}");
+                assert!(matches!(find_counterpart(&name), Some(Key(_) | Unsupported(_))), "{name}");
             }
         }
     }
