@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use axum::body::Body;
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use http::{HeaderValue, Request, Response, StatusCode, Version, header};
+use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, Version, header};
 use http_body::{Frame, SizeHint};
 use hyper::body::Incoming;
 use tower::ServiceExt as _;
@@ -21,6 +21,9 @@ use crate::request_path::{PrefixMatch, collapse_slashes};
 
 /// The trailers of a gRPC response. Over HTTP/1.1, only the trailers that the `Trailer` header declares are sent.
 const GRPC_TRAILERS: HeaderValue = HeaderValue::from_static("grpc-status, grpc-message, grpc-status-details-bin");
+
+/// The beginnings of the `User-Agent` of HTTP/2 clients that fail their open requests at a GOAWAY, although these are still answered.
+const CLIENTS_THAT_FAIL_AT_GOAWAY: [&str; 2] = ["Java-http-client/", "python-httpx/"];
 
 /// Serves the requests of one connection.
 pub(super) struct RequestService(pub(super) Arc<Client>);
@@ -93,7 +96,7 @@ impl http_body::Body for ResponseBody {
 /// A connection is renewed only together with a request, when its client is waiting for the response and not about to send another.
 async fn serve(client: &Client, request: Request<Incoming>) -> Response<Body> {
     let is_http1 = request.version() < Version::HTTP_2;
-    if !is_http1 && client.is_due_for_renewal() {
+    if !is_http1 && client.is_due_for_renewal() && !fails_at_goaway(request.headers()) {
         client.go_away.notify_one();
     }
     let (head, body) = request.into_parts();
@@ -116,6 +119,11 @@ async fn serve(client: &Client, request: Request<Incoming>) -> Response<Body> {
         response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
     }
     response
+}
+
+fn fails_at_goaway(headers: &HeaderMap) -> bool {
+    let user_agent = headers.get(header::USER_AGENT).map_or(&b""[..], HeaderValue::as_bytes);
+    CLIENTS_THAT_FAIL_AT_GOAWAY.iter().any(|name| user_agent.starts_with(name.as_bytes()))
 }
 
 /// Passes a request to the port's routes. Its body counts against the memory limit until they have answered.

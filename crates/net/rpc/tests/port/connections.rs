@@ -160,6 +160,19 @@ async fn an_old_connection_ends_after_its_requests_are_answered() {
 }
 
 #[tokio::test]
+async fn an_old_connection_stays_if_its_client_would_fail_at_a_goaway() {
+    let server = start(ServerConfig { connection_age_max: Some(Duration::ZERO), ..ServerConfig::default() }).await;
+    let (mut sender, connection) = connect_http2(&server).await;
+    // GOAWAY comes before the response, so a request after it would fail.
+    for user_agent in ["Java-http-client/17.0.15", "python-httpx/0.28.1", "Go-http-client/2.0"] {
+        let request = Request::get("http://x/plain").header("user-agent", user_agent).body(Full::default()).unwrap();
+        assert_eq!(sender.send_request(request).await.unwrap().collect().await.unwrap().to_bytes(), "fine");
+    }
+    connection.await.unwrap().unwrap();
+    drop(sender);
+}
+
+#[tokio::test]
 async fn idle_connections_of_every_kind_make_room() {
     let server = start(ServerConfig { connections_max: 16, ..ServerConfig::default() }).await;
     let mut used = RawClient::connect(&server).await;
