@@ -4,7 +4,7 @@
 //! The 16 outermost locations of a truncated stack are searched for near the root of the other stacks. If another stack contains that
 //! sequence, its locations between the sequence and its root are the missing callers. They are added to the truncated stack.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use crate::id_map::ABSENT;
 use crate::list_interner::ListInterner;
@@ -22,23 +22,45 @@ const SHIFT_MAX: usize = WINDOW - KEY;
 const LINKS_MAX: usize = 56;
 
 const HEAP_TYPES: [&[u8]; 4] = [b"alloc_objects", b"alloc_space", b"inuse_objects", b"inuse_space"];
+const OTHER_DEEP_TYPES: [&[u8]; 4] = [b"contentions", b"delay", b"goroutine", b"goroutines"];
+/// Since Go 1.23, all profiles but that of the CPU are truncated at 128 frames. The runtime then hides a few frames of its own.
+const DEEP_CUT_FRAMES: RangeInclusive<usize> = 120..=130;
+/// Inlined calls share a location, but hardly so many that a stack of [`DEEP_CUT_FRAMES`] has fewer locations than this.
+const DEEP_CUT_LOCATIONS_MIN: usize = 40;
 
-/// Completes the truncated stacks of a Go heap or CPU profile. Other profiles are left unchanged.
+/// Completes the truncated stacks of a Go profile.
 pub(crate) fn repair(profile: &mut ScannedProfile, texts: StringBuffers<'_>) {
-    if is_candidate(profile, texts) {
-        Windows::new(profile).into_missing().append_to(profile);
+    if let Some(frames_min) = find_frames_of_shortest_cut(profile, texts) {
+        Windows::new(profile).into_missing().append_to(profile, frames_min);
     }
 }
 
-fn is_candidate(profile: &ScannedProfile, texts: StringBuffers<'_>) -> bool {
-    let deepest = profile.samples.iter().map(|sample| sample.locations().len()).max().unwrap_or(0);
+/// Returns how many frames a stack must have to count as truncated. Returns `None` if the deepest stack is not near a depth at which Go
+/// truncates this kind of profile.
+fn find_frames_of_shortest_cut(profile: &ScannedProfile, texts: StringBuffers<'_>) -> Option<usize> {
+    let deepest = profile.samples.iter().map(|sample| sample.locations().len()).max()?;
     let has = |wanted: &[&[u8]]| {
         let kinds = profile.sample_types.iter().filter_map(|t| profile.strings.get(usize::try_from(t.kind).ok()?));
         kinds.map(|span| texts.get(*span)).any(|kind| wanted.contains(&kind))
     };
-    // Go truncates stacks at depth 32 in heap profiles and 64 in CPU profiles. Accept slightly smaller depths too, because frames may have
-    // been dropped after the truncation.
-    if has(&HEAP_TYPES) { (28..33).contains(&deepest) } else { has(&[b"cpu"]) && deepest >= 60 }
+    // Go truncates stacks at depth 64 in CPU profiles, and before Go 1.23 at 32 in heap profiles. Accept slightly smaller depths too,
+    // because frames may have been dropped after the truncation.
+    let is_heap = has(&HEAP_TYPES);
+    if (is_heap && (28..33).contains(&deepest)) || (!is_heap && has(&[b"cpu"]) && deepest >= 60) {
+        return Some(0);
+    }
+    if !is_heap && !has(&OTHER_DEEP_TYPES) {
+        return None;
+    }
+    let deep_samples = profile.samples.iter().filter(|sample| sample.locations().len() >= DEEP_CUT_LOCATIONS_MIN);
+    let frames = deep_samples.map(|sample| count_frames(profile, sample)).max()?;
+    DEEP_CUT_FRAMES.contains(&frames).then_some(*DEEP_CUT_FRAMES.start())
+}
+
+/// Counts the frames of a stack as Go does, including the inlined ones.
+fn count_frames(profile: &ScannedProfile, sample: &RawSample) -> usize {
+    let lines_of = |location: &u32| profile.locations.get(*location as usize).map_or(0, |own| own.lines().len());
+    profile.stack_locations[sample.locations()].iter().map(|location| lines_of(location).max(1)).sum()
 }
 
 /// Where the missing callers of a truncated stack can be copied from. `group` is the index of a group of stacks that are identical near the
@@ -155,11 +177,16 @@ struct MissingRoots {
 }
 
 impl MissingRoots {
-    fn append_to(&self, profile: &mut ScannedProfile) {
-        for (sample, group) in profile.samples.iter_mut().zip(&self.of_sample) {
+    /// Completes the stacks that have at least `frames_min` frames.
+    fn append_to(&self, profile: &mut ScannedProfile, frames_min: usize) {
+        for (at, group) in self.of_sample.iter().enumerate() {
             let Some(missing) = self.of_group.get(*group as usize).filter(|missing| !missing.is_empty()) else {
                 continue;
             };
+            if frames_min > 0 && count_frames(profile, &profile.samples[at]) < frames_min {
+                continue;
+            }
+            let sample = &mut profile.samples[at];
             let start = profile.stack_locations.len();
             let Ok(end) = u32::try_from(start + sample.locations().len() + missing.len()) else { return };
             profile.stack_locations.extend_from_within(sample.locations());
@@ -241,7 +268,7 @@ mod tests {
         #[test]
         fn repairs_by_the_rule(stacks in stacks()) {
             let mut profile = profile_of(&stacks);
-            Windows::new(&profile).into_missing().append_to(&mut profile);
+            Windows::new(&profile).into_missing().append_to(&mut profile, 0);
             prop_assert_eq!(stacks_of(&profile), by_the_rule(&stacks));
         }
     }

@@ -105,6 +105,21 @@ fn a_truncated_heap_stack_is_completed() {
 }
 
 #[test]
+fn stacks_that_were_cut_at_128_frames_are_completed() {
+    for sample_type in [("inuse_space", "bytes"), ("delay", "nanoseconds"), ("goroutine", "count")] {
+        // The root is f131. The third stack is a goroutine that has really begun with f128.
+        let profile = ProfileBuilder::new(&[sample_type])
+            .add_sample(&chain(131, 10), &[1])
+            .add_sample(&chain(128, 1), &[2])
+            .add_sample(&chain(128, 50), &[4]);
+        let found = fixed(profile);
+        let lines = Vec::from_iter(found.lines());
+        assert!(lines.contains(&&*format!("{} 2", chain(131, 1))), "{sample_type:?}: {found}");
+        assert!(lines.contains(&&*format!("{} 4", chain(128, 50))), "{sample_type:?}: {found}");
+    }
+}
+
+#[test]
 fn chains_of_truncation_are_followed() {
     let stacks: Vec<(String, i64)> =
         [(40, 9), (36, 5), (32, 1)].iter().map(|(root, leaf)| (chain(*root, *leaf), 1 << leaf)).collect();
