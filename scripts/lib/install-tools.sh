@@ -129,6 +129,7 @@ s3() {
 }
 test_fetched() {
   etcd_server
+  etcd_client
   faketime
   prometheus
   chromium
@@ -322,6 +323,16 @@ etcd_server() {
   else
     say "could not get etcd: its tests will skip, saying so"
   fi
+  rm -rf "$scratch"
+}
+# For the commands of the runbooks. Debian's, unpacked and not installed, as etcd.
+etcd_client() {
+  local bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}" scratch
+  if command -v etcdctl >/dev/null || [ -x "$bin/etcdctl" ]; then return; fi
+  say "unpacking etcdctl (Debian's etcd-client) into $bin"
+  scratch="$(mktemp -d)"
+  (cd "$scratch" && apt_download etcd-client && dpkg-deb -x etcd-client_*.deb . && install -D usr/bin/etcdctl "$bin/etcdctl") \
+    || say "could not get etcdctl: its test will skip, saying so"
   rm -rf "$scratch"
 }
 # Debian's, unpacked and not installed, as etcd.

@@ -10,10 +10,11 @@ use crate::skips::{MissingTestPrerequisite, report_skipped_test};
 
 /// The programs that `scripts/lib/install-tools.sh test` installs. Each is paired with the installer that the script needs for it, such as
 /// `apt-get` or `go`.
-const INSTALLED_PROGRAMS: [(&str, &str); 9] = [
+const INSTALLED_PROGRAMS: [(&str, &str); 10] = [
     ("curl", "apt-get"),
     ("dwz", "apt-get"),
     ("etcd", "apt-get"),
+    ("etcdctl", "apt-get"),
     ("grpcurl", "go"),
     ("nginx", "apt-get"),
     ("prometheus", "apt-get"),
