@@ -78,7 +78,8 @@ const KNOWN: [Known; 9] = [
         usual: "mutex:delay:nanoseconds:contentions:count",
         sample_types: &["delay"],
         is_named: true,
-        family: &["mutex:", "contentions:delay"],
+        // The profilers for .NET, and Datadog's for Python, send the waiting for locks in the same profile as their other types.
+        family: &["mutex:", "contentions:delay", ":lock_time", ":lock_acquire_wait"],
     },
     Known {
         names: &["block"],

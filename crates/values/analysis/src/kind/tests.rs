@@ -177,3 +177,15 @@ fn allocations_are_counted_in_objects_only_if_their_bytes_are_unknown() {
     }
     assert_eq!(resolve_profile_types("alloc", &[wall, "memory:inuse_objects:count::".to_owned()]), Ok(Vec::new()));
 }
+
+#[test]
+fn mutex_finds_locks_that_share_a_profile_with_other_types() {
+    for (time, count) in [
+        ("wall:lock_time:nanoseconds::", "wall:lock_count:count::"),
+        ("process_cpu:lock-time:nanoseconds:RealTime:Nanoseconds", "process_cpu:lock-count:count:RealTime:Nanoseconds"),
+        ("process_cpu:lock-acquire-wait:nanoseconds::", "process_cpu:lock-acquire:count::"),
+    ] {
+        let stored = [CPU, time, count, "process_cpu:lock-release-hold:nanoseconds::"].map(str::to_owned);
+        assert_eq!(resolve_profile_types("mutex", &stored), Ok(vec![time.to_owned()]));
+    }
+}

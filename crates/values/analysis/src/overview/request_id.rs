@@ -172,6 +172,10 @@ fn list_id_words(text: &str) -> Vec<IdWord> {
         match Vec::from_iter(parts.iter().map(|part| part.len()))[..] {
             [8, 4, 4, 4, 12] => words.push(IdWord { is_uuid: true, ..word(parts.concat(), stated) }),
             [1, 8, 24] => words.push(word(parts[1..].concat(), IdRole::Trace)),
+            // Spring Boot logs the trace and the span that has written the line.
+            [32, 16] if !groups[..at].ends_with(&["b3"]) => {
+                words.extend([word(parts[0].to_owned(), IdRole::Trace), word(parts[1].to_owned(), IdRole::Span)]);
+            }
             // The span in a `traceparent` or a `b3` header belongs to the caller, and has no samples.
             [2, 32, 16, ..] => words.push(word(parts[1].to_owned(), IdRole::Trace)),
             [32, 16, ..] => words.push(word(parts[0].to_owned(), IdRole::Trace)),
@@ -250,6 +254,15 @@ mod tests {
         assert_eq!(first(format!("request_id={TRACE} dd.trace_id=67667974448284343")), short_trace);
         let readings = TraceOrSpanId::list_readings(&format!("span_id=b7ad6b7169203331 trace_id={TRACE}")).unwrap();
         assert!(readings[1..].contains(&span), "some profilers send only span ids");
+    }
+
+    #[test]
+    fn a_line_of_spring_boot_keeps_its_span() {
+        let span = TraceOrSpanId::Span("b7ad6b7169203331".to_owned());
+        let read = |text: String| TraceOrSpanId::list_readings(&text).unwrap();
+        let readings = read(format!("WARN 8 --- [shop] [nio-8080-exec-5] [{TRACE}-b7ad6b7169203331] Cart : slow"));
+        assert!(readings[0] == TraceOrSpanId::Trace(TRACE.to_owned()) && readings.contains(&span), "{readings:?}");
+        assert!(!read(format!("b3: {TRACE}-b7ad6b7169203331")).contains(&span), "a header has the caller's span");
     }
 
     #[test]
