@@ -7,7 +7,7 @@ import java.util.Map;
 
 /**
  * Spins, allocates and contends under the public Java agent, which pushes CPU, allocation and lock profiles as JFR to a server:
- * {@code java -cp agent.jar Sender.java URL SECONDS}.
+ * {@code java -cp agent.jar Sender.java URL SECONDS}. If PYROSCOPE_FORMAT is set, the variables choose the format and the event.
  */
 public final class Sender {
     private static final Object LOCK = new Object();
@@ -52,11 +52,12 @@ public final class Sender {
 
     public static void main(String[] args) {
         // The interval timer needs no right to perf events.
-        PyroscopeAgent.start(new Config.Builder()
+        Config.Builder builder = System.getenv("PYROSCOPE_FORMAT") == null
+            ? new Config.Builder().setFormat(Format.JFR).setProfilingEvent(EventType.ITIMER)
+            : Config.build().newBuilder();
+        PyroscopeAgent.start(builder
             .setApplicationName("javabusy")
             .setServerAddress(args[0])
-            .setFormat(Format.JFR)
-            .setProfilingEvent(EventType.ITIMER)
             .setProfilingAlloc("64k")
             .setProfilingLock("1ms")
             .setUploadInterval(Duration.ofSeconds(1))

@@ -4,6 +4,7 @@ mod corpus;
 mod datadog;
 mod debuginfo;
 mod debuginfod;
+mod everyday_input;
 mod files;
 mod ingest;
 pub(crate) mod otlp;

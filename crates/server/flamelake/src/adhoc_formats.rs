@@ -64,7 +64,12 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, S
     }
     let format = format?;
     if format == ProfileFileFormat::Pprof {
-        return Ok(vec![UploadedPprofProfile { name: "adhoc".to_owned(), pprof: plain, is_estimated: false }]);
+        return Ok(vec![UploadedPprofProfile {
+            name: "adhoc".to_owned(),
+            pprof: plain,
+            is_estimated: false,
+            is_from_wall_clock: false,
+        }]);
     }
     let source = IngestQueryParams {
         app: AppName::parse("adhoc")?,
@@ -87,10 +92,12 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, S
     let series_pprofs = |series: IncomingSeries| {
         let name = series.label("__name__").to_owned();
         let is_estimated = series.label(flamelake_model::label_name::HAS_ESTIMATED_STACKS_LABEL) == "true";
+        let is_from_wall_clock = series.label(flamelake_model::label_name::JFR_EVENT) == "wall";
         series.profiles.into_iter().map(move |one| UploadedPprofProfile {
             name: name.clone(),
             pprof: one.content.into_pprof(),
             is_estimated,
+            is_from_wall_clock,
         })
     };
     Ok(decoded.series.into_iter().flat_map(series_pprofs).collect())

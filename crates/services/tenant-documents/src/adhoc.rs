@@ -14,6 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use flamelake_analysis::call_graph::{CallGraph, CallGraphLimits};
+use flamelake_analysis::cpu_caveats::note_cpu_time_from_wall_clock;
 use flamelake_analysis::inverted_tree::invert_tree;
 use flamelake_analysis::kind::{are_related_profile_types, conventional_profile_type_id};
 use flamelake_analysis::reading::QueryResultCaveat;
@@ -49,6 +50,8 @@ pub struct UploadedPprofProfile {
     pub pprof: Bytes,
     /// Whether the profile's stacks were estimated from a call graph, because the file has no real stacks.
     pub is_estimated: bool,
+    /// Whether the profiler sampled only the wall clock, so that any CPU time is an estimate.
+    pub is_from_wall_clock: bool,
 }
 
 /// Converts a file of any supported format to pprof messages. The error text is returned to the user.
@@ -249,6 +252,7 @@ fn build_response(
     };
     let mut notes = Vec::from_iter(chosen.is_estimated.then(|| QueryResultCaveat::for_estimated_stacks().text));
     if are_related_profile_types(conventional_profile_type_id("cpu"), &chosen.profile_type.to_string()) {
+        notes.extend(chosen.is_from_wall_clock.then(|| note_cpu_time_from_wall_clock().text));
         notes.extend(list_cpu_waste_advice(&chosen.tree));
     }
     Ok(v1::AdHocProfilesGetResponse {

@@ -386,6 +386,9 @@ impl ProfileAggregator {
             notes.extend(sampling_note(&self.processes).or_else(|| self.note_short_profiles()));
             notes.extend((self.rate_unit == "cores").then(|| twins_note(&self.processes)).flatten());
         }
+        if self.rate_unit == "cores" {
+            notes.extend(crate::cpu_caveats::note_implausible_cpu_time(&self.processes, self.rate_scale));
+        }
         notes
     }
 

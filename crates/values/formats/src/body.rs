@@ -8,6 +8,7 @@ use flamelake_pprof::ProfileTables;
 use flamelake_pprof::inflate::GzipDecompressor;
 use xxhash_rust::xxh3::xxh3_128;
 
+use crate::cpu_time::warn_of_implausible_cpu_time;
 use crate::detect::{FormatDetectionError, detect_unsupported_compressed_profile, structured};
 use crate::stacks::Stacks;
 use crate::text::{is_text, text};
@@ -61,6 +62,7 @@ pub fn decode_profile_body(
     if !params.has_time {
         move_into_window(&mut decoded, params.from_ns, limits);
     }
+    warn_of_implausible_cpu_time(&mut decoded);
     if decoded.series.is_empty() && decoded.skipped.is_empty() && !body.is_empty() {
         decoded.skipped.push("the profile holds no samples".to_owned());
     }

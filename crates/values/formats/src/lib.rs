@@ -14,6 +14,7 @@ mod text;
 mod json;
 mod skipped;
 mod window;
+mod cpu_time;
 mod frame_table;
 mod stacks;
 mod rows;

@@ -42,6 +42,8 @@ pub mod label_name {
     pub const GAUGE_SAMPLE_TYPES_LABEL: &str = "__states__";
     /// `true` if the stacks of a series are estimates, because the profiler recorded only the costs between direct callers and callees.
     pub const HAS_ESTIMATED_STACKS_LABEL: &str = "__estimated__";
+    /// The event that async-profiler has sampled. If it is `wall`, the CPU time of the recording is only an estimate.
+    pub const JFR_EVENT: &str = "jfr_event";
     /// Marks a series of [hourly sums](crate::hourly), each of which combines one hour of profiles from many processes. The value is a
     /// weight in percent that compensates for gaps between those profiles. For example, it is 600 if they measured 10 of every 60 seconds.
     /// Hidden from clients.

@@ -42,6 +42,7 @@ pub mod service_list;
 mod answer;
 pub mod time_series;
 pub mod coverage;
+pub mod cpu_claim;
 pub mod hourly;
 mod function_regex;
 pub mod function_series;

@@ -113,6 +113,18 @@ impl ProfileTables {
         self.profile.duration_nanos
     }
 
+    /// Adds up the values of one sample type. Returns `None` if the profile lacks that type.
+    pub fn sum_values_of_type(&self, kind: &str, unit: &str) -> Option<f64> {
+        let ScannedProfile { strings, sample_types, samples, values, .. } = &self.profile;
+        let has_text = |index: i64, text: &str| {
+            let span = strings[index as usize];
+            self.texts[span.start as usize..][..span.len as usize] == *text.as_bytes()
+        };
+        let column = sample_types.iter().position(|own| has_text(own.kind, kind) && has_text(own.unit, unit))?;
+        let values = samples.iter().filter_map(|sample| values[sample.values()].get(column));
+        Some(values.map(|value| *value as f64).sum())
+    }
+
     /// A hash of the content that is stable across machines and releases.
     pub fn content_hash(&self) -> u128 {
         self.content_hash

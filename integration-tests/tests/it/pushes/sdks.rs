@@ -1,5 +1,5 @@
 //! The unmodified public SDKs for Node, Java and Go push every profile type that they support, and the totals are plausible. So do
-//! exporters that use OpenTelemetry's own messages, in each layout. The Python and Rust SDKs are tested in `real_clients.rs`.
+//! exporters that use OpenTelemetry's own messages, in each layout. The manual's advice for Java and Python is tested too.
 //!
 //! Each test runs a program in `clients/` until its functions appear in queries. It reports a skip if the SDK or its language is not
 //! installed.
@@ -185,6 +185,55 @@ async fn the_java_agent_pushes() -> anyhow::Result<()> {
     let (delay, _) = wait_for("mutex:delay:nanoseconds:mutex:count", "Sender.javaWaitsHere").await?;
     ensure!(delay / contentions >= MS, "only waits of 1 ms and more are counted: {delay} ns in {contentions}");
     ensure!(delay <= 3 * sender.age(), "three threads wait: {delay} ns");
+    Ok(())
+}
+
+/// Returns the line of docs/agents.md that contains `words`.
+fn read_advice(words: &str) -> anyhow::Result<String> {
+    let page = std::fs::read_to_string(flamelake_testkit::cargo_package_dir().join("../docs/agents.md"))?;
+    Ok(page.lines().find(|line| line.contains(words)).with_context(|| format!("the manual lacks {words}"))?.to_owned())
+}
+
+#[tokio::test]
+async fn java_with_the_event_wall_gets_a_note_until_it_follows_the_manual() -> anyhow::Result<()> {
+    let agent = clients_dir()?.join("java/agent-2.9.2.jar");
+    if !has_sdk("java_with_the_event_wall_gets_a_note", "javac", "mvn", &agent) {
+        return Ok(());
+    }
+    for advice in [String::new(), read_advice("PYROSCOPE_AP_EXTRA_ARGUMENTS=")?] {
+        let server = Server::start(ServerOptions::new()).await?;
+        let mut java = Command::new("java");
+        java.arg("-cp").arg(&agent).arg(client("java/Sender.java"));
+        java.envs([("PYROSCOPE_FORMAT", "jfr"), ("PYROSCOPE_PROFILER_EVENT", "wall")]);
+        java.envs(advice.split(' ').filter_map(|variable| variable.split_once('=')));
+        let sender = Sender::start(java, &server)?;
+        sender.wait_for(&server, "javabusy", CPU, "Sender.javaSpinHere").await?;
+        sender.wait_for(&server, "javabusy", "wall:wall:nanoseconds:wall:nanoseconds", "Sender.javaWaitsHere").await?;
+        for kind in ["cpu", "wall"] {
+            let path = format!("/api/v1/readings?query={kind}{{service_name=\"javabusy\"}}");
+            let report = server.client().get_text(&path).await?;
+            ensure!(report.contains("estimated_cpu") == (kind == "cpu" && advice.is_empty()), "{advice}: {report}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn python_shows_native_work_with_the_settings_of_the_manual() -> anyhow::Result<()> {
+    let Some(python) = tools::find_python_with_module("python_shows_native_work", "pyroscope") else { return Ok(()) };
+    let server = Server::start(ServerOptions::new()).await?;
+    let configure = read_advice("pyroscope.configure(")?.replace("http://localhost:4040", &server.url());
+    // Python releases its lock while it derives a key.
+    let program = format!(
+        "import hashlib, pyroscope, sys, time\n{configure}\n\
+         def derive_key(): hashlib.pbkdf2_hmac('sha256', b'a', b'b', 1_000_000)\n\
+         end = time.monotonic() + int(sys.argv[2])\n\
+         while time.monotonic() < end: derive_key()"
+    );
+    let mut command = Command::new(python);
+    command.args(["-c", &program]);
+    let sender = Sender::start(command, &server)?;
+    sender.wait_until(&server, "shop", CPU, "derive_key", |own, _| own >= 500 * MS).await?;
     Ok(())
 }
 

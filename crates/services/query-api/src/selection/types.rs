@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
+use flamelake_analysis::cpu_caveats::note_cpu_time_from_wall_clock;
 use flamelake_analysis::kind::{
     EquivalentProfileTypes, allocation_fallback_warning, are_equivalent_profile_types, are_related_profile_types,
     conventional_profile_type_id, default_profile_type_if_absent, group_equivalent_profile_types,
@@ -9,7 +10,7 @@ use flamelake_analysis::kind::{
 };
 use flamelake_analysis::reading::{AggregationMethod, ProfileAggregator, QueryResultCaveat};
 use flamelake_analysis::report::{ProfileTypeListEntry, ProfileTypeListResponse};
-use flamelake_analysis::type_name::sample_unit_of;
+use flamelake_analysis::type_name::{is_cpu_profile_type, sample_unit_of};
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, ProfileType, StatusError, is_gauge_profile_type, label_name};
@@ -41,6 +42,8 @@ struct StoredTypes {
     services: BTreeMap<String, BTreeSet<String>>,
     /// The types whose stacks were estimated from a call graph instead of being recorded.
     estimated: BTreeSet<String>,
+    /// The types of CPU time that were estimated from wall-clock samples.
+    from_wall_clock: BTreeSet<String>,
 }
 
 impl StoredTypes {
@@ -106,6 +109,7 @@ impl QueryApi {
         let mut notes = Vec::from_iter(stored.left_out(&ids));
         notes.extend(allocation_fallback_warning(&name, &ids).map(|text| QueryResultCaveat::new("other_types", text)));
         notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(QueryResultCaveat::for_estimated_stacks));
+        notes.extend(ids.iter().any(|id| stored.from_wall_clock.contains(id)).then(note_cpu_time_from_wall_clock));
         for id in &ids {
             let whole = typed(presumed_type(id)?);
             let mut repeated = BTreeSet::new();
@@ -185,10 +189,11 @@ impl QueryApi {
 
     async fn stored_types(&self, request: &Request, selection: &Selection) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
-        // The label `HAS_ESTIMATED_STACKS_LABEL` marks series whose stacks were estimated rather than recorded. The catalog does not store it, so
-        // asking for it forces the query to read series. Omit it if there is no selector, because the catalog alone can then answer the
-        // query.
-        label_names.extend((!selection.selector.is_empty()).then(|| label_name::HAS_ESTIMATED_STACKS_LABEL.to_owned()));
+        // These labels mark series whose stacks or values are estimates. The catalog does not store them, so asking for them forces the
+        // query to read series. Omit them if there is no selector, because the catalog alone can then answer the query.
+        if !selection.selector.is_empty() {
+            label_names.extend([label_name::HAS_ESTIMATED_STACKS_LABEL, label_name::JFR_EVENT].map(str::to_owned));
+        }
         let selection = Selection { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> =
             self.execute(request, Query::new(selection, kind::LabelSets { names: label_names })).await?;
@@ -197,6 +202,9 @@ impl QueryApi {
             let service = labels.value_or_empty(label_name::SERVICE_NAME);
             stored.services.entry(id.to_owned()).or_default().insert(service.to_owned());
             stored.estimated.extend(labels.get(label_name::HAS_ESTIMATED_STACKS_LABEL).map(|_| id.to_owned()));
+            if labels.get(label_name::JFR_EVENT) == Some("wall") && is_cpu_profile_type(id) {
+                stored.from_wall_clock.insert(id.to_owned());
+            }
         }
         Ok(stored)
     }

@@ -35,7 +35,12 @@ fn flame_graph(file: &Bytes) -> Result<Vec<UploadedPprofProfile>, String> {
     Ok(decoded
         .series
         .into_iter()
-        .map(|one| UploadedPprofProfile { is_estimated: false, name: "process_cpu".to_owned(), pprof: pprof(one) })
+        .map(|one| UploadedPprofProfile {
+            is_estimated: false,
+            is_from_wall_clock: false,
+            name: "process_cpu".to_owned(),
+            pprof: pprof(one),
+        })
         .collect())
 }
 
@@ -54,6 +59,7 @@ impl World {
             b"{\"" => flame_graph(file),
             _ => Ok(vec![UploadedPprofProfile {
                 is_estimated: false,
+                is_from_wall_clock: false,
                 name: "process_cpu".to_owned(),
                 pprof: file.clone(),
             }]),

@@ -38,6 +38,7 @@ pub(super) struct TypeTree {
     pub(super) profile_type: ProfileType,
     pub(super) tree: Tree,
     pub(super) is_estimated: bool,
+    pub(super) is_from_wall_clock: bool,
 }
 
 /// Builds one tree per profile type, in the order of the file. Profiles with the same name and type are merged.
@@ -60,6 +61,7 @@ pub(super) fn build(
         now_ns: 1,
     };
     let is_estimated = profiles.iter().any(|profile| profile.is_estimated);
+    let is_from_wall_clock = profiles.iter().any(|profile| profile.is_from_wall_clock);
     for UploadedPprofProfile { name, pprof, .. } in profiles {
         let labels = [("__name__".to_owned(), name.clone()), ("service_name".to_owned(), "adhoc".to_owned())];
         let frames = decoder.decode_to_profile_frames(&pprof, &labels, &limits, ProfileId([0; 16]));
@@ -73,6 +75,7 @@ pub(super) fn build(
         let kind = out[at].profile_type.sample_type.clone();
         let is_alone = out.iter().filter(|one| one.profile_type.sample_type == kind).count() == 1;
         out[at].is_estimated = is_estimated;
+        out[at].is_from_wall_clock = is_from_wall_clock;
         out[at].api_name = if is_alone { kind } else { format!("{}:{kind}", out[at].profile_type.name) };
     }
     if out.is_empty() {
@@ -103,7 +106,13 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &ProfileFrame, names: &Names)
         let (period_type, period_unit) = pair(frame.period_type);
         let profile_type = ProfileType { name: name.to_owned(), sample_type, sample_unit, period_type, period_unit };
         let at = out.iter().position(|one| one.profile_type == profile_type).unwrap_or_else(|| {
-            out.push(TypeTree { api_name: String::new(), profile_type, tree: Tree::new(), is_estimated: false });
+            out.push(TypeTree {
+                api_name: String::new(),
+                profile_type,
+                tree: Tree::new(),
+                is_estimated: false,
+                is_from_wall_clock: false,
+            });
             out.len() - 1
         });
         let tree = &mut out[at].tree;

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_model::label_name;
 use flamelake_pprof::{DecodeError, LocationId, ProfileHeader, ProfileTablesBuilder};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
@@ -222,7 +223,7 @@ impl<'a> Profiles<'a> {
         let source = self.source;
         let writers = std::mem::take(&mut self.writers);
         let event = self.settings.event();
-        let more: &[(&str, &str)] = &[("jfr_event", event)];
+        let more: &[(&str, &str)] = &[(label_name::JFR_EVENT, event)];
         let more = if event.is_empty() { &[] } else { more };
         let finish = |kind: Kind, tables: ProfileTablesBuilder, period| -> Result<IncomingSeries, FormatError> {
             let naming = kind.naming(event);
