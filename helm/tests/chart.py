@@ -951,7 +951,8 @@ def the_route_has_no_timeouts_on_gke() -> None:
     gke = "v1.34.1-gke.1829001"
 
     def has_timeouts(*flags: str, **own: object) -> bool:
-        objects = yaml.load_all(helm("template", "fl", str(CHART), "--show-only=templates/routes.yaml", *flags, values={"route": ALL_ON["route"] | own}), LOADER)
+        text = helm("template", "fl", str(CHART), "--show-only=templates/routes.yaml", *flags, values={"route": ALL_ON["route"] | own})
+        objects = yaml.load_all(text, LOADER)
         return any("timeouts" in rule for each in objects if each for rule in each["spec"]["rules"])
 
     assert has_timeouts() and has_timeouts(f"--kube-version={gke}", timeouts=True)

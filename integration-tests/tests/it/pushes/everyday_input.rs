@@ -50,7 +50,7 @@ async fn more_cpu_time_than_a_machine_has_is_questioned_in_every_format() -> any
         }
     }
     let [pushed, read] = push_and_read(&server, "right", &periods, &["--sample-rate", "1000000000"])?;
-    ensure!(!pushed.contains("claims") && !read.contains("claims") && read.contains("3.03 s"), "{pushed}{read}");
+    ensure!(!pushed.contains("claims") && !read.contains("claims") && read.contains("3.03s"), "{pushed}{read}");
     let texts = push_and_read(&server, "bytes", &periods, &["--kind", "alloc_space"])?;
     ensure!(!texts.concat().contains("claims"), "{texts:?}");
     Ok(())
@@ -65,7 +65,7 @@ async fn mutex_shows_the_locks_of_dotnet() -> anyhow::Result<()> {
             .add_sample("Shop.Cart.Reserve", &[0, 30, 3 * SECOND]);
     push_profile(&server, "wall", profile).await?;
     let text = run(&server, &["top", "shop", "-t", "mutex"])?;
-    ensure!(text.contains("Shop.Cart.Reserve") && text.contains("3.00 s") && !text.contains("Price"), "{text}");
+    ensure!(text.contains("Shop.Cart.Reserve") && text.contains("3.00s") && !text.contains("Price"), "{text}");
     Ok(())
 }
 

@@ -6,6 +6,7 @@ mod fetch;
 pub(super) mod counters;
 pub(super) mod text_counters;
 mod cumulative;
+mod warnings;
 
 use std::io::{Read, stdin};
 use std::path::{Path, PathBuf};
@@ -21,7 +22,6 @@ use flamelake_formats::{
     FormatDetectionError, ProfileFileFormat, UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR, decompress,
     detect_unsupported_compressed_profile, infer_name_label, is_compressed,
 };
-use flamelake_model::cpu_claim::CpuClaim;
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
 use flate2::read::GzDecoder;
@@ -183,8 +183,7 @@ impl PushInput {
                 let (path, plain) =
                     self.subtractable(&self.path, plain).context("the file changed while it was being pushed")?;
                 let (parts, note) = self.treat(&plain)?;
-                let profile = decode(&plain)?;
-                for warning in warn_of_negatives(&profile).into_iter().chain(warn_of_implausible_cpu_time(&profile)) {
+                for warning in warnings::list_warnings(&decode(&plain)?) {
                     print_to_stderr(&format!("warning: {}: {warning}", name(&self.path)));
                 }
                 (Request::Push(self.push.request(&path, &bytes, &plain, parts)?), note)
@@ -501,28 +500,6 @@ impl Push {
 
 fn decode(plain: &[u8]) -> anyhow::Result<Profile> {
     Profile::decode(plain).context("this is not a pprof profile")
-}
-
-/// Returns a warning if a profile has negative values, which the server stores as 0. The push response cannot carry
-/// warnings, so the client must check.
-fn warn_of_negatives(profile: &Profile) -> Option<String> {
-    let negatives = profile.sample.iter().filter(|sample| sample.value.iter().any(|value| *value < 0)).count();
-    (negatives > 0).then(|| {
-        format!(
-            "{negatives} samples have negative values, which count as 0. If the file is the difference of two profiles, only what grew is \
-             stored: push both profiles, and compare them with `flamelake diff`"
-        )
-    })
-}
-
-/// Returns a warning if a profile claims more CPU time than a machine can spend.
-fn warn_of_implausible_cpu_time(profile: &Profile) -> Option<String> {
-    let text = |index: i64| Some(profile.string_table.get(usize::try_from(index).ok()?)?.as_str());
-    let mut types = profile.sample_type.iter();
-    let column = types.position(|own| (text(own.r#type), text(own.unit)) == (Some("cpu"), Some("nanoseconds")))?;
-    let cpu_ns = profile.sample.iter().filter_map(|sample| sample.value.get(column)).map(|value| *value as f64).sum();
-    let warning = CpuClaim { cpu_ns, duration_ns: profile.duration_nanos, profiles: 1 }.warn_if_implausible()?;
-    Some(format!("the profile {warning}"))
 }
 
 /// A prepared request, which can be sent repeatedly.
