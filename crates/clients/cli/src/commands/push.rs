@@ -6,6 +6,7 @@ mod fetch;
 pub(super) mod counters;
 pub(super) mod text_counters;
 mod cumulative;
+mod warnings;
 
 use std::io::{Read, stdin};
 use std::path::{Path, PathBuf};
@@ -182,7 +183,7 @@ impl PushInput {
                 let (path, plain) =
                     self.subtractable(&self.path, plain).context("the file changed while it was being pushed")?;
                 let (parts, note) = self.treat(&plain)?;
-                if let Some(warning) = warn_of_negatives(&decode(&plain)?) {
+                for warning in warnings::list_warnings(&decode(&plain)?) {
                     print_to_stderr(&format!("warning: {}: {warning}", name(&self.path)));
                 }
                 (Request::Push(self.push.request(&path, &bytes, &plain, parts)?), note)
@@ -499,18 +500,6 @@ impl Push {
 
 fn decode(plain: &[u8]) -> anyhow::Result<Profile> {
     Profile::decode(plain).context("this is not a pprof profile")
-}
-
-/// Returns a warning if a profile has negative values, which the server stores as 0. The push response cannot carry
-/// warnings, so the client must check.
-fn warn_of_negatives(profile: &Profile) -> Option<String> {
-    let negatives = profile.sample.iter().filter(|sample| sample.value.iter().any(|value| *value < 0)).count();
-    (negatives > 0).then(|| {
-        format!(
-            "{negatives} samples have negative values, which count as 0. If the file is the difference of two profiles, only what grew is \
-             stored: push both profiles, and compare them with `flamelake diff`"
-        )
-    })
 }
 
 /// A prepared request, which can be sent repeatedly.
