@@ -3,7 +3,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.6.0-2b6036fe
+defaultsOf: 0.6.0-794c3112
 
 nameOverride: ""
 fullnameOverride: ""
@@ -415,6 +415,8 @@ profiler:
   # The same as for tests. The token needs the right `push`.
   token: {existingSecret: {name: "", key: token}}
   clientCertificate: {existingSecret: {name: "", key: client.pem}}
+  # If enabled, the profiler also records where threads wait. It picks one of `oneWaitIn` waits at random, so a smaller number costs more CPU time.
+  offCpu: {enabled: false, oneWaitIn: 100}
   # Merged over the Collector's configuration, for example {receivers: {profiling: {samples_per_second: 97}}}.
   config: {}
   resources: {requests: {cpu: 50m, memory: 256Mi}, limits: {memory: 1Gi}}

@@ -355,11 +355,24 @@ def one_value_gives_each_namespace_a_tenant():
         [limits] = [each["data"]["overrides.yaml"] for each in of(objects, "ConfigMap") if "overrides.yaml" in each["data"]]
         return yaml.safe_load(limits)["overrides"], yaml.safe_load(agent_of(objects, "profiler")[1])
     limits, collector = rendered()
-    assert set(limits) == {"pods", "~ns-*"} and list(collector["processors"]) == ["k8s_attributes"]
+    assert set(limits) == {"pods", "~ns-*"} and not [name for name in collector["processors"] if name.startswith("resource")]
     limits, collector = rendered(tenantPerNamespace={"enabled": True})
     split = {"tenant_from_label": "namespace", "tenant_prefix": "ns-"}
     assert limits == {"pods": split | {"ingestion_rate_mb": 9}, "scraped": split, "~ns-*": {"retention_period": "7d"}}, limits
-    assert collector["service"]["pipelines"]["profiles"]["processors"] == ["resource/distrust", "k8s_attributes", "resource/namespace"]
+    assert collector["service"]["pipelines"]["profiles"]["processors"] == ["resource/distrust", "transform/process", "k8s_attributes", "transform/node", "resource/namespace"]
+
+
+def one_value_records_waits():
+    def rendered(**own):
+        return yaml.safe_load(agent_of(render(values={"profiler": {"enabled": True} | own}), "profiler")[1])
+    assert "off" not in json.dumps(rendered())
+    own = {"extensions": {"health_check": {}}, "service": {"extensions": ["health_check"], "pipelines": {"profiles": {"processors": ["k8s_attributes"]}}}}
+    for given, one_in in (({}, 100), ({"oneWaitIn": 1}, 1), ({"oneWaitIn": 2000}, 2000)):
+        collector = rendered(offCpu={"enabled": True} | given, config=own)
+        assert collector["extensions"] == {"health_check": {}, "offcpu": {"threshold": 1 / one_in}}, collector["extensions"]
+        assert collector["service"]["extensions"] == ["health_check", "offcpu"] and collector["receivers"]["profiling"]["probes"] == ["offcpu"]
+        assert collector["service"]["pipelines"]["profiles"]["processors"] == ["k8s_attributes", "transform/off_cpu"]
+        assert f"set(profile.period, {one_in})" in json.dumps(collector["processors"]["transform/off_cpu"])
 
 
 def alloy_of(**values):
@@ -1166,7 +1179,7 @@ def main():
                  links_lead_to_published_runbooks, the_default_image_is_never_pulled,
                  the_backup_runs_with_the_configuration_of_the_servers,
                  the_backup_ends_and_is_missed, only_the_backup_reaches_its_place, agents_reach_a_closed_server, alloy_scrapes_each_address_once,
-                 one_value_gives_each_namespace_a_tenant,
+                 one_value_gives_each_namespace_a_tenant, one_value_records_waits,
                  both_agents_give_a_pod_the_same_service, a_configuration_of_the_user_runs_as_in_the_chart_of_alloy, what_a_cluster_cannot_run_is_said,
                  the_values_of_every_release_render, services_keep_their_names, rights_in_one_namespace_are_enough, the_notes_give_advice_that_works,
                  the_tag_of_a_role_is_reported_and_can_be_removed, the_manual_gives_the_requests_of_each_size, a_restore_has_all_that_the_backup_has,
@@ -1219,6 +1232,7 @@ def main():
     refused("needs certificates", {"externalEtcd": {"endpoints": []}, "etcd": {"enabled": True}}, "values-microservices.yaml")
     refused("choose one", {"etcd": etcd["etcd"]}, "values-microservices.yaml")
     refused("agent needs a token", SECURE | {"tls": {}, "profiler": {"enabled": True}})
+    refused("oneWaitIn", {"profiler": {"enabled": True, "offCpu": {"enabled": True, "oneWaitIn": 0}}})
     refused("requires tenants", {"tenantPerNamespace": {"enabled": True}})
     refused("counts twice", {"profiler": {"enabled": True}, "alloy": {"enabled": True, "ebpf": True}})
     refused("mounts", {"alloy": {"enabled": True, "alloy": {"mounts": {"varlog": True}}}})

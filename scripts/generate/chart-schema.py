@@ -155,7 +155,8 @@ def schema() -> dict[str, Any]:
         "architecture": obj({"microservices": obj({"enabled": BOOL}), "stopped": BOOL, "zones": {"type": "array", "items": ZONE},
                              "zoneRollout": obj({"enabled": BOOL, "image": TEXT, "resources": RESOURCES})}),
         "flamelake": {"$ref": "#/definitions/flamelake"}, "pyroscope": {"$ref": "#/definitions/flamelake"},
-        "profiler": obj(agent | {"image": TEXT, "config": ANY}), "alloy": {"if": off, "else": alloy}, "agent": off, "minio": off,
+        "profiler": obj(agent | {"image": TEXT, "config": ANY, "offCpu": obj({"enabled": BOOL, "oneWaitIn": {"type": "integer", "minimum": 1}})}),
+        "alloy": {"if": off, "else": alloy}, "agent": off, "minio": off,
         "storage": obj({
             "backend": enum("filesystem", "s3", "gcs", "azure", "in-memory"),
             "prefix": {"type": "string", "pattern": "^[A-Za-z0-9_./-]*$"},

@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.6.0-2b6036fe
+defaultsOf: 0.6.0-794c3112
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -294,6 +294,7 @@ profiler:
   tenant: pods
   token: {existingSecret: {name: "", key: token}}
   clientCertificate: {existingSecret: {name: "", key: client.pem}}
+  offCpu: {enabled: false, oneWaitIn: 100}
   config: {}
   resources: {requests: {cpu: 50m, memory: 256Mi}, limits: {memory: 1Gi}}
   securityContext: {}

@@ -13,6 +13,15 @@
 {{- $_ := set $config "exporters" (dict "otlp_http" (dict "endpoint" $endpoint "headers" $headers "tls" $tls)) }}
 {{- $config = mergeOverwrite $config (deepCopy $own.config) }}
 {{- /* This comes after the user's configuration, whose lists would otherwise replace these steps. */}}
+{{- if $own.offCpu.enabled }}
+{{- $added := tpl (.Files.Get "files/profiler-off-cpu.yaml") . | fromYaml }}
+{{- $_ := set $config "extensions" (merge (default dict $config.extensions) $added.extensions) }}
+{{- $_ := merge $config.processors $added.processors }}
+{{- $_ := set $config.receivers.profiling "probes" (append (default list $config.receivers.profiling.probes) "offcpu") }}
+{{- $_ := set $config.service "extensions" (append (default list $config.service.extensions) "offcpu") }}
+{{- $pipeline := $config.service.pipelines.profiles }}
+{{- $_ := set $pipeline "processors" (append (default list $pipeline.processors) "transform/off_cpu") }}
+{{- end }}
 {{- if .Values.tenantPerNamespace.enabled }}
 {{- $added := .Files.Get "files/profiler-namespace.yaml" | fromYaml }}
 {{- $extract := $config.processors.k8s_attributes.extract }}

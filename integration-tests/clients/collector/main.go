@@ -7,6 +7,7 @@ import (
 
 	"github.com/open-telemetry/opentelemetry-collector-contrib/processor/k8sattributesprocessor"
 	"github.com/open-telemetry/opentelemetry-collector-contrib/processor/resourceprocessor"
+	"github.com/open-telemetry/opentelemetry-collector-contrib/processor/transformprocessor"
 	"go.opentelemetry.io/collector/component"
 	"go.opentelemetry.io/collector/confmap"
 	"go.opentelemetry.io/collector/confmap/provider/envprovider"
@@ -17,14 +18,18 @@ import (
 	"go.opentelemetry.io/collector/receiver/otlpreceiver"
 	"go.opentelemetry.io/collector/service/telemetry/otelconftelemetry"
 	profiler "go.opentelemetry.io/ebpf-profiler/collector"
+	"go.opentelemetry.io/ebpf-profiler/probes/offcpu"
 )
 
 func factories() (otelcol.Factories, error) {
 	receivers, receiversErr := otelcol.MakeFactoryMap(otlpreceiver.NewFactory(), profiler.NewFactory())
-	processors, processorsErr := otelcol.MakeFactoryMap(k8sattributesprocessor.NewFactory(), resourceprocessor.NewFactory())
+	processors, processorsErr := otelcol.MakeFactoryMap(k8sattributesprocessor.NewFactory(), resourceprocessor.NewFactory(), transformprocessor.NewFactory())
 	exporters, exportersErr := otelcol.MakeFactoryMap(otlpexporter.NewFactory(), otlphttpexporter.NewFactory())
-	all := otelcol.Factories{Receivers: receivers, Processors: processors, Exporters: exporters, Telemetry: otelconftelemetry.NewFactory()}
-	return all, errors.Join(receiversErr, processorsErr, exportersErr)
+	extensions, extensionsErr := otelcol.MakeFactoryMap(offcpu.NewFactory())
+	all := otelcol.Factories{
+		Receivers: receivers, Processors: processors, Exporters: exporters, Extensions: extensions, Telemetry: otelconftelemetry.NewFactory(),
+	}
+	return all, errors.Join(receiversErr, processorsErr, exportersErr, extensionsErr)
 }
 
 func main() {
