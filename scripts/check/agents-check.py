@@ -2,7 +2,7 @@
 """Replays what real agents sent (scripts/real/agents/README.md), and does what a user does.
 
 The outcome for the shops must be the table in docs/agents.md. The start page must name the faults of the order services, and mark nothing else red.
-FLAMELAKE_BIN names the server."""
+The recorded node (scripts/real/node/README.md) must pass the checks of node_checks.py. FLAMELAKE_BIN names the server."""
 import argparse
 import json
 import pathlib
@@ -13,24 +13,25 @@ from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import agent_recordings
-import ebpf_reports
 import exercised
-from agent_recordings import Fault, Recording, Run
+import node_checks
+import node_recording
+from agent_recordings import SERVER_FLAGS, Fault, Recording, Run
 
 ROWS = {
     "Go SDK": "pyroscope-go", "Java agent": "pyroscope-java", "Node.js SDK": "pyroscope-node", "Python SDK": "pyroscope-python", "Rust SDK": "pyroscope-rust",
     "Datadog for Go": "datadog-go", "Datadog for Java": "datadog-java", "Datadog for Node.js": "datadog-node", "Datadog for Python": "datadog-python",
-    "eBPF profiler": "ebpf",
 }
+# The rows for the services of the recorded node.
+NODE_ROWS = {"eBPF profiler for Go": "shop", "eBPF profiler for Python": "checkout"}
+# Stands for a fault that a service does not have, because its agent cannot record that kind. No function has this name.
+NO_FAULT = Fault("no fault", 0, 0)
 # For each order service and each of its faults, a pattern for the cause that the start page must name. sonic-boom is pino's writer.
 CAUSES = {
     "orders-spring": {"export": "com/zaxxer/hikari/", "debug": "ch/qos/logback/|org/jboss/logging/"},
     "orders-express": {"export": "findOrders", "debug": r"node_modules/(pino|sonic-boom)/.*it is called by \./express/orders\.js"},
     "orders-go": {"export": r"database/sql\.\(\*DB\)", "debug": "log/slog"},
 }
-# The recordings keep their times, and arrive all at once.
-FLAGS = ["--validation.reject-older-than=0", "--retention-period=0", "--findings.enabled=false",
-         "--distributor.ingestion-rate-limit-mb=1000", "--distributor.ingestion-burst-size-mb=2000", "--log.flush-interval=1ms"]
 MINUTE_MS, HOUR_MS, RESTART_MS = 60_000, 3_600_000, 120_000
 Json = dict[str, Any]
 
@@ -42,8 +43,8 @@ class Service:
         self.url, self.run = url, run
         self.overview = self.ask("overview")
 
-    def ask(self, route: str, kind: str = "", matchers: str = "", **parameters: object) -> Json:
-        selector = f'{kind}{{service_name="{self.run.service}"{matchers}}}'
+    def ask(self, route: str, kind: str = "", **parameters: object) -> Json:
+        selector = f'{kind}{{service_name="{self.run.service}"}}'
         query = urllib.parse.urlencode({"query": selector, "from": self.run.end_ms - HOUR_MS, "until": self.run.end_ms} | parameters)
         status, text = exercised.ask(f"{self.url}/api/v1/{route}?{query}", timeout_seconds=300)
         assert status == 200, text
@@ -116,7 +117,7 @@ def judge_advice(services: list[Service], settings: str) -> str:
     assert not any("`" in hint["text"] for hint in last.overview["missing"]), f"the advice goes on: {last.overview['missing']}"
     for service in services:
         if not service.find_missing("cpu"):
-            cores = service.ask("readings", "cpu", ',version="1.1"')["total"]["value"]
+            cores = service.ask("readings", "cpu", **{"from": service.run.release_ms})["total"]["value"]
             # A profiler does not see all of its own threads, so it can show less than the kernel has counted.
             assert 0.5 < cores / service.run.cores < 1.25, f"{cores} cores are shown of {service.run}"
     return "ends" if code else "not needed"
@@ -129,29 +130,41 @@ def replay(url: str, recording: Recording) -> list[Run]:
     return recording.runs
 
 
-def judge(url: str, recording: Recording) -> list[str]:
-    services = [Service(url, run) for run in replay(url, recording)]
-    faults = recording.faults
+def judge(url: str, runs: list[Run], faults: dict[str, Fault], settings: str = "") -> list[str]:
+    services = [Service(url, run) for run in runs]
     return [
         judge_charts(services[0]),
         judge_fault(services, faults["slower"], "cpu"),
         judge_fault(services, faults["wait"], "waiting"),
-        judge_fault(services, faults["leak"], "memory"),
-        judge_trace(services[0], faults["request"]),
-        judge_advice(services, recording.settings),
+        judge_fault(services, faults.get("leak", NO_FAULT), "memory"),
+        judge_trace(services[0], faults.get("request", NO_FAULT)),
+        judge_advice(services, settings),
     ]
 
 
+def check_row(title: str, cells: list[str]) -> list[str]:
+    row = f"| {' | '.join([title, *cells])} |"
+    return [] if row in (exercised.ROOT / "docs/agents.md").read_text() else [f"docs/agents.md lacks this row: {row}"]
+
+
 def check_shops(url: str) -> list[str]:
-    manual = (exercised.ROOT / "docs/agents.md").read_text()
     wrong = []
     for title, name in ROWS.items():
         print(f"agents: {name}", flush=True)
-        recording = ebpf_reports.make_recording() if name == "ebpf" else agent_recordings.read(name)
-        row = f"| {' | '.join([title, *judge(url, recording)])} |"
-        if row not in manual:
-            wrong.append(f"docs/agents.md lacks this row: {row}")
+        recording = agent_recordings.read(name)
+        wrong += check_row(title, judge(url, replay(url, recording), recording.faults, recording.settings))
     return wrong
+
+
+def check_node(url: str) -> list[str]:
+    print("agents: the node", flush=True)
+    recording = node_recording.read()
+    wrong = node_checks.replay_and_check_cpu(url, recording)
+    released = recording.find_period("released")
+    for title, service in NODE_ROWS.items():
+        run = Run(service, released.from_ms, released.until_ms, recording.trace, "", released.count_cores(service))
+        wrong += check_row(title, judge(url, [run], recording.faults[service]))
+    return wrong + node_checks.replay_and_check_waits(url, recording)
 
 
 def replay_order_services(url: str) -> list[Run]:
@@ -201,8 +214,8 @@ def main() -> None:
         return
     wrong = []
     # Each group has its own server, so that the start page does not show the shops.
-    for check in (check_shops, check_order_services):
-        with exercised.server(*FLAGS) as url:
+    for check in (check_shops, check_node, check_order_services):
+        with exercised.server(*SERVER_FLAGS) as url:
             wrong += check(url)
     if wrong:
         sys.exit("\n".join(wrong))

@@ -5,8 +5,13 @@ import dataclasses
 import json
 import lzma
 import pathlib
+import re
+from typing import Any
 
 FOLDER = pathlib.Path(__file__).resolve().parents[2] / "integration-tests/testdata/agents"
+# The recordings keep their times, and arrive all at once.
+SERVER_FLAGS = ["--validation.reject-older-than=0", "--retention-period=0", "--findings.enabled=false",
+                "--distributor.ingestion-rate-limit-mb=1000", "--distributor.ingestion-burst-size-mb=2000", "--log.flush-interval=1ms"]
 
 
 @dataclasses.dataclass
@@ -48,18 +53,36 @@ class Recording:
     requests: list[Request]
 
 
+def find_faults(source: str) -> dict[str, Fault]:
+    """Finds the lines that a comment `fault:` marks, by the kind of their fault."""
+    faults = {}
+    function, first_line = "", 0
+    for number, line in enumerate(source.splitlines(), 1):
+        if start := re.match(r"\s*(?:func|function|def|fn|static void) (\w+)", line):
+            function, first_line = start[1], number
+        if fault := re.search(r"fault: (\w+)", line):
+            faults[fault[1]] = Fault(function, first_line, number)
+    return faults
+
+
+def write_file(path: pathlib.Path, head: dict[str, Any], requests: list[Request]) -> None:
+    described = [dataclasses.asdict(request) | {"body": len(request.body)} for request in requests]
+    content = b"".join([json.dumps(head | {"requests": described}).encode(), b"\n", *(request.body for request in requests)])
+    path.parent.mkdir(exist_ok=True)
+    path.write_bytes(lzma.compress(content))
+
+
+def read_file(path: pathlib.Path) -> tuple[dict[str, Any], list[Request]]:
+    with lzma.open(path) as file:
+        head = json.loads(file.readline())
+        return head, [Request(request["path"], request["headers"], file.read(request["body"])) for request in head["requests"]]
+
+
 def write(name: str, recording: Recording) -> None:
-    head = dataclasses.asdict(recording)
-    for request in head["requests"]:
-        request["body"] = len(request["body"])
-    content = b"".join([json.dumps(head).encode(), b"\n", *(request.body for request in recording.requests)])
-    FOLDER.mkdir(exist_ok=True)
-    (FOLDER / f"{name}.xz").write_bytes(lzma.compress(content))
+    write_file(FOLDER / f"{name}.xz", dataclasses.asdict(recording), recording.requests)
 
 
 def read(name: str) -> Recording:
-    with lzma.open(FOLDER / f"{name}.xz") as file:
-        head = json.loads(file.readline())
-        requests = [Request(request["path"], request["headers"], file.read(request["body"])) for request in head["requests"]]
+    head, requests = read_file(FOLDER / f"{name}.xz")
     faults = {kind: Fault(**fault) for kind, fault in head["faults"].items()}
     return Recording([Run(**run) for run in head["runs"]], faults, head["settings"], requests)

@@ -38,9 +38,9 @@ def ask(url: str, method: str = "GET", body: bytes | None = None, headers: dict[
     request = urllib.request.Request(url, data=body, method=method, headers=headers or {})
     try:
         with urllib.request.urlopen(request, timeout=timeout_seconds) as response:
-            return response.status, response.read().decode()
+            return response.status, response.read().decode(errors="replace")
     except urllib.error.HTTPError as error:
-        return error.code, error.read().decode()
+        return error.code, error.read().decode(errors="replace")
 
 
 def certificate(folder: str | pathlib.Path, name: str = "own", days: int = 2) -> tuple[pathlib.Path, pathlib.Path]:

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs what a step needs and says so. Steps: build (compile), check (lints), test (real components for integration tests),
 # runner (what runs the tests), chart (helm, promtool, nginx and what checks manifests), docs (mdBook), image (what builds and runs the image),
-# recipes (the profilers of docs/agents.md), s3 (versitygw, for drills and benchmarks), collector, datadog, debuginfod, firefox, keycloak, lake, openapi and seaweedfs (for the tests of these names in scripts/real).
+# recipes (the profilers of docs/agents.md), s3 (versitygw, for drills and benchmarks), collector, datadog, debuginfod, firefox, keycloak, lake, openapi and seaweedfs (for the tests of these names in scripts/real),
+# guest (for scripts/real/node-test.py).
 #
 # If the step `test` cannot install a tool, it continues, and the tests that need the tool report a skip. With CI=true, such a skip is a failure.
 # When you add or remove a program here, update INSTALLED_PROGRAMS in crates/tools/testkit/src/tools.rs, unless scripts/lib/stores starts it.
@@ -207,6 +208,24 @@ collector() {
   command -v go >/dev/null || { say "Go is missing: install it (https://go.dev/dl), then run this again"; exit 1; }
   [ -x "$bin/otelcol" ] || say "building the OpenTelemetry Collector into $bin (minutes, once)"
   CGO_ENABLED=0 go -C "$(dirname "$0")/../../integration-tests/clients/collector" build -buildvcs=false -ldflags "-s -w" -o "$bin/otelcol" .
+}
+# QEMU, and Debian's kernel and BusyBox for its guest. They are unpacked and not installed, because this machine must not boot that kernel.
+guest() {
+  local folder="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}/../guest" scratch
+  command -v qemu-system-x86_64 >/dev/null || apt_install qemu-system-x86
+  command -v g++ >/dev/null || apt_install g++
+  [ -x /usr/bin/python3.11 ] || apt_install python3
+  [ -x /usr/lib/jvm/java-17-openjdk-amd64/bin/javac ] || apt_install openjdk-17-jdk-headless
+  command -v node >/dev/null || { say "Node is missing: install version 20.19 or newer, then run this again"; exit 1; }
+  [ ! -d "$folder/packages" ] || return 0
+  say "unpacking Debian's kernel and BusyBox into $folder"
+  scratch="$(mktemp -d)"
+  (cd "$scratch" && apt_download busybox-static && dpkg-deb -x busybox-static_*.deb packages \
+    && apt_download "$(apt-cache depends linux-image-amd64 | awk '/Depends:/ { print $2; exit }')" \
+    && dpkg-deb --fsys-tarfile linux-image-*.deb | tar -x -C packages --wildcards './boot/vmlinuz-*' '*/virtio*.ko')
+  mkdir -p "$folder"
+  mv "$scratch/packages" "$folder/"
+  rm -rf "$scratch"
 }
 firefox() {
   playwright

@@ -23,7 +23,7 @@ from collections.abc import Iterator
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import agent_recordings
 import exercised
-from agent_recordings import Fault, Recording, Request, Run
+from agent_recordings import Recording, Request, Run, find_faults
 from cluster import TOOLS
 
 SOURCES = exercised.ROOT / "scripts/real/agents"
@@ -191,17 +191,6 @@ def run_service(service: str, agent: Agent, advice: dict[str, str], server: str,
     ids, cores = run_pod(agent.command, build_environment(service, "1.1", server) | advice, seconds)
     trace, _, span = ids.partition(" ")
     return Run(service, release_ms, int(time.time() * 1000), trace, span, cores)
-
-
-def find_faults(source: str) -> dict[str, Fault]:
-    faults = {}
-    function, first_line = "", 0
-    for number, line in enumerate(source.splitlines(), 1):
-        if start := re.match(r"\s*(?:func|function|def|fn|static void) (\w+)", line):
-            function, first_line = start[1], number
-        if fault := re.search(r"fault: (\w+)", line):
-            faults[fault[1]] = Fault(function, first_line, number)
-    return faults
 
 
 def save(name: str, agent: Agent, runs: list[Run], requests: list[Request]) -> None:

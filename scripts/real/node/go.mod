@@ -1,0 +1,3 @@
+module flamelake.test/node
+
+go 1.26.0
