@@ -15,7 +15,7 @@ export interface Release {
 export interface Versions {
   /** The label that holds the version, or '' if there is none. */
   label: string;
-  /** The versions that ran in the range. A container with one version is left out if another one has several. */
+  /** The versions that ran in the range. A container with one version is left out if another one of its service has several. */
   found: Release[];
   /** Those that began in the range, the oldest first. */
   releases: Release[];
@@ -69,6 +69,15 @@ function firstProfiles(groups: Group[], label: string): Release[] {
   return [...found.values()].sort(byTime);
 }
 
+/** Leaves out the containers that kept their version while another container of their service changed it. */
+function withoutSidecars(groups: Group[], label: string): Group[] {
+  const changing = byContainer(groups)
+    .filter((own) => firstProfiles(own, label).length > 1)
+    .flat();
+  const changed = new Set(changing.map(({ labels }) => labels.service_name));
+  return [...changing, ...groups.filter(({ labels }) => !changed.has(labels.service_name))];
+}
+
 /**
  * The versions of the first of `labels` that has a release. `before` holds the groups from just before the range, which
  * begins at `start`.
@@ -83,8 +92,7 @@ export function pickVersions(labels: string[], groups: Group[], before: Group[],
       );
     });
     const releases = firstProfiles(later, label).filter(({ first }) => first >= start);
-    const changing = byContainer(groups).filter((own) => firstProfiles(own, label).length > 1);
-    const found = firstProfiles(changing.length > 0 ? changing.flat() : groups, label).filter(({ value }) => value);
+    const found = firstProfiles(withoutSidecars(groups, label), label).filter(({ value }) => value);
     return { label, found, releases, tooMany: false };
   });
   return (
