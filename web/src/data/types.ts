@@ -40,6 +40,7 @@ const KNOWN: Record<string, string> = {
   'block:contentions': 'Block contentions',
   'block:delay': 'Block delay',
   'wall:wall': 'Wall clock',
+  'off_cpu:off_cpu': 'Time off the CPU',
   'wait:contentions': 'Calls of Object.wait',
   'wait:delay': 'Time in Object.wait',
   'sleep:contentions': 'Calls of Thread.sleep',

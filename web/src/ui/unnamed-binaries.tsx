@@ -25,6 +25,7 @@ export function UnnamedBinaries({ binaries, isMostOfGraph }: { binaries: BinaryR
       title={
         isMostOfGraph ? 'This program has no symbols yet' : `${formatShare(share, 1)} of the cost has no function names`
       }
+      action={{ text: showsAddresses ? 'Hide addresses' : 'Show addresses', run: toggleAddresses }}
       line
     >
       <details className="unnamed-binaries" open={isMostOfGraph}>
@@ -46,9 +47,6 @@ export function UnnamedBinaries({ binaries, isMostOfGraph }: { binaries: BinaryR
           </tbody>
         </table>
       </details>
-      <button type="button" className="button" onClick={toggleAddresses}>
-        {showsAddresses ? 'Hide addresses' : 'Show addresses'}
-      </button>
     </Notice>
   );
 }

@@ -94,7 +94,7 @@ pub(super) const TABLE: &[Row] = &[
         "path", "reflect", "regexp", "runtime", "slices", "sort", "strconv", "strings", "sync", "syscall", "text", "time", "type:",
         "unicode", "unique", "vendor", "weak", "java", "javax", "jdk", "sun", "kotlin", "kotlinx", "scala", "clojure", "groovy", "System",
         "Microsoft", "std", "core", "alloc", "hashbrown", "__gnu_cxx", "node:", "v8", "libc", "libjvm", "linux-vdso", "ld-linux",
-        "testing", "node", "Interop", "Internal", "compiler_builtins", "__cxxabiv1", "__rustc", "android",
+        "testing", "node", "Interop", "Internal", "compiler_builtins", "__cxxabiv1", "__rustc", "android", "vdso",
     ] },
     Row { kind: FrameKind::Runtime, sign: Sign::PackageStart, texts: &["com/sun/"] },
     // Frames that stand for the runtime itself, and the markers and stubs that profilers report for V8 and the JVM.
@@ -167,7 +167,8 @@ pub(super) const TABLE: &[Row] = &[
         "itertools/", "libflate", "memchr/", "mio/", "num_", "once_cell/", "parking_lot", "pprof/", "prost/", "pyroscope/", "rand/",
         "rand_", "ppv_lite86/", "rayon", "regex/", "regex_", "reqwest/", "ring/", "rustls/", "scoped_tls/", "serde", "smallvec/",
         "socket2/", "sqlx", "tokio_", "tonic/", "tower/", "tower_", "tracing/", "tracing_", "url/", "want/", "warp/", "absl/", "boost/",
-        "Eigen/", "folly/", "google/", "grpc/", "grpc_core/", "nlohmann/", "spdlog/", "tbb/", "tcmalloc/",
+        "Eigen/", "folly/", "google/", "grpc/", "grpc_core/", "nlohmann/", "spdlog/", "tbb/", "tcmalloc/", "addr2line/", "flate2/", "gimli/",
+        "miniz_oxide/", "rustc_demangle/", "symbolic_",
     ] },
     // The folders in which build tools store the source code of dependencies.
     Row { kind: FrameKind::Library, sign: Sign::PathPart, texts: &[

@@ -138,9 +138,9 @@ fn is_runtime_frame(name: &str) -> bool {
     let is_allocated = name
         .strip_prefix(ALLOCATED_CLASS_PREFIX)
         .is_some_and(|class| !class.contains(' ') && class.contains(['.', '[']));
-    // Where Datadog's profiler knows no function, it names the frame after the path of the native library.
-    let is_library_file = name.starts_with("./") && is_shared_library(name);
-    is_classless || is_library_file || is_allocated || name == "Node.js"
+    // Where a JVM profiler knows no function, it names the frame after the path of the native library or of Java's launcher.
+    let is_binary_file = name.starts_with("./") && (is_shared_library(name) || Runtime.includes_binary(name));
+    is_classless || is_binary_file || is_allocated || name == "Node.js"
 }
 
 fn origin_of_script(path: &str) -> CodeOrigin {
@@ -224,6 +224,7 @@ mod tests {
             ("encoder_call", "", "_json.cpython-311-x86_64-linux-gnu.so"), ("V8::BuiltinExitFrame", "", ""), ("Builtin::Call", "", "[v8js]"),
             ("StubRoutines (1) [call_stub_return_address]", "", ""), ("JavaMain", "java.c", "libjli.so"), ("main", "", "java"),
             ("/usr/lib/jvm/java-17/lib/libjli.so.ThreadJavaMain", "", ""), ("/opt/java/bin/java.main", "", ""),
+            ("./usr/lib/jvm/java-17-openjdk-amd64/bin/java", "", ""), ("vdso.clock_gettime", "", ""),
             ("/tmp/a/libasyncProfiler-linux-x64-94af.so.WallClock::signalHandler", "", ""), ("Profiler::recordSample", "", ""),
             ("StackWalker::walkFP", "", "libasyncProfiler.so"), ("get_sigframe.constprop.0.isra.0", "", ""), ("tcp_ack.cold_[k]", "", ""),
             ("p9_client_rpc", "", "[kernel]/9pnet"), ("do_work.any.suffix", "", "vmlinux"), ("nf_hook.x", "", "[kernel.kallsyms]"),
