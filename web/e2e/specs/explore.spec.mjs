@@ -91,7 +91,10 @@ test('a link shows the same to somebody else', async ({ open }) => {
   await other.close();
 });
 
-test('a native program without symbols is one frame, has addresses on request, and says how it gets names', async ({ open, server }) => {
+test('a native program without symbols is one frame, has addresses on request, and says how it gets names', async ({
+  open,
+  server,
+}) => {
   const types = [
     ['samples', 'count'],
     ['cpu', 'nanoseconds'],

@@ -26,7 +26,9 @@ export interface Versions {
 /** Labels that say which build runs, the most readable first. */
 const VERSION_LABELS = meanings.version;
 /** A sidecar shares the name of its pod's service, but has versions of its own. */
-const CONTAINER_LABELS = meanings.filters.filter((name) => name.includes('container') && !VERSION_LABELS.includes(name));
+const CONTAINER_LABELS = meanings.filters.filter(
+  (name) => name.includes('container') && !VERSION_LABELS.includes(name),
+);
 export const VERSIONS_MAX = 2000;
 /** A version that has profiles this long before a range already ran at its start. */
 const LOOK_BACK_MS = 3.6e6;

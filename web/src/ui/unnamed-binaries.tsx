@@ -10,7 +10,7 @@ import { Notice } from './notice';
 /** Nearly every native program spends a little time in some library without names. That needs no notice. */
 const SHARE_MIN = 0.01;
 const UPLOAD = 'Upload each build before you strip it. Names then appear within seconds, in existing profiles too.';
-const DEBUGINFOD = "The debuginfod server of your distribution can supply these names, in existing profiles too.";
+const DEBUGINFOD = 'The debuginfod server of your distribution can supply these names, in existing profiles too.';
 
 export function UnnamedBinaries({ binaries, isMostOfGraph }: { binaries: BinaryRow[]; isMostOfGraph: boolean }) {
   const { state, update } = usePage();

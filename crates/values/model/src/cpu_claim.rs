@@ -6,7 +6,7 @@ use crate::{SECOND_NS, format_duration_in_words};
 
 /// The largest machines have fewer cores than this.
 const CORES_MAX: f64 = 2048.0;
-/// The most CPU time that is believed of a profile without a duration. It is what 48 cores use in half an hour.
+/// The most CPU time that is plausible in a profile without a duration. It is what 48 cores use in half an hour.
 const UNTIMED_PROFILE_NS_MAX: f64 = 86_400e9;
 
 /// The CPU time in some profiles of one process.
