@@ -49,6 +49,7 @@ fn filter() -> SampleFilter {
         call_site: vec!["main".to_owned(), "work".to_owned()],
         within: Some(TimeRange::new(TimestampMs(-3), TimestampMs(6)).unwrap()),
         through: Some("f".to_owned()),
+        joins_addresses: true,
         leaf_skips: vec![flamelake_model::function_series::FunctionRegex::new("run.*").unwrap()],
         processes: Some(std::sync::Arc::new(ProcessFilter {
             sample_labels: sample_labels(),
