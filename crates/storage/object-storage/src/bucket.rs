@@ -26,9 +26,9 @@ use tracing::{Instrument as _, Span};
 
 use self::arbiter::ConcurrentWriteArbiter;
 use self::local_cache::ObjectDiskCache;
-use self::size_limit::{RoomPurpose, SizeLedger};
+use self::size_limit::SizeLedger;
 use self::upload::ObjectUpload;
-use crate::disk::{Disk, DiskShortage, FreeSpaceLevel};
+use crate::disk::{Disk, DiskShortage, FreeSpaceLevel, RoomPurpose};
 use crate::error::StorageError;
 use crate::hedge::{HedgeBudget, hedged};
 use crate::leftovers::is_file_of_finder;

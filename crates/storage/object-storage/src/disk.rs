@@ -6,8 +6,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use flamelake_runtime::clock::SharedClock;
 
-use crate::RoomPurpose;
-
 /// Limits the disk space that is kept free to the disk's size divided by this number, so that a small volume stays usable. For example, a
 /// 10 GiB disk keeps at most 0.5 GiB free.
 const RESERVE_SHARE: u64 = 20;
@@ -21,6 +19,15 @@ const PLENTY_FOR_MS: u64 = 1000;
 const CATALOG_SHARE: u64 = 16;
 /// A block that adds profiles leaves `1 / CLEANUP_SHARE` of the reserve free, for the catalogs and for the rewrites that free space.
 const CLEANUP_SHARE: u64 = 2;
+
+/// What room is needed for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RoomPurpose {
+    /// A copy whose source is deleted afterwards. It may take the room that additions leave.
+    Replacement,
+    /// Data that stays, such as an upload. It must leave room for merges and rewrites.
+    Addition,
+}
 
 /// How much free space a bucket has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

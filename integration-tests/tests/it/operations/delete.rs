@@ -47,11 +47,11 @@ pub(crate) async fn read_answers_with_names(
     for route in [
         "/api/v1/functions?regex=.*".to_owned(),
         "/api/v1/readings?query=cpu&include=tree,functions".to_owned(),
-        format!("/api/v1/functions/series?query={CPU}&limit=1000"),
+        format!("/api/v1/functions/series?query={CPU}&limit=500"),
         format!("/pyroscope/render?query={CPU}%7B%7D"),
     ] {
-        let answer = client.get_text(&format!("{route}&from={start_ms}&until={end_ms}")).await?;
-        answers.push((route, answer));
+        let answer = client.get_bytes(&format!("{route}&from={start_ms}&until={end_ms}")).await?;
+        answers.push((route, String::from_utf8(answer)?));
     }
     let request = json!({"profileTypeID": CPU, "labelSelector": "{}", "start": start_ms, "end": end_ms});
     for method in ["SelectMergeStacktraces", "SelectMergeProfile", "Series", "LabelNames"] {

@@ -12,6 +12,7 @@ use flamelake_runtime::boxed;
 use parking_lot::Mutex;
 
 use super::{Bucket, Inner, StoredObjectMetadata};
+use crate::disk::RoomPurpose;
 use crate::error::StorageError;
 
 /// File systems allocate space in units of this size.
@@ -52,15 +53,6 @@ impl SizeLimit {
     pub fn merge_bytes(self) -> u64 {
         self.free_bytes() / 2
     }
-}
-
-/// What room is claimed for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RoomPurpose {
-    /// A copy whose source is deleted afterwards. It may take all free room.
-    Replacement,
-    /// Data that stays, such as an upload. It must leave room for merges.
-    Addition,
 }
 
 /// Room that is reserved for objects which are being written. Dropping it gives the room back.
