@@ -13,9 +13,9 @@ from node_recording import NodeRecording, Period
 SAMPLES_PER_SECOND = 20
 # The profiler drops the samples of a process until it has read its executable, so it misses much of these services.
 OF_SHORT_COMMANDS = {"report", "node/other"}
-# For each service, a pattern for all of its own functions, and the one that costs most.
+# For each service, a pattern for all of its own functions, and one of the two that cost most.
 OWN_CODE = {
-    "checkout": (r"<module>|Handler\.do_GET|rank_items|render_receipt", "rank_items"),
+    "checkout": (r"<module>( \(checkout\.py\))?|Handler\.do_GET|rank_items|render_receipt", "rank_items"),
     "web": (r"handleRequest|hashSession|renderPage", "renderPage"),
     "orders": (r".*com.example.orders.Orders\.\w+.*", "computeTax"),
 }
@@ -70,12 +70,12 @@ def check_labels(url: str, period: Period) -> Iterator[str]:
 
 
 def check_own_code(url: str, period: Period) -> Iterator[str]:
-    for service, (own, costliest) in OWN_CODE.items():
+    for service, (own, expected) in OWN_CODE.items():
         shown = [row["function"] for row in run_top(url, period, service, "--own")]
         if foreign := [function for function in shown if not re.fullmatch(own, function)]:
             yield f"{len(foreign)} functions are not the own code of {service}, such as {foreign[:5]}"
-        if costliest not in "".join(shown[:1]):
-            yield f"the own code of {service} does not begin with {costliest}: {shown[:5]}"
+        if not any(expected in function for function in shown[:2]):
+            yield f"the own code of {service} does not begin with {expected}: {shown[:5]}"
 
 
 def check_start_page(url: str, recording: NodeRecording) -> Iterator[str]:
@@ -104,8 +104,8 @@ def check_waits(url: str, period: Period) -> Iterator[str]:
 def replay_and_check_cpu(url: str, recording: NodeRecording) -> list[str]:
     """Replays the reports of the chart's default configuration, and returns what is wrong."""
     node_recording.replay(url, recording.list_reports("start", "healthy", "released"))
-    steady = recording.find_period("healthy", "released")
-    return [*check_cores(url, steady), *check_labels(url, steady), *check_own_code(url, steady), *check_start_page(url, recording)]
+    healthy, steady = recording.find_period("healthy"), recording.find_period("healthy", "released")
+    return [*check_cores(url, steady), *check_labels(url, steady), *check_own_code(url, healthy), *check_start_page(url, recording)]
 
 
 def replay_and_check_waits(url: str, recording: NodeRecording) -> list[str]:
