@@ -88,7 +88,7 @@ def judge_fault(services: list[Service], fault: Fault, topic: str) -> str:
         kinds = [kind for kind in service.overview["kinds"] if kind["topic"] == topic or service.find_missing(topic) and kind["topic"] == "waiting"]
         for lead in service.overview["leads"]:
             if fault.function in lead["text"] and any(kind["to"]["kind"] == lead["to"]["kind"] for kind in kinds):
-                return prefix + judge_place(lead["place"], fault)
+                return prefix + ("not proven" if lead["kind"] == "work" else judge_place(lead["place"], fault))
         listed = [function for kind in kinds for function in kind["functions"][:3] if fault.function in function["function"]]
         assert listed, f"the overview does not name {fault.function}: {service.overview['leads']}, {kinds}"
         return prefix + f"listed, {judge_place(listed[0]['place'], fault)}".removesuffix(", yes")
