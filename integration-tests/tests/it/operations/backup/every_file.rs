@@ -17,7 +17,7 @@ use crate::durability::retries_elsewhere::options_for_old_profiles;
 use crate::operations::size_limit::restart_with;
 
 const DAY_MS: i64 = 86_400_000;
-/// Each of two flushes has so many profiles of a service. From 1,000 profiles on, a merged block has all optional tables.
+/// The number of profiles of a service in each of two flushes. From 1,000 profiles on, a merged block has all optional tables.
 const SERVICES: [(&str, i64); 3] = [("cart", 2), ("mail", 3), ("shop", 600)];
 const FILES_OF_A_BLOCK: usize = 13;
 const HOURLY_SUMS: [&str; 5] = [
