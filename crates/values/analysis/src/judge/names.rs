@@ -122,6 +122,12 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_wait_within_a_hook_of_the_profiler_is_the_cost_of_the_service() {
+        assert!(!is_overhead("libasyncProfiler-linux-x64.so.LockTracer::UnsafeParkHook"));
+        assert!(is_overhead("io/pyroscope/javaagent/impl/PyroscopeExporter.export"));
+    }
+
+    #[test]
     fn names_lose_their_numbers() {
         for (name, stable) in [
             ("shop/Cart$$Lambda$12/0x0000000800c0.apply", "shop/Cart$$Lambda"),

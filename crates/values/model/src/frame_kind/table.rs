@@ -128,7 +128,7 @@ pub(super) const TABLE: &[Row] = &[
         "runpy", "sched", "secrets", "selectors", "shlex", "shutil", "signal", "site", "smtplib", "socket", "socketserver", "sqlite3",
         "sre_compile", "sre_parse", "ssl", "statistics", "string", "struct", "subprocess", "tarfile", "tempfile", "textwrap", "threading",
         "tokenize", "traceback", "types", "typing", "unittest", "urllib", "uuid", "warnings", "weakref", "wsgiref", "xml", "zipfile",
-        "zoneinfo",
+        "zoneinfo", "zipimport", "stat", "ntpath",
     ] },
     Row { kind: FrameKind::Runtime, sign: Sign::RubyModule, texts: &[
         "benchmark", "bundler", "cgi", "csv", "delegate", "digest", "erb", "fileutils", "forwardable", "ipaddr", "json", "logger",
@@ -186,11 +186,12 @@ pub(super) const TABLE: &[Row] = &[
     ] },
     // The native extensions of Python and Node.js.
     Row { kind: FrameKind::Library, sign: Sign::BinaryPart, texts: &[".cpython-", ".abi3.so", ".node"] },
-    // `runtime/pprof.Do` and similar functions are not listed, because they call the service's code.
+    // Comparisons leave out all cost below these names. So `runtime/pprof.Do` is not listed, because it calls the service's code. Neither is
+    // async-profiler's library, which wraps every wait for a lock.
     Row { kind: FrameKind::Profiler, sign: Sign::NamePart, texts: &[
         "runtime/pprof.profileWriter", "runtime/pprof.(*profileBuilder)", "runtime/pprof.(*Profile)", "pyroscope-go.(*Session)",
         "pyroscope-go/upstream", "pyroscope-go/godeltaprof", "io/pyroscope/javaagent", "@datadog/pprof/out/src/profile-",
-        "jdk/jfr/internal", "libasyncProfiler", "libjavaProfiler",
+        "jdk/jfr/internal",
     ] },
     // The frames of async-profiler, for recordings that do not name its library.
     Row { kind: FrameKind::Profiler, sign: Sign::Function, texts: &[
