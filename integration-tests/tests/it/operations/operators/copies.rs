@@ -217,6 +217,7 @@ impl Installation {
         self.server.launch().await?;
 
         let before = query_cpu_tree(&self.as_tenant(name), "{}", self.all_time()).await?;
+        let stored = model.tenant(name).rows.clone();
         model.tenant(name).rows.retain(|profile, _| before.contains_key(&format!("f{}", profile.number)));
         if uses_backup {
             self.restore_tenant(step, RestoreSource::Snapshot(model.snapshots.len() - 1), name, name, model).await?;
@@ -228,6 +229,12 @@ impl Installation {
             before.keys().all(|profile| after.contains_key(profile)),
             "readable were {before:?}, and are {after:?}"
         );
+        // The repair also brings back what it finds in the blocks that the damaged one has replaced, if the cleanup has not deleted them yet.
+        for (profile, form) in stored {
+            if after.contains_key(&format!("f{}", profile.number)) {
+                model.tenant(name).rows.entry(profile).or_insert(form);
+            }
+        }
         // As the runbook says, the operator deletes the damaged files, and restarts the compactor so that it merges a repaired block.
         none_if_not_found(std::fs::remove_dir_all(folder.join("damaged")))?;
         self.server.restart().await
