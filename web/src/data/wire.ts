@@ -70,7 +70,8 @@ export interface components {
             binary: string;
             /** @description The command that uploads the binary's debug information. It is meant for a POSIX shell in the folder of the file. */
             command: string;
-            is_from_distribution?: boolean;
+            /** @description Whether the binary is an interpreter or a system library. Its names then come from the distribution's debuginfod server, which the key `symbolizer.debuginfod-urls` names. */
+            is_from_distribution: boolean;
             /** @description The sum of the self costs of the binary's addresses that have no function name. */
             self: components["schemas"]["Amount"];
         };
