@@ -9,7 +9,6 @@ pub mod call_graph;
 mod climb;
 pub mod compare;
 pub mod cost;
-pub mod cpu_caveats;
 pub mod finding;
 pub mod function_name;
 pub mod function_table;

@@ -19,6 +19,7 @@ mod weight_groups;
 mod sampling;
 mod twins;
 mod hourly;
+mod cpu_caveats;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
@@ -32,6 +33,8 @@ use flamelake_model::{Labels, ProfileType, is_gauge_profile_type, label_name};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::cpu_caveats::note_cpu_time_from_wall_clock;
+use self::cpu_caveats::note_implausible_cpu_time;
 pub use self::hourly::{HourlyProfileSum, HourlyProfileSumPlan};
 pub use self::machine::MachineUptime;
 use self::machine::find_sampled_time;
@@ -433,7 +436,7 @@ impl ProfileAggregator {
             notes.extend((self.rate_unit == "cores").then(|| twins_note(&self.processes)).flatten());
         }
         if self.rate_unit == "cores" {
-            notes.extend(crate::cpu_caveats::note_implausible_cpu_time(&self.processes, self.rate_scale));
+            notes.extend(note_implausible_cpu_time(&self.processes, self.rate_scale));
         }
         notes
     }

@@ -84,12 +84,14 @@ fn requests() -> Vec<ExpandingRequest> {
     let many = |one: &str, count: usize| one.repeat(count);
     let stacks: String = (0..2_000_000).map(|at| format!("a;{at} 1\n")).collect();
     let levels = format!("[[0,9,0,0]{}]", many(",[0,9,0,0]", 3_000_000));
+    // The dictionary of a request without profiles is never read.
+    let one_profile = field(1, &field(2, &field(2, &[])));
     vec![
         proto("a push of empty series", PUSH, empty_messages(64 * MIB)),
         proto("a push of one series with empty labels", PUSH, field(1, &empty_messages(64 * MIB))),
         proto("OTLP with empty resources", EXPORT, empty_messages(250 * MIB)),
         proto("OTLP with fewer empty resources", EXPORT, empty_messages(60 * MIB)),
-        proto("OTLP with empty texts", EXPORT, [field(1, &[]), field(2, &[0x2a, 0].repeat(30 * MIB))].concat()),
+        proto("OTLP with empty texts", EXPORT, [one_profile, field(2, &[0x2a, 0].repeat(30 * MIB))].concat()),
         small("a push in JSON", PUSH, JSON, format!(r#"{{"series":[{}{{}}]}}"#, many("{},", 10_000_000)).into()),
         small(
             "what is no push in JSON",

@@ -89,9 +89,9 @@ async fn every_protocol_and_route_wants_a_token_with_the_right() -> anyhow::Resu
     for (path, content_type, body, through) in [
         (ingest.as_str(), "", &b"a;b 1\n"[..], 200),
         (&format!("/pyroscope{ingest}"), "", b"a;b 1\n", 200),
-        // These bodies are empty, so an authorised caller gets 400.
-        ("/v1development/profiles", "application/x-protobuf", b"", 400),
-        ("/otlp/v1development/profiles", "application/json", b"{}", 400),
+        // An OTLP request without profiles succeeds.
+        ("/v1development/profiles", "application/x-protobuf", b"", 200),
+        ("/otlp/v1development/profiles", "application/json", b"{}", 200),
     ] {
         let headers = [("content-type", content_type)];
         let headers = &headers[usize::from(content_type.is_empty())..];

@@ -78,7 +78,7 @@ fn programs_behind_one_host_give_all_their_profiles() {
     });
     assert_eq!(server.run(&["query", "labels", "instance"]), format!("{address}/a\n{address}/b\n"));
     for (kind, function) in [("memory", "0x11c"), ("alloc", "fill"), ("goroutineleak", "leak"), ("wall", "wait")] {
-        assert!(server.run(&["top", "shop", "-t", kind]).contains(function), "{kind}");
+        assert!(server.run(&["top", "shop", "-t", kind, "--granularity", "address"]).contains(function), "{kind}");
     }
 }
 

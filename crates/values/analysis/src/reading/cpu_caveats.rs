@@ -3,10 +3,10 @@
 use flamelake_model::cpu_claim::CpuClaim;
 use flamelake_model::label_name::{HOURLY_SUM_WEIGHT_LABEL, SERVICE_NAME};
 
-use crate::reading::{ProcessPushHistory, QueryResultCaveat};
+use super::{ProcessPushHistory, QueryResultCaveat};
 
 /// Returns a caveat if a process claims more CPU time than a machine can spend. `seconds_per_value` converts a stored value to seconds.
-pub(crate) fn note_implausible_cpu_time(
+pub(super) fn note_implausible_cpu_time(
     processes: &[ProcessPushHistory],
     seconds_per_value: f64,
 ) -> Option<QueryResultCaveat> {
