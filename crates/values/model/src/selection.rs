@@ -50,8 +50,8 @@ pub struct SampleFilter {
     pub call_site: Vec<String>,
     /// Keeps only the profiles that certain processes pushed at certain times.
     pub processes: Option<Arc<ProcessFilter>>,
-    /// Keeps only the profiles in this time range. Only queries for function values over time use this field. They need it because their
-    /// first and last time bucket can extend beyond the requested range.
+    /// Keeps only the profiles in this time range. Only queries for values over time use this field. They need it because their
+    /// first and last time bucket can extend beyond the requested range, or into expired profiles.
     pub within: Option<TimeRange>,
     /// Patterns for functions to remove from the leaf end of each stack. The patterns are tried in order, and the first that leaves at
     /// least one frame is applied. If every pattern would remove all frames, the stack is not changed. Only queries for call trees and for

@@ -8,7 +8,7 @@ use crate::selection::{SampleFilter, Selection};
 use crate::time_series::{ExemplarKind, PartialTimeSeries, add_time_series, count_exemplars, count_points};
 use crate::{StatusError, TimestampNs};
 
-/// Adds up the totals of profiles in time buckets. Of the filter, only `call_site` and `stacks` apply.
+/// Adds up the totals of profiles in time buckets. Of the filter, only `call_site`, `stacks` and `within` apply.
 #[derive(Clone, Debug, Hash)]
 pub struct TimeSeries {
     /// The labels to group by, each once, in the order of the request.
