@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
-use flamelake_block::meta::BlockMeta;
+use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::reader::SalvageLevel;
 use flamelake_block::writer::block_folder;
 use flamelake_catalog::{CatalogCommitOutcome, RemovalReason, Shard, estimate_disk_bytes};
@@ -234,7 +234,7 @@ impl Transfer<'_> {
                 // The disk may be full, and the servers' cleanup would leave these files for a day. The first error explains the failure.
                 _ = address.discard().await;
                 if keeps_files {
-                    _ = delete_folder(&storage.bucket, &kept_block_folder(tenant, damaged.ulid)).await;
+                    _ = self.discard_kept_files(damaged.ulid).await;
                 }
                 return Err(error);
             }
@@ -251,6 +251,17 @@ impl Transfer<'_> {
                 bail!("another process has replaced or removed the block meanwhile: run the command again")
             }
         }
+    }
+
+    /// Deletes the copies of a damaged block's files, unless another repair has replaced the block. They are then all that is left of it.
+    async fn discard_kept_files(&self, damaged: Ulid) -> anyhow::Result<()> {
+        let storage = self.run.request.storage;
+        let tenant = &self.target.tenant;
+        let is_live = storage.catalog.load(tenant).await?.blocks.contains_key(&damaged);
+        if is_live {
+            delete_folder(&storage.bucket, &kept_block_folder(tenant, damaged)).await?;
+        }
+        Ok(())
     }
 
     /// Writes everything that takes room: the kept files of the damaged block, and the tables of its replacement.
