@@ -87,6 +87,33 @@ impl AdminService {
     ) -> Result<(), StatusError> {
         let days =
             BTreeSet::from_iter(blocks.iter().flat_map(|block| to_day(block.min_time_ns)..=to_day(block.max_time_ns)));
+        self.count_months_of_days(tenant, days, occasion).await
+    }
+
+    /// Counts the days in `range` on which a removal has begun, but whose count after it is missing.
+    async fn finish_removals(&self, tenant: &TenantId, range: TimeRange) -> Result<(), StatusError> {
+        let life = self.deps.directory.life_of(tenant);
+        let in_range = range.start().0.div_euclid(DAY_MS)..=range.end().0.div_euclid(DAY_MS);
+        let folders = self.bucket.list_folders(FOLDER).await.map_err(to_status)?;
+        let months = folders.iter().filter_map(|folder| Month::parse(folder));
+        let mut days = BTreeSet::new();
+        for month in Vec::from_iter(months.filter(|month| month.days().any(|day| in_range.contains(&day)))) {
+            let statement = self.read_statement(month, &life).await?.unwrap_or_default();
+            let usage_of = |day: i64| statement.days.get(&to_date(day).to_string());
+            days.extend(month.days().filter(|day| usage_of(*day).is_some_and(|usage| usage.removal.is_some())));
+        }
+        if days.is_empty() {
+            return Ok(());
+        }
+        self.count_months_of_days(tenant, days, Occasion::Routine).await
+    }
+
+    async fn count_months_of_days(
+        &self,
+        tenant: &TenantId,
+        days: BTreeSet<i64>,
+        occasion: Occasion<'_>,
+    ) -> Result<(), StatusError> {
         let first_open_day = self.first_open_day();
         let has_open_day = days.last().is_some_and(|day| *day >= first_open_day);
         let end_day = if has_open_day { i64::MAX } else { first_open_day };
@@ -222,8 +249,10 @@ impl ProfileRemovalListener for AdminService {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::AfterRemoval(blocks)).await);
     }
 
-    /// Does nothing, because deleted profiles remain billed.
-    async fn erase(&self, _: &TenantId, _: &str, _: &Selector, _: TimeRange) -> Result<(), StatusError> {
+    /// Erases nothing, because deleted profiles remain billed. But a crash may have prevented the count after their removal, and the delete
+    /// is about to destroy the old blocks. Without that count, later pushes would take the place of the deleted ones on the bill.
+    async fn erase(&self, tenant: &TenantId, _: &str, _: &Selector, range: TimeRange) -> Result<(), StatusError> {
+        self.record_outcome("usage", self.finish_removals(tenant, range).await);
         Ok(())
     }
 }

@@ -85,7 +85,11 @@ impl AdminService {
     }
 
     /// Reads a tenant's stored usage for a month. Returns `None` if it is damaged, so that the other tenants are still reported.
-    async fn read_statement(&self, month: Month, life: &TenantLife) -> Result<Option<Statement>, StatusError> {
+    pub(super) async fn read_statement(
+        &self,
+        month: Month,
+        life: &TenantLife,
+    ) -> Result<Option<Statement>, StatusError> {
         match self.deps.directory.statements(month, life).read_newest(&life.tenant).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
                 warn!(tenant = %life.tenant, error = error.message, "the tenant's usage record for a month is damaged. To fall back to its previous version, delete the object named in `error` from the bucket");

@@ -1,8 +1,9 @@
-//! Tests that profiles stay billed after they expire, and that counting usage does not get more expensive as old months accumulate
+//! Tests that profiles stay billed after they expire or are deleted, and that counting usage does not get more expensive as old months accumulate
 //! (docs/design/admin.md#usage).
 
 use super::second_use::start;
 use super::*;
+use crate::operations::delete::wait_for_receipt;
 
 const DAY_NS: i64 = 86_400_000_000_000;
 const FLAGS: [&str; 5] = [
@@ -54,12 +55,44 @@ async fn profiles_that_arrive_while_others_of_their_day_expire_are_billed() -> a
         acknowledged += u64::from(push_cpu(&agent.client(), "shop", "main 1", nearly_expired_ns).await.is_ok());
         flush(&root).await?;
     }
-    // The profiles are an hour old and may therefore belong to the previous month, so add up both months.
+    expect_billed(&root, acknowledged)
+}
+
+#[tokio::test]
+async fn pushes_after_a_delete_that_a_crash_has_interrupted_are_billed() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let delays = ["catalog.delete-delay=1s", "catalog.orphan-grace=4s"];
+    let (root, mut server) = start(folder.path(), &[&FLAGS[..], &delays].concat()).await?;
+    let agent = root.with_new_token("agent", "acme", "push,query,admin")?;
+    let noon_ns = (now_ns() / DAY_NS - 3) * DAY_NS + DAY_NS / 2;
+    push_cpu(&agent.client(), "shop", "main 1", noon_ns).await?;
+    flush(&root).await?;
+
+    // The delete is stored but cannot begin. In the next run, the server dies as soon as it has removed the block.
+    server.set_flags(&["testing.storage-faults=write /fence.json fail".to_owned()]);
+    server.restart().await?;
+    let agent = agent.at(&server.url());
+    agent.run(r#"admin delete create -q {service_name="shop"} --from now-5d --until now --yes"#)?;
+    let listed = agent.get("/api/v1/delete").await?;
+    server.kill()?;
+    server.set_flags(&["testing.storage-faults=create /catalog/0 abort-after".to_owned()]);
+    server.launch_and_wait_for_exit(std::time::Duration::from_secs(120)).await?;
+    server.set_flags(&[]);
+    server.launch().await?;
+    let agent = agent.at(&server.url());
+    wait_for_receipt(&agent.client(), listed["deletes"][0]["id"].as_str().context("a delete")?).await?;
+
+    push_cpu(&agent.client(), "shop", "main 2", noon_ns + 1).await?;
+    expect_billed(&root.at(&server.url()), 2)
+}
+
+/// The profiles may belong to the previous month, so this adds up both months.
+fn expect_billed(root: &Shell, expected: u64) -> anyhow::Result<()> {
     let mut rows = Vec::new();
     for words in ["usage", "usage --month last"] {
         rows.extend(root.admin(words)?.as_array().cloned().unwrap_or_default());
     }
     let billed: u64 = rows.iter().filter_map(|row| row["profiles"].as_u64()).sum();
-    ensure!(billed == acknowledged && rows.iter().all(|row| row["is_estimate"] == false), "{acknowledged}: {rows:?}");
+    ensure!(billed == expected && rows.iter().all(|row| row["is_estimate"] == false), "{expected}: {rows:?}");
     Ok(())
 }
