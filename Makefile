@@ -20,7 +20,7 @@ NOT_PORTABLE := $(if $(IS_MAC),test(/^limits::connections::/),none())
 # The Rust tests that read ../shared, which is not part of the repository. `make golden` runs these, and `make test` all others.
 GOLDEN_TESTS := \
   (binary(it) & test(/::(golden|cluster_golden|corpus)::/)) \
-  | (binary(it) & test(/what_the_node_sdk_sends|real_files_(keep|have)_their|for_the_corpus|real_curves_of_traffic|real_profiles_are_uploaded/)) \
+  | (binary(it) & test(/what_the_node_sdk_sends|real_files_(keep|have)_their|for_the_corpus|real_profiles_are_uploaded/)) \
   | (package(flamelake-pprof) & test(/^corpus::/)) \
   | (package(flamelake-formats) & test(/^real_files::|real_recordings_say_what|a_recorded_request_is_taken/)) \
   | (package(flamelake-distributor) & test(/golden_pushes|profiles_of_the_corpus/)) \
@@ -36,7 +36,7 @@ RUN_TESTS = $(UNOPTIMISED_TESTS) PROPTEST_RNG_SEED=$(SEED) cargo nextest run --c
 # Runs each of its arguments as a command, also after a failure, and ends with the number of skipped tests and their reasons.
 COLLECT_SKIPS := python3 scripts/lib/skips.py collect
 
-.PHONY: print-bin help run demo dev cluster-up local server build web page test run-tests test-release test-real quick check bench book chart-test docs-test image-test golden fuzz sim tools docs
+.PHONY: print-bin help run demo dev cluster-up local server build web page test run-tests test-release test-real quick check bench book chart-test docs-test image-test golden scorecard fuzz sim tools docs
 .DEFAULT_GOAL := help
 
 help: ## Show the targets.
@@ -74,7 +74,7 @@ run-tests: tools page
 	@scripts/lib/install-tools.sh test
 	@echo "Step 2 of 2: testing the web UI, the HTTP API, the scripts and the Rust code. Each Rust test prints its number and the total."
 	@# The Rust tests come last, so that the output ends with the reasons of their failures. Their build also makes the server for the others.
-	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS) --no-run' scripts/check/api-test.py scripts/check/agents-check.py \
+	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS) --no-run' scripts/check/api-test.py scripts/check/agents-check.py scripts/check/scorecard.py \
 	  'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests' '$(RUN_TESTS) -E "not ($(GOLDEN_TESTS))"'
 
 test-release: export FLAMELAKE_FULL_TESTS = 1
@@ -144,8 +144,13 @@ else
 	@$(MAKE) --no-print-directory tools page
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
-	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile golden -E "$(GOLDEN_TESTS)"'
+	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile golden -E "$(GOLDEN_TESTS)"' \
+	  'scripts/check/scorecard.py --shared $(or $(FLAMELAKE_SHARED),../shared) "^(oncall|traffic)-"'
 endif
+
+scorecard: PROFILE = local
+scorecard: local ## Play all recorded and made-up incidents, and print how often the start page is right. ARGS="--draws 10" draws more.
+	scripts/check/scorecard.py $(addprefix --shared ,$(wildcard $(or $(FLAMELAKE_SHARED),../shared))) $(ARGS)
 
 fuzz: tools ## Run each fuzz target for FUZZ_SECONDS (default 60).
 	scripts/check/fuzz.sh

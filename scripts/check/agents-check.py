@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Replays what real agents sent (scripts/real/agents/README.md), and does what a user does.
 
-The outcome for the shops must be the table in docs/agents.md. The start page must name the faults of the order services, and mark nothing else red.
+The outcome for the shops must be the table in docs/agents.md.
 The recorded node (scripts/real/node/README.md) must pass the checks of node_checks.py. FLAMELAKE_BIN names the server."""
 import argparse
 import json
@@ -16,7 +16,7 @@ import agent_recordings
 import exercised
 import node_checks
 import node_recording
-from agent_recordings import SERVER_FLAGS, Fault, Recording, Run
+from agent_recordings import SERVER_FLAGS, Fault, Run, replay
 
 ROWS = {
     "Go SDK": "pyroscope-go", "Java agent": "pyroscope-java", "Node.js SDK": "pyroscope-node", "Python SDK": "pyroscope-python", "Rust SDK": "pyroscope-rust",
@@ -26,12 +26,7 @@ ROWS = {
 NODE_ROWS = {"eBPF profiler for Go": "shop", "eBPF profiler for Python": "checkout"}
 # Stands for a fault that a service does not have, because its agent cannot record that kind. No function has this name.
 NO_FAULT = Fault("no fault", 0, 0)
-# For each order service and each of its faults, a pattern for the cause that the start page must name. sonic-boom is pino's writer.
-CAUSES = {
-    "orders-spring": {"export": "com/zaxxer/hikari/", "debug": "ch/qos/logback/|org/jboss/logging/"},
-    "orders-express": {"export": "findOrders", "debug": r"node_modules/(pino|sonic-boom)/.*it is called by \./express/orders\.js"},
-    "orders-go": {"export": r"database/sql\.\(\*DB\)", "debug": "log/slog"},
-}
+ORDER_SERVICES = ["orders-spring", "orders-express", "orders-go"]
 MINUTE_MS, HOUR_MS, RESTART_MS = 60_000, 3_600_000, 120_000
 Json = dict[str, Any]
 
@@ -75,8 +70,8 @@ def judge_charts(service: Service) -> str:
 def judge_place(place: Json | None, fault: Fault) -> str:
     if place is None:
         return "no line"
-    assert place["line"] in (fault.line, fault.first_line), f"{place} is not the place of {fault}"
-    return "yes" if place["line"] == fault.line else "first line"
+    assert fault.first_line <= place["line"] <= fault.line, f"{place} is not the place of {fault}"
+    return {fault.first_line: "first line", fault.line: "yes"}.get(place["line"], "line of the loop")
 
 
 def judge_fault(services: list[Service], fault: Fault, topic: str) -> str:
@@ -123,13 +118,6 @@ def judge_advice(services: list[Service], settings: str) -> str:
     return "ends" if code else "not needed"
 
 
-def replay(url: str, recording: Recording) -> list[Run]:
-    for request in recording.requests:
-        status, text = exercised.ask(url + request.path, "POST", request.body, request.headers)
-        assert status < 300, text
-    return recording.runs
-
-
 def judge(url: str, runs: list[Run], faults: dict[str, Fault], settings: str = "") -> list[str]:
     services = [Service(url, run) for run in runs]
     return [
@@ -167,54 +155,17 @@ def check_node(url: str) -> list[str]:
     return wrong + node_checks.replay_and_check_waits(url, recording)
 
 
-def replay_order_services(url: str) -> list[Run]:
-    return [run for name in CAUSES for run in replay(url, agent_recordings.read(name))]
-
-
-def read_marks(url: str, until_ms: int) -> dict[str, Json]:
-    """Returns the marks of the start page for the hour before `until_ms`, by service."""
-    status, text = exercised.ask(f"{url}/api/v1/overview/marks?from={until_ms - HOUR_MS}&until={until_ms}", timeout_seconds=300)
-    assert status == 200, text
-    answer = json.loads(text)
-    assert not answer["notes"], answer["notes"]
-    return {mark["service"]: mark for mark in answer["marks"]}
-
-
-def check_order_services(url: str) -> list[str]:
-    """Reads the start page once per minute of the recordings. A fault has until their end to be named."""
-    print("agents: order services", flush=True)
-    runs = replay_order_services(url)
-    causes = {f"{name}-{incident}": cause for name, faults in CAUSES.items() for incident, cause in faults.items()}
-    assert set(causes) < {run.service for run in runs}
-    end_ms = min(run.end_ms for run in runs)
-    pages = {until_ms: read_marks(url, until_ms) for until_ms in range(end_ms, end_ms - 13 * MINUTE_MS, -MINUTE_MS)}
-    wrong = []
-    for run in runs:
-        cause = causes.get(run.service)
-        for until_ms, marks in pages.items():
-            is_healthy = cause is None or until_ms <= run.release_ms
-            if is_healthy and run.service in marks and marks[run.service]["is_fault"]:
-                wrong.append(f"{run.service} is red without a fault, {(end_ms - until_ms) // MINUTE_MS} minutes before the end: {marks[run.service]}")
-        last = pages[end_ms].get(run.service, {"kind": "", "is_fault": False, "text": "no mark"})
-        print(f"  {run.service}: {last['text']}")
-        if cause is None and last["kind"] != "work":
-            wrong.append(f"{run.service} is not marked as more work: {last}")
-        if cause is not None and not (last["is_fault"] and re.search(cause, last["text"])):
-            wrong.append(f"{run.service} lacks a red mark that names {cause}: {last}")
-    return wrong
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--show", metavar="URL", help="only replay the order services into this server, and print the link to their start page")
     arguments = parser.parse_args()
     if arguments.show:
-        end_ms = min(run.end_ms for run in replay_order_services(arguments.show))
+        end_ms = min(run.end_ms for name in ORDER_SERVICES for run in replay(arguments.show, agent_recordings.read(name)))
         print(f"{arguments.show}/?from={end_ms - 15 * MINUTE_MS}&until={end_ms}")
         return
     wrong = []
     # Each group has its own server, so that the start page does not show the shops.
-    for check in (check_shops, check_node, check_order_services):
+    for check in (check_shops, check_node):
         with exercised.server(*SERVER_FLAGS) as url:
             wrong += check(url)
     if wrong:

@@ -8,6 +8,8 @@ import pathlib
 import re
 from typing import Any
 
+import exercised
+
 FOLDER = pathlib.Path(__file__).resolve().parents[2] / "integration-tests/testdata/agents"
 # The recordings keep their times, and arrive all at once.
 SERVER_FLAGS = ["--validation.reject-older-than=0", "--retention-period=0", "--findings.enabled=false",
@@ -86,3 +88,10 @@ def read(name: str) -> Recording:
     head, requests = read_file(FOLDER / f"{name}.xz")
     faults = {kind: Fault(**fault) for kind, fault in head["faults"].items()}
     return Recording([Run(**run) for run in head["runs"]], faults, head["settings"], requests)
+
+
+def replay(url: str, recording: Recording) -> list[Run]:
+    for request in recording.requests:
+        status, text = exercised.ask(url + request.path, "POST", request.body, request.headers)
+        assert status < 300, text
+    return recording.runs

@@ -1,0 +1,118 @@
+#!/usr/bin/env python3
+"""Plays healthy services and incidents, and prints how often the start page and the overview are right at ranges of an hour, a day and a week.
+
+Fails if any story is wrong more often than its own limit allows. The cases are in scripts/lib/incidents. FLAMELAKE_BIN names the server."""
+import argparse
+import concurrent.futures
+import json
+import pathlib
+import re
+import sys
+import urllib.parse
+from collections.abc import Iterator
+from typing import Any
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import exercised
+from agent_recordings import SERVER_FLAGS
+from incidents import Case, Look, recorded, stories
+
+HOUR = 3600
+RANGES = {"hour": HOUR, "day": 24 * HOUR, "week": 168 * HOUR}
+HARMLESS = ("work", "warm_up")
+Json = dict[str, Any]
+
+
+def ask(url: str, route: str, look: Look, seconds: int) -> Json:
+    selector = f'{{service_name="{look.service}"}}' if look.service else '{"k8s.node.name"!=""}'
+    query = urllib.parse.urlencode({"query": selector, "from": look.until - seconds, "until": look.until})
+    status, text = exercised.ask(f"{url}/api/v1/{route}?{query}", timeout_seconds=300)
+    assert status == 200 and "leads_left_out" not in text, text
+    return json.loads(text)
+
+
+def agrees_with_comparison(url: str, lead: Json) -> bool:
+    """Repeats the comparison to which a lead links. It must name the function of a fault, and prove no large regression in more work."""
+    to = lead["to"]
+    if not to["baseline"] and "baseline_from_ms" not in to:
+        return not to["function"] or "which is new" in lead["text"]
+
+    def select(labels: str, prefix: str) -> Json:
+        return {"query": f'{{service_name="{to["service"]}",{labels}}}', "from": to[prefix + "from_ms"], "until": to[prefix + "until_ms"]}
+    baseline = select(to["baseline"], "") if to["baseline"] else select(to["labels"], "baseline_")
+    request = {"profile_type": to["kind"], "stacks": to["stacks"], "baseline": baseline, "candidate": select(to["labels"], "")}
+    status, text = exercised.ask(url + "/api/v1/compare", "POST", json.dumps(request).encode(), {"content-type": "application/json"}, 300)
+    assert status == 200, text
+    found = json.loads(text)
+    if lead["kind"] == "work":
+        return all(regression["growth"] < 0.1 for regression in found["regressions"] or [])
+    return to["function"] in found["summary"]
+
+
+def list_mistakes(url: str, look: Look, seconds: int) -> Iterator[str]:
+    truth = look.truth
+    marks = ask(url, "overview/marks", look, seconds)["marks"]
+    first = mark = marks[0] if marks else {"kind": "", "is_fault": False, "text": ""}
+    if mark["is_fault"] != truth.is_red:
+        yield f"{'red' if mark['is_fault'] else 'not red'}: {mark['text']}"
+    if truth.is_whole:
+        # A longer range also shows what happened on earlier days.
+        leads = [lead for lead in ask(url, "overview", look, seconds)["leads"] if lead["to"]["until_ms"] > 1000 * (look.until - HOUR)]
+        first = leads[0] if leads else mark
+        if marks and not any(lead["text"].startswith(mark["text"]) for lead in leads):
+            yield f"the overview lacks the mark: {mark['text']}"
+        for lead in leads[bool(truth.kind):]:
+            if truth.is_red or lead["kind"] not in HARMLESS:
+                yield f"a further lead: {lead['text']}"
+        for lead in leads:
+            if not agrees_with_comparison(url, lead):
+                yield f"the comparison disagrees: {lead['text']}"
+    if truth.kind not in ("", first["kind"]) or not all(re.search(name, first["text"]) for name in truth.names):
+        yield f"expected {truth.kind} {truth.names}, but got {first['kind']}: {first['text']}"
+
+
+def find_mistake(url: str, case: Case, seconds: int) -> str:
+    looks = case.looks if seconds == HOUR else case.looks[-1:]
+    return next((f"{look.service} at {look.until}: {mistake}" for look in looks for mistake in list_mistakes(url, look, seconds)), "")
+
+
+def score(url: str, draws: list[Case], ranges: list[str]) -> tuple[bool, str]:
+    """Returns whether a story keeps its limit, and its lines of the scorecard."""
+    mistakes = [[mistake for case in draws if (mistake := find_mistake(url, case, RANGES[name]))] for name in ranges]
+    is_ok = all(len(wrong) <= draws[0].misses_in_ten * len(draws) // 10 for wrong in mistakes)
+    cells = "  ".join(f"{name} {len(draws) - len(wrong)}/{len(draws)}" for name, wrong in zip(ranges, mistakes))
+    example = next((f"\n      {wrong[0]}" for wrong in mistakes if wrong), "")
+    return is_ok, f"{'ok ' if is_ok else 'NOT'} {draws[0].name:<26}{cells}{example}"
+
+
+def list_cases(draws: int, shared: pathlib.Path | None) -> Iterator[Case]:
+    for draw in range(1, draws + 1):
+        yield from (story.to_case(draw) for story in stories.HEALTHY + stories.FAULTS)
+        yield from recorded.list_shared_cases(shared / "fleet", draw) if shared else []
+    yield from recorded.list_own_cases()
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("pattern", nargs="?", default="", help="play only the stories whose names match")
+    parser.add_argument("--draws", type=int, default=1, help="how often each story is drawn. The name of its service is the seed")
+    parser.add_argument("--ranges", nargs="+", choices=RANGES, default=list(RANGES))
+    parser.add_argument("--shared", type=pathlib.Path, metavar="FOLDER", help="also play the cases in this folder of shared data")
+    parser.add_argument("--data", metavar="FOLDER", help="keep the profiles in this folder. If it exists, they are not pushed again")
+    arguments = parser.parse_args()
+    cases = [case for case in list_cases(arguments.draws, arguments.shared) if re.search(arguments.pattern, case.name)]
+    by_story = {case.name: [draw for draw in cases if draw.name == case.name] for case in cases}
+    is_pushed = arguments.data and pathlib.Path(arguments.data).exists()
+    right = 0
+    with exercised.server(*SERVER_FLAGS, data=arguments.data) as url, concurrent.futures.ThreadPoolExecutor(2) as pool:
+        for case in [] if is_pushed else cases:
+            case.push(url)
+        for is_ok, lines in pool.map(lambda draws: score(url, draws, arguments.ranges), by_story.values()):
+            print(lines, flush=True)
+            right += is_ok
+    print(f"scorecard: {right} passed, {len(by_story) - right} failed")
+    sys.exit(not by_story or right < len(by_story))
+
+
+if __name__ == "__main__":
+    main()

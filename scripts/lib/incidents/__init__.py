@@ -1,0 +1,38 @@
+"""The cases of the scorecard (scripts/check/scorecard.py): healthy services and incidents, each with its truth. The truths are model-labelled."""
+import dataclasses
+from collections.abc import Callable
+
+# Made-up stories end at this Unix time, so that their results do not depend on the clock.
+END = 1_798_000_020
+
+
+@dataclasses.dataclass
+class Truth:
+    """What the server must say of a service."""
+    is_red: bool = False
+    kind: str = ""
+    """The kind of the first lead. Empty if any kind is right."""
+    names: tuple[str, ...] = ()
+    """Patterns that the sentence must match."""
+    is_whole: bool = False
+    """Whether all about the service is known, so that the overview must have no other fault."""
+
+
+@dataclasses.dataclass
+class Look:
+    service: str
+    until: int
+    """The end of the range, in Unix seconds."""
+    truth: Truth
+
+
+@dataclasses.dataclass
+class Case:
+    """One draw of a story, or one recording."""
+    name: str
+    push: Callable[[str], None]
+    """Sends the profiles to the server with this address."""
+    looks: list[Look]
+    """The oldest first. The last one is repeated for each range."""
+    misses_in_ten: int = 0
+    """In how many of ten draws the result may be wrong."""
