@@ -1,10 +1,10 @@
-//! Builds the overview of a service (docs/design/overview.md). The rules that judge a series are in `flamelake_analysis::overview`.
+//! Builds the overview of a service (docs/design/overview.md). The rules that judge a series are in `flamelake_analysis::incident`.
 
 mod source;
 mod history;
-mod judgement;
+mod detection;
+mod past;
 mod spread;
-mod release;
 mod leads;
 mod waits;
 mod first_leads;
@@ -17,29 +17,31 @@ mod empty;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_analysis::finding::{FindingsOverview, Release};
-use flamelake_analysis::overview::difference::{Difference, DifferenceKind};
+use flamelake_analysis::finding::FindingsOverview;
+use flamelake_analysis::incident::RECENT;
+use flamelake_analysis::incident::sentence::describe_what_was_compared;
+use flamelake_analysis::incident::verdict::{Verdict, rank_verdicts};
+use flamelake_analysis::overview::deviation::{BaselineDeviation, find_usual_level};
 use flamelake_analysis::overview::grown::list_grown_functions;
-use flamelake_analysis::overview::history::LevelHistory;
-use flamelake_analysis::overview::lead::LeadList;
-use flamelake_analysis::overview::sentence::describe_what_was_compared;
+use flamelake_analysis::overview::lead::LeadKind;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_analysis::overview::{
-    EndpointOrPodCostShare, EndpointOrPodCosts, FunctionWithHottestLine, ProfileTypeOverview, ProfilingSetupHint,
+    EndpointOrPodCostShare, EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint,
     ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::GroupByResultRow;
 use flamelake_model::query::Selection;
-use flamelake_model::{DAY_MS, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use futures::future::{BoxFuture, try_join_all};
 
-use self::judgement::{LeadDetail, Sides};
-use self::leads::LeadSearch;
+use self::detection::Look;
+use self::history::choose_history;
+use self::leads::{Sides, write_lead};
 pub(crate) use self::shared_first_leads::SharedFirstLeads;
 use self::source::{KindProfiles, Measurement, service_of};
+use self::waits::find_waits;
 use crate::QueryApi;
-use crate::blocking::run_blocking;
 use crate::selection::{join_first_names, missing_data_notes};
 use crate::service::Request;
 
@@ -66,20 +68,12 @@ struct OverviewSources<'a> {
     note: Option<QueryResultCaveat>,
 }
 
-/// The history of one kind of measurement, and what differs from usual in it.
-struct ExaminedHistory {
-    history: LevelHistory,
-    differences: Vec<Difference>,
-}
-
 /// What has been read about one kind of measurement of a service, such as CPU time or memory in use.
 struct Section<'a> {
     /// The profiles, without idle threads.
     source: KindProfiles<'a>,
     topic: ProfileCategory,
     measured: Measurement,
-    history: LevelHistory,
-    differences: Vec<Difference>,
 }
 
 impl QueryApi {
@@ -118,12 +112,8 @@ impl QueryApi {
         overview.missing = sources.missing;
         let sections = Box::pin(read_sections(&sources.kinds)).await?;
 
-        let (leads, note) = Box::pin(find_leads(&sections, &sources.kinds, &overview.releases)).await;
-        overview.notes.extend(note);
-        overview.compared = describe_what_was_compared(&Vec::from_iter(
-            sections.iter().map(|section| (section.source.title(), &section.history)),
-        ));
-        overview.is_compared = sections.iter().any(|section| section.history.has_usual_level());
+        let recent = Box::pin(self.list_overview_sources(request, &self.select_history(request, &selection))).await?;
+        let verdicts = Box::pin(add_leads(&mut overview, &recent.kinds, &sources.kinds, &sections)).await?;
 
         let mut endpoints = Vec::new();
         let mut pods = Vec::new();
@@ -137,10 +127,9 @@ impl QueryApi {
             }
             overview.notes.extend(section.list_notes());
             if !sources.is_silent {
-                overview.kinds.push(section.to_overview(Box::pin(section.read_grown_functions(&leads)).await?));
+                overview.kinds.push(Box::pin(section.to_overview(&verdicts)).await?);
             }
         }
-        overview.leads = leads.into_hints(&overview.findings);
         overview.endpoints = rank_values(endpoints.iter());
         overview.pods = rank_values(pods.iter());
         overview.notes.extend(missing_data_notes(None, &request.list_excluded()));
@@ -162,11 +151,21 @@ impl QueryApi {
         Ok(OverviewSources { kinds, is_silent, missing, note })
     }
 
-    /// Lets a selection begin a day earlier, as far as the look-back limit allows.
+    /// Returns the hours that the detector reads to judge the end of a selection, however long that is.
+    fn select_history(&self, request: &Request, selection: &Selection) -> Selection {
+        let until_ms = selection.range.end().0.min(self.now().0.0);
+        self.move_range(request, selection, choose_history(until_ms).from_ms, until_ms)
+    }
+
+    /// Lets a selection begin a day earlier.
     fn extend_to_day_before(&self, request: &Request, selection: &Selection) -> Selection {
+        self.move_range(request, selection, selection.range.start().0 - DAY_MS, selection.range.end().0)
+    }
+
+    /// Gives a selection another range, as far as the look-back limit allows.
+    fn move_range(&self, request: &Request, selection: &Selection, from_ms: i64, until_ms: i64) -> Selection {
         let oldest = self.now().retained_range(self.limits(request).lookback).start();
-        let start = TimestampMs(selection.range.start().0 - DAY_MS).max(oldest);
-        let range = TimeRange::new(start, selection.range.end()).unwrap_or(selection.range);
+        let range = TimeRange::new(TimestampMs(from_ms).max(oldest), TimestampMs(until_ms)).unwrap_or(selection.range);
         Selection { range, ..selection.clone() }
     }
 }
@@ -189,86 +188,127 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<Qu
 async fn read_sections<'a>(sources: &[KindProfiles<'a>]) -> Result<Vec<Section<'a>>, StatusError> {
     let mut sections = Vec::new();
     for some in sources.chunks(KINDS_AT_ONCE) {
-        let reads = Vec::from_iter(some.iter().map(|source| Box::pin(Section::read(source, None))));
+        let reads = Vec::from_iter(some.iter().map(|source| Box::pin(Section::read(source))));
         sections.extend(try_join_all(reads).await?);
     }
     Ok(sections)
 }
 
-async fn find_leads<'a>(
-    sections: &[Section<'a>],
+/// Adds the leads to an overview, and returns their verdicts. `recent` are the kinds of measurement of the last hours, and `kinds` and
+/// `sections` those of the range.
+async fn add_leads<'a>(
+    overview: &mut ServiceOverviewResponse,
+    recent: &[KindProfiles<'a>],
     kinds: &[KindProfiles<'a>],
-    releases: &[Release],
-) -> (LeadList, Option<QueryResultCaveat>) {
-    let Some((main, others)) = sections.split_first() else { return (LeadList::default(), None) };
-    let mut search = LeadSearch::start(main, kinds, releases, LeadDetail::Spread).await;
-    search.go_on(others).await;
-    search.finish()
+    sections: &[Section<'a>],
+) -> Result<Vec<Verdict>, StatusError> {
+    let until_ms = recent.first().map_or(overview.until_ms, KindProfiles::find_end_ms);
+    let mut found = Box::pin(Look { kinds: recent, until_ms, lasting: RECENT }.detect(&|_| true)).await?;
+    for section in sections {
+        let outcome = Box::pin(past::add_ended(section, kinds, &mut found)).await;
+        found.failure = found.failure.or(outcome.err());
+    }
+    let verdicts = rank_verdicts(std::mem::take(&mut found.verdicts), &overview.releases);
+    for verdict in &verdicts {
+        if !verdict.is_told_by(&overview.findings) {
+            match Box::pin(write_lead(if verdict.is_ongoing { recent } else { kinds }, verdict.clone())).await {
+                Ok(lead) => overview.leads.push(lead),
+                Err(error) => found.failure = Some(error),
+            }
+        }
+    }
+    overview.notes.extend(found.to_note());
+
+    let histories = Vec::from_iter(found.histories.iter().map(Arc::as_ref));
+    let has_past =
+        histories.iter().any(|it| !it.days.is_empty() || it.today.find_profiled_time().length_ms() > HOUR_MS);
+    if !has_past && verdicts.iter().all(|verdict| verdict.kind() != LeadKind::Waiting) {
+        overview.leads.extend(find_standing_lock(sections));
+    }
+    let compared = describe_what_was_compared(&histories);
+    overview.is_compared = compared.is_some();
+    overview.compared = compared.unwrap_or_else(|| {
+        "Nothing could be compared yet, because that needs six minutes of recent profiles.".to_owned()
+    });
+    Ok(verdicts)
 }
 
-impl ExaminedHistory {
-    async fn read(source: &KindProfiles<'_>) -> Result<Self, StatusError> {
-        let history = Box::pin(source.read_history()).await?;
-        run_blocking(move || Self { differences: history.list_differences(), history }).await
-    }
+/// Finds the lock for which a new service has waited since its first profile. It gets no mark, because it may be usual.
+fn find_standing_lock(sections: &[Section<'_>]) -> Option<Lead> {
+    let measured = Vec::from_iter(sections.iter().map(|section| (&section.source, &section.measured)));
+    let lead = find_waits(&measured).into_iter().find(|wait| wait.is_for_lock)?.hint;
+    Some(Lead {
+        text: format!("{} There are no earlier profiles that could show whether this is usual.", lead.text),
+        ..lead
+    })
 }
 
 impl<'a> Section<'a> {
-    /// Reads the costs and the history of one kind of measurement, and finds what differs from usual. `known` is that history, if the
-    /// caller has already read it.
-    async fn read(source: &KindProfiles<'a>, known: Option<ExaminedHistory>) -> Result<Self, StatusError> {
+    async fn read(source: &KindProfiles<'a>) -> Result<Self, StatusError> {
         let measured = source.measure_without_idle_threads(source.find_pod_label()).await?;
         let source = source.with_stacks(&measured.stacks);
-        let ExaminedHistory { history, differences } = match known {
-            Some(known) => known,
-            None => ExaminedHistory::read(&source).await?,
-        };
-        let topic = ProfileCategory::from_profile_types(&source.kind);
-        Ok(Self { source, topic, measured, history, differences })
+        Ok(Self { topic: ProfileCategory::from_profile_types(&source.kind), source, measured })
     }
 
-    /// Returns the sentence with the figures of one of the differences.
-    fn describe(&self, difference: &Difference) -> String {
-        difference.describe(&self.source.title(), &self.history.value_unit)
-    }
-
-    /// Reads which functions grew in the first rise that the chart marks, or that one of the `leads` tells of.
-    async fn read_grown_functions(&self, leads: &LeadList) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
-        let is_shown_rise = |difference: &&Difference| {
-            let is_shown =
-                difference.to_deviation().is_some() || leads.covers_in(&self.source.kind.name, difference.span);
-            is_shown && !matches!(difference.kind, DifferenceKind::Silence | DifferenceKind::Fall)
-        };
-        let Some(difference) = self.differences.iter().find(is_shown_rise) else { return Ok(Vec::new()) };
-        let sides = Sides::of_difference(&self.source, difference)?;
+    /// Reads which functions cost more during the trouble of a verdict than in its baseline.
+    async fn read_grown_functions(&self, verdict: &Verdict) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
+        let Some(sides) = Sides::of_verdict(&self.source, verdict)? else { return Ok(Vec::new()) };
         let mut before = Box::pin(sides.baseline.measure(None)).await?;
         let after = Box::pin(sides.candidate.measure(None)).await?;
-        let baseline = before.totals.total();
-        // If the baseline is the other pods, one pod is compared with their mean.
-        let is_of_peers = difference.baseline.is_none() && baseline.value > 0.0;
-        let scale = if is_of_peers { baseline.per_process / baseline.value } else { 1.0 };
+        let [baseline, candidate] = [&before, &after].map(|side| side.totals.total());
+        // Other pods are scaled to the number of those in trouble.
+        let is_of_others = !sides.are_times() && baseline.value * candidate.per_process > 0.0;
+        let scale = if is_of_others {
+            baseline.per_process / baseline.value * candidate.value / candidate.per_process
+        } else {
+            1.0
+        };
         before.functions.iter_mut().for_each(|function| function.value *= scale);
-        let excess = after.totals.total().value - scale * baseline.value;
+        let excess = candidate.value - scale * baseline.value;
         Ok(list_grown_functions(&before.functions, &after.functions, excess).into_iter().take(ROWS).collect())
     }
 
-    fn to_overview(&self, grown: Vec<FunctionWithHottestLine>) -> ProfileTypeOverview {
+    /// Reads the level of the chart in the baseline of a verdict.
+    async fn read_usual_level(&self, verdict: &Verdict) -> Result<f64, StatusError> {
+        let span =
+            verdict.compared.as_ref().map_or(choose_history(verdict.span.from_ms), |(_, [before, _])| before.span);
+        let (totals, _charges) = Box::pin(self.source.during(span).read_series(&[], MINUTE_MS)).await?;
+        let usual = find_usual_level(&totals.unbroken_values_by_time_step(None));
+        Ok(usual.filter(|_| verdict.compared.is_some() || verdict.is_onset_known).unwrap_or(verdict.before))
+    }
+
+    async fn to_overview(&self, verdicts: &[Verdict]) -> Result<ProfileTypeOverview, StatusError> {
         let totals = &self.measured.totals;
         let total = totals.total();
+        let timestamps = totals.readings.timestamps();
+        let series = totals.unbroken_values_by_time_step(None);
+        let mut own = Vec::from_iter(verdicts.iter().chain(verdicts.iter().flat_map(|verdict| &verdict.companions)));
+        own.retain(|verdict| verdict.measure.kind == self.source.kind.name);
+        let (drawn, mut deviations): (Vec<&Verdict>, Vec<_>) =
+            own.iter().filter_map(|it| Some((*it, BaselineDeviation::from_verdict(it, &timestamps, &series)?))).unzip();
+        deviations.dedup_by_key(|deviation| deviation.from_ms);
+        let usual = match drawn.first() {
+            Some(verdict) => Some(self.read_usual_level(verdict).await?),
+            None => find_usual_level(&series),
+        };
+        let grown = match own.iter().find(|verdict| verdict.compared.is_some()) {
+            Some(verdict) => Box::pin(self.read_grown_functions(verdict)).await?,
+            None => Vec::new(),
+        };
         let listed = self.measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
-        ProfileTypeOverview {
+        Ok(ProfileTypeOverview {
             functions: listed.cloned().collect(),
             grown,
             topic: self.topic,
             title: self.source.title(),
             total,
             step_ms: totals.readings.step_ms(),
-            timestamps: totals.readings.timestamps(),
-            series: totals.unbroken_values_by_time_step(None),
-            usual: self.history.find_usual_level(&self.differences),
-            deviations: self.differences.iter().filter_map(Difference::to_deviation).collect(),
+            timestamps,
+            series,
+            usual,
+            deviations,
             to: self.source.destination(),
-        }
+        })
     }
 
     /// Lists a note for each label filter of the request that does not apply to these profiles.

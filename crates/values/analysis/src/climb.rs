@@ -31,6 +31,16 @@ pub(crate) fn measure_jitter(values: &[f64]) -> f64 {
     quantile(values.windows(2).map(|pair| (pair[1] - pair[0]).abs()), 0.5)
 }
 
+/// Whether some climbs, each with its duration, slow down as a cache does that fills. A leak keeps its pace. The pace of a cache falls at
+/// least as fast as an exponential decay with the time constant `filling_ms`.
+pub(crate) fn levels_off<'a>(climbs: impl IntoIterator<Item = (&'a Climb, i64)>, filling_ms: i64) -> bool {
+    let beyond_cache = |(climb, length_ms): (&Climb, i64)| {
+        // The late parts are half of the time after the early ones.
+        climb.late_rise() - climb.early_rise() * (-(length_ms as f64) / 2.0 / filling_ms as f64).exp()
+    };
+    climbs.into_iter().map(beyond_cache).sum::<f64>() < 0.0
+}
+
 impl Climb {
     /// Measures the floors of `values`. The first value is left out, because a process may still have been starting.
     pub(crate) fn measure(values: &[f64], jitter: f64) -> Self {
@@ -59,12 +69,12 @@ impl Climb {
     }
 
     /// Returns the rise over the first three parts.
-    pub(crate) fn early_rise(&self) -> f64 {
+    fn early_rise(&self) -> f64 {
         self.rise_between(0, 2)
     }
 
     /// Returns the rise over the last three parts. For a cache that fills, it is clearly below the early rise.
-    pub(crate) fn late_rise(&self) -> f64 {
+    fn late_rise(&self) -> f64 {
         self.rise_between(PARTS - 3, PARTS - 1)
     }
 

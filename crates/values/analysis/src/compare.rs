@@ -9,7 +9,7 @@
 //! 2. `work` estimates how each kind of request changed in number. `work_change` adds a confidence interval for the whole workload.
 //! 3. `function_tests` tests each function twice: its self cost, and its cost including callees.
 //! 4. `review` decides which growth is a regression, and `outcome` compares that growth with the threshold of a CI check.
-//! 5. `summary`, `headline`, `markdown` and `picture` present the result. `named_growth` gives it to the overview of a service.
+//! 5. `summary`, `headline`, `markdown` and `picture` present the result.
 
 mod observations;
 mod result;
@@ -22,7 +22,6 @@ mod review;
 mod outcome;
 mod summary;
 mod headline;
-mod named_growth;
 mod markdown;
 mod picture;
 
@@ -30,7 +29,6 @@ use flamelake_model::function_series::SelfOrTotal;
 
 pub use self::function_tests::PROFILES_MIN;
 use self::function_tests::{FunctionTest, FunctionTests, Noise, explain_too_few, measure_total};
-pub use self::named_growth::NamedGrowth;
 pub use self::observations::{ComparisonParameters, ComparisonSideCosts, ProcessCost};
 pub use self::outcome::{ExcessiveCostGrowth, RegressionCheckOutcome};
 pub use self::result::{

@@ -76,6 +76,12 @@ impl FunctionCostTable {
         self.list_numbers().map(|function| self.functions.name(function))
     }
 
+    /// Lists each function with the share of all stacks that contain it, in no particular order.
+    pub(crate) fn list_total_shares(&self) -> impl Iterator<Item = (&str, f64)> {
+        self.list_numbers()
+            .map(|function| (self.functions.name(function), self.costs[function].total.value / self.own.value))
+    }
+
     /// Returns the sum of the self costs of all functions in the table. If no function was filtered out, that is the cost of all stacks.
     pub fn sum_self_costs(&self) -> RawAndWeightedCost {
         self.own

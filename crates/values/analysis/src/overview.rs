@@ -4,26 +4,14 @@
 //! The server writes all explanatory sentences in these responses. Each comes with a reference to the profiles that support it. Clients
 //! turn these references into links, commands or tool calls.
 //!
-//! An overview only chooses what to compare. The module `compare` judges it, as it does for `flamelake diff`.
-//!
-//! 1. `level` holds a time series, and `episode` finds the periods in which it leaves its calm level.
-//! 2. `history` decides which of them are usual. `difference` lists the others, each with its baseline, and `sentence` describes them.
-//!    `odd_pod`, `slow_rise` and `growth` find the differences that are not episodes of the whole service.
-//! 3. `culprit` decides whether the function that the comparison names accounts for a difference. `grown` lists the functions that
-//!    cost more during it.
-//! 4. `lead` keeps one lead for each trouble, and makes the first a mark. `suspects` chooses the services that the start page examines.
+//! The module [`incident`](crate::incident) finds what an overview tells of. `lead` makes a mark of its verdicts, and `deviation` a band in a
+//! chart. `spread` says how far an incident reaches, and `grown` lists the functions that cost more during it. `suspects` chooses the
+//! services that the start page examines.
 
-pub mod level;
-mod episode;
-pub mod history;
-pub mod difference;
-mod odd_pod;
-mod slow_rise;
-mod growth;
-pub mod culprit;
-pub mod grown;
-pub mod sentence;
 pub mod lead;
+pub mod deviation;
+pub mod spread;
+pub mod grown;
 pub mod suspects;
 pub mod request_id;
 pub mod sdk;
@@ -32,8 +20,8 @@ pub mod topic;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use self::deviation::BaselineDeviation;
 use self::lead::LeadKind;
-use self::level::BaselineDeviation;
 use self::topic::ProfileCategory;
 use crate::finding::{Finding, Release};
 use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
@@ -54,8 +42,7 @@ pub struct ServiceOverviewResponse {
     pub findings: Vec<Finding>,
     /// The newest releases of the service, each with the result of its regression check.
     pub releases: Vec<Release>,
-    /// What differs from usual in the range, lasting changes first. A comparison has judged each, but unlike the entries of `findings`,
-    /// they raise no alert.
+    /// What differs from usual in the range, lasting changes first. Unlike the entries of `findings`, they raise no alert.
     pub leads: Vec<Lead>,
     /// A sentence that says what was compared with what, or that nothing could be compared.
     #[serde(default)]
@@ -143,10 +130,9 @@ pub struct ProfileTypeOverview {
     pub timestamps: Vec<i64>,
     /// The value in each time step, or `None` for a step without profiles.
     pub series: Vec<Option<f64>>,
-    /// The usual value of `series`: its median in the last calm hour, or at the same time on an earlier day if the hours before were not
-    /// calm either. `None` if there are too few profiles.
+    /// The usual value of `series`: its level in the baseline of the first deviation, or else its median. `None` if there are no profiles.
     pub usual: Option<f64>,
-    /// The periods in which the series is unusual. Lasting ones come first, and then the larger.
+    /// The periods in which the series is unusual. Lasting ones come first.
     pub deviations: Vec<BaselineDeviation>,
     /// The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that
     /// the function calls. If no such function is found, all functions are considered.
@@ -244,7 +230,7 @@ pub struct FirstLead {
     /// Whether something is wrong. It is false for more work and for a warm-up.
     #[serde(default)]
     pub is_fault: bool,
-    /// The first sentences of the lead, with the figures and the cause, as plain text.
+    /// The first sentences of the lead, with the figures and the cause, as plain text. Those of a second fault follow.
     pub text: String,
     /// The function that `text` blames. It can be empty.
     #[serde(default)]

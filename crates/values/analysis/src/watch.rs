@@ -29,7 +29,6 @@ pub use self::leak::{
 };
 pub use self::outlier::{CpuOutlierProcess, find_cpu_outlier_processes};
 pub use self::regression::{Regression, RegressionCause, RegressionImpact, RegressionInEnvironment, RegressionOnset};
-pub use self::release::{NewestRelease, list_newest_releases};
 pub use self::requests::RequestRateSeries;
 pub use self::search::{REGRESSION_LOOKBACK_MS, RELEASE_OBSERVATION_MIN_MS, RegressionSearch, Rollout, RolloutOutcome};
 pub use crate::judge::growth::{AverageProcessUsage, CostGrowth, NoVerdictReason};

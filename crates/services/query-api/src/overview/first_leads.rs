@@ -1,17 +1,15 @@
-//! Finds the services that the start page marks (docs/design/overview.md#marks), in three steps of which each costs more than the last:
-//!
-//! 1. Short samples of all services show the suspects.
-//! 2. The history of a suspect shows whether anything differs.
-//! 3. Only then are its leads searched, in the same way as for its overview, until the mark is settled.
+//! Finds the services that the start page marks (docs/design/overview.md#marks). Short samples of all services show the suspects, and the
+//! detector then judges each of them, as it does for an overview.
 
 use std::collections::BTreeSet;
 
 use flamelake_analysis::finding::FindingsOverview;
+use flamelake_analysis::incident::RECENT;
+use flamelake_analysis::incident::verdict::rank_verdicts;
 use flamelake_analysis::kind::EquivalentProfileTypes;
-use flamelake_analysis::overview::difference::Difference;
 use flamelake_analysis::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
 use flamelake_analysis::overview::topic::{
-    OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time, is_lock_wait_measurement,
+    OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time,
 };
 use flamelake_analysis::overview::{FirstLead, FirstLeadList};
 use flamelake_analysis::reading::QueryResultCaveat;
@@ -20,10 +18,9 @@ use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::{Labels, StatusError, label_name};
 use futures::future::try_join_all;
 
-use super::judgement::LeadDetail;
-use super::leads::LeadSearch;
+use super::detection::Look;
 use super::source::KindProfiles;
-use super::{ExaminedHistory, KINDS_MAX, OverviewSources, Section, ServiceFindingsCallback, read_sections};
+use super::{KINDS_MAX, ServiceFindingsCallback};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::selection::{join_first_names, missing_data_notes};
@@ -46,6 +43,7 @@ impl QueryApi {
     ) -> Result<FirstLeadList, StatusError> {
         let mut list = FirstLeadList::default();
         let Some(selection) = self.check_selection(request, selector, start, end).await? else { return Ok(list) };
+        let selection = self.select_history(request, &selection);
         let mut kinds = self.list_fleet_kinds(request, &selection).await?;
         if kinds.len() > FLEET_KINDS_MAX {
             let names = Vec::from_iter(kinds.drain(FLEET_KINDS_MAX..).map(|kind| kind.name));
@@ -97,21 +95,23 @@ impl QueryApi {
 /// The profiles of all selected services in one kind of measurement, with the stack filter under which they are sampled.
 type Probe<'a> = KindProfiles<'a>;
 
-/// Returns the probes for one kind of measurement. Idle threads can hide a wait, so a kind that has them is also sampled in requests alone.
+/// Returns the probes for one kind of measurement. Idle threads can hide a wait, so a kind that has them is also sampled in requests,
+/// and in own code.
 fn list_probes(fleet: KindProfiles<'_>) -> Vec<Probe<'_>> {
     if !includes_idle_thread_time(&fleet.kind) {
         return vec![fleet];
     }
     let in_requests = fleet.with_stacks(OWN_CODE_IN_HANDLERS_FILTER);
+    let in_own_code = fleet.with_stacks("own");
     let whole = if fleet.kind.name == "wall" { fleet.into_cpu_time() } else { fleet };
-    vec![whole, in_requests]
+    vec![whole, in_requests, in_own_code]
 }
 
 fn classify(probe: &Probe<'_>) -> ProbeKind {
     if probe.is_cpu_time {
         ProbeKind::CpuTime
-    } else if is_lock_wait_measurement(&probe.kind.name) {
-        ProbeKind::Locks
+    } else if probe.stacks == "own" {
+        ProbeKind::OwnWaits
     } else {
         ProbeKind::Other
     }
@@ -131,7 +131,7 @@ async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError
             .iter()
             .filter_map(|kind| probe.find_label(kind.label_names().iter().copied()));
         let by_pod = Vec::from_iter([label_name::SERVICE_NAME].into_iter().chain(pod_labels));
-        for (time, span) in list_sample_times(probe.past_range()) {
+        for (time, span) in list_sample_times(probe.find_end_ms()) {
             if !probe.can_read(span.from_ms) {
                 continue;
             }
@@ -156,51 +156,31 @@ struct FirstLeadSearch<'a> {
 }
 
 impl<'a> FirstLeadSearch<'a> {
-    /// Returns the mark of a suspect, if it deserves one, and a note if a comparison failed.
+    /// Returns the mark of a suspect, if it deserves one, and a note if a query failed.
     async fn find_first_lead(
         &self,
         suspect: &Suspect,
     ) -> Result<(Option<FirstLead>, Option<QueryResultCaveat>), StatusError> {
         let selector = self.selection.selector.clone().with_equal(label_name::SERVICE_NAME, &suspect.service);
         let selection = Selection { selector, ..self.selection.clone() };
-        let Some((probe, history)) = Box::pin(self.find_differing_probe(suspect, &selection)).await? else {
-            return Ok((None, None));
+        let kinds = Box::pin(self.api.list_overview_sources(self.request, &selection)).await?.kinds;
+        let is_suspect = |kind: &KindProfiles<'_>| {
+            suspect.probes.iter().any(|probe| self.probes[*probe].kind.name == kind.kind.name)
         };
-        let OverviewSources { kinds, is_silent, .. } =
-            Box::pin(self.api.list_overview_sources(self.request, &selection)).await?;
-        let Some((main, others)) = kinds.split_first() else { return Ok((None, None)) };
-        let is_probed =
-            main.is_cpu_time && probe.is_cpu_time && (&main.kind, &main.stacks) == (&probe.kind, &probe.stacks);
-        let main = Box::pin(Section::read(main, (is_probed && !is_silent).then_some(history))).await?;
+        let look = Look { kinds: &kinds, until_ms: selection.range.end().0, lasting: RECENT };
+        let mut found = Box::pin(look.detect(&is_suspect)).await?;
+        if found.verdicts.is_empty() {
+            return Ok((None, found.to_note()));
+        }
+        // Another kind can explain a fault, or show its cause.
+        if found.verdicts.iter().any(|verdict| verdict.kind().is_fault()) && !kinds.iter().all(is_suspect) {
+            found = Box::pin(look.detect(&|_| true)).await?;
+        }
         // The overview also goes on without findings that cannot be read, and says so.
-        let found = (self.findings)(self.request.tenants.to_vec(), suspect.service.clone()).await;
-        let FindingsOverview { open_findings, newest_releases } = found.unwrap_or_default();
-        let mut search = Box::pin(LeadSearch::start(&main, &kinds, &newest_releases, LeadDetail::Cause)).await;
-        if !search.leads.is_mark_settled(&open_findings) {
-            let others = Box::pin(read_sections(others)).await?;
-            Box::pin(search.go_on(&others)).await;
-        }
-        let (leads, note) = search.finish();
-        Ok((leads.into_first_lead(&open_findings), note))
-    }
-
-    /// Finds a probe that made a service a suspect, and in which its history has a current difference. Returns it with that history.
-    async fn find_differing_probe(
-        &self,
-        suspect: &Suspect,
-        selection: &Selection,
-    ) -> Result<Option<(&'a Probe<'a>, ExaminedHistory)>, StatusError> {
-        for index in &suspect.probes {
-            let probe = &self.probes[*index];
-            let mut source = self.api.open_source(self.request, probe.kind.clone(), selection).await?;
-            source.stacks.clone_from(&probe.stacks);
-            source.is_cpu_time = probe.is_cpu_time;
-            let examined = ExaminedHistory::read(&source).await?;
-            let has_standing_lock = classify(probe) == ProbeKind::Locks && !examined.history.has_past();
-            if has_standing_lock || examined.differences.iter().any(Difference::is_current) {
-                return Ok(Some((probe, examined)));
-            }
-        }
-        Ok(None)
+        let findings = (self.findings)(self.request.tenants.to_vec(), suspect.service.clone()).await;
+        let FindingsOverview { open_findings, newest_releases } = findings.unwrap_or_default();
+        let note = found.to_note();
+        let verdicts = rank_verdicts(found.verdicts, &newest_releases);
+        Ok((FirstLead::choose(&suspect.service, &verdicts, &open_findings), note))
     }
 }

@@ -1,88 +1,147 @@
-//! Reads the levels of a service in a range, in the hours before it, and on earlier days.
+//! Runs the queries from which the detector gets its grids and stacks.
 
-use flamelake_analysis::overview::history::{
-    DAYS_AGO, LevelHistory, ServiceLevels, choose_recent_time, choose_time_of_earlier_day, extend_to_hours_before,
-};
-use flamelake_analysis::overview::level::Levels;
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
+use std::collections::BTreeSet;
+
+use flamelake_analysis::incident::HISTORY;
+use flamelake_analysis::incident::grid::{Grid, Measure, PodId, PodLabels};
+use flamelake_analysis::incident::stacks::StretchStacks;
+use flamelake_analysis::incident::suspicion::Stretch;
+use flamelake_analysis::incident::watch_list::WatchList;
+use flamelake_analysis::overview::topic::ProfileCategory;
+use flamelake_analysis::reading::TimeSteps;
 use flamelake_analysis::watch::TimeSpan;
-use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
+use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
+use flamelake_model::label_meaning::WellKnownLabelKind;
+use flamelake_model::{MINUTE_MS, StatusError};
+use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::source::KindProfiles;
 use crate::blocking::run_blocking;
+use crate::selection::ResolvedSelection;
+use crate::service::Request;
 
-/// The levels of a service in some time, and their mean.
-struct LevelsOfTime {
-    levels: ServiceLevels,
-    total: AggregatedProfileValue,
-    is_from_machines: bool,
+/// Returns the whole minutes that are read to judge the moment `until_ms`.
+pub(super) fn choose_history(until_ms: i64) -> TimeSpan {
+    let end_ms = until_ms - until_ms.rem_euclid(MINUTE_MS);
+    TimeSpan::new(end_ms - HISTORY as i64 * MINUTE_MS, end_ms)
 }
 
 impl KindProfiles<'_> {
-    /// Returns the range, without the part that is in the future.
-    pub(super) fn past_range(&self) -> TimeSpan {
-        let (from_ms, until_ms) = self.range();
-        TimeSpan::new(from_ms, until_ms.min(self.api.now().0.0).max(from_ms))
+    /// Returns the end of the range, or the present if that is earlier.
+    pub(super) fn find_end_ms(&self) -> i64 {
+        self.range().1.min(self.api.now().0.0)
     }
 
-    /// Reads the history of these profiles. A calm service needs only yesterday, so the other days are read when something differs.
-    pub(super) async fn read_history(&self) -> Result<LevelHistory, StatusError> {
-        let range = self.past_range();
-        let LevelsOfTime { levels: today, total, is_from_machines } =
-            self.read_levels(extend_to_hours_before(range), self.step_ms(), 0).await?;
-        let mut history = LevelHistory { range, today, is_from_machines, ..LevelHistory::default() };
-        history.set_measure(&total, self.is_cpu_time);
-        if let Some(time) = choose_recent_time(range, self.step_ms()).filter(|_| history.is_state) {
-            history.recent = Some(self.read_levels(time, MINUTE_MS, 0).await?.levels);
+    /// The version is the first label of `findings.version-labels` that the profiles have.
+    pub(super) fn find_pod_labels(&self) -> PodLabels {
+        let limits = self.request.tenants.iter().map(|tenant| self.api.tenant_limits(tenant));
+        let mut versions = limits.flat_map(|limits| limits.findings_version_labels.clone());
+        let find = |kind: WellKnownLabelKind| self.find_label(kind.label_names().iter().copied()).map(str::to_owned);
+        PodLabels {
+            name: self.find_pod_label().map(str::to_owned),
+            version: versions.find(|label| self.label_names.contains(label)),
+            location: WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS.into_iter().filter_map(find).collect(),
         }
-        for days_ago in DAYS_AGO {
-            let Some(time) = choose_time_of_earlier_day(range, days_ago).filter(|time| self.can_read(time.from_ms))
-            else {
-                break;
+    }
+
+    /// Selects the profiles of `pod` and its peers.
+    pub(super) fn in_location_of(&self, pod: &PodId) -> Self {
+        let labels = self.find_pod_labels().location;
+        labels
+            .iter()
+            .zip(&pod.location)
+            .fold(self.clone(), |profiles, (label, value)| profiles.with_label(label, value))
+    }
+
+    pub(super) fn of_stretch(&self, Stretch { pod, span, .. }: &Stretch) -> Self {
+        let PodLabels { name, version, .. } = self.find_pod_labels();
+        let labels = name.zip(Some(&pod.name)).into_iter().chain(version.zip(Some(&pod.version)));
+        labels
+            .fold(self.in_location_of(pod).during(*span), |profiles, (label, value)| profiles.with_label(&label, value))
+    }
+
+    /// Reads the totals of each pod in the whole minutes of `span`, as far as the look-back limit allows.
+    pub(super) async fn read_grid(&self, span: TimeSpan) -> Result<Option<Grid>, StatusError> {
+        // The limit moves on while the queries run, so the grid keeps a minute's distance from it.
+        let mut minutes = (span.from_ms..span.until_ms).step_by(MINUTE_MS as usize);
+        let Some(from_ms) = minutes.find(|from_ms| self.can_read(*from_ms - MINUTE_MS)) else { return Ok(None) };
+        let span = TimeSpan { from_ms, ..span };
+        let labels = self.find_pod_labels();
+        let names = labels.list_names();
+        let names = Vec::from_iter(names.iter().map(String::as_str));
+        let (totals, _charges) = Box::pin(self.during(span).read_series(&names, MINUTE_MS)).await?;
+        let category =
+            if self.is_cpu_time { ProfileCategory::Cpu } else { ProfileCategory::from_profile_types(&self.kind) };
+        let measure = Measure { kind: self.kind.name.clone(), title: self.title(), category, unit: String::new() };
+        run_blocking(move || Grid::new(span, measure, &labels, &totals)).await
+    }
+
+    /// Chooses the functions to watch, by their costs in the last `minutes` of a grid.
+    pub(super) async fn choose_functions(&self, grid: &Grid, minutes: usize) -> Result<BTreeSet<String>, StatusError> {
+        let Some(recent) = grid.find_recent_time(minutes) else { return Ok(BTreeSet::new()) };
+        let choose = |request| async move {
+            let (table, _charge) = self.during(recent).select_samples(&request)?.table(&FunctionSelector::All).await?;
+            let mut list = WatchList::new(grid, &table);
+            if list.is_too_long() {
+                let (table, _charge) =
+                    self.during(grid.span).select_samples(&request)?.table(&FunctionSelector::All).await?;
+                list.shorten(&table);
+            }
+            Ok(list.into_names())
+        };
+        Box::pin(self.api.in_budget(self.request, choose)).await
+    }
+
+    /// Returns the grid with the costs of `functions`.
+    pub(super) async fn add_functions(
+        &self,
+        mut grid: Grid,
+        functions: &BTreeSet<String>,
+    ) -> Result<Grid, StatusError> {
+        if functions.is_empty() || grid.count_pods() == 0 {
+            return Ok(grid);
+        }
+        let profiles = &self.during(grid.span);
+        let read = |request| async move {
+            let labels = self.find_pod_labels();
+            let steps = Some(TimeSteps::new(profiles.selection.range, Some(MINUTE_MS)));
+            let add = |all: &mut FunctionSeriesResult, part, _| {
+                all.merge(part);
+                all.count_points() * size_of::<FunctionSeriesPoint>()
             };
-            let LevelsOfTime { levels, total, is_from_machines } =
-                self.read_levels(time, self.step_ms(), days_ago).await?;
-            if levels.total.values.iter().any(Option::is_some) {
-                history.set_measure(&total, self.is_cpu_time);
-                history.is_from_machines |= is_from_machines;
-                history.days.insert(days_ago, levels);
-            }
-            if days_ago == DAYS_AGO[0] {
-                let needs_more;
-                (needs_more, history) = run_blocking(move || (history.needs_more_days(), history)).await?;
-                if !needs_more {
-                    break;
-                }
-            }
-        }
-        Ok(history)
-    }
-
-    /// Reads the levels in `time`, and shifts them forward by `days_ago`. Profiles without a duration have no levels.
-    async fn read_levels(&self, time: TimeSpan, step_ms: i64, days_ago: i64) -> Result<LevelsOfTime, StatusError> {
-        let pod_label = self.find_pod_label();
-        let (totals, _charges) = self.during(time).read_series(pod_label.as_slice(), step_ms).await?;
+            let functions = FunctionSelector::Names(functions.clone());
+            let selection = profiles.select_samples(&request)?;
+            selection.fold_series(functions, &labels.list_names(), steps, FunctionSeriesResult::default(), add).await
+        };
+        let (samples, _charge) = Box::pin(self.api.in_budget(self.request, read)).await?;
+        let labels = self.find_pod_labels();
         run_blocking(move || {
-            let total = totals.total();
-            let is_from_machines = totals.readings.is_from_machines();
-            let mut levels = ServiceLevels::default();
-            if total.measure == AggregationMethod::Sum {
-                return LevelsOfTime { levels, total, is_from_machines };
-            }
-            let from_ms = totals.readings.timestamps()[0] + days_ago * DAY_MS;
-            let step_ms = totals.readings.step_ms();
-            let to_levels = |pod| Levels { from_ms, step_ms, values: totals.unbroken_values_by_time_step(pod) };
-            levels.total = to_levels(None);
-            // Pods without samples that pass the filter are included, because they are the peers of the others.
-            let pods = totals.readings.values_by_label_group();
-            for (group, _) in &pods {
-                levels.pods.extend(group.first().cloned().flatten().map(|name| (name, to_levels(Some(group)))));
-            }
-            if is_from_machines {
-                levels.trim_to_lifetimes();
-            }
-            LevelsOfTime { levels, total, is_from_machines }
+            grid.add_functions(&labels, samples);
+            grid
         })
         .await
+    }
+
+    /// Reads the stacks of a stretch. The caller must keep the memory reservation for as long as it keeps them.
+    pub(super) async fn read_stacks(
+        &self,
+        request: &Request,
+        stretch: &Stretch,
+    ) -> Result<(StretchStacks, MemoryReservation), StatusError> {
+        let profiles = self.of_stretch(stretch);
+        let own = profiles.with_term("own").list_functions(request).await?;
+        let libraries = profiles.with_term("show=origin:library").list_functions(request).await?;
+        let (tree, charge) = profiles.select_samples(request)?.tree().await?;
+        Ok((StretchStacks { tree: tree.into_integer_tree().tree, total: stretch.total, own, libraries }, charge))
+    }
+
+    async fn list_functions(&self, request: &Request) -> Result<BTreeSet<String>, StatusError> {
+        let (table, _charge) = self.select_samples(request)?.table(&FunctionSelector::All).await?;
+        Ok(table.function_names().map(str::to_owned).collect())
+    }
+
+    /// The detector takes only shares from samples, so they need no weights.
+    fn select_samples<'b>(&'b self, request: &'b Request) -> Result<ResolvedSelection<'b>, StatusError> {
+        Ok(ResolvedSelection::unweighted(self.api, request, &self.selections(), &self.to_sample_filter()?))
     }
 }

@@ -25,7 +25,6 @@ use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::QueryApi;
 use crate::blocking::run_blocking;
-use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::selection::{Detail, ResolvedSelection};
 use crate::service::Request;
 
@@ -59,8 +58,6 @@ pub(super) struct Measurement {
     pub(super) totals: FilteredProfileAggregates,
     /// The functions of the user's own code, as opposed to libraries, costliest first. Without such code, all functions are ranked.
     pub(super) functions: Vec<FunctionWithHottestLine>,
-    /// Whether `functions` are the user's own code.
-    pub(super) has_own_code: bool,
     /// The stack filter, as text, that chose which stacks were measured. Empty if all stacks were measured.
     pub(super) stacks: String,
     /// Keeps the memory of `totals` charged to the query.
@@ -206,12 +203,7 @@ impl<'a> KindProfiles<'a> {
 
     /// Returns the same selection for `span`. A profile that begins at the end of the span belongs to the next one.
     pub(super) fn during(&self, span: TimeSpan) -> Self {
-        self.within(span.from_ms, (span.until_ms - SECOND_MS).max(span.from_ms))
-    }
-
-    /// Returns the profiles of this kind of measurement that have the labels and the time of `other`.
-    pub(super) fn like(&self, other: &Self) -> Self {
-        Self { selection: other.selection.clone(), ..self.clone() }
+        self.within(span.from_ms, (span.until_ms - 1).max(span.from_ms))
     }
 
     pub(super) fn without_label(&self, name: &str, value: &str) -> Result<Self, StatusError> {
@@ -233,18 +225,9 @@ impl<'a> KindProfiles<'a> {
         self.find_label(WellKnownLabelKind::list_label_names(&WellKnownLabelKind::PROCESS_IDENTITY))
     }
 
-    /// Returns the selection as one side of a comparison.
-    pub(super) fn to_side(&self) -> FunctionSeriesInput {
-        let (start, end) = self.range();
-        FunctionSeriesInput {
-            profile_type: name_for_queries(&self.kind).to_owned(),
-            filter: SampleFilterInput { stacks: self.stacks.clone(), ..SampleFilterInput::default() },
-            label_selector: self.selection.selector.to_string(),
-            start,
-            end,
-            step: 1.0,
-            ..FunctionSeriesInput::default()
-        }
+    pub(super) fn to_sample_filter(&self) -> Result<SampleFilter, StatusError> {
+        let stacks = StackFilter::parse(&self.stacks)?;
+        Ok(SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() })
     }
 
     /// Returns the length of the time steps of the chart.
@@ -325,8 +308,8 @@ impl<'a> KindProfiles<'a> {
                 let attempt = self.in_attempt(&request);
                 let (weighted, totals, charges) =
                     Box::pin(attempt.read_totals(group_by.as_slice(), self.step_ms(), Detail::Samples)).await?;
-                let (functions, has_own_code) = Box::pin(rank_functions(&weighted, &totals.total())).await?;
-                Ok(Measurement { totals, functions, has_own_code, stacks: self.stacks.clone(), _charges: charges })
+                let functions = Box::pin(rank_functions(&weighted, &totals.total())).await?;
+                Ok(Measurement { totals, functions, stacks: self.stacks.clone(), _charges: charges })
             })
             .await
     }
@@ -339,7 +322,7 @@ impl<'a> KindProfiles<'a> {
     ) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
         let rank = |request| async move {
             let all = ResolvedSelection::unweighted(self.api, &request, &self.selections(), &SampleFilter::default());
-            Ok(Box::pin(rank_functions(&all, total)).await?.0)
+            Box::pin(rank_functions(&all, total)).await
         };
         self.api.in_budget(self.request, rank).await
     }
@@ -383,8 +366,7 @@ impl<'a> KindProfiles<'a> {
         step_ms: i64,
         detail: Detail,
     ) -> Result<(ResolvedSelection<'a>, FilteredProfileAggregates, Vec<MemoryReservation>), StatusError> {
-        let stacks = StackFilter::parse(&self.stacks)?;
-        let filter = SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() };
+        let filter = self.to_sample_filter()?;
         let detail = match () {
             // A snapshot is averaged per process, so a query that adds up similar processes would have to be repeated.
             () if is_gauge_profile_type(&self.kind.types[0]) => Detail::Processes,
@@ -411,11 +393,11 @@ impl<'a> KindProfiles<'a> {
 }
 
 /// Ranks the functions of the service's own code, or all functions if there is no own code. A single query by source line gives both their
-/// costs and their locations. Also returns whether the functions are own code.
+/// costs and their locations.
 async fn rank_functions(
     selection: &ResolvedSelection<'_>,
     total: &AggregatedProfileValue,
-) -> Result<(Vec<FunctionWithHottestLine>, bool), StatusError> {
+) -> Result<Vec<FunctionWithHottestLine>, StatusError> {
     for is_own_only in [true, false].into_iter().filter(|_| total.sum != 0) {
         let by_line = selection.refilter(|filter| {
             let stacks = Arc::make_mut(filter.stacks.get_or_insert_default());
@@ -426,8 +408,8 @@ async fn rank_functions(
         let unit = total.value_unit.clone();
         let functions = run_blocking(move || table.list_functions_with_hottest_line(FUNCTIONS_MAX, &unit)).await?;
         if !functions.is_empty() {
-            return Ok((functions, is_own_only));
+            return Ok(functions);
         }
     }
-    Ok((Vec::new(), false))
+    Ok(Vec::new())
 }

@@ -1,8 +1,8 @@
 //! Names the functions in which a service waits. A report on a trace lists them, because a request that waits has no samples of its own.
 
 use flamelake_analysis::amount::format_aggregated_value;
+use flamelake_analysis::incident::find_least_change;
 use flamelake_analysis::overview::lead::LeadKind;
-use flamelake_analysis::overview::level::min_reportable_absolute_change;
 use flamelake_analysis::overview::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
 use flamelake_analysis::overview::{FunctionWithHottestLine, Lead, ProfileQueryDescription};
 use flamelake_analysis::reading::AggregationMethod;
@@ -26,7 +26,7 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Wai
         let (_, measured) = kinds.iter().find(|(source, _)| is_kind(&source.kind.name))?;
         Some(measured.functions.iter().find(|it| it.function == name).map_or(0.0, |it| it.value))
     };
-    let least = min_reportable_absolute_change("seconds/s");
+    let least = find_least_change("seconds/s");
     let mut waits = Vec::new();
     for (source, measured) in
         kinds.iter().filter(|(source, _)| ProfileCategory::from_profile_types(&source.kind) == ProfileCategory::Waiting)

@@ -33,6 +33,8 @@ const SMALL_SHARE: f64 = 0.003;
 /// The largest relative spread between pods that counts as noise if the pods share one load. Uneven parts of the load
 /// cancel out in the sum of the pods.
 const SHARED_SPREAD_MAX: f64 = 0.1;
+/// If all slices and processes of one side lie above all of the other side by this factor, the difference is not chance.
+const FAR_ABOVE: f64 = 3.0;
 
 /// A function with the result of its test.
 pub(super) struct FunctionTest {
@@ -155,7 +157,9 @@ impl<'a> Noise<'a> {
             }
             let size = estimate.size().max(f64::EPSILON);
             let sources = self.of_function(function, by);
-            let Variance { value, freedom } = self.combine(sources, size);
+            let combined = self.combine(sources, size);
+            let apart = self.measure_sides_far_apart(estimate, by).filter(|apart| apart.value < combined.value);
+            let Variance { value, freedom } = apart.unwrap_or(combined);
             let has_few_samples = self.has_sampled_runs && cost.samples[0] + cost.samples[1] < FUNCTION_SAMPLES_MIN;
             let error = if has_few_samples { value.sqrt().max(2.0) } else { value.sqrt() };
             let result = TestResult::from_t_test([estimate.before, estimate.after], error * size, freedom);
@@ -168,6 +172,23 @@ impl<'a> Noise<'a> {
         correct_p_values(&mut tests.tested, (by != OWN).then(|| table.count_branchings()));
         tests.tested.iter_mut().for_each(|test| test.p_adjusted = (test.p_adjusted * comparisons).min(1.0));
         tests
+    }
+
+    /// Returns the noise of a function whose two sides are far apart, which is only that between its own slices. The other sources are
+    /// fractions of its size, and so would grow with the very change that is tested. Benchmarks have their own measure of noise.
+    fn measure_sides_far_apart(&self, estimate: Estimate, by: usize) -> Option<Variance> {
+        let [low, high] = if estimate.change() > 0.0 { [0, 1] } else { [1, 0] };
+        let costs = [estimate.before, estimate.after];
+        if self.are_runs || self.of_total.is_some() || costs[high] <= FAR_ABOVE * costs[low] {
+            return None;
+        }
+        let slices =
+            self.work.rows(estimate.function, by, ComparisonRowScope::Slice, usize::from(self.work.skips_warm_up))?;
+        let processes = self.work.rows(estimate.function, by, ComparisonRowScope::Process, 0)?;
+        let are_apart = [&slices, &processes].iter().all(|rows| rows[high].lie_above(&rows[low], FAR_ABOVE));
+        let between = Variance::from_slices(&slices).times(f64::midpoint(slices[0].mean(), slices[1].mean()).powi(-2));
+        let of_sampling = self.work.table.totals.iter().map(|total| 1.0 / (estimate.size() * total)).sum::<f64>();
+        are_apart.then_some(Variance { value: between.value.max(of_sampling), ..between })
     }
 
     /// Adds up the sources of noise of a function. A few processes give a poor estimate of their spread, so it counts only as far as it

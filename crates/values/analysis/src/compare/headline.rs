@@ -4,6 +4,7 @@ use super::result::{Comparison, RegressionVerdict, SuspectedRegression};
 use super::summary::WORK_NOTED;
 use crate::amount::format_aggregated_value;
 use crate::finding::ReleaseVerdict;
+use crate::judge::cause::is_primitive;
 use crate::judge::explanation::CostGrowthExplanation;
 use crate::judge::growth::describe_doubt;
 use crate::percent::{format_percent, format_percent_change};
@@ -18,7 +19,10 @@ impl Comparison {
             _ => {}
         }
         let regression = self.release.as_ref().filter(|release| release.verdict == ReleaseVerdict::Fail);
-        let is_proven = self.name_growth().is_some_and(|named| named.is_proven);
+        // Every wait ends in a primitive of the runtime. The suspect says who waited, and for what.
+        let is_telling = |function: &str| self.value_unit != "seconds/s" || !is_primitive(function);
+        let is_proven =
+            self.tested > 0 && self.regressions.iter().flatten().next().is_some_and(|it| is_telling(&it.function));
         let suspicion = self.suspicion.as_ref().filter(|_| !is_proven);
         regression
             .map(describe_regression)
@@ -74,12 +78,7 @@ impl Comparison {
     }
 }
 
-fn describe_regression(RegressionVerdict { function, detail, explanation, .. }: &RegressionVerdict) -> String {
-    // A factor is followed by a comma and the amount. A growth that was measured in another function has only the amount.
-    let figure = match detail.split_once(", ") {
-        Some((factor, _)) if factor.contains(|char: char| char.is_ascii_digit()) => factor,
-        _ => detail,
-    };
+fn describe_regression(RegressionVerdict { function, figure, explanation, .. }: &RegressionVerdict) -> String {
     format!("{function} {figure}{}.", describe_cause(explanation, function))
 }
 

@@ -40,6 +40,9 @@ pub struct RegressionVerdict {
     pub function: String,
     /// A description of the additional cost, written to follow the name of the function in a sentence.
     pub detail: String,
+    /// Like `detail`, with only one figure. The headline is written from it.
+    #[serde(skip)]
+    pub figure: String,
     /// The additional cost as a fraction of the baseline's total.
     pub growth: f64,
     /// The likely cause of the additional cost.

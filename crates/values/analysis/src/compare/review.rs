@@ -23,7 +23,7 @@ use crate::finding::ReleaseVerdict;
 use crate::judge::call_paths::{Function, intersect, join_ranges};
 use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, DOMINANT_SHARE, SHOWN_FRACTION_MIN};
 use crate::judge::explanation::CostGrowthExplanation;
-use crate::judge::growth::{AverageProcessUsage, CostGrowth, INDIRECT_GROWTH, SAME_WORK};
+use crate::judge::growth::{AverageProcessUsage, CostGrowth, INDIRECT_GROWTH};
 use crate::judge::handlers::grew_evenly;
 use crate::judge::kinds::CostHistory;
 use crate::judge::lead::{LeadFunction, SuspectFunction};
@@ -293,7 +293,12 @@ impl<'a> Review<'a, '_> {
         let growth = estimate.change();
         let cost = CostGrowth { actual: estimate.after, expected: estimate.before };
         let is_new = lead.is_measured() && cost.is_new();
-        let factor = if lead.is_measured() { cost.describe_factor(subject) } else { INDIRECT_GROWTH.to_owned() };
+        let condition = found.name_condition();
+        let factor = if lead.is_measured() {
+            cost.describe_factor(subject, condition)
+        } else {
+            format!("{INDIRECT_GROWTH} {condition}")
+        };
         let amount = self.format_amount(growth, found);
         let detail = match (is_new, self.format_measured_cost(lead.function, found)) {
             // The code may be old, because a profile of waits has a call only once that call waits.
@@ -303,10 +308,10 @@ impl<'a> Review<'a, '_> {
             (false, Some(measured)) if found.has_other_traffic() => format!("{factor}, now {measured} as measured"),
             (false, _) => format!("{factor}, +{amount}"),
         };
-        let detail = detail.replace(SAME_WORK, found.name_condition());
         Some(RegressionVerdict {
             verdict: ReleaseVerdict::Fail,
             function: self.name_in_profiles(lead.function),
+            figure: if lead.is_measured() && !is_new { factor } else { detail.clone() },
             detail,
             growth,
             explanation: lead.explanation.clone(),

@@ -64,30 +64,30 @@ impl CostGrowth {
     /// additional cost.
     pub(crate) fn describe(self, subject: MeasuredResource, amount: &str) -> String {
         let separator = if self.is_new() { " " } else { ", +" };
-        format!("{}{separator}{amount}", self.describe_factor(subject))
+        format!("{}{separator}{amount}", self.describe_factor(subject, SAME_WORK))
     }
 
-    /// Like [`Self::describe`], without the amount.
-    pub(crate) fn describe_factor(self, subject: MeasuredResource) -> String {
+    /// Like [`Self::describe`], without the amount. `condition` says how the costs were compared, such as [`SAME_WORK`].
+    pub(crate) fn describe_factor(self, subject: MeasuredResource, condition: &str) -> String {
         let verb = if subject == MeasuredResource::Allocations { "allocates" } else { "costs" };
         match self.actual / self.expected {
             _ if self.is_new() => format!("is new and {verb}"),
             // With such a large factor, the old cost is only a few samples. That is too few to state the factor precisely.
-            100.0.. => format!("{verb} over 100 times as much {SAME_WORK}"),
-            factor @ 10.0.. => format!("{verb} {factor:.0} times as much {SAME_WORK}"),
-            factor @ 3.0.. => format!("{verb} {factor:.1} times as much {SAME_WORK}"),
-            factor => format!("{verb} {} more {SAME_WORK}", format_percent(factor - 1.0)),
+            100.0.. => format!("{verb} over 100 times as much {condition}"),
+            factor @ 10.0.. => format!("{verb} {factor:.0} times as much {condition}"),
+            factor @ 3.0.. => format!("{verb} {factor:.1} times as much {condition}"),
+            factor => format!("{verb} {} more {condition}", format_percent(factor - 1.0)),
         }
     }
 }
 
 /// The words for a blamed function whose growth was measured elsewhere, for example in its callee. They state no factor, because that of
 /// the blamed function itself is too uncertain.
-pub(crate) const INDIRECT_GROWTH: &str = "has most of the growth for the same work";
+pub(crate) const INDIRECT_GROWTH: &str = "has most of the growth";
 
 /// Like [`CostGrowth::describe`], with the words [`INDIRECT_GROWTH`].
 pub(crate) fn describe_indirect_growth(amount: &str) -> String {
-    format!("{INDIRECT_GROWTH}, +{amount}")
+    format!("{INDIRECT_GROWTH} {SAME_WORK}, +{amount}")
 }
 
 /// Formats a cost that is given in the profile's unit per second. For example, 130 million CPU nanoseconds per second give `0.130 cores`.

@@ -52,6 +52,12 @@ impl WeightedLevels {
         self.0.iter().map(|(level, work)| level * work).sum::<f64>() / self.work()
     }
 
+    /// Whether each of these levels is more than `factor` times each level of `other`. That is also true if either has none.
+    pub(crate) fn lie_above(&self, other: &Self, factor: f64) -> bool {
+        let highest = other.0.iter().map(|(level, _)| *level).fold(f64::NEG_INFINITY, f64::max);
+        self.0.iter().all(|(level, _)| *level > factor * highest)
+    }
+
     /// Returns the variance of the weighted mean cost, assuming that the time slices or processes are independent.
     fn variance(&self) -> Variance {
         let mean = self.mean();

@@ -1,4 +1,4 @@
-//! Lists the functions whose measured cost grew during a difference. The costliest functions of a service are often not among them.
+//! Lists the functions whose measured cost grew during an incident. The costliest functions of a service are often not among them.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use super::FunctionWithHottestLine;
 use crate::judge::anonymous::{AnonymousFunctions, BuildNames};
 
 /// A function is listed if it has at least this share of the growth of the total cost.
-const SHARE_MIN: f64 = 0.05;
+pub(super) const SHARE_MIN: f64 = 0.05;
 
 /// Returns the functions of `after` that cost clearly more than they did `before`, the largest growth first. `excess` is the growth of
 /// the total cost.

@@ -5,22 +5,16 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_model::{DAY_MS, HOUR_MS};
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 
-use super::episode::{BUSY_FACTOR, FALL_FACTOR, LASTING_MS};
-use super::level::min_reportable_absolute_change;
+use crate::incident::minutes::median;
+use crate::incident::{HISTORY, HUGE, MOST, NOTABLE, RECENT, YOUNG, find_least_change};
 use crate::peers::{find_odd_cost, find_usual_cost};
 use crate::reading::{AggregatedProfileValue, AggregationMethod};
 use crate::watch::TimeSpan;
 
-/// The number of earlier samples, and the index of the one that is taken before the range.
-const EARLIER_SAMPLES: usize = 4;
-const BEFORE_RANGE: usize = 2;
-/// CPU time is suspect from this rise over any earlier sample. The other kinds vary more, and need `OTHER_RISE_MIN` over most of them.
-const CPU_RISE_MIN: f64 = 0.15;
-const OTHER_RISE_MIN: f64 = 0.25;
-/// A sample is short and noisy, so a fall is suspect from this fraction of its threshold on.
-const LENIENCY: f64 = 0.8;
+/// How long before the last minutes the earlier samples are taken.
+const AGES_MS: [i64; 4] = [2 * YOUNG as i64 * MINUTE_MS, HOUR_MS, (HISTORY - RECENT) as i64 * MINUTE_MS, DAY_MS];
 
 /// When a sample was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,13 +25,11 @@ pub enum SampleTime {
     Earlier(usize),
 }
 
-/// Lists the samples that are taken for a range.
-pub fn list_sample_times(range: TimeSpan) -> Vec<(SampleTime, TimeSpan)> {
-    let now = range.truncate_to_last_ms(LASTING_MS);
-    let start = TimeSpan::new(range.from_ms, range.from_ms + LASTING_MS);
-    let earlier: [TimeSpan; EARLIER_SAMPLES] =
-        [start.shifted(range.length_ms() * 2 / 3), start, start.shifted(-HOUR_MS), now.shifted(-DAY_MS)];
-    let earlier = earlier.into_iter().enumerate().map(|(index, span)| (SampleTime::Earlier(index), span));
+/// Lists the samples that are taken to judge the moment `until_ms`.
+pub fn list_sample_times(until_ms: i64) -> Vec<(SampleTime, TimeSpan)> {
+    let now = TimeSpan::new(until_ms - RECENT as i64 * MINUTE_MS, until_ms);
+    let earlier =
+        AGES_MS.into_iter().enumerate().map(|(index, age_ms)| (SampleTime::Earlier(index), now.shifted(-age_ms)));
     [(SampleTime::Now, now)].into_iter().chain(earlier).collect()
 }
 
@@ -46,8 +38,8 @@ pub fn list_sample_times(range: TimeSpan) -> Vec<(SampleTime, TimeSpan)> {
 pub enum ProbeKind {
     /// CPU time, or a wall clock that is judged as CPU time.
     CpuTime,
-    /// Waiting for locks.
-    Locks,
+    /// Waiting in own code, which can include idle workers.
+    OwnWaits,
     /// Anything else.
     Other,
 }
@@ -66,7 +58,9 @@ pub struct Suspect {
 struct ProbeSamples {
     /// The value of each pod now.
     pods: Vec<f64>,
-    earlier: [Option<f64>; EARLIER_SAMPLES],
+    earlier: [Option<f64>; AGES_MS.len()],
+    /// The number of profiles now, and the largest number in an earlier sample of today.
+    profiles: [u64; 2],
     /// The smallest change that is worth reporting. It is 0 until there is a sample.
     least: f64,
     is_state: bool,
@@ -89,7 +83,7 @@ impl FleetSamples {
         Self { probes, services: BTreeMap::new() }
     }
 
-    /// Records that a service has profiles of a probe in the range. It may have run only between two samples.
+    /// Records that a service has profiles of a probe in the last hours. It may have run only between two samples.
     pub fn add_service(&mut self, service: String, probe: usize) {
         self.services.entry(service).or_default().0.entry(probe).or_default();
     }
@@ -101,11 +95,18 @@ impl FleetSamples {
         }
         let unit = if self.probes[probe] == ProbeKind::CpuTime { "cores" } else { &reading.value_unit };
         let samples = self.services.entry(service).or_default().0.entry(probe).or_default();
-        samples.least = min_reportable_absolute_change(unit);
+        samples.least = find_least_change(unit);
         samples.is_state = reading.measure == AggregationMethod::Average;
         match time {
-            SampleTime::Now => samples.pods.push(reading.value),
-            SampleTime::Earlier(index) => samples.earlier[index] = Some(reading.value),
+            SampleTime::Now => {
+                samples.pods.push(reading.value);
+                samples.profiles[0] += reading.profiles;
+            }
+            SampleTime::Earlier(index) => {
+                samples.earlier[index] = Some(reading.value);
+                samples.profiles[1] =
+                    samples.profiles[1].max(if AGES_MS[index] < DAY_MS { reading.profiles } else { 0 });
+            }
         }
     }
 
@@ -161,37 +162,43 @@ impl ProbeSamples {
     }
 
     /// `has_run` says for each earlier time whether the service sent anything.
-    fn measure_suspicion(&self, kind: ProbeKind, has_run: [bool; EARLIER_SAMPLES]) -> f64 {
+    fn measure_suspicion(&self, kind: ProbeKind, has_run: [bool; AGES_MS.len()]) -> f64 {
         let sum: f64 = self.pods.iter().sum();
         let now = if self.is_state { sum / self.pods.len().max(1) as f64 } else { sum };
-        let measure_rise = |usual: f64, rise_min: f64| (now - usual) / (rise_min * usual).max(self.least);
+        // A sample is short and noisy, so most of a threshold is enough.
+        let measure_rise = |usual: f64| (now - usual) / (MOST * NOTABLE * usual).max(self.least);
         let of_service = match kind {
             ProbeKind::CpuTime => {
-                let rises = self.list_earlier().map(|earlier| measure_rise(earlier, CPU_RISE_MIN));
-                let falls = self.list_earlier().map(|earlier| earlier / (FALL_FACTOR * now).max(self.least) / LENIENCY);
-                rises.chain(falls).fold(0.0, f64::max)
+                let falls = self.list_earlier().map(|earlier| earlier / (MOST * HUGE * now).max(self.least));
+                self.list_earlier().map(measure_rise).chain(falls).fold(0.0, f64::max)
             }
-            // Without a past, any notable wait for a lock gets a lead.
-            ProbeKind::Locks if !has_run[BEFORE_RANGE] => measure_rise(0.0, OTHER_RISE_MIN),
-            _ => self.find_usual(has_run).map_or(0.0, |usual| measure_rise(usual, OTHER_RISE_MIN)),
+            _ => self.find_usual(has_run).map_or(0.0, measure_rise),
         };
-        // A service that started after the last earlier sample can only be judged by its history. It takes its turn last.
-        let is_young = !has_run.contains(&true) && now >= self.least;
-        of_service.max(self.measure_costliest_pod()).max(f64::from(is_young))
+        // These samples cannot clear a service, so it takes its turn last.
+        let is_unclear = match kind {
+            // It is younger than the history.
+            _ if has_run.ends_with(&[false, false]) => now >= self.least,
+            // Some of its pods may keep restarting.
+            ProbeKind::CpuTime => {
+                (1.0 + NOTABLE) * (self.profiles[0] + self.pods.len() as u64) as f64 <= self.profiles[1] as f64
+            }
+            // A thread that always waits has the same total, wherever it does so.
+            ProbeKind::OwnWaits => self.pods.iter().any(|pod| *pod >= MOST),
+            ProbeKind::Other => false,
+        };
+        of_service.max(self.measure_costliest_pod()).max(f64::from(is_unclear))
     }
 
     /// Returns the lower median of the earlier samples. A service that ran but has no sample of a rate, such as a wait, had none of it.
-    fn find_usual(&self, has_run: [bool; EARLIER_SAMPLES]) -> Option<f64> {
+    fn find_usual(&self, has_run: [bool; AGES_MS.len()]) -> Option<f64> {
         let fill = |(value, has_run): (&Option<f64>, bool)| value.or((has_run && !self.is_state).then_some(0.0));
-        let mut values = Vec::from_iter(self.earlier.iter().zip(has_run).filter_map(fill));
-        values.sort_by(f64::total_cmp);
-        values.get(values.len().checked_sub(1)? / 2).copied()
+        median(self.earlier.iter().zip(has_run).filter_map(fill))
     }
 
     fn measure_costliest_pod(&self) -> f64 {
         let costliest = self.pods.iter().copied().fold(0.0, f64::max);
         let usual = find_usual_cost(self.pods.iter().copied());
-        usual.map_or(0.0, |usual| costliest / find_odd_cost(usual, usual + BUSY_FACTOR * self.least))
+        usual.map_or(0.0, |usual| costliest / find_odd_cost(usual, usual + self.least))
     }
 }
 
@@ -209,7 +216,7 @@ mod tests {
             value_unit: "seconds/s".to_owned(),
             ..AggregatedProfileValue::default()
         };
-        for (index, value) in (0..EARLIER_SAMPLES).filter_map(|index| Some((index, earlier?))) {
+        for (index, value) in (0..AGES_MS.len()).filter_map(|index| Some((index, earlier?))) {
             fleet.add_sample(service.to_owned(), probe, SampleTime::Earlier(index), &reading(value));
         }
         pods.iter().for_each(|pod| fleet.add_sample(service.to_owned(), probe, SampleTime::Now, &reading(*pod)));

@@ -21,6 +21,7 @@ use super::fleet::{
 };
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
 use crate::amount::format_aggregated_value;
+use crate::climb::levels_off;
 use crate::finding::ProcessRestart;
 use crate::judge::growth::AverageProcessUsage;
 use crate::judge::noise::quantile;
@@ -41,6 +42,8 @@ const RISING_MIN_MS: i64 = 14 * HOUR_MS;
 const RISING_PART: f64 = 0.55;
 /// Between two restarts, a leak must grow by at least this fraction of the process's total memory or goroutines.
 const LEVEL_PART: f64 = 0.05;
+/// A cache has mostly filled after this time. A day of profiles cannot tell a slower one from a leak.
+const FILLING_MS: i64 = 7 * HOUR_MS;
 /// Limits on the cost of one leak check:
 ///
 /// - `PROCESSES_MAX` limits the processes that are examined.
@@ -381,9 +384,9 @@ impl LeakDetector {
             && count_covered_ms(rising.iter().map(|uptime| uptime.span)) >= RISING_MIN_MS;
         let steep_ms = count_covered_ms(rising.iter().filter(|uptime| is_steep(uptime)).map(|uptime| uptime.span));
         // A cache that is filling also grows, but more and more slowly.
-        let levels_off = sum(|uptime| uptime.climb.late_rise()) < sum(Uptime::late_rise_of_cache);
+        let is_cache = levels_off(rising.iter().map(|uptime| (&uptime.climb, uptime.span.length_ms())), FILLING_MS);
         let last = rising.iter().max_by_key(|uptime| (uptime.span.until_ms / STEEP_MIN_MS, uptime.span.length_ms()));
-        let Some(last) = last.filter(|_| (is_common || steep_ms >= STEEP_MIN_MS) && !levels_off) else {
+        let Some(last) = last.filter(|_| (is_common || steep_ms >= STEEP_MIN_MS) && !is_cache) else {
             return LeakVerdict::Unclear;
         };
 

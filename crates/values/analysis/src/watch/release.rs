@@ -1,53 +1,13 @@
-//! Finds the releases of a service: when a version began to run in an environment, and which version it replaced. The watch asks this about
-//! days, and the overview of a service about the last minutes.
+//! Finds the releases of a service: when a version began to run in an environment, and which version it replaced.
 //!
 //! The period in which one version ran is called a *stage*.
 
 use flamelake_model::MINUTE_MS;
-use flamelake_model::selector::Selector;
 
 use super::fleet::{ServiceUsageHistory, TimeSpan, WARM_UP_MS};
 
 /// Maximum number of stages (periods in which one version ran). Older stages are not read, which limits the memory use.
 const STAGES_MAX: usize = 200;
-
-/// The newest release in one environment.
-#[derive(Clone, Debug)]
-pub struct NewestRelease {
-    /// The name of the environment. It can be empty.
-    pub environment_name: String,
-    /// Selects the processes of the environment.
-    pub environment: Selector,
-    /// The version that the release replaced. It is empty for processes without a version.
-    pub old: String,
-    /// The version of the release.
-    pub new: String,
-    /// From the first to the last profile of the new version.
-    pub span: TimeSpan,
-}
-
-/// Lists the newest release of each environment that has one, the costliest environment first. A version that returns after a rollback is
-/// not a release.
-pub fn list_newest_releases(service: &ServiceUsageHistory) -> Vec<NewestRelease> {
-    let find = |(environment_name, fleet): (String, ServiceUsageHistory)| {
-        let stages = Stage::list(&fleet);
-        let is_new = |stage: &usize| {
-            let version = &stages[*stage].version;
-            !version.is_empty() && stages[..*stage].iter().all(|earlier| earlier.version != *version)
-        };
-        let newest = (0..stages.len()).rfind(is_new)?;
-        let old = stages[find_predecessor(&stages, newest, |_| true)?].version.clone();
-        let new = &stages[newest];
-        Some(NewestRelease {
-            environment_name,
-            environment: fleet.selector,
-            old,
-            new: new.version.clone(),
-            span: new.span(),
-        })
-    };
-    service.split_by_environment().into_iter().filter_map(find).collect()
-}
 
 /// Finds the version that a release replaced. `stage` and the result are indexes into `stages`, and `is_usable` says which stages count.
 ///

@@ -17,9 +17,6 @@ pub(super) const UPTIME_MIN_MS: i64 = 3 * HOUR_MS / 2;
 const LOST_OF_GAIN: f64 = 0.6;
 const LOST_OF_LEVEL: f64 = 0.1;
 const LOST_OF_JITTER: f64 = 6.0;
-/// The time constant that distinguishes a filling cache from a leak. A cache grows more and more slowly, while a leak keeps its pace.
-/// Growth is attributed to a cache if its rate falls faster than an exponential decay with this time constant.
-const LEVELLING_MS: f64 = 7.0 * HOUR_MS as f64;
 
 /// The time span of one ten-minute interval, and the memory or goroutine usage of a process within it.
 pub(super) type CellLevel = (TimeSpan, f64);
@@ -83,11 +80,5 @@ impl Uptime {
     /// Returns by how much the usage rose over this whole period between restarts.
     pub(super) fn rise(&self) -> f64 {
         self.climb.rise()
-    }
-
-    /// Returns how much a filling cache would have risen near the end of this period: the rise near the start, reduced by an exponential
-    /// decay.
-    pub(super) fn late_rise_of_cache(&self) -> f64 {
-        self.climb.early_rise() * (-(self.span.length_ms() as f64) / 2.0 / LEVELLING_MS).exp()
     }
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::{Client, push_request};
 use flamelake_testkit::ProfileBuilder;
+use rand::RngExt as _;
 use rand::rngs::StdRng;
-use rand::{RngExt as _, SeedableRng as _};
 
 pub(super) const SERVE: &str = "net/http.(*conn).serve;net/http.HandlerFunc.ServeHTTP";
 /// The usual stacks of a request, with their shares of the CPU time.
@@ -31,20 +31,12 @@ pub(super) struct Moment {
     pub(super) pod: usize,
     pub(super) day: i64,
     pub(super) minute: f64,
-    /// A number from 0 to 1 that is fixed for the service.
-    pub(super) chance: f64,
 }
 
 impl Moment {
     /// Whether this is today, at most `minutes` before the end of the range.
     pub(super) fn is_in_last(self, minutes: f64) -> bool {
         self.day == 0 && self.minute >= -minutes
-    }
-
-    /// Returns a number from 0 to 1 that is fixed for each period of `minutes`, and differs between pods, days and services.
-    pub(super) fn draw(self, minutes: f64) -> f64 {
-        let period = (self.minute / minutes).floor() as i64 + 10_000 * (self.day + 10 * self.pod as i64);
-        StdRng::seed_from_u64(self.chance.to_bits() ^ period as u64).random()
     }
 }
 
@@ -53,8 +45,8 @@ impl Moment {
 pub(super) struct Activity {
     /// The cores that the usual mix of requests takes.
     cores: f64,
-    /// Further stacks with their cores, and the customer for which they run.
-    extra: Vec<(String, f64, &'static str)>,
+    /// Further stacks with their cores.
+    extra: Vec<(String, f64)>,
     version: &'static str,
     /// Whether the pod sends its wall clock with idle time in place of CPU time, as the SDK for Node.js does.
     is_node: bool,
@@ -68,16 +60,12 @@ pub(super) fn serve(cores: f64) -> Activity {
 }
 
 impl Activity {
-    pub(super) fn with(self, stack: &str, cores: f64) -> Self {
-        self.with_customer("small", stack, cores)
-    }
-
-    pub(super) fn with_customer(mut self, customer: &'static str, stack: &str, cores: f64) -> Self {
-        self.extra.push((stack.to_owned(), cores, customer));
+    pub(super) fn with(mut self, stack: &str, cores: f64) -> Self {
+        self.extra.push((stack.to_owned(), cores));
         self
     }
 
-    /// Adds a stack to the profile of `kind`, which is `block`, `mutex`, `inuse_space` or `alloc_space`.
+    /// Adds a stack to the profile of `kind`, which is `block` or `inuse_space`.
     pub(super) fn with_other(mut self, kind: &'static str, stack: &str, value: f64) -> Self {
         self.others.push((kind, stack.to_owned(), value));
         self
@@ -88,26 +76,24 @@ impl Activity {
     }
 
     pub(super) fn on_node(self) -> Self {
-        let busy = self.cores + self.extra.iter().map(|(_, cores, _)| cores).sum::<f64>();
+        let busy = self.cores + self.extra.iter().map(|(_, cores)| cores).sum::<f64>();
         Self { is_node: true, ..self.with(":(idle):0", 1.0 - busy) }
     }
 
     fn to_cpu_profile(&self, random: &mut StdRng) -> ProfileBuilder {
         let load = self.cores * random.random_range(0.85..1.15);
-        let usual = MIX.map(|(stack, share)| (format!("{SERVE};{stack}"), share * load, "small"));
+        let usual = MIX.map(|(stack, share)| (format!("{SERVE};{stack}"), share * load));
         let mut profile = match self.is_node {
             true => ProfileBuilder::new(&[("wall", "nanoseconds")]).period("wall", "nanoseconds", 10_000_000),
             false => ProfileBuilder::cpu(),
         };
-        for (stack, cores, customer) in usual.iter().chain(&self.extra) {
+        for (stack, cores) in usual.iter().chain(&self.extra) {
             let mean = cores * 100.0 * PROFILE_SECONDS as f64;
             // The sum of three even draws from -1 to 1 has a standard deviation of 1.
             let noise: f64 = (0..3).map(|_| random.random_range(-1.0..1.0)).sum();
             let samples = (mean + noise * mean.sqrt()).round() as i64;
             if samples > 0 {
-                profile = profile.add_sample_with_labels(stack, &[samples * 10_000_000], |labels| {
-                    _ = labels.label("customer", customer)
-                });
+                profile = profile.add_sample(stack, &[samples * 10_000_000]);
             }
         }
         profile
@@ -120,9 +106,6 @@ impl Activity {
             let (name, mut profile, scale) = match same[0].0 {
                 "inuse_space" => {
                     ("memory", ProfileBuilder::new(&[("inuse_space", "bytes")]).period("space", "bytes", 1), 1.0)
-                }
-                "alloc_space" => {
-                    ("memory", ProfileBuilder::new(&[("alloc_space", "bytes")]).period("space", "bytes", 1), 30.0)
                 }
                 name => {
                     (name, ProfileBuilder::new(&[("delay", "nanoseconds")]).period("contentions", "count", 1), 30e9)
@@ -163,13 +146,12 @@ impl Story {
         end_s: i64,
         random: &mut StdRng,
     ) -> anyhow::Result<()> {
-        let chance = random.random();
         for pod in 0..self.pods {
             let mut series = BTreeMap::<_, Vec<_>>::new();
             for (day, second) in
                 (0..=self.earlier_days).flat_map(|day| (FIRST_MINUTE * 2..0).map(move |at| (day, at * PROFILE_SECONDS)))
             {
-                let Some(activity) = (self.activity)(Moment { pod, day, minute: second as f64 / 60.0, chance }) else {
+                let Some(activity) = (self.activity)(Moment { pod, day, minute: second as f64 / 60.0 }) else {
                     continue;
                 };
                 for (name, profile) in activity.to_profiles(random) {

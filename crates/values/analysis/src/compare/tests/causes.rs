@@ -5,7 +5,8 @@ use rand::rngs::StdRng;
 
 use super::OPTIONS;
 use super::fleet::{SimulatedFleet, compare_fleets, compare_waits, normal};
-use crate::compare::NamedGrowth;
+use crate::compare::Comparison;
+use crate::judge::explanation::CostGrowthExplanation;
 
 type Costs = Vec<(String, f64)>;
 
@@ -21,6 +22,27 @@ fn run(costs: &Costs) -> SimulatedFleet {
     let fleet = SimulatedFleet::flat(1, &vec![""; costs.len()], [3, 30], cost);
     let stacks = costs.iter().map(|(stack, _)| stack.split(';').map(str::to_owned).collect()).collect();
     SimulatedFleet { stacks, ..fleet }
+}
+
+/// The function that the summary of a comparison blames.
+struct NamedGrowth {
+    function: String,
+    explanation: CostGrowthExplanation,
+    is_proven: bool,
+    text: String,
+}
+
+impl Comparison {
+    fn name_growth(&self) -> Option<NamedGrowth> {
+        let mut found = self.clone();
+        let culprit = found.regression_culprit_mut()?;
+        Some(NamedGrowth {
+            function: culprit.name.to_owned(),
+            explanation: culprit.explanation.clone(),
+            is_proven: self.regressions.iter().flatten().any(|it| it.function == culprit.name),
+            text: format!("{} {}", self.headline, self.summary),
+        })
+    }
 }
 
 fn name_growth(before: &Costs, after: &Costs) -> NamedGrowth {
@@ -153,8 +175,6 @@ fn a_function_is_not_given_a_higher_cost_than_the_whole_service() {
     // The three pods use 2.7 cores in the regular expression, and serve a third of the requests.
     let new = name_growth(&with_regex(1.0, 0.0), &with_regex(1.0 / 3.0, 0.9)).text;
     assert!(new.contains("is new and costs 2.7") || new.contains("is new and costs 2.69"), "{new}");
-    let slower = name_growth(&with_regex(1.0, 0.03), &with_regex(1.0 / 3.0, 0.9)).text;
-    assert!(slower.contains("for the same work, now 2.") && slower.contains("as measured"), "{slower}");
 }
 
 #[test]

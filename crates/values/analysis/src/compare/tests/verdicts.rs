@@ -395,3 +395,16 @@ fn a_library_function_that_grew_for_two_similar_callers_is_named_itself() {
     let found = compare_fleets([&build(1), &build(2)], &SAME_LOAD);
     assert_eq!(blame(found.find_cost_growth_above(BOUND)), "crypto/aes.encrypt", "{}", found.summary);
 }
+
+#[test]
+fn a_function_that_is_far_higher_in_every_slice_has_not_grown_by_chance() {
+    // The incident also disturbs the other functions, and hits the pods unevenly.
+    let names = ["load", "a", "b", "c", "d", "e", "f"];
+    let before = SimulatedFleet::flat(1, &names, [3, 40], |_, _, function| if function == 0 { 0.001 } else { 0.1 });
+    let after = SimulatedFleet::flat(2, &names, [3, 40], |pod, _, function| {
+        [[0.2, 0.5, 1.3][pod], 0.02, 0.04, 0.08, 0.12, 0.2, 0.3][function]
+    });
+    let found = compare_fleets([&before, &after], &OPTIONS);
+    let load = found.changed.iter().find(|row| row.function == "load");
+    assert!(load.is_some_and(|row| row.p_adjusted < 0.001) && !found.summary.contains("chance"), "{}", found.summary);
+}

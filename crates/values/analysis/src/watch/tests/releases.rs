@@ -195,28 +195,6 @@ fn a_young_release_fails_only_for_a_large_cost_that_is_not_its_warm_up() {
     }
 }
 
-#[test]
-fn the_newest_release_is_that_of_each_environment_and_no_rollback() {
-    let mut storage = Storage::default();
-    for (env, version, cells) in [
-        ("prod", "1", 0..10),
-        ("prod", "2", 10..14),
-        ("prod", "1", 14..20),
-        ("test", "0", 0..18),
-        ("test", "3", 18..20),
-        ("both", "a", 0..20),
-        ("both", "b", 0..20),
-    ] {
-        cells.for_each(|cell| storage.push(&[("env", env), ("version", version)], cell, vec![("main".to_owned(), 1)]));
-    }
-    let describe = |it: NewestRelease| {
-        format!("{} {} {} {}", it.environment, it.old, it.new, it.span.from_ms / USAGE_HISTORY_STEP_MS)
-    };
-    let mut found = Vec::from_iter(list_newest_releases(&storage.fleet(600.0)).into_iter().map(describe));
-    found.sort();
-    assert_eq!(found, [r#"{env="prod"} 1 2 10"#, r#"{env="test"} 0 3 18"#]);
-}
-
 /// Simulates a release of a service on Express, whose handlers and their own steps are anonymous. The release moves them by `shift` lines.
 fn simulate_express(seed: u64, shift: usize, edit: Edit) -> Storage {
     let mut storage = simulate(seed, 3, 30_000.0, edit);

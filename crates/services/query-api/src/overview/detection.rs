@@ -1,0 +1,177 @@
+//! The steps by which one moment of one service is judged (docs/design/overview.md#the-detector).
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use flamelake_analysis::incident::control::judge;
+use flamelake_analysis::incident::grid::Grid;
+use flamelake_analysis::incident::outage::{find_breaks, find_stop};
+use flamelake_analysis::incident::suspicion::{History, Suspicion};
+use flamelake_analysis::incident::verdict::{Trouble, Verdict};
+use flamelake_analysis::incident::work::MainKind;
+use flamelake_analysis::incident::{DAYS_AGO, YOUNG};
+use flamelake_analysis::overview::topic::{ProfileCategory, is_lock_wait_measurement};
+use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_analysis::watch::TimeSpan;
+use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
+
+use super::history::choose_history;
+use super::source::KindProfiles;
+use crate::blocking::run_blocking;
+
+/// What has been found at one moment.
+#[derive(Default)]
+pub(super) struct Detection {
+    pub(super) verdicts: Vec<Verdict>,
+    /// What has been read of each kind, the main one first.
+    pub(super) histories: Vec<Arc<History>>,
+    /// A query that fails leaves a note, because the other verdicts are still useful.
+    pub(super) failure: Option<StatusError>,
+}
+
+/// A moment of a service that is to be judged.
+pub(super) struct Look<'a, 'b> {
+    /// All kinds of measurement of the service. The first is the main one, which is CPU time if the service sends it.
+    pub(super) kinds: &'b [KindProfiles<'a>],
+    pub(super) until_ms: i64,
+    /// For how many minutes a cost must have been high.
+    pub(super) lasting: usize,
+}
+
+impl Detection {
+    pub(super) fn to_note(&self) -> Option<QueryResultCaveat> {
+        let text = format!("A query failed, so a lead may be missing: {}.", self.failure.as_ref()?.message);
+        Some(QueryResultCaveat::new("leads_left_out", text))
+    }
+}
+
+impl<'a> Look<'a, '_> {
+    /// Judges the kinds that `is_chosen` accepts.
+    pub(super) async fn detect(
+        &self,
+        is_chosen: &(dyn Fn(&KindProfiles<'a>) -> bool + Sync),
+    ) -> Result<Detection, StatusError> {
+        let mut found = Detection::default();
+        let Some((main, others)) = self.kinds.split_first() else { return Ok(found) };
+        // Of several verdicts about one trouble, the first is shown. A wait says more than the line that unlocks, and a leak more than its
+        // allocations.
+        let mut others = Vec::from_iter(others.iter().filter(|kind| is_chosen(kind)));
+        others.sort_by_key(|it| {
+            let category = ProfileCategory::from_profile_types(&it.kind);
+            (
+                category == ProfileCategory::Allocations,
+                category == ProfileCategory::Memory,
+                category,
+                is_lock_wait_measurement(&it.kind.name),
+            )
+        });
+        for kind in [main].into_iter().chain(others) {
+            let Some(today) = kind.read_grid(choose_history(self.until_ms)).await? else { continue };
+            let outcome = Box::pin(self.examine(kind, today, is_chosen(kind), &mut found)).await;
+            found.failure = found.failure.or(outcome.err());
+            // Later kinds need only the functions of the main one.
+            found.histories.iter_mut().skip(1).filter_map(Arc::get_mut).for_each(|it| it.today.forget_functions());
+        }
+        Ok(found)
+    }
+
+    /// The totals of the main kind measure the work, so they are read even if that kind is not chosen.
+    async fn examine(
+        &self,
+        kind: &KindProfiles<'a>,
+        mut today: Grid,
+        is_chosen: bool,
+        found: &mut Detection,
+    ) -> Result<(), StatusError> {
+        if let Some(main) = found.histories.first() {
+            today.add_minutes_without_waits(&main.today);
+        }
+        let functions = if is_chosen { kind.choose_functions(&today, self.lasting).await? } else { BTreeSet::new() };
+        let today = kind.add_functions(today, &functions).await?;
+        let (history, suspicions) = Box::pin(self.test(kind, today, &functions)).await?;
+        let history = Arc::new(history);
+        found.histories.push(Arc::clone(&history));
+        if kind.kind == self.kinds[0].kind {
+            found.verdicts.extend(Box::pin(self.find_outage(&history)).await?);
+        }
+        let mut blamed = Vec::new();
+        for suspicion in suspicions {
+            if !suspicion.is_explained_by(&blamed) {
+                blamed.extend(Box::pin(read_and_judge(kind, &history, found, &suspicion)).await?);
+            }
+        }
+        found.verdicts.append(&mut blamed);
+        Ok(())
+    }
+
+    /// A calm service needs only yesterday, so the other days are read when something has risen with or without it.
+    async fn test(
+        &self,
+        kind: &KindProfiles<'a>,
+        today: Grid,
+        functions: &BTreeSet<String>,
+    ) -> Result<(History, Vec<Suspicion>), StatusError> {
+        let list = |history: History| run_blocking(move || (history.list_suspicions(), history));
+        let reach_ms = YOUNG as i64 * MINUTE_MS;
+        let around = TimeSpan::new(-reach_ms, reach_ms).shifted(today.span.until_ms);
+        let (mut suspicions, mut history) = list(History { today, days: Vec::new(), lasting: self.lasting }).await?;
+        let has_risen_today = !suspicions.is_empty();
+        for days in [&DAYS_AGO[..1], &DAYS_AGO[1..]] {
+            let known = history.days.len();
+            for day in read_days(kind, around, days).await? {
+                history.days.push(kind.add_functions(day, functions).await?);
+            }
+            if history.days.len() > known {
+                (suspicions, history) = list(history).await?;
+            }
+            if !has_risen_today && suspicions.is_empty() {
+                break;
+            }
+        }
+        Ok((history, suspicions))
+    }
+
+    async fn find_outage(&self, History { today, days, .. }: &History) -> Result<Option<Verdict>, StatusError> {
+        let mut others = Vec::new();
+        if today.has_recent_gaps() {
+            for kind in &self.kinds[1..] {
+                others.extend(kind.read_grid(today.span).await?.filter(|other| other.span == today.span));
+            }
+        }
+        let breaks = find_breaks(today, &others);
+        if breaks.is_some() || !today.may_have_stopped(days) {
+            return Ok(breaks);
+        }
+        Ok(find_stop(today, &others, &read_days(&self.kinds[0], today.span, &DAYS_AGO).await?))
+    }
+}
+
+/// Reads the totals of the time `span` on earlier days. Days without profiles are left out.
+async fn read_days(kind: &KindProfiles<'_>, span: TimeSpan, days_ago: &[i64]) -> Result<Vec<Grid>, StatusError> {
+    let mut days = Vec::new();
+    for days_ago in days_ago {
+        days.extend(kind.read_grid(span.shifted(-days_ago * DAY_MS)).await?.filter(|day| day.count_pods() > 0));
+    }
+    Ok(days)
+}
+
+/// `found` has what is known of the kinds before this one.
+async fn read_and_judge(
+    kind: &KindProfiles<'_>,
+    history: &Arc<History>,
+    found: &Detection,
+    suspicion: &Suspicion,
+) -> Result<Vec<Verdict>, StatusError> {
+    let main = &found.histories[0];
+    let fault = found.verdicts.iter().find(|it| it.trouble == Trouble::Rise && it.measure == main.today.measure);
+    let work_of_fault = fault.map(|fault| fault.work);
+    let attempt = |request| async move {
+        let (before, _charge) = Box::pin(kind.read_stacks(&request, &suspicion.before)).await?;
+        let (now, _charge) = Box::pin(kind.read_stacks(&request, &suspicion.now)).await?;
+        let [history, main] = [history, main].map(Arc::clone);
+        let suspicion = suspicion.clone();
+        run_blocking(move || judge(&history, MainKind { history: &main, work_of_fault }, &suspicion, &[before, now]))
+            .await
+    };
+    kind.api.in_budget(kind.request, attempt).await
+}

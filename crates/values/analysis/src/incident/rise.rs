@@ -1,0 +1,155 @@
+//! The test: do the recent minutes of a function lie well above the earlier ones, above the pod's peers, or above earlier days?
+
+use std::ops::Range;
+
+use super::grid::{Grid, Pod, PodId};
+use super::minutes::{Minutes, highest, is_daily, is_most, list_known, list_runs, lowest, median, smooth};
+use super::{CLEAR, HISTORY, MOST, RECENT, REPEATS, RISE, YOUNG};
+use crate::judge::noise::quantile;
+use crate::peers::{find_odd_cost, find_usual_cost};
+
+/// What a function's recent cost lies above. The variants are in the order in which they are judged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Reference {
+    /// The start of a steady climb.
+    Climb,
+    Past,
+    Peers,
+    /// The earlier day with this index.
+    Day(usize),
+}
+
+/// A function whose cost in one pod is unusually high.
+#[derive(Clone, Debug, PartialEq)]
+pub(super) struct Rise {
+    pub(super) reference: Reference,
+    /// The minutes of the reference in which the cost was usual.
+    pub(super) calm: Range<usize>,
+    pub(super) onset: usize,
+    pub(super) usual: f64,
+    /// The lowest of the recent costs.
+    pub(super) level: f64,
+}
+
+impl Rise {
+    pub(super) fn excess(&self) -> f64 {
+        self.level - self.usual
+    }
+}
+
+/// One function in all pods of one location.
+pub(super) struct FunctionHistory<'a> {
+    pub(super) pods: Vec<(&'a PodId, &'a Pod, Minutes)>,
+    /// For each minute, the costs of the pods that ran.
+    by_minute: Vec<Vec<f64>>,
+    typical: Minutes,
+    /// The highest cost of any pod at about this time, for each earlier day that has profiles. It comes with the day's index.
+    peaks: Vec<(usize, f64)>,
+    /// For how many minutes a cost must have been high.
+    lasting: usize,
+    pub(super) least: f64,
+}
+
+impl<'a> FunctionHistory<'a> {
+    pub(super) fn new(function: &str, location: &[String], today: &'a Grid, days: &'a [Grid], lasting: usize) -> Self {
+        let list_pods = |grid: &'a Grid| {
+            let peers = grid.pods.iter().filter(|(id, _)| id.location == location);
+            Vec::from_iter(peers.map(|(id, pod)| (id, pod, pod.list_costs(function))))
+        };
+        let find_peak = |(index, day): (usize, &'a Grid)| {
+            let costs = list_pods(day).into_iter().flat_map(|(.., costs)| smooth(&list_known(&costs), lasting));
+            Some((index, costs.reduce(f64::max)?))
+        };
+        let pods = list_pods(today);
+        let list_costs = |minute: usize| Vec::from_iter(pods.iter().filter_map(|(.., costs)| costs[minute]));
+        let by_minute = Vec::from_iter((0..today.count_minutes()).map(list_costs));
+        let typical = by_minute.iter().map(|costs| median(costs.iter().copied())).collect();
+        let peaks = days.iter().enumerate().filter_map(find_peak).collect();
+        Self { pods, by_minute, typical, peaks, lasting, least: today.find_least_change() }
+    }
+
+    /// Tests the `costs` of one pod.
+    pub(super) fn find_rise(&self, pod: &Pod, costs: &Minutes) -> Option<Rise> {
+        let known = list_known(costs);
+        let level = lowest(&known[known.len().checked_sub(self.lasting)?..]);
+        if level < self.least {
+            return None;
+        }
+        let life = pod.life();
+        // A pod inherits the past of those before it, so a release needs no rule of its own.
+        let inherited = [&self.typical[..life.start], &costs[life.start..]].concat();
+        self.compare_with_past(&inherited, level)
+            .or_else(|| self.compare_with_peers(costs, life, level))
+            .or_else(|| self.compare_with_days(&inherited, level))
+            .filter(|rise| rise.excess() >= self.least)
+    }
+
+    /// Whether a rise is one that the service has again and again. A usual climb is not found in the first place.
+    pub(super) fn is_usual(&self, rise: &Rise) -> bool {
+        match rise.reference {
+            Reference::Climb => false,
+            Reference::Past => self.came_on_earlier_days(rise) || self.recurs(rise),
+            Reference::Peers | Reference::Day(_) => self.came_on_earlier_days(rise),
+        }
+    }
+
+    fn compare_with_past(&self, costs: &Minutes, level: f64) -> Option<Rise> {
+        let minutes = Vec::from_iter((0..costs.len()).filter(|minute| costs[*minute].is_some()));
+        let values = smooth(&list_known(costs), self.lasting);
+        let high = f64::midpoint(lowest(&values), level);
+        let calm_runs = list_runs(values.iter().map(|value| *value < high));
+        // A shorter dip does not end an episode.
+        let onset = calm_runs.iter().rfind(|run| run.len() >= RECENT)?.end;
+        let calm = calm_runs.into_iter().max_by_key(Range::len)?;
+        let earlier = values[..onset].iter().copied();
+        Some(Rise {
+            reference: Reference::Past,
+            calm: minutes[calm.start]..minutes[calm.end - 1] + 1,
+            onset: *minutes.get(onset)?,
+            usual: median(earlier.clone())?,
+            level,
+        })
+        .filter(|_| level >= RISE * quantile(earlier, MOST))
+    }
+
+    /// Whether episodes like this one come again and again, in any pod. Or some pod has always paid this much, as a leader does.
+    fn recurs(&self, rise: &Rise) -> bool {
+        let earlier = self.by_minute[..rise.onset].iter().filter(|costs| !costs.is_empty());
+        let peaks = smooth(&Vec::from_iter(earlier.map(|costs| highest(costs))), self.lasting);
+        let is_high = Vec::from_iter(peaks.iter().map(|peak| *peak >= f64::midpoint(rise.usual, rise.level)));
+        let episodes = list_runs(is_high.iter().copied());
+        if is_most(episodes.iter().map(Range::len).sum(), peaks.len()) {
+            return true;
+        }
+        let length = self.typical[rise.onset..].iter().flatten().count();
+        let alike = episodes.iter().filter(|run| run.end < peaks.len() && CLEAR * run.len() as f64 >= length as f64);
+        // Trouble that comes and goes also repeats itself, but only after a long calm time.
+        let was_calm = episodes.first().is_some_and(|first| is_most(first.start, peaks.len()));
+        alike.count() >= REPEATS && !was_calm
+    }
+
+    /// Finds a pod that has been odd since it started. If that is longer than most of the history, it has a role of its own.
+    fn compare_with_peers(&self, costs: &Minutes, life: Range<usize>, level: f64) -> Option<Rise> {
+        let find_usual = |minute: usize| find_usual_cost(self.by_minute[minute].iter().copied());
+        let is_odd = |cost: f64, usual: f64| cost >= find_odd_cost(usual, self.least);
+        let usual = find_usual(life.end - 1).filter(|usual| is_odd(level, *usual))?;
+        let mut pairs = life.clone().filter_map(|minute| costs[minute].zip(find_usual(minute)));
+        let is_of_age = life.len() >= YOUNG && !is_most(life.len(), HISTORY);
+        let rise = Rise { reference: Reference::Peers, onset: life.start, calm: life, usual, level };
+        (is_of_age && pairs.all(|(cost, usual)| is_odd(cost, usual))).then_some(rise)
+    }
+
+    /// Finds an incident that is older than the history.
+    fn compare_with_days(&self, costs: &Minutes, level: f64) -> Option<Rise> {
+        let calm_days = self.peaks.iter().filter(|(_, peak)| level >= CLEAR * peak);
+        let (day, usual) = *calm_days.min_by(|left, right| right.1.total_cmp(&left.1))?;
+        let is_high = |cost: &Option<f64>| cost.is_some_and(|cost| cost >= f64::midpoint(usual, level));
+        let onset = costs.iter().position(is_high)?;
+        Some(Rise { reference: Reference::Day(day), calm: 0..2 * YOUNG, onset, usual, level })
+    }
+
+    pub(super) fn came_on_earlier_days(&self, rise: &Rise) -> bool {
+        let alike = self.peaks.iter().filter(|(_, peak)| *peak >= f64::midpoint(rise.usual, rise.level));
+        is_daily(alike.count(), self.peaks.len())
+    }
+}

@@ -1,0 +1,135 @@
+//! Writes the sentences of a verdict. They give no time of day, because only the client knows the reader's time zone.
+
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
+
+use super::RECENT;
+use super::cause::Cause;
+use super::suspicion::History;
+use super::verdict::{Baseline, Trouble, Verdict};
+use crate::amount::{format_aggregated_value, format_count_with_noun};
+use crate::overview::lead::LeadKind;
+
+/// A sentence lists this many pods, callers or services, and counts the rest.
+const NAMES_MAX: usize = 3;
+
+impl Verdict {
+    /// Returns the figures and the cause in a few sentences of plain text.
+    pub fn describe(&self) -> String {
+        let mut sentences = vec![self.describe_figures()];
+        sentences.extend(self.explain().map(str::to_owned).or_else(|| self.cause.describe_calls()));
+        for other in &self.companions {
+            let is_same = other.cause.function == self.cause.function;
+            let place = if is_same { String::new() } else { format!(", in {}", other.cause.name()) };
+            sentences.push(format!("{} grew at the same time{place}.", other.measure.title));
+        }
+        if !self.labels.is_empty() {
+            sentences.push(format!("Most of the growth has the label {}.", join_names(&self.labels)));
+        }
+        if !self.other_services.is_empty() {
+            sentences.push(format!("It also grew in {}.", join_names(&self.other_services)));
+        }
+        sentences.join(" ")
+    }
+
+    fn describe_figures(&self) -> String {
+        let title = &self.measure.title;
+        let [before, now] = [self.before, self.now].map(|cost| format_aggregated_value(cost, &self.measure.unit));
+        let now = if self.is_of_several { format!("{now} per pod") } else { now };
+        let pods = if self.pods.is_empty() { String::new() } else { format!(" on {}", join_names(&self.pods)) };
+        let place = if self.cause.function.is_empty() { String::new() } else { format!(" in {}", self.cause.name()) };
+        let time = self.describe_time();
+        let usual = if self.before > 0.0 { format!("where {before} is usual") } else { "which is new".to_owned() };
+        match (self.trouble, &self.compared) {
+            (Trouble::Silence, _) => format!("The service sent no profiles {time}. {title}: {before} is usual."),
+            (Trouble::Breaks, _) => format!("The profiles{pods} keep breaking off, {time}."),
+            (Trouble::Climb, _) => format!("{title}{pods}: steady growth from {before} to {now}{place}, {time}."),
+            (_, Some((_, [old, new]))) if self.kind() == LeadKind::Release => {
+                let [old, new] = [old, new]
+                    .map(|it| if it.pod.version.is_empty() { "the build without a version" } else { &it.pod.version });
+                format!("{title}{pods}: {new} costs more than {old}. It uses {now}{place}, {usual}, {time}.")
+            }
+            (_, Some((Baseline::Peers, _))) => {
+                format!("{title}{pods}: {now}{place}, where the other pods have {before}, {time}.")
+            }
+            _ => format!("{title}{pods}: {now}{place}, {usual}, {time}."),
+        }
+    }
+
+    fn describe_time(&self) -> String {
+        let length = format_length(self.span.length_ms());
+        match (self.is_onset_known, self.is_ongoing) {
+            (false, _) => format!("for at least {length}"),
+            (true, true) => format!("for {length} so far"),
+            (true, false) => format!("for {length}"),
+        }
+    }
+
+    fn explain(&self) -> Option<&'static str> {
+        Some(match self.trouble {
+            Trouble::Rise | Trouble::Climb | Trouble::Silence => return None,
+            Trouble::Breaks => "The processes may keep restarting, or their pushes may fail.",
+            Trouble::Fall => "It may hang, or get no requests.",
+            Trouble::MoreWork { is_even: true } => "All code grew alike, which means more work or a slower machine.",
+            Trouble::MoreWork { is_even: false } => "No function has clearly outgrown the rest.",
+            Trouble::BusierHandler => {
+                "What it calls grew alike, which means more requests of this kind, or slower code."
+            }
+            Trouble::WarmUp => "New processes are warming up.",
+        })
+    }
+}
+
+impl Cause {
+    fn name(&self) -> &str {
+        if self.is_collector { "the garbage collector" } else { &self.function }
+    }
+
+    fn describe_calls(&self) -> Option<String> {
+        let spent = match &self.callees[..] {
+            [] => None,
+            [only] => Some(format!("Most of the growth is in {only}")),
+            [entry, .., innermost] => Some(format!("Most of the growth is in {innermost}, below {entry}")),
+        };
+        match (spent, join_names(&self.callers)) {
+            (spent, callers) if callers.is_empty() => spent.map(|spent| spent + "."),
+            (Some(spent), callers) => Some(format!("{spent}, called by {callers}.")),
+            (None, callers) => Some(format!("It is called by {callers}.")),
+        }
+    }
+}
+
+/// Returns the sentence that says what has been compared with what. `None` if there are too few profiles for that.
+pub fn describe_what_was_compared(kinds: &[&History]) -> Option<String> {
+    let list_days = |kind: &History| Vec::from_iter(kind.days.iter().map(|day| day.span));
+    let has_past = |kind: &History| kind.today.count_minutes() >= kind.today.find_first_minute() + 2 * RECENT;
+    let compared = Vec::from_iter(kinds.iter().filter(|kind| has_past(kind) || !list_days(kind).is_empty()));
+    let first = compared.first()?;
+    let length = format_length(first.today.find_profiled_time().length_ms());
+    let mut references = Vec::from_iter(has_past(first).then(|| format!("the last {length}")));
+    match list_days(first)[..] {
+        [] => {}
+        [day] if day.shifted(DAY_MS).overlaps(first.today.span) => {
+            references.push("the same time yesterday".to_owned())
+        }
+        ref days => references.push(format!("the same time on {}", format_count_with_noun(days.len(), "earlier day"))),
+    }
+    let titles = Vec::from_iter(compared.iter().map(|kind| kind.today.measure.title.as_str())).join(", ");
+    let pods = if first.today.count_pods() > 1 { ", and each pod with the others" } else { "" };
+    Some(format!("Compared {titles} with {}{pods}.", references.join(" and ")))
+}
+
+fn join_names(names: &[String]) -> String {
+    match names {
+        [] => String::new(),
+        [only] => only.clone(),
+        [first @ .., last] if names.len() <= NAMES_MAX => format!("{} and {last}", first.join(", ")),
+        _ => format!("{} and {} more", names[..NAMES_MAX].join(", "), names.len() - NAMES_MAX),
+    }
+}
+
+fn format_length(ms: i64) -> String {
+    match ms < 2 * HOUR_MS {
+        true => format_count_with_noun(ms / MINUTE_MS, "minute"),
+        false => format_count_with_noun(ms / HOUR_MS, "hour"),
+    }
+}

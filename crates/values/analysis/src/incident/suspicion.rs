@@ -1,0 +1,173 @@
+//! Applies the test to all functions of all pods, and chooses the pods whose stacks are compared with a baseline.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use super::grid::{Grid, PodId};
+use super::minutes::{list_known, mean};
+use super::rise::{FunctionHistory, Reference, Rise};
+use super::verdict::Verdict;
+use super::{MOST, NOTABLE, RECENT, YOUNG};
+use crate::watch::TimeSpan;
+
+/// For each kind of baseline, the stacks of this many pods are read.
+const JUDGED_PODS_MAX: usize = 2;
+
+/// One kind of measurement of a service, up to the moment that is judged.
+#[derive(Clone, Debug)]
+pub struct History {
+    /// The last hours.
+    pub today: Grid,
+    /// The minutes around the same time on earlier days, the nearest day first.
+    pub days: Vec<Grid>,
+    /// For how many minutes a cost must have been high: [`RECENT`], or 1 for a spike.
+    pub lasting: usize,
+}
+
+/// The profiles of one pod in some time.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Stretch {
+    /// Whose profiles they are.
+    pub pod: PodId,
+    /// When they began.
+    pub span: TimeSpan,
+    /// Their mean cost.
+    pub total: f64,
+}
+
+/// A pod in which some functions have risen.
+#[derive(Clone, Debug)]
+pub struct Suspicion {
+    /// The baseline.
+    pub before: Stretch,
+    /// The pod's last minutes.
+    pub now: Stretch,
+    pub(super) reference: Reference,
+    /// The functions that have risen, the largest excess first.
+    pub(super) functions: Vec<RisenFunction>,
+    /// The functions that have risen as they usually do.
+    pub(super) usual: BTreeSet<String>,
+}
+
+/// A function that has risen in a pod.
+#[derive(Clone, Debug)]
+pub(super) struct RisenFunction {
+    pub(super) name: String,
+    pub(super) rise: Rise,
+    /// All pods in which it has risen alike. It is filled in only for the pods that are judged.
+    pub(super) pods: Vec<PodId>,
+}
+
+impl Suspicion {
+    /// Whether one of the `verdicts` in the same kind of measurement already blames this pod, or the code that has risen most in it.
+    pub fn is_explained_by(&self, verdicts: &[Verdict]) -> bool {
+        let least = MOST * self.functions[0].rise.excess();
+        let has_most = |name: &String| self.functions.iter().any(|it| it.name == *name && it.rise.excess() >= least);
+        let is_same_pod = |it: &Verdict| it.compared.as_ref().is_some_and(|(_, [_, now])| now.pod == self.now.pod);
+        verdicts.iter().any(|it| it.kind().is_fault() && (is_same_pod(it) || has_most(&it.cause.function)))
+    }
+}
+
+/// What the test has found in all pods.
+#[derive(Default)]
+struct Outcome<'a> {
+    /// For each reference and pod, the risen functions, the largest excess first.
+    risen: BTreeMap<Reference, BTreeMap<&'a PodId, Vec<RisenFunction>>>,
+    /// For each function, the pods in which it has risen, with its excess.
+    excesses: BTreeMap<&'a str, Vec<(&'a PodId, f64)>>,
+    usual: BTreeMap<&'a PodId, BTreeSet<String>>,
+}
+
+impl History {
+    /// Lists the pods with the largest rises, in the order in which they should be judged.
+    pub fn list_suspicions(&self) -> Vec<Suspicion> {
+        let outcome = self.test_all();
+        let mut suspicions = Vec::new();
+        for pods in outcome.risen.values() {
+            let mut pods = Vec::from_iter(pods);
+            pods.sort_by(|(_, left), (_, right)| right[0].rise.excess().total_cmp(&left[0].rise.excess()));
+            for (pod, functions) in pods.into_iter().take(JUDGED_PODS_MAX) {
+                suspicions.extend(self.describe(pod, functions.clone(), &outcome));
+            }
+        }
+        suspicions
+    }
+
+    fn test_all(&self) -> Outcome<'_> {
+        let running = self.today.pods.iter().filter(|(_, pod)| pod.is_running());
+        let watched = running.flat_map(|(id, pod)| pod.functions.keys().map(|function| (&id.location, function)));
+        let mut outcome = Outcome::default();
+        for (location, function) in BTreeSet::from_iter(watched) {
+            let history = FunctionHistory::new(function, location, &self.today, &self.days, self.lasting);
+            let test = if self.today.is_state { FunctionHistory::find_growth } else { FunctionHistory::find_rise };
+            for (id, pod, costs) in history.pods.iter().filter(|(_, pod, _)| pod.is_running()) {
+                let Some(rise) = test(&history, pod, costs) else { continue };
+                if history.is_usual(&rise) {
+                    outcome.usual.entry(*id).or_default().insert(function.clone());
+                    continue;
+                }
+                outcome.excesses.entry(function).or_default().push((*id, rise.excess()));
+                let of_pod = outcome.risen.entry(rise.reference).or_default().entry(*id).or_default();
+                of_pod.push(RisenFunction { name: function.clone(), rise, pods: Vec::new() });
+            }
+        }
+        for functions in outcome.risen.values_mut().flat_map(BTreeMap::values_mut) {
+            functions.sort_by(|left, right| right.rise.excess().total_cmp(&left.rise.excess()));
+        }
+        outcome
+    }
+
+    /// The largest rise decides which minutes are compared.
+    fn describe(&self, pod: &PodId, mut functions: Vec<RisenFunction>, outcome: &Outcome<'_>) -> Option<Suspicion> {
+        for function in &mut functions {
+            // A pod in which the function has risen far less does not have the same trouble.
+            let least = NOTABLE * function.rise.excess();
+            let alike = outcome.excesses[function.name.as_str()].iter().filter(|(_, excess)| *excess >= least);
+            function.pods = alike.map(|(pod, _)| (*pod).clone()).collect();
+        }
+        let RisenFunction { name, rise, .. } = &functions[0];
+        let life = self.today.pods[pod].life();
+        let minutes = if rise.reference == Reference::Climb { RECENT } else { YOUNG };
+        let first = rise.onset.max(life.start).max(life.end.saturating_sub(minutes));
+        Some(Suspicion {
+            before: self.choose_baseline(pod, name, rise)?,
+            now: self.today.to_stretch(pod, first..life.end)?,
+            reference: rise.reference,
+            usual: outcome.usual.get(pod).cloned().unwrap_or_default(),
+            functions,
+        })
+    }
+
+    /// Returns the pod's own calm minutes if it has most of them, and else those of a typical peer.
+    fn choose_baseline(&self, pod: &PodId, function: &str, rise: &Rise) -> Option<Stretch> {
+        let grid = if let Reference::Day(day) = rise.reference { &self.days[day] } else { &self.today };
+        let calm = rise.calm.start..rise.calm.end.min(grid.count_minutes());
+        let is_peer = |id: &PodId| id.location == pod.location && (rise.reference != Reference::Peers || id != pod);
+        let peers = grid.pods.iter().filter(|(id, _)| is_peer(id));
+        let peers = Vec::from_iter(peers.map(|(id, peer)| (id, peer.list_costs(function)[calm.clone()].to_vec())));
+        let longest = peers.iter().map(|(_, costs)| list_known(costs).len()).max()?;
+        let distance = |(id, costs): &(&PodId, Vec<Option<f64>>)| match list_known(costs).len() {
+            known if *id == pod && known >= longest.min(YOUNG) => -1.0,
+            known if 2 * known >= longest => (mean(costs).unwrap_or_default() - rise.usual).abs(),
+            _ => f64::INFINITY,
+        };
+        let (typical, _) = peers.iter().min_by(|left, right| distance(left).total_cmp(&distance(right)))?;
+        // The last calm minute can already hold some of the trouble.
+        grid.to_stretch(typical, calm.start..calm.end - usize::from(rise.reference == Reference::Past))
+    }
+
+    /// Returns by which factor the cost of `function`, or else the total, differs between the two stretches of a suspicion.
+    pub(super) fn measure_growth(&self, suspicion: &Suspicion, function: Option<&str>) -> Option<f64> {
+        let measure = |Stretch { pod, span, .. }: &Stretch| {
+            [&self.today].into_iter().chain(&self.days).find_map(|grid| grid.measure_cost(pod, *span, function))
+        };
+        Some(measure(&suspicion.now)? / measure(&suspicion.before).filter(|before| *before > 0.0)?)
+    }
+}
+
+impl Grid {
+    fn to_stretch(&self, pod: &PodId, minutes: Range<usize>) -> Option<Stretch> {
+        let total = mean(self.pods[pod].totals.get(minutes.clone())?)?;
+        Some(Stretch { pod: pod.clone(), span: self.to_span(minutes), total })
+    }
+}

@@ -1,0 +1,71 @@
+//! Measures by which factor the work has grown, in a pod and in one handler.
+
+use super::minutes::median;
+use super::rise::Reference;
+use super::stacks::{CallTree, FunctionId, Sides};
+use super::suspicion::{History, Suspicion};
+use super::{NOTABLE, VOTES};
+
+/// The service's first kind of measurement, from which the others take the growth of the work.
+#[derive(Clone, Copy, Debug)]
+pub struct MainKind<'a> {
+    /// What has been read of it.
+    pub history: &'a History,
+    /// The work of its first fault, if it has one. The growth of its total then includes that fault.
+    pub work_of_fault: Option<f64>,
+}
+
+/// The growth of the work between the two stretches of a suspicion.
+pub(super) struct Work<'a> {
+    main: &'a History,
+    suspicion: &'a Suspicion,
+    /// Whether the suspicion's own profiles show all that a request runs. Otherwise the work is that of the main kind.
+    pub(super) is_measured_here: bool,
+    /// Below 1 if there is less work.
+    pub(super) factor: f64,
+}
+
+/// Lists by which factors the costliest call sites grew. Each has one vote, so that neither a culprit nor idle time decides.
+pub(super) fn list_votes(tree: &CallTree, sides: &Sides) -> Vec<f64> {
+    tree.list_call_sites(sides).into_iter().take(VOTES).map(|[before, now]| now / before).collect()
+}
+
+impl<'a> Work<'a> {
+    pub(super) fn measure(history: &History, main: MainKind<'a>, suspicion: &'a Suspicion, votes: &[f64]) -> Self {
+        let shows_work = main.history.today.measure.has_running_time();
+        let is_measured_here = shows_work && history.today.measure == main.history.today.measure;
+        let factor = match (shows_work, is_measured_here) {
+            (false, _) => None,
+            // A call site that has vanished may only have been renamed.
+            (true, true) => median(votes.iter().copied().filter(|vote| *vote > 0.0)),
+            (true, false) => main.work_of_fault.or_else(|| main.history.measure_growth(suspicion, None)),
+        };
+        // The noise of the work must not hide a slow climb.
+        let factor = factor.filter(|factor| suspicion.reference != Reference::Climb || *factor >= 1.0 + NOTABLE);
+        Self { main: main.history, suspicion, is_measured_here, factor: factor.unwrap_or(1.0) }
+    }
+
+    /// Returns the factor by which any cost may grow. Less work does not oblige a function to cost less.
+    pub(super) fn allowance(&self) -> f64 {
+        self.factor.max(1.0)
+    }
+
+    pub(super) fn has_grown(&self) -> bool {
+        self.factor >= 1.0 + NOTABLE
+    }
+
+    pub(super) fn has_fallen(&self) -> bool {
+        self.factor <= 1.0 / (1.0 + NOTABLE)
+    }
+
+    /// Like [`Self::allowance`], for the requests of one handler. Its waits and allocations must agree with its CPU time.
+    pub(super) fn measure_handler(&self, tree: &CallTree, sides: &Sides, handler: FunctionId) -> f64 {
+        let votes = list_votes(tree, &tree.keep_stacks(sides, |function| function == handler));
+        let limit = match self.is_measured_here {
+            // A single call site would vote on itself.
+            true => (votes.len() > 1).then_some(f64::INFINITY),
+            false => self.main.measure_growth(self.suspicion, Some(tree.name(handler))),
+        };
+        median(votes).zip(limit).map_or(1.0, |(factor, limit)| factor.min(limit).max(1.0))
+    }
+}
