@@ -480,7 +480,7 @@ tags:
       POST /capabilities.v1.FeatureFlagsService/GetFeatureFlags: {summary: Returns the feature flags}
       POST /status.v1.StatusService/GetBuildInfo: {summary: Returns the version}
     description: |
-      Only limits and feature flags need a tenant. gRPC clients also get `grpc.health.v1` and reflection.
+      Only limits need a tenant. gRPC clients also get `grpc.health.v1` and reflection.
 
       ```sh
       curl "$FLAMELAKE/ready"

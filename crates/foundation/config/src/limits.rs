@@ -36,7 +36,7 @@ crate::section! {
         "distributor.push.max-concurrency" => pub push_max_concurrency: usize = 256,
         /// Label that chooses the tenant of each profile that this tenant sends, such as `namespace`. The profile goes to the tenant
         /// whose name is `distributor.tenant-prefix` followed by the label's value. Profiles without the label stay with this tenant.
-        /// Empty: all profiles stay. Requires `auth.multitenancy-enabled`.
+        /// This tenant's relabelling rules run first, and can set the label. Empty: all profiles stay. Requires `auth.multitenancy-enabled`.
         "distributor.tenant-from-label" => pub tenant_from_label: String = String::new(),
         /// Beginning of the names of the tenants that `distributor.tenant-from-label` chooses, such as `ns-`.
         "distributor.tenant-prefix" => pub tenant_prefix: TenantPrefix = TenantPrefix::default(),

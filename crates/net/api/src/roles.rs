@@ -27,7 +27,7 @@ pub use self::queries::{
     ProfileAbsenceQuery, ProfileQueryRunner, ProfileTotalsQuery, ProfileTotalsReader, QueryPriority,
     SeriesGroupAggregate, StacktraceMerger,
 };
-pub use self::query_executor::{Allowance, QuerierRequest, QueryExecutor, RequestOrigin, RequestWork};
+pub use self::query_executor::{Allowance, QuerierRequest, QueryExecutor, RequestOrigin, RequestWork, TenantAllowance};
 pub use self::source_maps::{SourceMapLookupResult, SourceMaps};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayLocator, StoreGatewayQuery};
 pub use self::upload_quota::UploadQuota;

@@ -4,7 +4,6 @@ use std::fmt::Debug;
 use std::future::poll_fn;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 
 use async_trait::async_trait;
 use flamelake_model::{ErrorCode, NamePattern, StatusError, TenantId};
@@ -71,6 +70,8 @@ pub trait TenantAndTokenDirectory: Debug + Send + Sync {
     /// Returns a number that tells the current tenant with this name apart from earlier, removed tenants with the same name. Returns `None`
     /// if the tenant's data is being erased or has been erased, and the name has not been reused.
     fn find_life(&self, tenant: &TenantId) -> Option<u64>;
+    /// Returns a value that changes whenever a tenant does.
+    fn current_version(&self) -> Option<u64>;
     /// Records the use of a token or a refused request, for display in the admin API.
     fn record_request(&self, record: AccessAttempt<'_>);
 }
@@ -107,9 +108,15 @@ impl TenantRemovalDetector {
         &self,
         mut work: Pin<&mut F>,
     ) -> impl Future<Output = Result<F::Output, StatusError>> {
-        poll_fn(move |context| match self.check_tenants_still_exist() {
-            Ok(()) => work.as_mut().poll(context).map(Ok),
-            Err(error) => Poll::Ready(Err(error)),
+        let mut checked_version = None;
+        poll_fn(move |context| {
+            // A query of a thousand tenants is polled thousands of times, so they are checked only after a change.
+            let version = self.gate.as_ref().map(|gate| gate.current_version());
+            if version != checked_version {
+                self.check_tenants_still_exist()?;
+                checked_version = version;
+            }
+            work.as_mut().poll(context).map(Ok)
         })
     }
 

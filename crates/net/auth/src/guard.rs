@@ -10,7 +10,7 @@ use flamelake_runtime::metrics::Metric as _;
 use http::{HeaderMap, HeaderValue, Request, header};
 use prometheus::{IntCounterVec, Registry};
 
-use crate::query_patterns::QueryPatterns;
+use crate::open_tenants::{CallerScopes, OpenTenants, ask_for_one_tenant, parse_patterns};
 use crate::session::SESSION_PREFIX;
 use crate::tenant::{has_conflicting_tenant_headers, unauthenticated};
 use crate::tokens::{Identity, looks_like_token};
@@ -95,8 +95,12 @@ pub struct AuthorisedAccess {
     pub lives: TenantRemovalDetector,
     /// For a push with multi-tenancy, the further tenants that its labels may choose.
     pub push_permit: Option<PushPermit>,
-    /// The patterns that [`AccessGuard::expand_patterns`] has yet to add to `tenants`.
-    patterns: Option<Box<QueryPatterns>>,
+    /// The pattern for which `tenants` stand, if there is one.
+    pub pattern: Option<HeaderValue>,
+    /// The answer for the case that the route needs a tenant. It is set if the credentials are valid, but the request has no tenant.
+    pub missing_tenant_error: Option<StatusError>,
+    /// What [`AccessGuard::resolve_tenants`] has yet to add to `tenants`.
+    open: Option<Box<OpenTenants>>,
 }
 
 /// The facts about a request that [`AccessGuard::admit`] passes on to the check for suspended or removed tenants.
@@ -115,28 +119,32 @@ struct CallerIdentity {
     tenants: Option<HeaderValue>,
     /// The identity behind the token or session, if the request has a valid one.
     token: Option<Identity>,
-    /// The patterns of a query, whose tenants are not in `tenants`.
-    patterns: Option<Box<QueryPatterns>>,
+    /// Stands for further tenants, which are not in `tenants`.
+    open: Option<Box<OpenTenants>>,
 }
 
 impl CallerIdentity {
     /// Leaves the request's tenant header as it is.
     fn with_own_header(headers: &HeaderMap, token: Option<Identity>) -> Self {
-        Self { tenants: headers.get(TENANT_HEADER).cloned(), token, patterns: None }
+        Self { tenants: headers.get(TENANT_HEADER).cloned(), token, open: None }
     }
 
-    /// Returns `None` unless the request is a query with patterns. `scope` must allow the tenants that it names besides them.
-    fn with_patterns(
-        required: RequiredAccess,
-        headers: &HeaderMap,
-        scope: &TenantScope,
-    ) -> Result<Option<Self>, StatusError> {
-        if !matches!(required, RequiredAccess::Needs(AccessRight::Query) | RequiredAccess::Account) {
-            return Ok(None);
+    /// The tenants that the request names besides its patterns must have been checked.
+    fn with_open_tenants(open: OpenTenants, token: Option<Identity>) -> Result<Self, StatusError> {
+        Ok(Self { tenants: to_header(&open.names)?, token, open: Some(Box::new(open)) })
+    }
+}
+
+impl RequiredAccess {
+    /// Returns the right for which the tenants of a pattern are checked. Returns `None` if the path has no use for patterns.
+    fn right_for_patterns(self) -> Option<AccessRight> {
+        match self {
+            Self::Account => Some(AccessRight::Query),
+            Self::Needs(right @ (AccessRight::Query | AccessRight::Delete | AccessRight::WriteSettings)) => Some(right),
+            // Where an agent's profiles go must not depend on which tenants exist.
+            Self::Needs(AccessRight::Push) => None,
+            Self::Open | Self::AnyToken | Self::Operator | Self::TenantAdmin | Self::Needs(AccessRight::Admin) => None,
         }
-        let Some(patterns) = QueryPatterns::from_request(headers, scope)? else { return Ok(None) };
-        check_scope(scope, &patterns.names)?;
-        Ok(Some(Self { tenants: to_header(&patterns.names)?, token: None, patterns: Some(Box::new(patterns)) }))
     }
 }
 
@@ -226,7 +234,7 @@ impl AccessGuard {
             }
             None => admitted,
         };
-        let CallerIdentity { tenants, token, patterns } =
+        let CallerIdentity { tenants, token, open } =
             admitted.inspect_err(|error| self.refused.with_label_values(&[error.code.name()]).inc())?;
         let visible_tenants = self.visible_tenants(tenancy, transport, token.as_ref());
         let own_tenants = token
@@ -253,7 +261,10 @@ impl AccessGuard {
         };
         let lives = self.gate.as_ref().map(|gate| TenantRemovalDetector::new(gate, served)).unwrap_or_default();
         let is_push = tenancy == TenancyMode::Multi && required == RequiredAccess::Needs(AccessRight::Push);
-        let push_permit = is_push.then(|| self.permit_push(token.as_ref())).flatten();
+        let push_permit = is_push.then(|| self.permit_push(token.as_ref(), transport)).flatten();
+        let without_tenant = token.as_ref().filter(|_| tenancy == TenancyMode::Multi && tenants.is_none());
+        let missing_tenant_error =
+            without_tenant.map(|token| ask_for_one_tenant(&describe_choices(&token.grant.tenants)));
         let caller_name = token.map(|token| name_caller(&token, required, tenancy));
         Ok(AuthorisedAccess {
             access: required,
@@ -263,22 +274,33 @@ impl AccessGuard {
             own_tenants,
             lives,
             push_permit,
-            patterns,
+            pattern: None,
+            missing_tenant_error,
+            open,
         })
     }
 
-    fn permit_push(&self, token: Option<&Identity>) -> Option<PushPermit> {
+    fn permit_push(&self, token: Option<&Identity>, transport: &impl RequestTransportInfo) -> Option<PushPermit> {
         let scope = token.map_or(TenantScope::All, |identity| identity.grant.tenants.clone());
-        Some(PushPermit { scope, gate: self.gate.clone()?, list: self.tenant_list.clone()? })
+        let token_name = token.map(|identity| Arc::clone(&identity.name));
+        Some(PushPermit {
+            scope,
+            token_name,
+            address: transport.address(),
+            gate: self.gate.clone()?,
+            list: self.tenant_list.clone()?,
+        })
     }
 
-    /// Completes the tenants of an admitted query that has patterns. Other requests pass unchanged.
-    pub async fn expand_patterns(&self, access: &mut AuthorisedAccess) -> Result<(), StatusError> {
-        let Some(patterns) = access.patterns.take() else { return Ok(()) };
+    /// Completes the tenants of an admitted request that has patterns or names no tenant. Other requests pass unchanged.
+    pub async fn resolve_tenants(&self, access: &mut AuthorisedAccess) -> Result<(), StatusError> {
+        let Some(open) = access.open.take() else { return Ok(()) };
         let (Some(gate), Some(list)) = (&self.gate, &self.tenant_list) else {
             return Err(StatusError::unimplemented("this port does not support patterns of tenants"));
         };
-        let tenants = Box::pin(patterns.expand(&**list, &**gate)).await?;
+        let tenants = Box::pin(open.resolve(&**list, &**gate)).await?;
+        access.pattern = Some(open.to_header());
+        access.missing_tenant_error.take_if(|_| !tenants.is_empty());
         access.tenants = to_header(&tenants)?;
         access.lives = TenantRemovalDetector::new(gate, tenants);
         Ok(())
@@ -410,7 +432,7 @@ impl AccessGuard {
         required: RequiredAccess,
         headers: &HeaderMap,
     ) -> Result<CallerIdentity, StatusError> {
-        let with = |right| self.admit_with_right(tenancy, RequiredAccess::Needs(right), headers);
+        let with = |right| self.admit_with_right(tenancy, RequiredAccess::Needs(right), required, headers);
         match required {
             RequiredAccess::Account => with(AccessRight::Query).or_else(|error| {
                 with(AccessRight::Admin)
@@ -426,14 +448,16 @@ impl AccessGuard {
                 check_operator_scope(with(AccessRight::Admin)?, tenancy)
             }
             RequiredAccess::TenantAdmin => with(AccessRight::Admin),
-            _ => self.admit_with_right(tenancy, required, headers),
+            _ => self.admit_with_right(tenancy, required, required, headers),
         }
     }
 
+    /// `required` is one of the ways to get the access `of_path`.
     fn admit_with_right(
         &self,
         tenancy: TenancyMode,
         required: RequiredAccess,
+        of_path: RequiredAccess,
         headers: &HeaderMap,
     ) -> Result<CallerIdentity, StatusError> {
         let identity = self.identify(headers, required);
@@ -447,15 +471,39 @@ impl AccessGuard {
         {
             return Err(denied(format!("this token lacks the right {}, which this request requires", right.name())));
         }
+        if tenancy == TenancyMode::Single {
+            let tenants = check_single_tenant(&identity, required)?;
+            return Ok(CallerIdentity { tenants, token: Some(identity), open: None });
+        }
         let scope = &identity.grant.tenants;
-        let tenants = match tenancy {
-            TenancyMode::Single => check_single_tenant(&identity, required),
-            TenancyMode::Multi => match CallerIdentity::with_patterns(required, headers, scope)? {
-                Some(caller) => return Ok(CallerIdentity { token: Some(identity), ..caller }),
-                None => tenant_header(scope, headers),
-            },
+        if let Some(right) = of_path.right_for_patterns()
+            && let Some(open) = self.find_open_tenants(right, scope, headers)?
+        {
+            check_scope(scope, &open.names)?;
+            return CallerIdentity::with_open_tenants(open, Some(identity));
+        }
+        // A client sends its pattern with every request, also to the paths that concern no tenant.
+        let ignores_header = of_path != RequiredAccess::Needs(AccessRight::Push) && parse_patterns(headers)?.is_some();
+        let tenants = if ignores_header { None } else { tenant_header(scope, headers)? };
+        Ok(CallerIdentity { tenants, token: Some(identity), open: None })
+    }
+
+    /// Returns `None` if the header or the credentials name the tenants of the request. The caller has `right` for the tenants `allowed`.
+    fn find_open_tenants(
+        &self,
+        right: AccessRight,
+        allowed: &TenantScope,
+        headers: &HeaderMap,
+    ) -> Result<Option<OpenTenants>, StatusError> {
+        let seen = match right {
+            AccessRight::Query => allowed.clone(),
+            _ => self.identify(headers, RequiredAccess::AnyToken)?.grant.tenants,
         };
-        Ok(CallerIdentity { tenants: tenants?, token: Some(identity), patterns: None })
+        let caller = CallerScopes { right, allowed: allowed.clone(), seen };
+        if headers.get(TENANT_HEADER).is_none_or(HeaderValue::is_empty) {
+            return Ok(OpenTenants::all_of(caller).filter(|_| self.tenant_list.is_some()));
+        }
+        OpenTenants::from_header(headers, caller)
     }
 
     /// Identifies the caller by the `Authorization` header, which holds a token or a session, or else by the session cookie.
@@ -513,11 +561,13 @@ impl AccessGuard {
                 ))
             })?;
         }
-        let with_patterns = match tenancy {
-            TenancyMode::Single => None,
-            TenancyMode::Multi => CallerIdentity::with_patterns(required, headers, &TenantScope::All)?,
-        };
-        Ok(with_patterns.unwrap_or_else(|| CallerIdentity::with_own_header(headers, None)))
+        if let Some(right) = required.right_for_patterns().filter(|_| tenancy == TenancyMode::Multi) {
+            let caller = CallerScopes { right, allowed: TenantScope::All, seen: TenantScope::All };
+            if let Some(open) = OpenTenants::from_header(headers, caller)? {
+                return CallerIdentity::with_open_tenants(open, None);
+            }
+        }
+        Ok(CallerIdentity::with_own_header(headers, None))
     }
 
     /// Checks whether the caller is an operator on a port without tokens. The error is the reason why not.
@@ -617,6 +667,13 @@ fn tenant_header(scope: &TenantScope, headers: &HeaderMap) -> Result<Option<Head
     let named = TenancyMode::Multi.tenants(headers)?;
     check_scope(scope, named.as_slice())?;
     to_header(named.as_slice())
+}
+
+fn describe_choices(scope: &TenantScope) -> String {
+    match scope {
+        TenantScope::All => "any tenant".to_owned(),
+        TenantScope::Some { .. } => scope.to_string(),
+    }
 }
 
 fn check_scope(scope: &TenantScope, named: &[TenantId]) -> Result<(), StatusError> {

@@ -13,7 +13,7 @@ mod credentials;
 mod tokens;
 mod group_patterns;
 mod gate;
-mod query_patterns;
+mod open_tenants;
 mod push_permit;
 mod guard;
 mod config;
@@ -32,7 +32,7 @@ pub use push_permit::PushPermit;
 pub use rights::{AccessRight, AccessRights, TenantScope, TokenGrant};
 pub use session::{ExpiringCookieCipher, SignedInUser};
 pub use sign_on::{CallbackParams, LoginParams, SingleSignOnService};
-pub use tenant::{RequestTenants, TENANT_HEADER, TenancyMode};
+pub use tenant::{RequestTenants, TENANT_HEADER, TENANT_PATTERN_HEADER, TenancyMode};
 pub use tokens::{
     NewToken, TokensFile, TokensFileEntry, TokensFileError, generate_datadog_token, generate_token, hash_token,
 };

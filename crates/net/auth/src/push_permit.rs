@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 
-use crate::{AccessRight, TenantAndTokenDirectory, TenantList, TenantRemovalDetector, TenantScope};
+use crate::{AccessAttempt, AccessRight, TenantAndTokenDirectory, TenantList, TenantRemovalDetector, TenantScope};
 
 /// The tenants to which the caller may push. It is stored in the extensions of an admitted push if multi-tenancy is on. Without it, a
 /// push reaches only the tenant that it names.
 #[derive(Clone, Debug)]
 pub struct PushPermit {
     pub(crate) scope: TenantScope,
+    pub(crate) token_name: Option<Arc<str>>,
+    pub(crate) address: String,
     pub(crate) gate: Arc<dyn TenantAndTokenDirectory>,
     pub(crate) list: Arc<dyn TenantList>,
 }
@@ -26,6 +28,17 @@ impl PushPermit {
         let detector = TenantRemovalDetector::new(&self.gate, vec![tenant.clone()]);
         self.gate.check_tenant(tenant, AccessRight::Push)?;
         Ok(detector)
+    }
+
+    /// Lists the caller among the refused senders, because a label of its push to `sender` could not choose a tenant.
+    pub fn record_refusal(&self, sender: &TenantId, reason: &str) {
+        self.gate.record_request(AccessAttempt {
+            token: self.token_name.as_deref().unwrap_or_default(),
+            sha256: "",
+            address: self.address.clone(),
+            tenant: sender.as_str(),
+            refusal: Some(reason),
+        });
     }
 
     /// See [`TenantList::add_within_limit`].

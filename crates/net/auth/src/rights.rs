@@ -122,7 +122,7 @@ impl TenantScope {
         }
     }
 
-    /// Returns the tenant if the scope lists exactly one by name. It is the default for requests without a tenant header.
+    /// Returns the tenant if the scope lists exactly one by name. A push without a tenant header goes there.
     pub(crate) fn single_tenant(&self) -> Option<&TenantId> {
         match self {
             Self::Some { names, .. } => names.first().filter(|_| names.len() == 1),

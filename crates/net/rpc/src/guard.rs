@@ -12,8 +12,8 @@ use axum::body::Body;
 use axum::extract::MatchedPath;
 use axum::response::IntoResponse as _;
 use flamelake_auth::{
-    AccessGuard, AccessRight, AuthorisedAccess, RequestTransportInfo, RequiredAccess, TENANT_HEADER, TenancyMode,
-    TenantRemovalDetector, normalise_datadog_auth_headers,
+    AccessGuard, AccessRight, AuthorisedAccess, RequestTransportInfo, RequiredAccess, TENANT_HEADER,
+    TENANT_PATTERN_HEADER, TenancyMode, TenantRemovalDetector, normalise_datadog_auth_headers,
 };
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -78,26 +78,39 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
         normalise_datadog_auth_headers(request.headers_mut(), tenancy);
     }
     let mut admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
+    let has_valid_credentials = admission.is_ok();
     if let Ok(access) = &mut admission
-        && let Err(error) = guard.expand_patterns(access).await
+        && let Err(error) = guard.resolve_tenants(access).await
     {
         admission = Err(error);
     }
-    let AuthorisedAccess { access, tenants, caller_name, visible_tenants, own_tenants, lives, push_permit, .. } =
-        match admission {
-            Ok(admission) => admission,
-            Err(error) => {
-                let mut response = error_response(error, request.method(), request.headers());
-                if guard.is_single_sign_on_enabled() {
-                    offer_sign_on(&mut response);
-                }
-                let (access, name) = guard.required_access_and_token_name(&request);
-                if let Some(attempt) = audit::Change::from_refused(access, &request, name.as_deref()) {
-                    attempt.log(&response);
-                }
-                return response;
+    let AuthorisedAccess {
+        access,
+        tenants,
+        caller_name,
+        visible_tenants,
+        own_tenants,
+        lives,
+        push_permit,
+        pattern,
+        missing_tenant_error,
+        ..
+    } = match admission {
+        Ok(admission) => admission,
+        Err(error) => {
+            let mut response = error_response(error, request.method(), request.headers());
+            if has_valid_credentials {
+                remove_challenge(&mut response);
+            } else if guard.is_single_sign_on_enabled() {
+                offer_sign_on(&mut response);
             }
-        };
+            let (access, name) = guard.required_access_and_token_name(&request);
+            if let Some(attempt) = audit::Change::from_refused(access, &request, name.as_deref()) {
+                attempt.log(&response);
+            }
+            return response;
+        }
+    };
     request.extensions_mut().insert(visible_tenants);
     if let Some(permit) = push_permit {
         request.extensions_mut().insert(permit);
@@ -115,22 +128,21 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
         request.extensions_mut().insert(own_tenants.map_or(ManageableTenants::All, ManageableTenants::Only));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
-    // If an access token is valid for several tenants, the request itself must name the tenant. If it names none, a handler that needs a
-    // tenant returns 401. That would suggest a bad token, so the code below replaces the response with one that explains the real cause.
-    let lacks_tenant = tenancy == TenancyMode::Multi && caller_name.is_some() && tenants.is_none();
-    let original = lacks_tenant.then(|| (request.method().clone(), request.headers().clone()));
+    // Without a tenant, a handler that needs one returns 401. That would suggest a bad token, so the code below replaces the response
+    // with one that explains the real cause.
+    let replacement = missing_tenant_error.map(|error| (error, request.method().clone(), request.headers().clone()));
     let headers = request.headers_mut();
     headers.remove(TENANT_HEADER);
     headers.extend(tenants.map(|tenants| (TENANT_HEADER, tenants)));
+    headers.remove(TENANT_PATTERN_HEADER);
+    headers.extend(pattern.map(|pattern| (TENANT_PATTERN_HEADER, pattern)));
     guard.strip_credentials(headers);
     let mut response = run_during(&lives, request, next).await;
-    if let Some((method, headers)) = original
+    if let Some((error, method, headers)) = replacement
         && is_unauthenticated(&response)
     {
-        let text = "no org id: this token is for several tenants, so name one in the header X-Scope-OrgID";
-        response = error_response(StatusError::new(ErrorCode::Unauthenticated, text), &method, &headers);
-        // The token is valid, so the client must not prompt for another one.
-        response.headers_mut().remove(header::WWW_AUTHENTICATE);
+        response = error_response(error, &method, &headers);
+        remove_challenge(&mut response);
     }
     if let Some(change) = change {
         change.log(&response);
@@ -150,6 +162,11 @@ async fn run_during<F: Future<Output = Response<Body>>>(
     lives.run_while_tenants_exist(handler).await.unwrap_or_else(|error| {
         error_response(error, &method, &HeaderMap::from_iter(content_type.map(|value| (header::CONTENT_TYPE, value))))
     })
+}
+
+/// Keeps a client whose token is valid from prompting for another one.
+fn remove_challenge(response: &mut Response<Body>) {
+    response.headers_mut().remove(header::WWW_AUTHENTICATE);
 }
 
 /// Changes the `WWW-Authenticate` header of a 401 response so that the web UI offers to sign in.

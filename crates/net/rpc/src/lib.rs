@@ -45,7 +45,9 @@ pub use app::RouterBuilder;
 pub use caller::CallerAddress;
 pub use config::ServerConfig;
 pub use context::{RequestContext, ResponseWithHeaders};
-pub use flamelake_auth::{PushPermit, RequestTenants, TENANT_HEADER, TenancyMode, TenantRemovalDetector};
+pub use flamelake_auth::{
+    PushPermit, RequestTenants, TENANT_HEADER, TENANT_PATTERN_HEADER, TenancyMode, TenantRemovalDetector,
+};
 pub use guard::{AdminCaller, ManageableTenants};
 pub use health::ServiceHealth;
 pub use host::AllowedHosts;

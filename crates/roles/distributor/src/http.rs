@@ -30,7 +30,7 @@ use crate::file::decode_profile_file;
 use crate::limits::decode_limits;
 use crate::refusals::DiscardReport;
 use crate::report::PushReport;
-use crate::split::{Recipient, Sender};
+use crate::split::{Recipient, Sender, SplitRequest};
 
 /// The routes of `/ingest` for the public port.
 pub fn ingest_routes(distributor: Arc<Distributor>, tenancy: TenancyMode) -> Router {
@@ -77,21 +77,22 @@ impl Distributor {
         let named = query::parse(parts.uri.query().unwrap_or_default(), content_type(&parts.headers), 0);
         let (service, labels) =
             named.map(|(source, _)| (source.service_name().to_owned(), source.app.labels)).unwrap_or_default();
+        if has_labels_in_body(&parts) {
+            return self.ingest_as(sender, sender.tenant, service, &parts, body).await;
+        }
         let Recipient { tenant, lives } = self.choose_for_whole_request(sender, &service, &labels).await?;
-        // Datadog's libraries send their labels in the body. In any other body, labels are part of the profile.
-        let permit = sender.permit.filter(|_| parts.extensions.get::<datadog::TagsInBody>().is_some());
-        let work = pin!(self.ingest_as(Sender { tenant: &tenant, permit }, service, &parts, body));
+        let work = pin!(self.ingest_as(sender, &tenant, service, &parts, body));
         lives.run_while_tenants_exist(work).await?
     }
 
     async fn ingest_as(
         &self,
         sender: Sender<'_>,
+        tenant: &TenantId,
         service: String,
         parts: &Parts,
         body: Body,
     ) -> Result<IngestResponse, HttpError> {
-        let tenant = sender.tenant;
         let limits = self.limits.for_tenant(tenant);
         let content_type = content_type(&parts.headers);
         let body = self.receive_body(tenant, &service, body, &parts.headers, &limits).await?;
@@ -115,7 +116,10 @@ impl Distributor {
         let DecodedRequestBody { series, idle, skipped, mut warnings, .. } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
-        let mut request = self.split(sender, series, idle).await;
+        let mut request = match has_labels_in_body(parts) {
+            true => self.split(sender, series, idle).await,
+            false => SplitRequest::whole(self.limits.for_tenant(sender.tenant), tenant, series, idle),
+        };
         warnings.extend(self.report_cumulative_parts(&request).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
         for one in request.series_mut() {
@@ -262,6 +266,11 @@ fn is_stacks_only(format: Option<ProfileFileFormat>, content_type: &str) -> bool
         ),
         None => !content_type.contains("multipart/form-data"),
     }
+}
+
+/// Datadog's libraries send their labels in the body. In any other body, labels are part of the profile.
+fn has_labels_in_body(parts: &Parts) -> bool {
+    parts.extensions.get::<datadog::TagsInBody>().is_some()
 }
 
 fn content_type(headers: &HeaderMap) -> &str {

@@ -248,6 +248,8 @@ impl Metrics {
         let labels = [self.label(tenant), refused.reason.name()];
         self.counters.discarded_profiles.with_label_values(&labels).inc_by(refused.profiles);
         self.counters.discarded_bytes.with_label_values(&labels).inc_by(refused.bytes);
+        // The alert FlamelakeDiscarding divides by this counter, so it must exist even if all of a tenant's profiles are refused.
+        self.counters.received_profiles.with_label_values(&labels[..1]).inc_by(0);
         self.refusals.add(tenant, refused);
     }
 }

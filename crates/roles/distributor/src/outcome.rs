@@ -121,13 +121,13 @@ fn counts_for_usage_groups(reason: DiscardReason) -> bool {
 mod tests {
     use flamelake_config::{ConfigValueType as _, Limits};
     use flamelake_model::TenantId;
+    use flamelake_model::relabel::RelabelRules;
     use flamelake_model::usage_group::UsageGroups;
     use flamelake_testkit::FakeClock;
     use prometheus::Registry;
 
     use super::*;
     use crate::refusals::Refusals;
-    use crate::relabel::PushRules;
 
     /// Counts a profile of ten bytes for a tenant with one usage group. Checks the non-zero counters, and that only a stored profile has a
     /// cost.
@@ -141,7 +141,7 @@ mod tests {
         );
         let groups = UsageGroups::from_text("{all: '{}'}").unwrap();
         let limits = Limits { distributor_usage_groups: groups, ..Limits::default() };
-        let request = Request::new(tenant.clone(), &limits, PushRules::default());
+        let request = Request::new(tenant.clone(), &limits, &limits, &RelabelRules::default());
         let labels = [("service_name".to_owned(), "s".to_owned())];
         let tally = ProfileStats { bytes: 10, is_received, dropped_parts, ..ProfileStats::default() };
         let is_stored = outcome.is_ok();

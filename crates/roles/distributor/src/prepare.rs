@@ -253,9 +253,8 @@ impl Pipeline<'_> {
     fn sample(&mut self, hash: u128) -> Result<SamplingDecision, NotStored> {
         let usage = &self.request.usage;
         let labels = &self.job.labels;
-        let Some(groups) = usage.groups(labels) else { return Ok(SamplingDecision::Kept) };
-        let decision = usage.decide(&groups, labels, hash);
-        self.tally.groups = Some(groups);
+        self.tally.groups = usage.groups(labels);
+        let decision = usage.decide(self.tally.groups.as_deref().unwrap_or_default(), labels, hash);
         if decision == SamplingDecision::Dropped {
             let message =
                 "the profile was dropped by a sampling rule of the tenant, which keeps only a share of such profiles";

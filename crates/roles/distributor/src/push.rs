@@ -21,7 +21,6 @@ use crate::inflight::InflightReservation;
 use crate::prepare::PreparedProfile;
 use crate::rate_limit::format_binary_size;
 use crate::refusals::{self, DiscardReport};
-use crate::relabel::PushRules;
 use crate::report::{BUSY_RETRY_AFTER, Outcome, ProfileRef, PushReport};
 use crate::request::{ProfileJob, Request, recording_span};
 use crate::route::to_client_error;
@@ -54,22 +53,23 @@ impl Distributor {
     /// The error has the code of the first transient failure, or else of the first failure. Its message names the failed profiles. The
     /// other profiles are stored.
     pub async fn push(&self, tenant: &TenantId, batch: PushBatch) -> Result<(), StatusError> {
-        let report = self.push_each(tenant, batch.series, Vec::new()).await;
+        let report = self.push_each(&self.limits.for_tenant(tenant), tenant, batch.series, Vec::new()).await;
         report.and_then(PushReport::into_result).map_err(|error| error.status)
     }
 
-    /// Stores the profiles that a decoder found in a request.
+    /// Stores the profiles that a decoder found in a request. `sender` has the limits of the tenant that the request names.
     ///
     /// `idle` holds the empty profiles that the decoder added to record that a process was running but did no work. They count against the
     /// same limits as other profiles. Their failures are not reported, because the client did not send them.
     pub(crate) async fn push_decoded(
         &self,
+        sender: &Limits,
         tenant: &TenantId,
         series: Vec<IncomingSeries>,
         idle: Vec<IncomingSeries>,
     ) -> Result<PushReport, RpcError> {
         let is_only_idle = series.is_empty();
-        let report = self.push_each(tenant, series, idle).await;
+        let report = self.push_each(sender, tenant, series, idle).await;
         if is_only_idle { Ok(PushReport::default()) } else { report }
     }
 
@@ -77,17 +77,19 @@ impl Distributor {
     /// failures.
     async fn push_each(
         &self,
+        sender: &Limits,
         tenant: &TenantId,
         series: Vec<IncomingSeries>,
         idle: Vec<IncomingSeries>,
     ) -> Result<PushReport, RpcError> {
-        let push = self.prepare_push(tenant, series, idle).await?;
+        let push = self.prepare_push(sender, tenant, series, idle).await?;
         Ok(self.store_push(push).await)
     }
 
     /// Checks the limits of a request, and prepares each profile.
     pub(crate) async fn prepare_push(
         &self,
+        sender: &Limits,
         tenant: &TenantId,
         series: Vec<IncomingSeries>,
         idle: Vec<IncomingSeries>,
@@ -103,7 +105,7 @@ impl Distributor {
         }
         self.check_stored_bytes(tenant, &limits, &jobs)?;
         let labels = Vec::from_iter(jobs.iter().map(|job| Arc::clone(&job.labels)));
-        let mut request = Request::new(tenant.clone(), &limits, PushRules::new(&limits, &self.default_rules));
+        let mut request = Request::new(tenant.clone(), sender, &limits, &self.default_rules);
         request.recording_span = recording_span;
         // The rate limit admits or refuses a request as a whole, before all its profiles are decompressed. So it needs an estimate of the
         // request's size. A request with a single profile needs no estimate, because its exact size is known before the check.

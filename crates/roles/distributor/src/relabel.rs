@@ -1,4 +1,4 @@
-//! The relabelling rules of a push: the default rules and the tenant's own (docs/compatibility/ingest.md#relabelling).
+//! The relabelling rules of a push: the default rules, the sender's and the tenant's own (docs/compatibility/ingest.md#relabelling).
 
 use flamelake_config::{BuiltInRelabelRulesPosition, Limits};
 use flamelake_model::label_name;
@@ -11,19 +11,29 @@ const NAME_REPLACED: &str = "__name_replaced__";
 pub(crate) struct PushRules {
     /// The rules for series labels, in the order in which they run.
     series: Vec<RelabelRules>,
-    sample_types: RelabelRules,
+    sample_types: Vec<RelabelRules>,
 }
 
 impl PushRules {
-    /// Combines the tenant's rules with `default`, which is the result of [`default_rules`].
-    pub(crate) fn new(limits: &Limits, default: &RelabelRules) -> Self {
-        let own = limits.ingestion_relabeling_rules.clone();
-        let series = match limits.ingestion_relabeling_default_rules_position {
-            BuiltInRelabelRulesPosition::First => vec![default.clone(), own],
-            BuiltInRelabelRulesPosition::Last => vec![own, default.clone()],
-            BuiltInRelabelRulesPosition::Disabled => vec![own],
+    /// Combines the rules of the sender and of the tenant with `default`, which is the result of [`default_rules`]. The sender is another
+    /// tenant if a label has chosen this one.
+    pub(crate) fn new(sender: &Limits, tenant: &Limits, default: &RelabelRules) -> Self {
+        let mut series = chain(&sender.ingestion_relabeling_rules, &tenant.ingestion_relabeling_rules);
+        let position = match sender.ingestion_relabeling_default_rules_position {
+            BuiltInRelabelRulesPosition::First => tenant.ingestion_relabeling_default_rules_position,
+            chosen => chosen,
         };
-        Self { series, sample_types: limits.sample_type_relabeling_rules.clone() }
+        match position {
+            BuiltInRelabelRulesPosition::First => series.insert(0, default.clone()),
+            BuiltInRelabelRulesPosition::Last => series.push(default.clone()),
+            BuiltInRelabelRulesPosition::Disabled => {}
+        }
+        Self { series, sample_types: chain(&sender.sample_type_relabeling_rules, &tenant.sample_type_relabeling_rules) }
+    }
+
+    /// Relabels the labels that were sent around a profile. Returns `false` if they are enough for a rule to drop it.
+    pub(crate) fn relabel_outer(&self, labels: &mut Vec<(String, String)>) -> bool {
+        self.series.iter().all(|rules| rules.apply_to_incomplete(labels) == RelabelOutcome::Kept)
     }
 
     /// Relabels a series. Returns `false` if a rule drops it.
@@ -42,8 +52,15 @@ impl PushRules {
         labels.retain(|(name, _)| name != label_name::SAMPLE_TYPE && name != label_name::SAMPLE_UNIT);
         labels.push((label_name::SAMPLE_TYPE.to_owned(), kind.to_owned()));
         labels.push((label_name::SAMPLE_UNIT.to_owned(), unit.to_owned()));
-        self.sample_types.apply(&mut labels) == RelabelOutcome::Kept
+        self.sample_types.iter().all(|rules| rules.apply(&mut labels) == RelabelOutcome::Kept)
     }
+}
+
+/// Lists the sender's rules before the tenant's. Both may have them from the server's defaults, so equal lists run only once.
+fn chain(sender: &RelabelRules, tenant: &RelabelRules) -> Vec<RelabelRules> {
+    let mut lists = Vec::from_iter([sender, tenant].into_iter().filter(|rules| !rules.is_empty()).cloned());
+    lists.dedup();
+    lists
 }
 
 /// The rules that every tenant has by default. `godeltaprof_X` is renamed to `X` and marked as already being a delta. A series with
@@ -86,7 +103,7 @@ mod tests {
             ingestion_relabeling_default_rules_position: position,
             ..Limits::default()
         };
-        PushRules::new(&limits, &default_rules().unwrap())
+        PushRules::new(&limits, &limits, &default_rules().unwrap())
     }
 
     fn check(rules: &PushRules, before: &str, after: &str) {
@@ -125,11 +142,22 @@ mod tests {
     }
 
     #[test]
+    fn the_rules_of_the_sender_run_first_and_once() {
+        let append = |text: &str| {
+            let rule = format!("[{{source_labels: [a], target_label: a, replacement: '$1-{text}'}}]");
+            Limits { ingestion_relabeling_rules: RelabelRules::from_text(&rule).unwrap(), ..Limits::default() }
+        };
+        let none = RelabelRules::default();
+        check(&PushRules::new(&append("sender"), &append("team"), &none), "a=x", "a=x-sender-team");
+        check(&PushRules::new(&append("all"), &append("all"), &none), "a=x", "a=x-all");
+    }
+
+    #[test]
     fn types_of_values_are_kept_or_dropped() {
         let text = "[{action: drop, source_labels: [service_name, __type__], regex: 'a;alloc_.*'}]";
         let limits =
             Limits { sample_type_relabeling_rules: RelabelRules::from_text(text).unwrap(), ..Limits::default() };
-        let rules = PushRules::new(&limits, &RelabelRules::default());
+        let rules = PushRules::new(&limits, &limits, &RelabelRules::default());
         assert!(!rules.keeps_type(&labels("service_name=a"), "alloc_space", "bytes"));
         assert!(rules.keeps_type(&labels("service_name=a"), "inuse_space", "bytes"));
         assert!(rules.keeps_type(&labels("service_name=b"), "alloc_space", "bytes"));

@@ -7,6 +7,7 @@ use std::time::Duration;
 use flamelake_config::Limits;
 use flamelake_formats::ProfileContent;
 use flamelake_model::TenantId;
+use flamelake_model::relabel::RelabelRules;
 
 use crate::error::{DiscardReason, PushError};
 use crate::labels;
@@ -71,14 +72,17 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    pub(crate) fn new(tenant: TenantId, limits: &Limits, rules: PushRules) -> Self {
+    /// `limits` are those of `tenant`. Of the limits of the `sender`, only the rules that leave data out apply.
+    pub(crate) fn new(tenant: TenantId, sender: &Limits, limits: &Limits, default_rules: &RelabelRules) -> Self {
+        let mut push_limits = PushLimits::from(limits);
+        push_limits.drops_thread_labels |= sender.drop_thread_labels;
         let profiles = AtomicU64::new(0);
         let bytes = AtomicU64::new(0);
         Self {
             tenant,
-            limits: PushLimits::from(limits),
-            rules,
-            usage: UsageRules::new(limits),
+            limits: push_limits,
+            rules: PushRules::new(sender, limits, default_rules),
+            usage: UsageRules::new(limits).with_sender(sender),
             recording_span: Duration::ZERO,
             rate_bytes: None,
             rate_decision: OnceLock::new(),

@@ -1,19 +1,23 @@
 //! Splits a request among tenants by the label that the sender's limit `tenant_from_label` names (docs/design/teams.md).
 //!
-//! Each part is then an ordinary push of its tenant. Only the labels of a series count, and never those inside a profile.
+//! The sender's relabelling rules run first, on a copy of the labels of each series. Labels inside a profile never count. Each part is then
+//! a push of its tenant, in which the sender's rules run before the tenant's own.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::sync::Arc;
 
 use flamelake_config::Limits;
-use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
 use flamelake_rpc::{PushPermit, RpcError, TenantRemovalDetector};
 use futures::future::join_all;
 
 use crate::declarations::report_cumulative;
 use crate::error::{DiscardReason, PushError};
+use crate::labels::{self, LabelPairs};
 use crate::push::PreparedPush;
 use crate::refusals::{DiscardReport, service_name};
+use crate::relabel::PushRules;
 use crate::report::PushReport;
 use crate::{Distributor, IncomingSeries};
 
@@ -36,6 +40,8 @@ pub(crate) struct Recipient {
 /// A request whose series are assigned to their tenants.
 #[derive(Debug)]
 pub(crate) struct SplitRequest {
+    /// The limits of the sender. The same version of its rules chooses the tenants and relabels the profiles.
+    sender: Arc<Limits>,
     parts: Vec<(Recipient, Part)>,
     /// The failures so far. `None` if no series has the label, so that the only part is the request as it was sent.
     report: Option<PushReport>,
@@ -65,6 +71,18 @@ impl Part {
 }
 
 impl SplitRequest {
+    /// A request that goes to `tenant` as a whole. The caller watches for the erasure of that tenant.
+    pub(crate) fn whole(
+        sender: Arc<Limits>,
+        tenant: &TenantId,
+        series: Vec<IncomingSeries>,
+        idle: Vec<IncomingSeries>,
+    ) -> Self {
+        let recipient = Recipient { tenant: tenant.clone(), lives: TenantRemovalDetector::default() };
+        let whole = Part { series, positions: Vec::new(), idle };
+        Self { sender, parts: vec![(recipient, whole)], report: None }
+    }
+
     /// All series of all parts, including the idle ones.
     pub(crate) fn series_mut(&mut self) -> impl Iterator<Item = &mut IncomingSeries> {
         self.parts.iter_mut().flat_map(|(_, part)| part.series.iter_mut().chain(&mut part.idle))
@@ -72,6 +90,12 @@ impl SplitRequest {
 }
 
 impl Sender<'_> {
+    fn record_refusal(self, error: &PushError) {
+        if let (Some(permit), PushError::Rejected { message, .. }) = (self.permit, error) {
+            permit.record_refusal(self.tenant, message);
+        }
+    }
+
     fn to_recipient(self) -> Recipient {
         Recipient { tenant: self.tenant.clone(), lives: TenantRemovalDetector::default() }
     }
@@ -86,15 +110,20 @@ impl Distributor {
         idle: Vec<IncomingSeries>,
     ) -> SplitRequest {
         let limits = self.limits.for_tenant(sender.tenant);
-        let label = limits.tenant_from_label.as_str();
-        let has_label = |one: &IncomingSeries| !one.profiles.is_empty() && !list_values(one, label).is_empty();
-        if sender.permit.is_none() || label.is_empty() || !series.iter().chain(&idle).any(has_label) {
-            let whole = Part { series, positions: Vec::new(), idle };
-            return SplitRequest { parts: vec![(sender.to_recipient(), whole)], report: None };
+        let Some(label) = self.find_choosing_label(sender, &limits) else {
+            return SplitRequest::whole(limits, sender.tenant, series, idle);
+        };
+        let has_label = |one: &IncomingSeries| !one.profiles.is_empty() && !label.list_values(&one.labels).is_empty();
+        if !series.iter().chain(&idle).any(has_label) {
+            return SplitRequest::whole(limits, sender.tenant, series, idle);
         }
-        let groups = group_by_label(series, idle, label);
+        let groups = group_by_label(series, idle, &label);
         let choices = Vec::from_iter(groups.keys().map(|values| choose_tenant(sender, &limits, values)));
         let choices = join_all(choices).await;
+        // One entry per request is enough to find the agent, and many namespaces then cannot displace other senders from the list.
+        if let Some(error) = choices.iter().find_map(|choice| choice.as_ref().err()) {
+            sender.record_refusal(error);
+        }
         let mut parts = Vec::new();
         let mut report = PushReport::default();
         for (part, choice) in groups.into_values().zip(choices) {
@@ -103,7 +132,16 @@ impl Distributor {
                 Err(error) => self.refuse_part(sender.tenant, &part, error, &mut report),
             }
         }
-        SplitRequest { parts, report: Some(report) }
+        SplitRequest { sender: limits, parts, report: Some(report) }
+    }
+
+    /// Returns `None` if the sender's requests are not split. `limits` are the sender's.
+    fn find_choosing_label(&self, sender: Sender<'_>, limits: &Limits) -> Option<ChoosingLabel> {
+        let is_split = sender.permit.is_some() && !limits.tenant_from_label.is_empty();
+        is_split.then(|| ChoosingLabel {
+            name: limits.tenant_from_label.clone(),
+            rules: PushRules::new(limits, limits, &self.default_rules),
+        })
     }
 
     /// Chooses the tenant of a request that has one set of labels, before its body is read. `labels` are those of its parameter `name`.
@@ -114,9 +152,12 @@ impl Distributor {
         labels: &BTreeMap<String, String>,
     ) -> Result<Recipient, StatusError> {
         let limits = self.limits.for_tenant(sender.tenant);
-        let value = labels.get(&limits.tenant_from_label).filter(|value| !value.is_empty());
-        let value = value.filter(|_| !limits.tenant_from_label.is_empty());
-        choose_tenant(sender, &limits, value.map_or(&[], std::slice::from_ref)).await.map_err(|error| {
+        let Some(label) = self.find_choosing_label(sender, &limits) else { return Ok(sender.to_recipient()) };
+        let mut labels = labels.clone();
+        labels.insert(label_name::SERVICE_NAME.to_owned(), service.to_owned());
+        let values = label.list_values(&Vec::from_iter(labels));
+        choose_tenant(sender, &limits, &values).await.map_err(|error| {
+            sender.record_refusal(&error);
             self.record_refused_tenant(sender.tenant, &error, service, 1, 0);
             StatusError::from_error_with_code(&error)
         })
@@ -149,12 +190,13 @@ impl Distributor {
 
     /// Stores all parts. Every part is prepared before any is sent, so that they share one write to the ingester's log.
     pub(crate) async fn push_parts(&self, request: SplitRequest) -> Result<PushReport, RpcError> {
-        let SplitRequest { mut parts, report } = request;
+        let SplitRequest { sender, mut parts, report } = request;
         let Some(mut report) = report else {
             let (recipient, whole) = parts.swap_remove(0);
-            return self.push_decoded(&recipient.tenant, whole.series, whole.idle).await;
+            return self.push_decoded(&sender, &recipient.tenant, whole.series, whole.idle).await;
         };
-        let preparing = Vec::from_iter(parts.into_iter().map(|(recipient, part)| self.prepare_part(recipient, part)));
+        let preparing =
+            Vec::from_iter(parts.into_iter().map(|(recipient, part)| self.prepare_part(&sender, recipient, part)));
         let prepared = join_all(preparing).await;
         let storing = Vec::from_iter(prepared.into_iter().map(|(part, push)| self.store_part(part, push)));
         for (PendingPart { recipient, positions, profiles }, outcome) in join_all(storing).await {
@@ -169,11 +211,16 @@ impl Distributor {
         Ok(report)
     }
 
-    async fn prepare_part(&self, recipient: Recipient, part: Part) -> (PendingPart, Result<PreparedPush, PushError>) {
+    async fn prepare_part(
+        &self,
+        sender: &Limits,
+        recipient: Recipient,
+        part: Part,
+    ) -> (PendingPart, Result<PreparedPush, PushError>) {
         let profiles = part.count_profiles();
         let Part { series, positions, idle } = part;
         let push = {
-            let work = pin!(self.prepare_push(&recipient.tenant, series, idle));
+            let work = pin!(self.prepare_push(sender, &recipient.tenant, series, idle));
             recipient.lives.run_while_tenants_exist(work).await
         };
         let push = match push {
@@ -201,24 +248,37 @@ impl Distributor {
     }
 }
 
-/// Returns the different values that a series has for `label`. As for any label, an empty value removes it.
-fn list_values(series: &IncomingSeries, label: &str) -> Vec<String> {
-    let mut values =
-        Vec::from_iter(series.labels.iter().filter(|(name, _)| name == label).map(|(_, value)| value.clone()));
-    values.sort_unstable();
-    values.dedup();
-    if values.iter().any(String::is_empty) { Vec::new() } else { values }
+/// The label that chooses the tenant, and the sender's rules, which may set it.
+struct ChoosingLabel {
+    name: String,
+    rules: PushRules,
 }
 
-fn group_by_label(series: Vec<IncomingSeries>, idle: Vec<IncomingSeries>, label: &str) -> BTreeMap<Vec<String>, Part> {
+impl ChoosingLabel {
+    /// Returns the different values that the label has after the rules. A series that they drop has none, so it creates no tenant. It
+    /// stays with the sender, where the same rules drop and count it.
+    fn list_values(&self, sent: &LabelPairs) -> Vec<String> {
+        let mut labels = labels::normalise(sent.clone(), 0);
+        if !self.rules.relabel_outer(&mut labels) {
+            return Vec::new();
+        }
+        labels.into_iter().filter(|(name, _)| *name == self.name).map(|(_, value)| value).collect()
+    }
+}
+
+fn group_by_label(
+    series: Vec<IncomingSeries>,
+    idle: Vec<IncomingSeries>,
+    label: &ChoosingLabel,
+) -> BTreeMap<Vec<String>, Part> {
     let mut groups = BTreeMap::<_, Part>::new();
     for (position, one) in series.into_iter().enumerate().filter(|(_, one)| !one.profiles.is_empty()) {
-        let part = groups.entry(list_values(&one, label)).or_default();
+        let part = groups.entry(label.list_values(&one.labels)).or_default();
         part.series.push(one);
         part.positions.push(position);
     }
     for one in idle {
-        groups.entry(list_values(&one, label)).or_default().idle.push(one);
+        groups.entry(label.list_values(&one.labels)).or_default().idle.push(one);
     }
     groups
 }

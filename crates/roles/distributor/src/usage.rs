@@ -14,6 +14,8 @@ use crate::labels;
 pub(crate) struct UsageRules {
     groups: UsageGroups,
     sampling: UsageGroupSamplingRules,
+    /// The rules of the sender, if it samples and has other rules than the tenant.
+    of_sender: Option<Box<Self>>,
 }
 
 /// What sampling does with a profile.
@@ -32,7 +34,18 @@ pub(crate) enum SamplingDecision {
 
 impl UsageRules {
     pub(crate) fn new(limits: &Limits) -> Self {
-        Self { groups: limits.distributor_usage_groups.clone(), sampling: limits.distributor_sampling.clone() }
+        Self {
+            groups: limits.distributor_usage_groups.clone(),
+            sampling: limits.distributor_sampling.clone(),
+            of_sender: None,
+        }
+    }
+
+    /// Adds the sampling rules of the tenant that has sent the push.
+    pub(crate) fn with_sender(self, sender: &Limits) -> Self {
+        let is_same = sender.distributor_sampling == self.sampling && sender.distributor_usage_groups == self.groups;
+        let adds_rules = !sender.distributor_sampling.is_empty() && !is_same;
+        Self { of_sender: adds_rules.then(|| Box::new(Self::new(sender))), ..self }
     }
 
     /// The usage groups that match the labels, or `None` if the tenant has no groups.
@@ -42,12 +55,24 @@ impl UsageRules {
 
     /// The content hash that [`decide`](Self::decide) needs. Without sampling rules it returns 0, which saves a pass over the bytes.
     pub(crate) fn hash(&self, content: &ProfileContent) -> u128 {
-        if self.sampling.is_empty() { 0 } else { content.hash() }
+        if self.sampling.is_empty() && self.of_sender.is_none() { 0 } else { content.hash() }
+    }
+
+    fn kept_share(&self, groups: &[UsageGroup]) -> f64 {
+        self.sampling.applicable_rule(groups).map_or(1.0, |rule| rule.probability)
     }
 
     /// Decides whether sampling keeps a profile. It uses a hash of content and labels instead of a random number, so that a retried push
     /// gets the same decision.
+    ///
+    /// If both the sender and the tenant have a rule for the profile, the one that keeps less applies.
     pub(crate) fn decide(&self, groups: &[UsageGroup], labels: &[(String, String)], content: u128) -> SamplingDecision {
+        if let Some(sender) = &self.of_sender {
+            let senders_groups = sender.groups(labels).unwrap_or_default();
+            if sender.kept_share(&senders_groups) < self.kept_share(groups) {
+                return sender.decide(&senders_groups, labels, content);
+            }
+        }
         let Some(ApplicableSamplingRule { group, probability }) =
             self.sampling.applicable_rule(groups).filter(|rule| rule.probability < 1.0)
         else {

@@ -13,7 +13,7 @@ use flamelake_model::merge::ResultSizeLimits;
 use flamelake_model::query::{PartialAnswer, Query};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::query_memory::MemoryReservation;
+use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Either, select, try_join_all};
 use tracing::Instrument as _;
@@ -31,7 +31,7 @@ use crate::tenant_label::{CorrectionsByTenant, TenantQuery};
 /// The maximum number of times that a query is planned again.
 const REPLANS_MAX: usize = 3;
 /// The maximum number of tenants of one request that are queried concurrently.
-const TENANTS_CONCURRENT_MAX: usize = 8;
+const TENANTS_CONCURRENT_MAX: usize = 32;
 
 /// Why a query is planned again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -84,20 +84,17 @@ impl FanOut {
         corrections: &CorrectionsByTenant,
         allowance: &Allowance,
     ) -> Result<PartialAnswer, StatusError> {
-        let tenants = &request.tenants;
-        let mut parts = Vec::with_capacity(tenants.len());
+        let Allowance { tenants, memory } = allowance;
+        let mut parts = Vec::new();
         for batch in tenants.chunks(TENANTS_CONCURRENT_MAX) {
-            let queries = batch.iter().filter_map(|tenant| TenantQuery::new(tenant, query, tenants.len() > 1));
+            let queries = batch.iter().filter_map(|tenant| TenantQuery::new(tenant, query, request.shows_tenant));
             let queries = Vec::from_iter(queries.map(|own| own.correct_own_code(corrections)));
-            parts.extend(
-                gather(
-                    Vec::from_iter(queries.iter().map(|own| self.query_labelled(request, own, allowance))),
-                    &allowance.memory,
-                )
-                .await?,
-            );
+            // The futures of a tenant's query are boxed, because copying them takes a quarter of the time for a small tenant.
+            let calls = Vec::from_iter(queries.iter().map(|own| Box::pin(self.query_labelled(request, own, memory))));
+            // Adding a part takes time for the whole result so far, so each batch is merged first.
+            parts.push(merge(query, gather(calls, memory).await?, memory).await?);
         }
-        let answer = merge(query, parts, &allowance.memory).instrument(span!("merge", tenants = tenants.len())).await?;
+        let answer = merge(query, parts, memory).instrument(span!("merge", tenants = tenants.len())).await?;
         // Most size limits are checked during the merge. The rest can only be checked on the final result.
         let limits = ResultSizeLimits::for_memory_limit(flamelake_runtime::memory::memory_limit_bytes());
         answer.result.check_size(&limits, true)?;
@@ -114,9 +111,13 @@ impl FanOut {
         &self,
         request: &RequestState,
         own: &TenantQuery<'_>,
-        allowance: &Allowance,
+        memory: &QueryMemoryAccount,
     ) -> Result<PartialAnswer, StatusError> {
-        let mut answer = self.query_tenant(&request.view, own.tenant, &own.query, allowance).await?;
+        let name_tenant = |error: StatusError| match request.shows_tenant {
+            true => StatusError::new(error.code, format!("tenant {}: {}", own.tenant, error.message)),
+            false => error,
+        };
+        let mut answer = self.query_tenant(&request.view, own, memory).await.map_err(name_tenant)?;
         own.add_tenant_label(&mut answer.result);
         if let Some(meter) = &request.meter {
             meter.count_rows(own.tenant, &own.query, &answer.stats);
@@ -128,10 +129,10 @@ impl FanOut {
     async fn query_tenant(
         &self,
         view: &RequestView,
-        tenant: &TenantId,
-        query: &Query,
-        allowance: &Allowance,
+        own: &TenantQuery<'_>,
+        memory: &QueryMemoryAccount,
     ) -> Result<PartialAnswer, StatusError> {
+        let tenant = own.tenant;
         let mut replans = 0;
         // The catalog version at which an earlier attempt of this query found a block's file missing. `None` if that has not happened.
         let mut missed = None;
@@ -149,8 +150,8 @@ impl FanOut {
             // If a block's file was missing and the catalog has not changed since, the block was not merged or deleted. Treat it as
             // damaged.
             let plan = |state: &CatalogState| {
-                let plan = Plan::new(tenant, state, query, missed == Some(state.version), &allowance.memory);
-                plan.complete(&*self.catalog, allowance.samples_max).boxed()
+                let plan = Plan::new(tenant, state, &own.query, missed == Some(state.version), memory);
+                plan.complete(&*self.catalog, own.samples_max).boxed()
             };
             let (state, answer) = self.query_newest_version(view, tenant, epoch, &ingesters, plan).await?;
             let (cause, message) = match answer {
@@ -214,7 +215,7 @@ impl FanOut {
     ) -> Result<(Arc<CatalogState>, Result<PartialAnswer, StatusError>), StatusError> {
         let newest = pin!(view.load(&*self.catalog, tenant, ring_epoch).instrument(span!("plan", %tenant)));
         let newest = if let Some(known) = self.catalog.cached_state(tenant) {
-            let early = pin!(self.run_plan(view, ingesters, plan(&known)));
+            let early = Box::pin(self.run_plan(view, ingesters, plan(&known)));
             let (newest, early) = match select(newest, early).await {
                 Either::Left((newest, early)) => (newest?, Either::Left(early)),
                 Either::Right((answer, newest)) => (newest.await?, Either::Right(answer)),
@@ -232,7 +233,7 @@ impl FanOut {
         } else {
             newest.await?
         };
-        let answer = self.run_plan(view, ingesters, plan(&newest)).await;
+        let answer = Box::pin(self.run_plan(view, ingesters, plan(&newest))).await;
         Ok((newest, answer))
     }
 
@@ -258,13 +259,13 @@ impl FanOut {
         ingesters: &AllIngesters,
         plan: &Plan,
     ) -> Result<Vec<(PartialAnswer, MemoryReservation)>, StatusError> {
-        let call = ingesters.query(&plan.ingesters, &plan.marked, view).instrument(span!("ask ingesters"));
+        let call = Box::pin(ingesters.query(&plan.ingesters, &plan.marked, view)).instrument(span!("ask ingesters"));
         let (mut answer, charge) = await_and_charge(call, &plan.ingesters.memory).await?;
         let answered = std::mem::take(&mut answer.stats.answered_blocks);
         self.metrics.blocks_from_ingesters.inc_by(answered.len() as u64);
         let mut parts = vec![(answer, charge)];
         if let Some(request) = plan.request_declined_blocks(&answered) {
-            parts.push(self.query_gateways(request).await?);
+            parts.push(Box::pin(self.query_gateways(request)).await?);
         }
         Ok(parts)
     }

@@ -56,8 +56,8 @@ impl AllIngesters {
                 let own = (self.members.len() > 1).then(|| request_for_ingester(&member.name, request));
                 let request = own.as_ref().unwrap_or(request);
                 let answer = match &self.failover {
-                    Some(failover) => failover.query(member, request).await,
-                    None => query_with_retry(member, request).await,
+                    Some(failover) => Box::pin(failover.query(member, request)).await,
+                    None => Box::pin(query_with_retry(member, request)).await,
                 };
                 if let Ok(answer) = &answer {
                     view.record_head_start(&member.name, request, &answer.stats);

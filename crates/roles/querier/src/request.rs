@@ -1,5 +1,6 @@
 //! What all queries of one request share.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
@@ -8,12 +9,14 @@ use crate::metering::RequestMeter;
 use crate::request_view::RequestView;
 
 /// The state of a request in the querier.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct RequestState {
-    pub(crate) tenants: Vec<TenantId>,
+    pub(crate) tenants: Arc<[TenantId]>,
+    /// Whether results and errors say which tenant they are of.
+    pub(crate) shows_tenant: bool,
     /// A time on the monotonic clock. `None` if `querier.timeout` is 0.
     pub(crate) deadline: Option<Duration>,
-    pub(crate) view: RequestView,
+    pub(crate) view: Arc<RequestView>,
     /// `None` for a request of the server itself.
-    pub(crate) meter: Option<RequestMeter>,
+    pub(crate) meter: Option<Arc<RequestMeter>>,
 }

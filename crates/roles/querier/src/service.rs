@@ -33,7 +33,6 @@ use crate::metering::RequestMeter;
 use crate::metrics::Metrics;
 use crate::plan::Catalog;
 use crate::request::RequestState;
-use crate::request_view::RequestView;
 use crate::silence::is_silent;
 use crate::trie_cache::TrieCache;
 
@@ -146,11 +145,12 @@ impl Querier {
 impl QueryExecutor for Querier {
     fn begin_request(&self, tenants: &[TenantId], origin: RequestOrigin) -> Arc<dyn QuerierRequest> {
         let Shared { config, clock, meter, .. } = &*self.shared;
-        let meter = || RequestMeter { usage: Arc::clone(meter), began_ms: clock.unix_nanos() / 1_000_000 };
+        let meter = || Arc::new(RequestMeter::new(Arc::clone(meter), clock.unix_nanos() / 1_000_000));
         let state = RequestState {
-            tenants: tenants.to_vec(),
+            tenants: tenants.into(),
+            shows_tenant: tenants.len() > 1,
             deadline: (!config.timeout.is_zero()).then(|| clock.monotonic().saturating_add(config.timeout)),
-            view: RequestView::default(),
+            view: Arc::default(),
             meter: (origin == RequestOrigin::Client).then(meter),
         };
         Arc::new(RunningRequest { querier: self.clone(), state })

@@ -1,10 +1,10 @@
-//! Implements the label `__tenant_id__`, which is not stored in any row. The querier applies matchers on it to choose the tenants to query,
-//! and adds the label to their answers.
+//! Turns a query into that of one tenant. No row stores the label `__tenant_id__`, so it is taken out of the query, and added to the answer.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use flamelake_api::roles::TenantAllowance;
 use flamelake_model::TenantId;
 use flamelake_model::label_name::TENANT_ID;
 use flamelake_model::process::tenant_fingerprint;
@@ -20,22 +20,31 @@ pub(crate) type CorrectionsByTenant = BTreeMap<TenantId, BTreeMap<String, StackF
 pub(crate) struct TenantQuery<'a> {
     pub(crate) tenant: &'a TenantId,
     pub(crate) query: Cow<'a, Query>,
+    /// See [`TenantAllowance::samples_max`].
+    pub(crate) samples_max: u64,
     asked: &'a Query,
-    /// Whether the request is for more than one tenant. If so, results that list labels include `__tenant_id__` even if the request does
+    /// Whether the request may be for more than one tenant. If so, results that list labels include `__tenant_id__` even if the request does
     /// not ask for it.
     has_neighbours: bool,
 }
 
 impl<'a> TenantQuery<'a> {
-    /// Returns `None` if the selector excludes the tenant.
-    pub(crate) fn new(tenant: &'a TenantId, asked: &'a Query, has_neighbours: bool) -> Option<Self> {
+    /// Returns `None` if the whole range is older than the tenant allows.
+    pub(crate) fn new(allowance: &'a TenantAllowance, asked: &'a Query, has_neighbours: bool) -> Option<Self> {
         let selector = &asked.selection.selector;
-        let mut query = Cow::Borrowed(asked);
+        let tenant = &allowance.tenant;
+        let mut query = match allowance.oldest {
+            Some(oldest) => Cow::Owned(asked.without_profiles_before(oldest)?),
+            None => Cow::Borrowed(asked),
+        };
         if selector.matchers().iter().any(|matcher| matcher.name() == TENANT_ID) {
             let others = selector.matchers().iter().filter(|matcher| matcher.name() != TENANT_ID);
             query.to_mut().selection.selector = Selector::from_matchers(others.cloned().collect());
         }
-        if has_neighbours && let Some(filter) = &mut query.to_mut().filter.processes {
+        if has_neighbours
+            && asked.filter.processes.is_some()
+            && let Some(filter) = &mut query.to_mut().filter.processes
+        {
             let ranges = &mut Arc::make_mut(filter).ranges;
             *ranges = std::mem::take(ranges)
                 .into_iter()
@@ -53,14 +62,10 @@ impl<'a> TenantQuery<'a> {
         if let Kind::LabelSets(sets) = &asked.kind
             && sets.names.iter().any(|name| name == TENANT_ID)
         {
-            query.to_mut().kind = kind::LabelSets { names: [&sets.names[..], &[service()]].concat() }.into();
+            let stored = sets.names.iter().filter(|name| *name != TENANT_ID).cloned();
+            query.to_mut().kind = kind::LabelSets { names: stored.chain([service()]).collect() }.into();
         }
-        selector.may_match_series_with_label(TENANT_ID, tenant.as_str()).then_some(Self {
-            tenant,
-            query,
-            asked,
-            has_neighbours,
-        })
+        Some(Self { tenant, query, samples_max: allowance.samples_max, asked, has_neighbours })
     }
 
     /// Adds to the query's stack filter the rules with which the tenant declares functions to be its own code or libraries.

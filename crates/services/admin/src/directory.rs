@@ -393,6 +393,10 @@ impl TenantAndTokenDirectory for TenantDirectory {
         record.map_or(Some(0), |record| (record.state < TenantState::Erasing).then_some(record.life))
     }
 
+    fn current_version(&self) -> Option<u64> {
+        self.version()
+    }
+
     fn record_request(&self, visit: AccessAttempt<'_>) {
         let state = self.state.read();
         let token = state.find_by_hash(visit.sha256).map(|(_, token)| token);

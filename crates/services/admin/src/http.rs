@@ -7,7 +7,7 @@ use axum::extract::{DefaultBodyLimit, Path, Query, State};
 use axum::routing::{get, post, put};
 use axum::{Extension, Json, Router};
 use flamelake_config::parse_duration;
-use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_model::{ErrorCode, NamePattern, StatusError, TenantId, TenantSelector};
 use flamelake_rpc::{AdminCaller, HttpError, ManageableTenants, TenancyMode};
 use flamelake_wire::admin::{
     AccessDenialReport, AccessTokenDetails, AdminAuditEntry, AdminChangeList, AdminQueryParameters,
@@ -25,7 +25,7 @@ use crate::members::MemberRequest;
 use crate::service::AdminService;
 use crate::tenants::PutMode;
 use crate::tokens::Caller;
-use crate::usage::{Grouping, Month, ReportAudience};
+use crate::usage::{Grouping, Month, ReportAudience, ReportedTenants, add_up_tenants};
 
 const BODY_BYTES_MAX: usize = 256 << 10;
 const CHANGES_PER_PAGE: u64 = 50;
@@ -65,7 +65,8 @@ impl AdminService {
                               headers: HeaderMap,
                               Query(params): Query<AdminQueryParameters>|
                     -> Answer<UsageReport> {
-            report(&admin, tenancy.tenants(&headers)?.iter().map(Some).collect(), ReportAudience::Tenant, &params).await
+            let tenants = tenancy.tenants(&headers)?;
+            report(&admin, ReportedTenants::Named(tenants.as_slice()), ReportAudience::Tenant, &params).await
         };
         Router::new().route("/api/v1/usage", get(own)).with_state(Arc::clone(self))
     }
@@ -178,19 +179,28 @@ async fn revoke_token(
 }
 
 async fn usage(State(admin): Service, Query(params): Query<AdminQueryParameters>) -> Answer<UsageReport> {
-    report(
-        &admin,
-        vec![params.tenant.as_deref().map(parse_tenant).transpose()?.as_ref()],
-        ReportAudience::Operator,
-        &params,
-    )
-    .await
+    let reader = ReportAudience::Operator;
+    let selector = params.tenant.as_deref().map(TenantSelector::parse).transpose();
+    match selector.map_err(|error| StatusError::invalid_argument(error.to_string()))? {
+        None => report(&admin, ReportedTenants::Matching(&NamePattern::any()), reader, &params).await,
+        Some(TenantSelector::Name(tenant)) => report(&admin, ReportedTenants::Named(&[tenant]), reader, &params).await,
+        Some(TenantSelector::Pattern(pattern)) => {
+            let Json(mut usage) = report(&admin, ReportedTenants::Matching(&pattern), reader, &params).await?;
+            if let Some(warning) = pattern.warn_of_regex().filter(|_| usage.rows.is_empty()) {
+                return Err(StatusError::invalid_argument(format!("the pattern matches no tenant: {warning}")).into());
+            }
+            if !params.by.to_ascii_lowercase().contains("tenant") {
+                usage.rows = add_up_tenants(&pattern, usage.rows);
+            }
+            Ok(Json(usage))
+        }
+    }
 }
 
-/// Builds the usage report of a month. An entry `None` in `tenants` selects all tenants.
+/// Builds the usage report of a month.
 async fn report(
     admin: &AdminService,
-    tenants: Vec<Option<&TenantId>>,
+    tenants: ReportedTenants<'_>,
     reader: ReportAudience,
     params: &AdminQueryParameters,
 ) -> Answer<UsageReport> {
@@ -206,11 +216,8 @@ async fn report(
         return Err(StatusError::invalid_argument("parameter `by` must be `day`, `service` or `day,service`").into());
     }
     let grouping = Grouping { by_day: by.contains("day"), by_service: by.contains("service") };
-    let mut rows = Vec::new();
-    for tenant in &tenants {
-        rows.extend(admin.report_usage(month, *tenant, reader, grouping).await?);
-    }
-    let limits = if let [Some(tenant)] = tenants[..] { Some(admin.show_limits(tenant)) } else { None };
+    let rows = admin.report_usage(month, tenants, reader, grouping).await?;
+    let limits = tenants.only().map(|tenant| admin.show_limits(tenant));
     Ok(Json(UsageReport { month: month.to_string(), rows, limits }))
 }
 

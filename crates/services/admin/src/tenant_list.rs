@@ -10,6 +10,8 @@ use async_trait::async_trait;
 use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
 use flamelake_auth::TenantList;
 use flamelake_model::{NamePattern, StatusError, TenantId, TenantLife};
+use flamelake_wire::admin::TenantState;
+use futures::future::join_all;
 
 use crate::changes::to_status;
 use crate::members::MemberRequest;
@@ -20,6 +22,8 @@ const EMPTY_AGE_MAX: Duration = Duration::from_secs(300);
 /// How long a push and a query wait for a refresh. After that, they use the older list.
 const PUSH_WAIT: Duration = Duration::from_secs(2);
 const QUERY_WAIT: Duration = Duration::from_secs(20);
+/// Maximum number of catalogs that are loaded concurrently.
+const CATALOGS_AT_ONCE: usize = 64;
 
 /// The tenants that have a folder, but no profiles.
 #[derive(Debug, Default)]
@@ -88,30 +92,57 @@ impl AdminService {
     }
 
     async fn refresh_tenant_list(&self, empty: &mut EmptyTenants) {
-        if empty.found_at.is_none_or(|at| self.monotonic().saturating_sub(at) >= EMPTY_AGE_MAX) {
-            // If they cannot be determined, no tenant counts as empty.
-            let found = self.find_empty_tenants().await.unwrap_or_default();
-            *empty = EmptyTenants { tenants: found, found_at: Some(self.monotonic()) };
-        }
         let request = MemberRequest::UnflushedTenants;
         let answers = self.deps.members.broadcast::<Vec<String>>(ClusterBroadcastTopic::Admin, &request).await;
         let have_all_answered = answers.iter().all(|answer| answer.result.is_ok());
         let names = answers.into_iter().flat_map(|answer| answer.result.unwrap_or_default());
-        let mut found = BTreeSet::from_iter(names.flat_map(|name| TenantId::parse(&name)));
-        empty.tenants.retain(|tenant| !found.contains(tenant));
+        let unflushed = BTreeSet::from_iter(names.flat_map(|name| TenantId::parse(&name)));
 
+        let mut found = unflushed.clone();
         let folders = self.deps.catalog.tenants().await.map_err(to_status);
         let is_listed = self.record_outcome("tenants", folders.map(|folders| found.extend(folders)));
+
+        let is_due = empty.found_at.is_none_or(|at| self.monotonic().saturating_sub(at) >= EMPTY_AGE_MAX);
+        if is_due && is_listed {
+            // If they cannot be determined, no tenant counts as empty.
+            let tenants = self.find_empty_tenants(&found - &unflushed).await.unwrap_or_default();
+            *empty = EmptyTenants { tenants, found_at: Some(self.monotonic()) };
+        }
+        empty.tenants.retain(|tenant| !unflushed.contains(tenant));
+
         let mut list = self.known_tenants.list.lock();
         list.has_folders |= is_listed;
         list.replace(found, is_listed && have_all_answered, &empty.tenants, self.monotonic());
     }
 
-    /// Returns the tenants without blocks. Compactors learn of a first block late, so tenants with recent pushes do not count.
-    async fn find_empty_tenants(&self) -> Result<BTreeSet<TenantId>, StatusError> {
+    /// Whether the tenant's catalog has been written to, and lists no blocks.
+    async fn has_empty_catalog(&self, tenant: &TenantId) -> bool {
+        // The objects of an erased tenant vanish on purpose, and loading its catalog would try to repair it.
+        if !self.deps.directory.state_of(tenant).is_ok_and(|state| state < TenantState::Erasing) {
+            return false;
+        }
+        let catalog = self.deps.catalog.load_without_periodic_listing(tenant).await;
+        catalog.is_ok_and(|catalog| catalog.version > 0 && catalog.blocks.is_empty())
+    }
+
+    /// Returns the candidates without blocks. Compactors learn of a first block late, so tenants with recent pushes do not count.
+    async fn find_empty_tenants(&self, candidates: BTreeSet<TenantId>) -> Result<BTreeSet<TenantId>, StatusError> {
         let sizes = self.read_stored_bytes(false).await;
-        let without_blocks = sizes.iter().filter(|(_, bytes)| **bytes == 0);
-        let mut empty = BTreeSet::from_iter(without_blocks.flat_map(|(name, _)| TenantId::parse(name)));
+        let mut empty = BTreeSet::new();
+        let mut unreported = Vec::new();
+        for tenant in candidates {
+            match sizes.get(tenant.as_str()) {
+                Some(0) => _ = empty.insert(tenant),
+                Some(_) => {}
+                None => unreported.push(tenant),
+            }
+        }
+        // A compactor that has just started has not visited all its tenants yet.
+        for some in unreported.chunks(CATALOGS_AT_ONCE) {
+            let are_empty = join_all(Vec::from_iter(some.iter().map(|tenant| self.has_empty_catalog(tenant)))).await;
+            empty
+                .extend(some.iter().zip(are_empty).filter(|(_, is_empty)| *is_empty).map(|(tenant, _)| tenant.clone()));
+        }
         if empty.is_empty() {
             return Ok(empty);
         }

@@ -12,6 +12,6 @@ mod report;
 mod restored;
 
 pub(crate) use self::meters::Meters;
-pub(crate) use self::report::{Grouping, ReportAudience};
+pub(crate) use self::report::{Grouping, ReportAudience, ReportedTenants, add_up_tenants};
 pub use self::restored::RestoreBillingExempter;
 pub(crate) use self::statement::Month;

@@ -12,7 +12,7 @@ use flamelake_wire::parameters::{FindingsApiParameters, parameters_from_pairs};
 use http::HeaderMap;
 
 use crate::answers::FindingFilter;
-use crate::joined::{join_findings, join_releases};
+use crate::joined::ListedTenants;
 use crate::service::FindingsService;
 
 const LIMIT_DEFAULT: usize = 100;
@@ -47,6 +47,10 @@ impl Request {
 
     fn tenant(&self) -> Result<&TenantId, StatusError> {
         self.tenants.require_single_tenant("a change of findings")
+    }
+
+    fn listed_tenants(&self) -> ListedTenants<'_> {
+        ListedTenants { names: self.tenants.as_slice(), are_shown: self.tenants.may_be_several() }
     }
 
     fn limit(&self) -> Result<usize, StatusError> {
@@ -109,12 +113,7 @@ async fn findings(
     query: RawQuery,
 ) -> Result<Json<FindingList>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
-    let mut lists = Vec::new();
-    for tenant in &request.tenants {
-        findings.advise_new_services(tenant, request.filter()?.service).await;
-        lists.push(findings.list_findings(tenant, request.filter()?).await?);
-    }
-    Ok(Json(join_findings(request.tenants.as_slice(), lists, request.limit()?)))
+    Ok(Json(findings.list_findings_of_all(request.listed_tenants(), request.filter()?).await?))
 }
 
 async fn refresh(
@@ -166,9 +165,5 @@ async fn releases(
     if version.is_some() {
         request.tenants.require_single_tenant("the verdict on a version")?;
     }
-    let mut lists = Vec::new();
-    for tenant in &request.tenants {
-        lists.push(findings.list_releases(tenant, service, version, request.limit()?).await?);
-    }
-    Ok(Json(join_releases(request.tenants.as_slice(), lists, request.limit()?)))
+    Ok(Json(findings.list_releases_of_all(request.listed_tenants(), service, version, request.limit()?).await?))
 }

@@ -2,6 +2,7 @@
 
 use flamelake_analysis::finding::{FindingList, FindingScanProgress, FindingState, FindingsOverview, ReleasesResponse};
 use flamelake_model::{StatusError, TenantId};
+use futures::future::try_join_all;
 
 use crate::answers::{FindingFilter, sort_by_urgency};
 use crate::service::FindingsService;
@@ -9,8 +10,48 @@ use crate::service::FindingsService;
 /// The number of findings and of releases in the overview of a service.
 const OVERVIEW_FINDINGS: usize = 20;
 const OVERVIEW_RELEASES: usize = 3;
+/// Maximum number of tenants whose documents are read concurrently.
+const TENANTS_AT_ONCE: usize = 16;
+
+/// The tenants of a list.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct ListedTenants<'a> {
+    /// Never empty.
+    pub(crate) names: &'a [TenantId],
+    /// Whether each entry says whose it is.
+    pub(crate) are_shown: bool,
+}
 
 impl FindingsService {
+    pub(crate) async fn list_findings_of_all(
+        &self,
+        tenants: ListedTenants<'_>,
+        filter: FindingFilter<'_>,
+    ) -> Result<FindingList, StatusError> {
+        self.advise_new_services(tenants.names, filter.service).await;
+        let mut lists = Vec::new();
+        for some in tenants.names.chunks(TENANTS_AT_ONCE) {
+            let reads = Vec::from_iter(some.iter().map(|tenant| self.list_findings(tenant, filter)));
+            lists.extend(try_join_all(reads).await?);
+        }
+        Ok(join_findings(tenants, lists, filter.limit))
+    }
+
+    pub(crate) async fn list_releases_of_all(
+        &self,
+        tenants: ListedTenants<'_>,
+        service: Option<&str>,
+        version: Option<&str>,
+        limit: usize,
+    ) -> Result<ReleasesResponse, StatusError> {
+        let mut lists = Vec::new();
+        for some in tenants.names.chunks(TENANTS_AT_ONCE) {
+            let reads = Vec::from_iter(some.iter().map(|tenant| self.list_releases(tenant, service, version, limit)));
+            lists.extend(try_join_all(reads).await?);
+        }
+        Ok(join_releases(tenants, lists, limit))
+    }
+
     /// Returns the open findings and the newest releases of a service, for its overview.
     pub async fn list_open_findings_and_newest_releases(
         &self,
@@ -23,24 +64,18 @@ impl FindingsService {
             service: Some(service),
             limit: OVERVIEW_FINDINGS,
         };
-        let mut findings = Vec::new();
-        let mut releases = Vec::new();
-        for tenant in tenants {
-            self.advise_new_services(tenant, Some(service)).await;
-            findings.push(self.list_findings(tenant, filter).await?);
-            releases.push(self.list_releases(tenant, Some(service), None, OVERVIEW_RELEASES).await?);
-        }
-        let mut releases = join_releases(tenants, releases, OVERVIEW_RELEASES).releases;
+        let tenants = ListedTenants { names: tenants, are_shown: tenants.len() > 1 };
+        let open_findings = self.list_findings_of_all(tenants, filter).await?.findings;
+        let mut releases = self.list_releases_of_all(tenants, Some(service), None, OVERVIEW_RELEASES).await?.releases;
         // Drop the entries that were not compared with a previous version, such as placeholders that explain why there
         // is no release.
         releases.retain(|release| !release.previous_version.is_empty());
-        let open_findings = join_findings(tenants, findings, OVERVIEW_FINDINGS).findings;
         Ok(FindingsOverview { open_findings, newest_releases: releases })
     }
 }
 
-pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, limit: usize) -> FindingList {
-    for (tenant, list) in tenants.iter().zip(&mut lists).filter(|_| tenants.len() > 1) {
+fn join_findings(tenants: ListedTenants<'_>, mut lists: Vec<FindingList>, limit: usize) -> FindingList {
+    for (tenant, list) in tenants.names.iter().zip(&mut lists).filter(|_| tenants.are_shown) {
         list.findings.iter_mut().for_each(|finding| finding.tenant = tenant.to_string());
     }
     let mut all = lists.remove(0);
@@ -62,27 +97,26 @@ pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, l
             leaks_ready_ms: all.checked.leaks_ready_ms.max(checked.leaks_ready_ms),
             summary: String::new(),
         };
-        all.checked.summary = all.checked.summarise();
         all.total += total;
         all.findings.extend(findings);
         if all.price_note != price_note {
             "Each cost assumes the prices of its tenant.".clone_into(&mut all.price_note);
         }
     }
+    all.checked.summary = all.checked.summarise();
     sort_by_urgency(&mut all.findings);
     all.findings.truncate(limit);
     all
 }
 
-pub(crate) fn join_releases(tenants: &[TenantId], mut lists: Vec<ReleasesResponse>, limit: usize) -> ReleasesResponse {
-    if lists.len() == 1 {
+fn join_releases(tenants: ListedTenants<'_>, mut lists: Vec<ReleasesResponse>, limit: usize) -> ReleasesResponse {
+    if !tenants.are_shown {
         return lists.remove(0);
     }
     let mut all = ReleasesResponse { total: lists.iter().map(|list| list.total).sum(), releases: Vec::new() };
-    for (tenant, list) in tenants.iter().zip(lists) {
+    for (tenant, list) in tenants.names.iter().zip(lists) {
         for mut release in list.releases {
-            release.tenant = tenant.to_string();
-            release.finding.iter_mut().for_each(|finding| finding.tenant = tenant.to_string());
+            release.set_tenant(tenant.as_str());
             all.releases.push(release);
         }
     }

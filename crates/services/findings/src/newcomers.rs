@@ -12,24 +12,38 @@ use crate::inspection::{ADVICE_EVERY_MS, Inspection, InspectionTrigger};
 use crate::reader::{is_watched, select_service};
 use crate::service::FindingsService;
 
-/// The maximum number of new services that one request checks, and the maximum time that it spends on them. The periodic check handles the
-/// remaining services.
+/// The maximum numbers of tenants and of new services that one request checks, and the maximum time that it spends on them. The periodic
+/// check handles the rest.
+const TENANTS_MAX: usize = 20;
 const SERVICES_MAX: usize = 20;
 const TIME_MAX: Duration = Duration::from_secs(2);
 
 impl FindingsService {
-    /// Checks services that are new to the tenant for known patterns of wasteful code, within a time limit. Errors are only logged, so that
+    /// Checks services that are new to a tenant for known patterns of wasteful code, within a time limit. Errors are only logged, so that
     /// the caller can still list the stored findings.
-    pub(crate) async fn advise_new_services(&self, tenant: &TenantId, only: Option<&str>) {
+    pub(crate) async fn advise_new_services(&self, tenants: &[TenantId], only: Option<&str>) {
+        let advise_all = async {
+            let mut services_left = SERVICES_MAX;
+            for tenant in tenants.iter().take(TENANTS_MAX) {
+                if let Err(error) = Box::pin(self.advise(tenant, only, &mut services_left)).await {
+                    debug!(%tenant, %error, "cannot check new services for known waste");
+                }
+            }
+        };
         tokio::select! {
-            result = Box::pin(self.advise(tenant, only)) => result.unwrap_or_else(|error| debug!(%tenant, %error, "cannot check new services for known waste")),
+            () = advise_all => {}
             () = self.deps.clock.sleep(TIME_MAX) => {}
         }
     }
 
-    async fn advise(&self, tenant: &TenantId, only: Option<&str>) -> Result<(), StatusError> {
+    async fn advise(
+        &self,
+        tenant: &TenantId,
+        only: Option<&str>,
+        services_left: &mut usize,
+    ) -> Result<(), StatusError> {
         let reader = &self.reader(tenant, QueryPriority::Interactive);
-        if !reader.limits.findings_enabled {
+        if !reader.limits.findings_enabled || *services_left == 0 {
             return Ok(());
         }
         let span = TimeSpan::new(reader.now_ms - HOUR_MS, reader.now_ms + 1);
@@ -44,7 +58,8 @@ impl FindingsService {
         let known = &self.load_retained(tenant).await?;
         let mut changes = Vec::new();
         known.findings.iter().for_each(|stored| _ = new.remove(&stored.finding.service));
-        for name in new.iter().take(SERVICES_MAX) {
+        for name in new.iter().take(*services_left) {
+            *services_left -= 1;
             for (service, inventory) in &reader.list_services(&select_service(name), span).await? {
                 Inspection { reader, known, service, inventory, span, occasion: InspectionTrigger::Refresh }
                     .give_advice(&mut changes)

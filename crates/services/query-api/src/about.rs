@@ -23,7 +23,7 @@ fn flags(has_rules: bool) -> [(&'static str, bool, &'static str); 4] {
 /// Returns the public RPC routes that report the feature flags and the API version. `has_rules` says whether recording rules are enabled.
 pub(crate) fn rpc(has_rules: bool) -> RpcRouter {
     RpcRouter::new()
-        .with_unary_method(
+        .with_tenantless_method(
             "/capabilities.v1.FeatureFlagsService/GetFeatureFlags",
             MethodIdempotence::Yes,
             move |_, _: capabilities::GetFeatureFlagsRequest| async move { Ok(feature_flags(has_rules)) },

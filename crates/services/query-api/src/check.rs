@@ -18,9 +18,10 @@ pub(crate) use self::functions::{FunctionIndexInput, FunctionSeriesInput, Functi
 pub(crate) use self::heatmap::{CheckedHeatmap, HeatmapInput};
 pub(crate) use self::range::Now;
 use crate::hourly_sums::HourlySums;
-use crate::limits::QueryLimits;
+use crate::limits::{QueryLimits, TenantLimits};
 use crate::notices::Notices;
 use crate::range_cut::RangeCut;
+use crate::tenants::name_tenant;
 
 /// The maximum number of distinct names in `group_by`.
 const GROUP_BY_MAX: usize = 64;
@@ -31,7 +32,10 @@ const MATCHERS_MAX: usize = 1024;
 /// Validates one request against the limits of its tenants and the current time.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Checker<'a> {
+    /// The widest limits of the tenants.
     pub(crate) limits: &'a QueryLimits,
+    /// The limits of each tenant, if there may be several.
+    pub(crate) tenants: &'a [TenantLimits],
     pub(crate) now: Now,
     pub(crate) sums: &'a HourlySums,
     /// Where a range that was cut is recorded.
@@ -194,8 +198,13 @@ impl Checker<'_> {
 
     /// Validates only the time range.
     pub(crate) fn range(&self, start: i64, end: i64) -> Result<Option<TimeRange>, StatusError> {
-        self.notices.record_cut(RangeCut::check(start, end, self.now.0, self.limits));
-        range::check(TimestampMs(start), TimestampMs(end), self.now, self.limits, self.sums)
+        self.notices.record_cut(RangeCut::check_tenants(start, end, self.now.0, self.limits, self.tenants));
+        let asked = range::parse(TimestampMs(start), TimestampMs(end))?;
+        for own in self.tenants {
+            range::fit(asked, self.now, &own.limits, &HourlySums::default())
+                .map_err(|error| name_tenant(&own.tenant, error))?;
+        }
+        range::fit(asked, self.now, self.limits, self.sums)
     }
 }
 

@@ -52,6 +52,10 @@ impl QuerierRequest for FixedResults {
         work.await
     }
 
+    fn narrow(&self, _: Arc<[TenantId]>, _: bool) -> Arc<dyn QuerierRequest> {
+        Arc::new(self.clone())
+    }
+
     async fn execute(&self, query: &Query, _: &Allowance) -> Result<PartialAnswer, StatusError> {
         let stats = QueryStats { excluded: vec!["block X: cut".to_owned()], ..QueryStats::default() };
         Ok(PartialAnswer { result: self.0(query), stats })

@@ -32,6 +32,7 @@ impl QueryApi {
         request: &Request,
         input: &FunctionSeriesInput,
     ) -> Result<Option<FunctionSeriesQuery>, StatusError> {
+        let request = &request.narrow_to_all(&[&input.label_selector]);
         self.check(request, input.start, |checker| checker.function_series(input)).await
     }
 }

@@ -86,7 +86,7 @@ impl QueryApi {
 impl Routes {
     fn request(&self, head: &RequestHead) -> Result<Request, StatusError> {
         // Pass `false` to hide UTF-8 label names. These HTTP routes are older than such names, so their clients may not support them.
-        Ok(self.api.begin_request(self.tenancy.tenants(&head.headers)?.as_slice(), false, head.notices.clone()))
+        Ok(self.api.begin_labelled_request(&self.tenancy.tenants(&head.headers)?, false, head.notices.clone()))
     }
 }
 
@@ -194,6 +194,7 @@ async fn render(
     let api = &routes.api;
     let query = TypedSelector::parse("query", params.get("query"))?;
     let (from, until) = params.range(["from", "until"], HOUR_MS, api.now().0)?;
+    let request = request.narrow_to_all(&[&query.selector]);
     let stacktraces = stacktraces(&query, (from, until), &params);
     let as_text = |body: Body| ([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], body).into_response();
     match params.format(&["json", "dot", "collapsed", "pprof"])? {

@@ -14,6 +14,8 @@ mod limits;
 mod range_cut;
 mod notices;
 mod request;
+mod tenants;
+mod owners;
 mod hourly_sums;
 mod budget;
 mod blocking;

@@ -1,9 +1,10 @@
-//! Combines the limits of all tenants of a query. The smallest positive value wins (docs/compatibility/wire.md#tenants).
+//! The limits of a query. A query of several tenants is checked against the widest of their limits, and then cut for each tenant
+//! (docs/design/teams.md#queries).
 
 use std::time::Duration;
 
 use flamelake_config::{FlameGraphNodeLimit, Limits};
-use flamelake_model::StatusError;
+use flamelake_model::{StatusError, TenantId};
 
 /// The tenant limits that apply to a query. A value of 0 disables a limit.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -27,6 +28,29 @@ pub(crate) struct QueryLimits {
     pub(crate) nodes_on_merge_profile: bool,
     /// The maximum number of the tenants' queries that run at the same time.
     pub(crate) concurrency: usize,
+}
+
+/// The limits of one tenant of a request.
+#[derive(Clone, Debug)]
+pub(crate) struct TenantLimits {
+    pub(crate) tenant: TenantId,
+    pub(crate) limits: QueryLimits,
+}
+
+/// The limits of all tenants of a request.
+#[derive(Debug)]
+pub(crate) struct RequestLimits {
+    /// Sorted by tenant.
+    pub(crate) each: Vec<TenantLimits>,
+    pub(crate) widest: QueryLimits,
+}
+
+impl FromIterator<TenantLimits> for RequestLimits {
+    fn from_iter<I: IntoIterator<Item = TenantLimits>>(each: I) -> Self {
+        let each = Vec::from_iter(each);
+        let widest = each.iter().map(|own| own.limits.clone()).reduce(QueryLimits::wider);
+        Self { widest: widest.unwrap_or_else(QueryLimits::unlimited), each }
+    }
 }
 
 impl QueryLimits {
@@ -73,23 +97,32 @@ impl QueryLimits {
         Self { lookback, retention, hourly_after: Duration::ZERO, ..self.clone() }
     }
 
+    /// Returns the age at which this tenant's part must be cut from a query that keeps to `widest`, or `None` if that is not necessary.
+    pub(crate) fn find_shorter_reach(&self, widest: &Self) -> Option<Duration> {
+        if self.lookback != widest.lookback {
+            return Some(self.lookback);
+        }
+        // The first time bucket of a chart reaches beyond the look-back limit, but never beyond the retention.
+        (self.retention != widest.retention).then_some(self.retention)
+    }
+
     /// Validates the node limit that a request asks for, and applies the tenant's default and maximum.
     pub(crate) fn max_nodes(&self, asked: i64) -> Result<FlameGraphNodeLimit, StatusError> {
         FlameGraphNodeLimit::from_requested_limit(asked, self.nodes_default, self.nodes_max)
     }
 
-    /// Combines two sets of limits. For each limit, the stricter of the two values is used.
-    pub(crate) fn stricter(self, other: Self) -> Self {
+    /// Combines two sets of limits. For each limit, the value that allows more is used.
+    fn wider(self, other: Self) -> Self {
         Self {
-            lookback: least(self.lookback, other.lookback),
-            retention: least(self.retention, other.retention),
-            hourly_after: least(self.hourly_after, other.hourly_after),
-            length: least(self.length, other.length),
-            samples: least(self.samples, other.samples),
-            nodes_default: least(self.nodes_default, other.nodes_default),
-            nodes_max: least(self.nodes_max, other.nodes_max),
-            nodes_on_merge_profile: self.nodes_on_merge_profile || other.nodes_on_merge_profile,
-            concurrency: least(self.concurrency, other.concurrency),
+            lookback: most(self.lookback, other.lookback),
+            retention: most(self.retention, other.retention),
+            hourly_after: most(self.hourly_after, other.hourly_after),
+            length: most(self.length, other.length),
+            samples: most(self.samples, other.samples),
+            nodes_default: most(self.nodes_default, other.nodes_default),
+            nodes_max: most(self.nodes_max, other.nodes_max),
+            nodes_on_merge_profile: self.nodes_on_merge_profile && other.nodes_on_merge_profile,
+            concurrency: most(self.concurrency, other.concurrency),
         }
     }
 }
@@ -103,29 +136,23 @@ fn least<T: Ord + Default>(left: T, right: T) -> T {
     }
 }
 
+/// Returns the larger of two limits, where the default value (zero) means no limit.
+fn most<T: Ord + Default>(left: T, right: T) -> T {
+    if left > T::default() && right > T::default() { left.max(right) } else { T::default() }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn the_smallest_positive_value_wins() {
-        let one =
-            QueryLimits { lookback: Duration::from_secs(9), nodes_max: 7, concurrency: 4, ..QueryLimits::unlimited() };
-        let two = QueryLimits {
-            lookback: Duration::from_secs(5),
-            nodes_default: 3,
-            nodes_on_merge_profile: true,
-            ..QueryLimits::unlimited()
-        };
-        let both = QueryLimits {
-            lookback: Duration::from_secs(5),
-            nodes_default: 3,
-            nodes_max: 7,
-            nodes_on_merge_profile: true,
-            concurrency: 4,
-            ..QueryLimits::unlimited()
-        };
-        assert_eq!(one.clone().stricter(two.clone()), both);
-        assert_eq!(two.stricter(one), both);
+    fn the_value_that_allows_more_wins() {
+        let long = QueryLimits { lookback: Duration::from_secs(9), nodes_max: 7, ..QueryLimits::unlimited() };
+        let short = QueryLimits { lookback: Duration::from_secs(5), concurrency: 3, ..QueryLimits::unlimited() };
+        let both = QueryLimits { lookback: long.lookback, ..QueryLimits::unlimited() };
+        assert_eq!(long.clone().wider(short.clone()), both);
+        assert_eq!(short.clone().wider(long.clone()), both);
+        assert_eq!(long.find_shorter_reach(&both), None);
+        assert_eq!(short.find_shorter_reach(&both), Some(short.lookback));
     }
 }

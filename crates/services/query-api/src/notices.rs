@@ -33,7 +33,7 @@ impl Notices {
     /// If a request has several ranges, the first one that was cut is reported.
     pub(crate) fn record_cut(&self, cut: Option<RangeCut>) {
         let known = &mut self.0.lock().cut;
-        *known = known.or(cut);
+        *known = known.take().or(cut);
     }
 
     /// If a request runs several queries, the longest notice is kept.
@@ -61,7 +61,7 @@ impl Notices {
     /// Says in one text how the range was cut, and how hourly sums affect it.
     pub(crate) fn describe_range(&self) -> Option<String> {
         let recorded = self.0.lock();
-        range_cut::join(recorded.cut, recorded.hourly_sums.clone())
+        range_cut::join(recorded.cut.clone(), recorded.hourly_sums.clone())
     }
 
     pub(crate) fn to_headers(&self) -> HeaderMap {

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
 use flamelake_config::format_duration;
-use flamelake_model::TimestampMs;
+use flamelake_model::{TenantId, TimestampMs};
 
-use crate::limits::QueryLimits;
+use crate::limits::{QueryLimits, TenantLimits};
 
 /// Records that a query's range was shortened, because it starts before the oldest readable data. `Display` writes a notice for the user.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct RangeCut {
     now: TimestampMs,
     end: i64,
@@ -18,6 +18,10 @@ pub(crate) struct RangeCut {
     lookback: Duration,
     /// The configuration key of the retention, if the retention rather than `max_query_lookback` sets `lookback`.
     retention_key: Option<&'static str>,
+    /// In a request of several tenants, the one that is cut most.
+    tenant: Option<TenantId>,
+    /// The number of further tenants that are cut.
+    other_tenants: usize,
 }
 
 fn subtract(now: TimestampMs, age: Duration) -> i64 {
@@ -40,7 +44,33 @@ impl RangeCut {
         let is_passed = |age: &Duration| !age.is_zero() && subtract(now, *age).saturating_sub(start) > negligible;
         let lookback = Some(limits.lookback).filter(|age| is_passed(age) && start != 0 && start <= end)?;
         let key = if limits.hourly_after.is_zero() { "retention_period" } else { "hourly_retention_period" };
-        Some(Self { now, end, lookback, retention_key: (limits.lookback == limits.retention).then_some(key) })
+        Some(Self {
+            now,
+            end,
+            lookback,
+            retention_key: (limits.lookback == limits.retention).then_some(key),
+            tenant: None,
+            other_tenants: 0,
+        })
+    }
+
+    /// Like [`Self::check`], but by the limits of each of the `tenants` if there are any.
+    pub(crate) fn check_tenants(
+        start: i64,
+        end: i64,
+        now: TimestampMs,
+        limits: &QueryLimits,
+        tenants: &[TenantLimits],
+    ) -> Option<Self> {
+        if tenants.is_empty() {
+            return Self::check(start, end, now, limits);
+        }
+        let check = |own: &TenantLimits| {
+            Some(Self { tenant: Some(own.tenant.clone()), ..Self::check(start, end, now, &own.limits)? })
+        };
+        let cuts = Vec::from_iter(tenants.iter().filter_map(check));
+        let shortest = cuts.iter().min_by_key(|cut| cut.lookback)?;
+        Some(Self { other_tenants: cuts.len() - 1, ..shortest.clone() })
     }
 }
 
@@ -50,6 +80,12 @@ impl fmt::Display for RangeCut {
         let oldest = subtract(self.now, self.lookback);
         let result = if self.end < oldest { "the whole range is older" } else { "the range was cut there" };
         let oldest = format_time(oldest);
+        if let Some(tenant) = &self.tenant {
+            if self.other_tenants > 0 {
+                write!(f, "The range of {} tenants was cut, each by its own limits. ", self.other_tenants + 1)?;
+            }
+            write!(f, "Tenant {tenant}: ")?;
+        }
         match self.retention_key {
             Some(key) => {
                 write!(f, "Profiles are kept for {limit} ({key}), so queries look back only to {oldest}: {result}.")

@@ -92,6 +92,7 @@ impl QueryApi {
         request: &Request,
         input: &ReadingsInput,
     ) -> Result<AggregatedProfileReport, StatusError> {
+        let request = &request.narrow_to_all(&[&input.query.label_selector]);
         let focus = input.focus()?;
         let max_nodes = self.limits(request).max_nodes(input.max_nodes)?.0;
         let untyped = FunctionSeriesInput { profile_type: ANY_TYPE.to_owned(), ..input.query.clone() };
@@ -128,7 +129,8 @@ impl QueryApi {
         let StoredSelections { selections, is_stored, notes } =
             self.resolve_types(request, &input.query.profile_type, &query.selection).await?;
         let types: Vec<ProfileType> = selections.iter().filter_map(|one| one.profile_type.clone()).collect();
-        let ids = types.iter().map(ToString::to_string).collect::<Vec<_>>();
+        let mut ids = types.iter().map(ToString::to_string).collect::<Vec<_>>();
+        ids.dedup();
         let unit = types[0].sample_unit.clone();
         let reads_samples = query.filter.may_drop_stacks()
             || input

@@ -6,12 +6,19 @@ use flamelake_api::roles::QuerierRequest;
 use flamelake_model::TenantId;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
+use crate::check::Now;
+use crate::limits::RequestLimits;
 use crate::notices::Notices;
 
 /// One request, which may run any number of queries. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) tenants: Arc<[TenantId]>,
+    pub(crate) limits: Arc<RequestLimits>,
+    /// Whether results, notices and errors say which tenant they are of.
+    pub(crate) shows_tenant: bool,
+    /// The ages in the tenants' limits count from this time, so that all queries of the request read the same profiles.
+    pub(crate) began: Now,
     /// Whether the client understands label names with any characters.
     pub(crate) utf8_label_names: bool,
     pub(crate) notices: Notices,

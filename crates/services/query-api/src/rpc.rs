@@ -120,7 +120,7 @@ impl StacktraceMerger for QueryApi {
 }
 
 fn begin_request(api: &QueryApi, context: &RequestContext) -> Request {
-    api.begin_request(context.tenants.as_slice(), context.utf8_label_names, Notices::default())
+    api.begin_labelled_request(&context.tenants, context.utf8_label_names, Notices::default())
 }
 
 fn reply<T>(request: &Request, answer: PossiblyIncompleteAnswer<T>) -> ResponseWithHeaders<T> {

@@ -22,6 +22,7 @@ pub(crate) use flamelake_model::PossiblyIncompleteAnswer;
 use flamelake_model::query::{PartialResult, Query, Reads, Selection};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, TenantLife, TimeRange, TimestampNs};
+use flamelake_rpc::RequestTenants;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::query_memory::QueryMemoryAccount;
@@ -32,10 +33,10 @@ use crate::check::{Checker, Now, check_selected_ids};
 use crate::compare::KeptPaths;
 use crate::error::QueryApiError;
 use crate::hourly_sums::HourlySums;
-use crate::limits::QueryLimits;
+use crate::limits::{QueryLimits, TenantLimits};
 use crate::metrics::Metrics;
 use crate::notices::Notices;
-use crate::range_cut::{self, RangeCut};
+use crate::range_cut;
 pub(crate) use crate::request::Request;
 
 /// The dependencies of a [`QueryApi`].
@@ -104,26 +105,39 @@ impl QueryApi {
 
     /// Begins the request of a client.
     pub(crate) fn begin_request(&self, tenants: &[TenantId], utf8_label_names: bool, notices: Notices) -> Request {
-        let querier = self.executor().begin_request(tenants, RequestOrigin::Client);
-        Request { tenants: tenants.into(), utf8_label_names, notices, querier, memory: QueryMemoryAccount::default() }
+        Request { utf8_label_names, notices, ..self.begin(tenants, RequestOrigin::Client) }
+    }
+
+    /// Like [`Self::begin_request`], for an answer that can say whose each result is.
+    pub(crate) fn begin_labelled_request(
+        &self,
+        tenants: &RequestTenants,
+        utf8_label_names: bool,
+        notices: Notices,
+    ) -> Request {
+        self.begin_request(tenants.as_slice(), utf8_label_names, notices).showing_tenant(tenants.may_be_several())
     }
 
     /// Begins a request of the server itself, which does not count towards the tenant's usage.
     pub(crate) fn begin_own_request(&self, tenant: &TenantId) -> Request {
-        let tenants = std::slice::from_ref(tenant);
-        let querier = self.executor().begin_request(tenants, RequestOrigin::Server);
-        Request {
-            tenants: tenants.into(),
-            utf8_label_names: true,
-            notices: Notices::default(),
-            querier,
-            memory: QueryMemoryAccount::default(),
-        }
+        self.begin(std::slice::from_ref(tenant), RequestOrigin::Server)
     }
 
-    /// Begins the part of a request that concerns one of its tenants. It runs in that request's turn, and shares its notices.
-    pub(crate) fn begin_part_of_request(&self, request: &Request, tenant: &TenantId) -> Request {
-        self.begin_request(std::slice::from_ref(tenant), request.utf8_label_names, request.notices.clone())
+    fn begin(&self, tenants: &[TenantId], origin: RequestOrigin) -> Request {
+        let read_limits = |tenant: &TenantId| TenantLimits {
+            tenant: tenant.clone(),
+            limits: QueryLimits::from_limits(&self.tenant_limits(tenant)),
+        };
+        Request {
+            tenants: tenants.into(),
+            limits: Arc::new(tenants.iter().map(read_limits).collect()),
+            shows_tenant: tenants.len() > 1,
+            began: self.now(),
+            utf8_label_names: true,
+            notices: Notices::default(),
+            querier: self.executor().begin_request(tenants, origin),
+            memory: QueryMemoryAccount::default(),
+        }
     }
 
     /// Runs a part of a request within the memory budget. `attempt` gets the request with an account for its memory. It is called again
@@ -178,7 +192,13 @@ impl QueryApi {
         check: impl FnOnce(&Checker<'_>) -> Result<T, StatusError>,
     ) -> Result<T, StatusError> {
         let sums = &self.hourly_sums(request, start).await?;
-        check(&Checker { limits: &self.limits(request), now: self.now(), sums, notices: &request.notices })
+        check(&Checker {
+            limits: &request.limits.widest,
+            tenants: request.shown_tenants(),
+            now: self.now(),
+            sums,
+            notices: &request.notices,
+        })
     }
 
     /// Returns the hours that are stored as sums, for a range that begins at `start`.
@@ -205,8 +225,9 @@ impl QueryApi {
     /// The body of [`Self::execute`]. It has no type parameters, so it is compiled once instead of once per kind of result.
     #[boxed]
     async fn execute_any_kind(&self, request: &Request, query: Query) -> Result<PartialResult, StatusError> {
-        let samples_max = self.limits(request).samples;
-        let attempt = async |memory| request.querier.execute(&query, &Allowance { samples_max, memory }).await;
+        let tenants = request.list_allowances(&query.selection.selector);
+        let attempt =
+            async |memory| request.querier.execute(&query, &Allowance { tenants: Arc::clone(&tenants), memory }).await;
         let answer = self.shared.budget.run_query(&request.memory, attempt).await?;
         self.report_sums(request, &query);
         if answer.stats.profiles == 0 {
@@ -224,14 +245,18 @@ impl QueryApi {
         }
         let group_by = query.kind.group_by();
         let Selection { range, selector, .. } = &query.selection;
-        let text = self.cached_hourly_sums(request).describe(range.start().0, range.end().0, selector, group_by);
+        let text = self.cached_hourly_sums(&request.narrow(selector)).describe(
+            range.start().0,
+            range.end().0,
+            selector,
+            group_by,
+        );
         request.notices.record_hourly_sums(text.as_deref());
     }
 
-    /// Returns the combined limits of all tenants of a request.
+    /// Returns the widest limits of the tenants of a request. A query that keeps to them is cut further for each tenant when it runs.
     pub(crate) fn limits(&self, request: &Request) -> QueryLimits {
-        let of = |tenant| QueryLimits::from_limits(&self.shared.limits.for_tenant(tenant));
-        request.tenants.iter().map(of).fold(QueryLimits::unlimited(), QueryLimits::stricter)
+        request.limits.widest.clone()
     }
 
     /// Validates the range of a label query. Returns `None` if it is older than the look-back limit.
@@ -253,12 +278,13 @@ impl QueryApi {
         selector: &str,
         group_by: &[String],
     ) -> Option<String> {
+        let request = &request.narrow_to_all(&[selector]);
         let sums = Some(self.cached_hourly_sums(request)).filter(|sums| sums.overlap(range.0, range.1));
         let sums = sums
             .and_then(|sums| sums.describe(range.0, range.1, &Selector::parse(selector).unwrap_or_default(), group_by));
         request.notices.record_hourly_sums(sums.as_deref());
-        let cut = RangeCut::check(range.0, range.1, self.now().0, &self.limits(request));
-        request.notices.record_cut(cut);
+        let cut = request.find_cut(range.0, range.1);
+        request.notices.record_cut(cut.clone());
         range_cut::join(cut, sums)
     }
 

@@ -181,7 +181,12 @@ impl RecordingRules {
             })
             .with_unary_method(LIST, MethodIdempotence::Yes, move |context, _: v1::ListRecordingRulesRequest| {
                 let rules = list.clone();
-                async move { rules.list(context.tenants.require_single_tenant(WHAT)?).await }
+                async move {
+                    match context.tenants.find_owner_of_list(WHAT)? {
+                        Some(tenant) => rules.list(tenant).await,
+                        None => Ok(v1::ListRecordingRulesResponse::default()),
+                    }
+                }
             })
             .with_unary_method(UPSERT, MethodIdempotence::No, move |context, request| {
                 let rules = upsert.clone();

@@ -71,7 +71,12 @@ impl TenantSettingsService {
                 MethodIdempotence::Yes,
                 move |context, _: v1::GetSettingsRequest| {
                     let settings = get.clone();
-                    async move { settings.get(context.tenants.require_single_tenant("settings")?).await }
+                    async move {
+                        match context.tenants.find_owner_of_list("settings")? {
+                            Some(tenant) => settings.get(tenant).await,
+                            None => Ok(v1::GetSettingsResponse::default()),
+                        }
+                    }
                 },
             )
             .with_unary_method("/settings.v1.SettingsService/Set", MethodIdempotence::No, move |context, request| {

@@ -62,7 +62,7 @@ pub enum FindingState {
 pub struct Finding {
     /// Identifies the finding within its tenant. It consists of hexadecimal digits, and never changes.
     pub id: String,
-    /// The tenant of the finding. It is set only if the request names several tenants.
+    /// The tenant of the finding. It is set only if the request is for several tenants, or for a pattern.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tenant: String,
     /// The category of the finding.
@@ -268,7 +268,7 @@ pub struct ReleaseVerdictInEnvironment {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Release {
-    /// The tenant of the release. It is set only if the request names several tenants.
+    /// The tenant of the release. It is set only if the request is for several tenants, or for a pattern.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tenant: String,
     /// The value of `service_name`.
@@ -295,6 +295,14 @@ pub struct Release {
     pub finding: Option<Finding>,
     /// The verdict in Markdown, for a comment on a pull request. It is only filled if the request names a version.
     pub markdown: String,
+}
+
+impl Release {
+    /// Says whose release this is, also in its finding.
+    pub fn set_tenant(&mut self, tenant: &str) {
+        tenant.clone_into(&mut self.tenant);
+        self.finding.iter_mut().for_each(|finding| tenant.clone_into(&mut finding.tenant));
+    }
 }
 
 /// The response of `GET /api/v1/releases?service=&version=&limit=`.

@@ -12,7 +12,6 @@ use self::kind::QueryKind;
 pub use self::kind::{CachedBlocks, Kind, Reads, SumDetail, TenantLabel};
 pub(crate) use self::result::Merging;
 pub use self::result::{PartialAnswer, PartialResult, QueryStats, TimeSpan};
-use crate::TimestampNs;
 pub use crate::function_series::{
     AllFunctionsTotalSeries, FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult, FunctionTimeSeries,
 };
@@ -21,6 +20,7 @@ use crate::result_limits::ResultSizeLimits;
 pub use crate::selection::{SampleFilter, Selection};
 use crate::stack_filter::StackFilter;
 pub use crate::time_series::{ExemplarCandidate, ExemplarKind, PartialTimeSeries, PartialTimeSeriesPoint};
+use crate::{TimeRange, TimestampMs, TimestampNs};
 
 /// A validated query. Code that works with one kind only names that kind as `K`.
 #[derive(Clone, Debug, Hash)]
@@ -67,6 +67,29 @@ impl Query {
     /// time buckets can reach beyond the selection's range (docs/compatibility/query.md#time-series).
     pub fn scan_time_range(&self) -> (TimestampNs, TimestampNs) {
         self.kind.scan_time_range(&self.selection, &self.filter)
+    }
+
+    /// Returns the same query without the profiles from before `oldest`, or `None` if no time is left. Time buckets keep their places, so
+    /// that the results of both queries can be merged.
+    pub fn without_profiles_before(&self, oldest: TimestampMs) -> Option<Self> {
+        let cut = |range: TimeRange| TimeRange::new(range.start().max(oldest), range.end()).ok();
+        let range = cut(self.selection.range)?;
+        let mut query = self.clone();
+        match self.kind {
+            Kind::TimeSeries(_) | Kind::Heatmap(_) | Kind::FunctionSeries(_) => {
+                query.filter.within = Some(cut(self.filter.within.unwrap_or(TimeRange::since(oldest)))?);
+            }
+            Kind::LabelNames(_)
+            | Kind::LabelValues(_)
+            | Kind::LabelSets(_)
+            | Kind::TimeSpan(_)
+            | Kind::FunctionSearch(_)
+            | Kind::Coverage(_)
+            | Kind::CallTree(_)
+            | Kind::Table(_)
+            | Kind::Pprof(_) => query.selection.range = range,
+        }
+        Some(query)
     }
 
     /// Returns the form under which the answer from `blocks` is cached. All queries that get the same answer from them have the same form.

@@ -149,6 +149,13 @@ impl RelabelRules {
         labels.sort();
         if kept { RelabelOutcome::Kept } else { RelabelOutcome::Dropped }
     }
+
+    /// Like [`Self::apply`], for labels to which the samples of a profile may add more. A rule does not drop the series if it reads a
+    /// label that is missing, because it may decide otherwise once it has that label.
+    pub fn apply_to_incomplete(&self, labels: &mut Vec<(String, String)>) -> RelabelOutcome {
+        let kept = self.0.iter().all(|rule| rule.apply(labels) || rule.reads_missing_label(labels));
+        if kept { RelabelOutcome::Kept } else { RelabelOutcome::Dropped }
+    }
 }
 
 fn check(config: &RelabelConfig) -> Result<(), &'static str> {
@@ -192,6 +199,13 @@ impl Rule {
             RelabelAction::LabelKeep => labels.retain(|(name, _)| self.regex.is_match(name)),
         }
         true
+    }
+
+    fn reads_missing_label(&self, labels: &[(String, String)]) -> bool {
+        let config = &self.config;
+        let reads_target = matches!(config.action, RelabelAction::KeepEqual | RelabelAction::DropEqual);
+        let mut names = config.source_labels.iter().chain(reads_target.then_some(&config.target_label));
+        names.any(|name| value(labels, name).is_empty())
     }
 
     fn replace(&self, joined: &str, labels: &mut Vec<(String, String)>) {

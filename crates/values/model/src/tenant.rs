@@ -48,6 +48,16 @@ impl TenantId {
         header.split('|').map(|part| part.split(':').next().unwrap_or_default().trim())
     }
 
+    /// Lists tenants for a message: the first few, and how many more there are.
+    pub fn join_first_names(tenants: &[Self]) -> String {
+        const LISTED_MAX: usize = 20;
+        let listed = Vec::from_iter(tenants.iter().take(LISTED_MAX).map(Self::as_str)).join(", ");
+        match tenants.len().saturating_sub(LISTED_MAX) {
+            0 => listed,
+            more => format!("{listed} and {more} more"),
+        }
+    }
+
     /// The id as text.
     pub fn as_str(&self) -> &str {
         &self.0

@@ -10,11 +10,11 @@ use serde_json::Value;
 #[serde(default, deny_unknown_fields)]
 #[schemars(rename = "AdminParameters")]
 pub struct AdminQueryParameters {
-    /// Limits the result to this tenant.
+    /// Limits the result to this tenant. For usage, it can also be a pattern, whose tenants are added up.
     pub tenant: Option<String>,
     /// The month of the usage report: `2026-12`, `this` or `last`.
     pub month: String,
-    /// How usage is grouped: `day`, `service`, or both separated by a comma.
+    /// How usage is grouped: `day`, `service`, or both separated by a comma. With `tenant` in this list, each tenant of a pattern has its own rows.
     pub by: String,
     /// How long the removal of a tenant can still be undone, counted from now. Default: `7d`. If a removal is already pending, its deadline
     /// stays the same when you omit this parameter or repeat its value.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use flamelake_model::hourly::HourlySumsBlock;
 use flamelake_model::query::{PartialAnswer, Query};
-use flamelake_model::{StatusError, TenantId};
+use flamelake_model::{StatusError, TenantId, TimestampMs};
 use flamelake_runtime::query_memory::QueryMemoryAccount;
 
 use super::ProfileAbsenceQuery;
@@ -26,10 +26,21 @@ pub enum RequestOrigin {
 /// What one query may use.
 #[derive(Clone, Debug, Default)]
 pub struct Allowance {
-    /// The samples that it may cover in a tenant's blocks; 0 = no limit.
-    pub samples_max: u64,
+    /// The tenants that it reads. They are among those of its request.
+    pub tenants: Arc<[TenantAllowance]>,
     /// The account of its memory.
     pub memory: QueryMemoryAccount,
+}
+
+/// What a query may read of one tenant.
+#[derive(Clone, Debug)]
+pub struct TenantAllowance {
+    /// The tenant.
+    pub tenant: TenantId,
+    /// The samples that the query may cover in the tenant's blocks; 0 = no limit.
+    pub samples_max: u64,
+    /// The time of the oldest profile that it may read. `None` if the query's own range is within the tenant's limits.
+    pub oldest: Option<TimestampMs>,
 }
 
 /// Runs validated queries. It knows where the rows are, but not what a result means.
@@ -57,7 +68,11 @@ pub trait QuerierRequest: std::fmt::Debug + Send + Sync {
         work: RequestWork<'_>,
     ) -> Result<(), StatusError>;
 
-    /// Returns the merged result over all rows of the tenants. Its statistics list the data that could not be read.
+    /// Returns the same request for some of its tenants. It shares the turn, the deadline, the catalogs and the meter. With
+    /// `shows_tenant`, its lists of labels have `__tenant_id__`.
+    fn narrow(&self, tenants: Arc<[TenantId]>, shows_tenant: bool) -> Arc<dyn QuerierRequest>;
+
+    /// Returns the merged result over the rows of the allowed tenants. Its statistics list the data that could not be read.
     async fn execute(&self, query: &Query, allowance: &Allowance) -> Result<PartialAnswer, StatusError>;
 
     /// Returns the tenants' blocks of hourly sums. The list is current for a range that begins at `start_ms`.

@@ -40,7 +40,7 @@ pub fn delete_api_routes(compactor: Arc<Compactor>, tenancy: TenancyMode) -> Rou
 
 impl Deletes {
     fn tenant(&self, headers: &HeaderMap) -> Result<TenantId, StatusError> {
-        Ok(self.tenancy.tenants(headers)?.single_tenant_for_write()?.clone())
+        Ok(self.tenancy.tenants(headers)?.require_single_tenant("a delete")?.clone())
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use async_trait::async_trait;
 use flamelake_api::roles::{
     ClusterMemberClient, IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, QueryIngesterLocator,
-    StandaloneIngester, StoreGatewayQuery,
+    StandaloneIngester, StoreGatewayQuery, TenantAllowance,
 };
 use flamelake_catalog::{CatalogState, Ulid};
 use flamelake_model::function_index::{FUNCTION_SEARCH_MATCHES_MAX, FunctionOccurrence, FunctionSearchResult};
@@ -142,6 +142,12 @@ fn query(selector: &str, start: i64, end: i64) -> Query {
     )
 }
 
+fn allow(tenants: &str) -> Allowance {
+    let without_limits = |tenant| TenantAllowance { tenant, samples_max: 0, oldest: None };
+    let tenants = TenantId::parse_list(tenants).unwrap().into_iter().map(without_limits).collect();
+    Allowance { tenants, ..Allowance::default() }
+}
+
 fn everything() -> Query {
     query("{}", 1, 1000)
 }
@@ -174,14 +180,7 @@ async fn ask_on(
         failover_timeout: Duration::from_secs(60),
         metrics: Metrics::register(&Registry::new()),
     };
-    let answer = fan_out
-        .query(
-            &RequestState { tenants: TenantId::parse_list(tenants).unwrap(), ..RequestState::default() },
-            query,
-            &CorrectionsByTenant::new(),
-            &Allowance::default(),
-        )
-        .await?;
+    let answer = fan_out.query(&RequestState::default(), query, &CorrectionsByTenant::new(), &allow(tenants)).await?;
     match answer.result {
         PartialResult::Strings(found) => Ok(found.into_iter().collect()),
         other => panic!("unexpected {other:?}"),
@@ -379,14 +378,7 @@ async fn ask_ring(known: u64, noted: u64, side: &Arc<FakeSource>) -> Result<usiz
         failover_timeout: Duration::from_secs(60),
         metrics: Metrics::register(&Registry::new()),
     };
-    fan_out
-        .query(
-            &RequestState { tenants: TenantId::parse_list("t").unwrap(), ..RequestState::default() },
-            &everything(),
-            &CorrectionsByTenant::new(),
-            &Allowance::default(),
-        )
-        .await?;
+    fan_out.query(&RequestState::default(), &everything(), &CorrectionsByTenant::new(), &allow("t")).await?;
     Ok(side.asked().len())
 }
 
@@ -434,10 +426,10 @@ async fn the_catalog_knows_how_old_blocks_are() {
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
         let answer = fan_out
             .query(
-                &RequestState { tenants: TenantId::parse_list("t").unwrap(), ..RequestState::default() },
+                &RequestState::default(),
                 &Query::new(selection, kind::TimeSpan),
                 &CorrectionsByTenant::new(),
-                &Allowance::default(),
+                &allow("t"),
             )
             .await
             .unwrap();
@@ -498,14 +490,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
             failover_timeout: Duration::from_secs(60),
             metrics: Metrics::register(&Registry::new()),
         };
-        fan_out
-            .query(
-                &RequestState { tenants: TenantId::parse_list("t").unwrap(), ..RequestState::default() },
-                &query,
-                &CorrectionsByTenant::new(),
-                &Allowance::default(),
-            )
-            .await
+        fan_out.query(&RequestState::default(), &query, &CorrectionsByTenant::new(), &allow("t")).await
     };
     for (services, fits) in [(FUNCTION_SEARCH_MATCHES_MAX, true), (FUNCTION_SEARCH_MATCHES_MAX + 1, false)] {
         for recent in [0, services / 2, services] {

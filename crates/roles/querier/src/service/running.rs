@@ -46,12 +46,20 @@ impl QuerierRequest for RunningRequest {
         result
     }
 
+    fn narrow(&self, tenants: Arc<[TenantId]>, shows_tenant: bool) -> Arc<dyn QuerierRequest> {
+        let state = RequestState { tenants, shows_tenant, ..self.state.clone() };
+        Arc::new(Self { querier: self.querier.clone(), state })
+    }
+
     async fn execute(&self, query: &Query, allowance: &Allowance) -> Result<PartialAnswer, StatusError> {
         let shared = &*self.querier.shared;
-        let corrections = self.querier.prepare_stack_filter(&self.state.tenants, query).await?;
+        let corrections = self.querier.prepare_stack_filter(&allowance.tenants, query).await?;
         // A query that is short of memory asks for plain trees, and merges them as they arrive.
-        let with_tries =
-            if allowance.memory.should_minimise_memory_use() { None } else { self.with_known_tries(query) };
+        let with_tries = if allowance.memory.should_minimise_memory_use() {
+            None
+        } else {
+            self.with_known_tries(query, allowance.tenants.len())
+        };
         let query = with_tries.as_ref().unwrap_or(query);
         let answer = shared.fan_out.query(&self.state, query, &corrections, allowance).await?;
         if let PartialResult::Sums(sums) = &answer.result {
@@ -103,11 +111,11 @@ impl RunningRequest {
     }
 
     /// Returns a copy of a query for a call tree that lists the tries which are cached here. Other processes then send only their values.
-    fn with_known_tries(&self, query: &Query) -> Option<Query> {
+    fn with_known_tries(&self, query: &Query, tenant_count: usize) -> Option<Query> {
         let Kind::CallTree(tree) = &query.kind else { return None };
         let shared = &*self.querier.shared;
         // All tries of the answer must fit into the cache. The ingesters may fill one half of it, and the store-gateways the other.
-        let bytes_max = shared.config.cache_bytes_max.as_usize() / 2 / self.state.tenants.len().max(1);
+        let bytes_max = shared.config.cache_bytes_max.as_usize() / 2 / tenant_count.max(1);
         let known = Arc::new(shared.tries.known_tries(&self.state.tenants));
         let mut tree = tree.clone();
         tree.demand.whole = Some(WholeSums { bytes_max, known });

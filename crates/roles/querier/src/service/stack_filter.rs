@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::OwnCodeRuleStore;
+use flamelake_api::roles::{OwnCodeRuleStore, TenantAllowance};
 use flamelake_model::query::Query;
-use flamelake_model::{StatusError, TenantId, label_name};
+use flamelake_model::{StatusError, label_name};
 
 use super::Querier;
 use crate::tenant_label::CorrectionsByTenant;
@@ -22,14 +22,14 @@ impl Querier {
     /// the stack filter does not use this distinction.
     pub(super) async fn prepare_stack_filter(
         &self,
-        tenants: &[TenantId],
+        tenants: &[TenantAllowance],
         query: &Query,
     ) -> Result<CorrectionsByTenant, StatusError> {
         let needs_origins = query.stack_filter().is_some_and(|stacks| stacks.depends_on_code_origin());
         let mut corrections = CorrectionsByTenant::new();
         let Some(stored) = self.own_code.as_ref().filter(|_| needs_origins) else { return Ok(corrections) };
         let selector = &query.selection.selector;
-        for tenant in tenants {
+        for TenantAllowance { tenant, .. } in tenants {
             let mut own = BTreeMap::clone(&*stored.corrections(tenant).await?);
             own.retain(|service, _| selector.may_match_series_with_label(label_name::SERVICE_NAME, service));
             corrections.insert(tenant.clone(), own);

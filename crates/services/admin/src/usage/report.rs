@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
+use flamelake_model::{ErrorCode, NamePattern, StatusError, TenantId, TenantLife};
 use flamelake_wire::admin::{ServiceUsageCounters, UsageRow};
 use futures::future::try_join_all;
 use tracing::warn;
@@ -29,12 +29,41 @@ pub(crate) enum ReportAudience {
     Tenant,
 }
 
+/// The tenants of a usage report.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum ReportedTenants<'a> {
+    Named(&'a [TenantId]),
+    /// All matching tenants that have usage in the month, even if they have no profiles any more.
+    Matching(&'a NamePattern),
+}
+
+impl<'a> ReportedTenants<'a> {
+    pub(crate) fn only(self) -> Option<&'a TenantId> {
+        if let Self::Named([only]) = self { Some(only) } else { None }
+    }
+}
+
+/// Adds up the rows of all tenants for each day and service. The sums have the pattern in place of a tenant.
+pub(crate) fn add_up_tenants(pattern: &NamePattern, rows: Vec<UsageRow>) -> Vec<UsageRow> {
+    let mut sums = BTreeMap::<_, UsageRow>::new();
+    for row in rows {
+        let sum = sums.entry((row.day, row.service)).or_default();
+        sum.work.add(&row.work);
+        sum.is_estimate |= row.is_estimate;
+        sum.stored_bytes += row.stored_bytes;
+        sum.stored_byte_days += row.stored_byte_days;
+    }
+    sums.into_iter()
+        .map(|((day, service), sum)| UsageRow { tenant: pattern.to_string(), day, service, ..sum })
+        .collect()
+}
+
 impl AdminService {
-    /// Returns the usage of one tenant in a month, or of all tenants if `only` is `None`.
+    /// Returns the usage of some tenants in a month.
     pub(crate) async fn report_usage(
         &self,
         month: Month,
-        only: Option<&TenantId>,
+        tenants: ReportedTenants<'_>,
         reader: ReportAudience,
         grouping: Grouping,
     ) -> Result<Vec<UsageRow>, StatusError> {
@@ -42,17 +71,22 @@ impl AdminService {
         // Fail if the list of tenants is unreadable. The report needs that list to distinguish the current tenant from removed tenants with
         // the same name.
         directory.state.read().check()?;
-        let meters = self.read_meters(month.days(), only).await?;
+        let meters = self.read_meters(month.days(), tenants.only()).await?;
         let mut rows = Vec::new();
-        let lives: BTreeSet<TenantLife> = match only.map(|tenant| directory.life_of(tenant)) {
-            Some(current) if reader == ReportAudience::Tenant => [current].into(),
-            Some(current) => (0..=current.number).map(|number| TenantLife { number, ..current.clone() }).collect(),
-            None => {
+        let list_lives = |tenant: &TenantId| {
+            let current = directory.life_of(tenant);
+            let first = if reader == ReportAudience::Tenant { current.number } else { 0 };
+            (first..=current.number).map(move |number| TenantLife { number, ..current.clone() })
+        };
+        let lives: BTreeSet<TenantLife> = match tenants {
+            ReportedTenants::Named(names) => names.iter().flat_map(list_lives).collect(),
+            ReportedTenants::Matching(pattern) => {
                 let stored = self.bucket.list_folders(&format!("{FOLDER}{month}/")).await.map_err(to_status)?;
                 stored
                     .iter()
                     .chain(meters.values().flat_map(|day| day.0.keys()))
                     .filter_map(|key| TenantLife::parse(key))
+                    .filter(|life| pattern.matches(life.tenant.as_str()))
                     .collect()
             }
         };

@@ -35,7 +35,7 @@ pub(crate) struct CheckedHeatmap {
 }
 
 impl Checker<'_> {
-    /// Validates a heatmap request.
+    /// Validates a heatmap request. The limits must be those for single profiles.
     pub(crate) fn heatmap(&self, input: &HeatmapInput) -> Result<Option<CheckedHeatmap>, StatusError> {
         let step_ms = step_ms(input.step)?;
         if input.limit < 0 {
@@ -46,7 +46,7 @@ impl Checker<'_> {
         if input.start >= input.end {
             return Err(StatusError::invalid_argument("start must be before end in the time range of a heatmap"));
         }
-        let checker = Checker { limits: &self.limits.for_single_profiles(), sums: &HourlySums::default(), ..*self };
+        let checker = Checker { sums: &HourlySums::default(), ..*self };
         let Some(range) = checker.range(input.start, input.end)? else { return Ok(None) };
         let mut selection = select(parse_type(&input.profile_type)?, &input.label_selector, range)?;
         self.sums.exclude(&mut selection);

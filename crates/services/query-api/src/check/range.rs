@@ -29,23 +29,25 @@ impl Now {
     }
 }
 
-/// Returns the time range to read. The start is moved forward to the look-back limit, which is the maximum age of readable data. Where old
-/// profiles are stored as one sum per hour, the range is widened to whole hours.
-///
-/// Returns `None` if the whole range is older than the look-back limit.
-pub(crate) fn check(
-    start: TimestampMs,
-    end: TimestampMs,
-    now: Now,
-    limits: &QueryLimits,
-    sums: &HourlySums,
-) -> Result<Option<TimeRange>, StatusError> {
+pub(crate) fn parse(start: TimestampMs, end: TimestampMs) -> Result<TimeRange, StatusError> {
     if start.0 == 0 || end.0 == 0 {
         return Err(StatusError::invalid_argument(
             "missing time range in the query: give both a start and an end time, neither of which may be 0",
         ));
     }
-    let asked = TimeRange::new(start, end).map_err(|error| StatusError::from_error_with_code(&error))?;
+    TimeRange::new(start, end).map_err(|error| StatusError::from_error_with_code(&error))
+}
+
+/// Returns the time range to read. The start is moved forward to the look-back limit, which is the maximum age of readable data. Where old
+/// profiles are stored as one sum per hour, the range is widened to whole hours.
+///
+/// Returns `None` if the whole range is older than the look-back limit.
+pub(crate) fn fit(
+    asked: TimeRange,
+    now: Now,
+    limits: &QueryLimits,
+    sums: &HourlySums,
+) -> Result<Option<TimeRange>, StatusError> {
     let Some(range) = clamp(asked, now, limits.lookback) else { return Ok(None) };
     check_length(range, limits.length)?;
     let (start, end) = sums.widen(range.start().0, range.end().0);

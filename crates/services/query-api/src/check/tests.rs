@@ -24,7 +24,13 @@ fn limits() -> QueryLimits {
 }
 
 fn with_limits<T>(limits: &QueryLimits, call: impl FnOnce(Checker<'_>) -> T) -> T {
-    call(Checker { limits, now: Now(TimestampMs(NOW)), sums: &HourlySums::default(), notices: &Notices::default() })
+    call(Checker {
+        limits,
+        tenants: &[],
+        now: Now(TimestampMs(NOW)),
+        sums: &HourlySums::default(),
+        notices: &Notices::default(),
+    })
 }
 
 fn check<T>(call: impl FnOnce(Checker<'_>) -> T) -> T {

@@ -132,6 +132,7 @@ impl<'a> SideReader<'a> {
             return Ok(None);
         };
         self.profile_types = selections.iter().flat_map(|one| &one.profile_type).map(ToString::to_string).collect();
+        self.profile_types.dedup();
         let (mut selection, readings) =
             ResolvedSelection::resolve(api, request, &selections, &query, None, detail).await?;
         let total = readings.total();

@@ -15,6 +15,7 @@ impl QueryApi {
         request: &Request,
         input: &FunctionIndexInput,
     ) -> Result<FunctionSearchResult, StatusError> {
+        let request = &request.narrow_to_all(&[&input.label_selector]);
         let query = self.check(request, input.start, |checker| checker.function_index(input)).await?;
         let Some(query) = query else {
             return Ok(FunctionSearchResult::new(input.limit));

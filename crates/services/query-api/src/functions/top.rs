@@ -45,6 +45,7 @@ impl QueryApi {
         by: SelfOrTotal,
         limit: usize,
     ) -> Result<Option<TopFunctions>, StatusError> {
+        let request = &request.narrow_to_all(&[&input.label_selector]);
         let Some(mut query) = self.check_functions(request, input).await? else { return Ok(Default::default()) };
         let shift_ms = self.cached_hourly_sums(request).align(&mut query.selection.range, &mut query.kind.step_ms);
         let query = query.clipped_to_time_range();

@@ -12,8 +12,10 @@ use flamelake_wire::compare::{CompareRequest, ComparisonSideRequest, TimestampOr
 use http::header;
 
 use super::{Params, Routes, answer, json, time};
+use crate::QueryApi;
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::notices::RequestHead;
+use crate::request::Request;
 
 /// The maximum size of the request body.
 const BODY_BYTES_MAX: usize = 256 * 1024;
@@ -51,15 +53,19 @@ pub(super) async fn compare(
     let now = api.now().0;
     let baseline = list_inputs(&message, &message.baseline, "baseline", now)?;
     let candidate = list_inputs(&message, &message.candidate, "candidate", now)?;
-    let work = api.compare(&request, [&baseline, &candidate], options);
+    let work = compare_by_owner(api, &request, [&baseline, &candidate], options);
     let mut found = Box::pin(api.run(&request, "compare", work)).await?;
     // If the garbage collector has become more expensive, compare the allocations too, to find the code that causes its work.
     if found.value.is_garbage_collection_regression() {
         let [before, after] = [baseline, candidate].map(|ranges| {
             Vec::from_iter(ranges.into_iter().map(|it| FunctionSeriesInput { profile_type: "alloc".to_owned(), ..it }))
         });
-        let work =
-            api.compare(&request, [&before, &after], ProfileComparisonOptions { all_functions: false, ..options });
+        let work = compare_by_owner(
+            api,
+            &request,
+            [&before, &after],
+            ProfileComparisonOptions { all_functions: false, ..options },
+        );
         // Most services have no allocation profiles. The comparison is valid without them, so an error is ignored.
         if let Ok(allocations) = Box::pin(api.run(&request, "compare", work)).await {
             found.value.add_garbage_collection_note(&allocations.value);
@@ -72,6 +78,16 @@ pub(super) async fn compare(
     };
     let text = crate::blocking::run_blocking(move || found.map(|found| write(&found))).await?;
     Ok(answer(text, |text| ([(header::CONTENT_TYPE, kind)], text).into_response()))
+}
+
+async fn compare_by_owner(
+    api: &QueryApi,
+    request: &Request,
+    sides: [&[FunctionSeriesInput]; 2],
+    options: ProfileComparisonOptions,
+) -> Result<Comparison, StatusError> {
+    let request = Box::pin(api.narrow_comparison(request, sides)).await?;
+    Box::pin(api.compare(&request, sides, options)).await
 }
 
 /// Parses the request body. Malformed input gives an error with an example of a valid request.

@@ -6,6 +6,7 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
+use flamelake_analysis::overview::ServiceOverviewResponse;
 use flamelake_analysis::overview::request_id::{RequestIds, TraceOrSpanId};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_model::{HOUR_MS, StatusError};
@@ -56,6 +57,7 @@ impl Scope {
         let request = routes.request(head)?;
         let (kind, selector) = split("query", params.get("query"))?;
         let (from, until) = params.range(["from", "until"], HOUR_MS, routes.api.now().0)?;
+        let request = request.narrow_to_all(&[&selector]);
         Ok(Self { request, kind: kind.unwrap_or_default(), selector, range: (from.0, until.0) })
     }
 }
@@ -67,9 +69,27 @@ async fn overview(
 ) -> Result<Response, HttpError> {
     let OverviewRoutes { routes, findings, .. } = &*state;
     let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
-    let read = Box::pin(routes.api.overview(&request, &selector, range.0, range.1, findings));
+    let read = Box::pin(read_overview(&routes.api, &request, &selector, range, findings));
     let overview = routes.api.run(&request, "overview", read).await?;
     json(overview.map(|overview| move || Ok(overview))).await
+}
+
+/// Reads the overview in the one tenant that has the service.
+async fn read_overview(
+    api: &QueryApi,
+    request: &Request,
+    selector: &str,
+    range: (i64, i64),
+    findings: &ServiceFindingsCallback,
+) -> Result<ServiceOverviewResponse, StatusError> {
+    let selector = api.add_owner_to_selector(request, selector, range).await?;
+    let request = request.narrow_to_all(&[&selector]);
+    let mut overview = Box::pin(api.overview(&request, &selector, range.0, range.1, findings)).await?;
+    if let [owner] = request.shown_tenants() {
+        overview.findings.iter_mut().for_each(|finding| finding.tenant = owner.tenant.to_string());
+        overview.releases.iter_mut().for_each(|release| release.set_tenant(owner.tenant.as_str()));
+    }
+    Ok(overview)
 }
 
 async fn marks(
@@ -80,10 +100,10 @@ async fn marks(
     let OverviewRoutes { routes, findings, shared_first_leads } = &*state;
     let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
     let api = &routes.api;
-    let result = shared_first_leads.join(api.list_tenant_lives(&request), &selector, range, api.now().0.0);
+    let result =
+        shared_first_leads.join(api.list_tenant_lives(&request), request.shows_tenant, &selector, range, api.now().0.0);
     // Only the request that searches takes a turn in the queue.
-    let search =
-        api.run(&request, "marks", Box::pin(api.list_first_leads_by_tenant(&request, &selector, range, findings)));
+    let search = api.run(&request, "marks", Box::pin(api.list_first_leads(&request, &selector, range, findings)));
     let marks = result.get_or_try_init(|| search).await?.clone();
     json(marks.map(|marks| move || Ok(marks))).await
 }

@@ -184,12 +184,11 @@ async fn answers_are_compressed_and_name_their_gaps() {
 }
 
 #[tokio::test]
-async fn stats_tell_first_and_last_profile_of_one_tenant() {
+async fn stats_tell_first_and_last_profile() {
     let request = |tenants: &str| {
         api().begin_request(&TenantId::parse_list(tenants).unwrap(), false, crate::notices::Notices::default())
     };
     let span = api().time_span(&request("t")).await.unwrap();
     assert_eq!(span, Some(TimeSpan { min: TimestampNs(5_000_000), max: TimestampNs(9_000_000) }));
-    let error = api().time_span(&request("a|b")).await.unwrap_err();
-    assert_eq!(error.code, flamelake_model::ErrorCode::InvalidArgument);
+    assert_eq!(api().time_span(&request("a|b")).await.unwrap(), span);
 }

@@ -50,7 +50,7 @@ impl Prometheus {
         form: &[u8],
     ) -> Result<ApiRequest, ApiError> {
         let request =
-            self.api.begin_request(self.tenancy.tenants(&head.headers)?.as_slice(), true, head.notices.clone());
+            self.api.begin_labelled_request(&self.tenancy.tenants(&head.headers)?, true, head.notices.clone());
         Ok(ApiRequest { request, params: Params::new(query_string, form) })
     }
 
@@ -96,14 +96,7 @@ impl Prometheus {
         let lookback_ms = call.params.duration("lookback_delta")?.filter(|ms| *ms > 0).unwrap_or(DEFAULT_LOOKBACK_MS);
         let length = self.api.limits(&call.request).length;
         let range_ms_max = i64::try_from(length.as_millis()).unwrap_or(i64::MAX);
-        if range_ms_max > 0 && steps.last_ms() - steps.start > range_ms_max {
-            return Err(StatusError::invalid_argument(format!(
-                "the query time range exceeds the limit (max_query_length, actual: {}, limit: {}): shorten the range",
-                DurationMsDisplay(steps.last_ms() - steps.start),
-                DurationMsDisplay(range_ms_max)
-            ))
-            .into());
-        }
+        check_length(steps.last_ms() - steps.start, length)?;
         Ok(PromqlEvaluationRequest {
             query,
             steps,
@@ -114,6 +107,19 @@ impl Prometheus {
             push_down: true,
         })
     }
+}
+
+/// Checks a time range against `max_query_length`.
+pub(super) fn check_length(length_ms: i64, limit: Duration) -> Result<(), StatusError> {
+    let limit_ms = i64::try_from(limit.as_millis()).unwrap_or(i64::MAX);
+    if limit_ms == 0 || length_ms <= limit_ms {
+        return Ok(());
+    }
+    Err(StatusError::invalid_argument(format!(
+        "the query time range exceeds the limit (max_query_length, actual: {}, limit: {}): shorten the range",
+        DurationMsDisplay(length_ms),
+        DurationMsDisplay(limit_ms)
+    )))
 }
 
 impl ApiError {

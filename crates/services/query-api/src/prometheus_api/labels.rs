@@ -42,6 +42,8 @@ impl MetadataQuery {
         api: &QueryApi,
         request: &Request,
     ) -> Result<Option<Vec<(SelectedMetric, Selection)>>, StatusError> {
+        let selectors = self.selectors.iter().map(|matchers| Selector::from_matchers(matchers.clone()).to_string());
+        let request = &request.narrow_to_any(&Vec::from_iter(selectors));
         let Some(range) = api.checked_range(request, self.start, self.end).await? else { return Ok(None) };
         let mut all = Vec::new();
         for selector in &self.selectors {

@@ -1,7 +1,7 @@
 //! Presents profiles as Prometheus metrics: which metrics exist, and what their labels are called.
 //!
-//! The stored label `__profile_type__` is exposed as `profile_type`. Other labels that begin with `__` are hidden. A stored label whose
-//! name is reserved here gets the prefix `exported_`, as a conflicting label does when Prometheus scrapes it.
+//! The stored label `__profile_type__` is exposed as `profile_type`. Other labels that begin with `__` are hidden, except `__tenant_id__`.
+//! A stored label whose name is reserved here gets the prefix `exported_`, as a conflicting label does when Prometheus scrapes it.
 
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{Labels, LabelsBuilder, StatusError, label_name};
@@ -61,6 +61,7 @@ impl Metric {
             label_name::PROFILE_TYPE => Some(PROFILE_TYPE.to_owned()),
             PROFILE_TYPE => Some(format!("{EXPORTED}{stored}")),
             FUNCTION if self.has_function() => Some(format!("{EXPORTED}{stored}")),
+            label_name::TENANT_ID => Some(stored.to_owned()),
             name if name.starts_with("__") => None,
             name if self.is_shadowed(name) => None,
             name => Some(name.to_owned()),

@@ -1,6 +1,7 @@
 //! Reads the samples of PromQL queries from profiles. [`states`] and [`rates`] also use the times at which each process pushed profiles, to
 //! fill gaps and to compute rates.
 
+mod by_tenant;
 mod functions;
 mod value_kinds;
 mod pushes;
@@ -21,8 +22,6 @@ use parking_lot::Mutex;
 use super::metrics::{Metric, SelectedMetric, select};
 use crate::QueryApi;
 use crate::hourly_sums::without_hourly_sums;
-use crate::limits::QueryLimits;
-use crate::range_cut::RangeCut;
 use crate::service::Request;
 
 /// The maximum number of different label names among the series that one selector loads.
@@ -32,13 +31,25 @@ const LABELS_MAX: usize = 256;
 #[derive(Debug)]
 pub(crate) struct ProfileSource<'a> {
     api: &'a QueryApi,
-    request: &'a Request,
+    /// It reads only single profiles. PromQL's windows are mostly shorter than the hour of a sum.
+    request: Request,
     warnings: Mutex<BTreeSet<String>>,
 }
 
 #[async_trait]
 impl SeriesSource for ProfileSource<'_> {
     async fn load(&self, load: &SampleLoadRequest) -> Result<Vec<SeriesWithSamples>, StatusError> {
+        Box::pin(self.load_by_tenant(load)).await
+    }
+}
+
+impl<'a> ProfileSource<'a> {
+    pub(crate) fn new(api: &'a QueryApi, request: &Request) -> Self {
+        Self { api, request: request.for_single_profiles(), warnings: Mutex::default() }
+    }
+
+    /// Loads the series of a request that has one tenant.
+    async fn load_of_tenant(&self, load: &SampleLoadRequest) -> Result<Vec<SeriesWithSamples>, StatusError> {
         let mut all = Vec::new();
         // Rates and gauge-like values, such as memory in use, also need the profiles shortly before and after the range.
         let margin = rates::margin_ms(load).saturating_add(HOUR_MS);
@@ -46,7 +57,7 @@ impl SeriesSource for ProfileSource<'_> {
         if let Some(range) = self.visible_range(load.after.saturating_sub(margin), load.until.saturating_add(margin)) {
             let start = range.start().0;
             let end = range.end().0;
-            has_sums = self.api.hourly_sums(self.request, start).await?.overlap(start, end);
+            has_sums = self.api.hourly_sums(&self.request, start).await?.overlap(start, end);
         }
         for mut selected in select(&load.matchers)? {
             if has_sums {
@@ -55,12 +66,6 @@ impl SeriesSource for ProfileSource<'_> {
             self.load_types(&selected, load, &mut all).await?;
         }
         Ok(all)
-    }
-}
-
-impl<'a> ProfileSource<'a> {
-    pub(crate) fn new(api: &'a QueryApi, request: &'a Request) -> Self {
-        Self { api, request, warnings: Mutex::default() }
     }
 
     /// Returns the warnings about the series that were loaded so far, for the field `warnings` of the response.
@@ -82,7 +87,7 @@ impl<'a> ProfileSource<'a> {
         load: &SampleLoadRequest,
         all: &mut Vec<SeriesWithSamples>,
     ) -> Result<(), StatusError> {
-        self.request.notices.record_cut(RangeCut::check(load.after, load.until, self.api.now().0, &self.limits()));
+        self.request.notices.record_cut(self.request.find_cut(load.after, load.until));
         let margin = if load.usage.is_rate { rates::margin_ms(load) } else { 0 };
         let Some(range) = self.visible_range(load.after - margin, load.until) else { return Ok(()) };
         let mut value_kinds = self.value_kinds(selected, range).await?;
@@ -157,20 +162,14 @@ impl<'a> ProfileSource<'a> {
             },
         };
         let first = query.selection.range.start();
-        let answer: Vec<PartialTimeSeries> = self.api.execute(self.request, Query::from(query)).await?;
+        let answer: Vec<PartialTimeSeries> = self.api.execute(&self.request, Query::from(query)).await?;
         let series = answer.into_iter().map(|part| series(selected.metric, names, part, first));
         Ok(series.filter(|series| !series.points.is_empty()).collect())
     }
 
-    /// Returns the caller's limits, with the look-back ending where old profiles are replaced by one sum per hour. PromQL does not read
-    /// these sums, because its windows are mostly shorter than an hour.
-    fn limits(&self) -> QueryLimits {
-        self.api.limits(self.request).for_single_profiles()
-    }
-
     /// Returns the part of an inclusive range that is within the look-back limit, if there is one.
     fn visible_range(&self, start: i64, end: i64) -> Option<TimeRange> {
-        let lookback = self.limits().lookback;
+        let lookback = self.request.limits.widest.lookback;
         let oldest = if lookback.is_zero() { start } else { self.api.now().before(lookback).0 };
         TimeRange::new(TimestampMs(start.max(oldest)), TimestampMs(end)).ok()
     }
@@ -180,8 +179,8 @@ impl<'a> ProfileSource<'a> {
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
     fn selection(&self, selected: &SelectedMetric, load: &SampleLoadRequest) -> Option<Selection> {
-        self.request.notices.record_cut(RangeCut::check(load.after, load.until, self.api.now().0, &self.limits()));
-        let lookback = self.limits().lookback;
+        self.request.notices.record_cut(self.request.find_cut(load.after, load.until));
+        let lookback = self.request.limits.widest.lookback;
         let mut after = load.after;
         if !lookback.is_zero() {
             let oldest = self.api.now().before(lookback).0;
@@ -214,7 +213,7 @@ impl<'a> ProfileSource<'a> {
             }
             LabelsToKeep::All | LabelsToKeep::AllBut(_) => {
                 let found: BTreeSet<String> =
-                    self.api.execute(self.request, Query::new(selection.clone(), kind::LabelNames)).await?;
+                    self.api.execute(&self.request, Query::new(selection.clone(), kind::LabelNames)).await?;
                 let unwanted = match &load.labels {
                     LabelsToKeep::AllBut(names) => names.as_slice(),
                     _ => &[],

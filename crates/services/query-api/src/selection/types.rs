@@ -26,7 +26,7 @@ pub(crate) const ANY_TYPE: &str = "::::";
 /// The result of resolving a profile type name: the selections that the request must read.
 #[derive(Debug)]
 pub(crate) struct StoredSelections {
-    /// One selection per stored profile type. Never empty.
+    /// One selection per stored profile type. A type has several if tenants differ in whether a service repeats it. Never empty.
     pub(crate) selections: Vec<Selection>,
     /// Whether the requested name, such as `cpu`, matched a stored profile type. If not, `selections` has one entry, for the type that this
     /// name most commonly stands for.
@@ -44,6 +44,28 @@ struct StoredTypes {
     estimated: BTreeSet<String>,
     /// The types of CPU time that were estimated from wall-clock samples.
     from_wall_clock: BTreeSet<String>,
+}
+
+/// The services whose profiles of one type repeat those of another type. Both maps list the tenants of each service.
+#[derive(Debug, Default)]
+struct Repeats {
+    examined: BTreeMap<String, BTreeSet<String>>,
+    twice: BTreeMap<String, BTreeSet<String>>,
+}
+
+impl Repeats {
+    /// Selects the services that only share their name with another tenant's service that repeats the type. They must still be read.
+    fn select_namesakes(&self, whole: &Selection) -> Result<Vec<Selection>, StatusError> {
+        let mut selections = Vec::new();
+        for (service, repeating) in &self.twice {
+            let others = Vec::from_iter(self.examined[service].difference(repeating));
+            if !others.is_empty() {
+                let of_service = restrict_to_services(whole, MatchOp::Matches, &[service])?;
+                selections.push(restrict_to_values(&of_service, label_name::TENANT_ID, MatchOp::Matches, &others)?);
+            }
+        }
+        Ok(selections)
+    }
 }
 
 impl StoredTypes {
@@ -112,18 +134,18 @@ impl QueryApi {
         notes.extend(ids.iter().any(|id| stored.from_wall_clock.contains(id)).then(note_cpu_time_from_wall_clock));
         for id in &ids {
             let whole = typed(presumed_type(id)?);
-            let mut repeated = BTreeSet::new();
+            let mut repeats = Repeats::default();
             for preferred in ids.iter().filter(|preferred| is_preferred_over_duplicate(preferred, id)) {
                 let has_both = |service: &&String| stored.services[preferred].contains(*service);
                 let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
                 let both = [&typed(presumed_type(preferred)?), &whole];
-                repeated.extend(Box::pin(self.measured_twice(request, both, &services)).await?);
+                Box::pin(self.find_repeats(request, both, &services, &mut repeats)).await?;
             }
-            if repeated.is_empty() {
+            if repeats.twice.is_empty() {
                 selections.push(whole);
                 continue;
             }
-            let repeated = Vec::from_iter(repeated);
+            let repeated = Vec::from_iter(repeats.twice.keys().cloned());
             let text = format!(
                 "{id} is left out for {}: the same processes store this measurement under another type too.",
                 join_first_names(&repeated)
@@ -132,6 +154,7 @@ impl QueryApi {
             if stored.services_of(id).any(|service| !repeated.contains(service)) {
                 selections.push(restrict_to_services(&whole, MatchOp::MatchesNot, &repeated)?);
             }
+            selections.extend(repeats.select_namesakes(&whole)?);
         }
         Ok(StoredSelections { selections, is_stored: true, notes })
     }
@@ -144,6 +167,7 @@ impl QueryApi {
         start: i64,
         end: i64,
     ) -> Result<ProfileTypeListResponse, StatusError> {
+        let request = &request.narrow_to_all(&[selector]);
         let selection =
             self.check(request, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await?;
         let (stored, declared) = match &selection {
@@ -209,18 +233,18 @@ impl QueryApi {
         Ok(stored)
     }
 
-    /// Returns the services in which one process pushes both profile types during the same time. A process that switched from one type to
+    /// Records the services in which one process pushes both profile types during the same time. A process that switched from one type to
     /// the other does not count.
-    async fn measured_twice(
+    async fn find_repeats(
         &self,
         request: &Request,
         both: [&Selection; 2],
         services: &[&String],
-    ) -> Result<BTreeSet<String>, StatusError> {
-        let mut twice = BTreeSet::new();
+        repeats: &mut Repeats,
+    ) -> Result<(), StatusError> {
         let mut push_times = HashMap::new();
         if services.is_empty() {
-            return Ok(twice);
+            return Ok(());
         }
         for (side, selection) in both.into_iter().enumerate() {
             let weighted =
@@ -231,13 +255,17 @@ impl QueryApi {
                 let last_ms = last.last_ms;
                 if side == 0 {
                     push_times.insert(process.labels.clone(), (first_ms, last_ms));
-                } else if push_times.get(&process.labels).is_some_and(|times| times.0 <= last_ms && first_ms <= times.1)
-                {
-                    twice.insert(process.labels.value_or_empty(label_name::SERVICE_NAME).to_owned());
+                    continue;
+                }
+                let service = process.labels.value_or_empty(label_name::SERVICE_NAME);
+                let tenant = process.labels.value_or_empty(label_name::TENANT_ID);
+                repeats.examined.entry(service.to_owned()).or_default().insert(tenant.to_owned());
+                if push_times.get(&process.labels).is_some_and(|times| times.0 <= last_ms && first_ms <= times.1) {
+                    repeats.twice.entry(service.to_owned()).or_default().insert(tenant.to_owned());
                 }
             }
         }
-        Ok(twice)
+        Ok(())
     }
 }
 
@@ -283,12 +311,21 @@ pub(super) fn restrict_to_services(
     op: MatchOp,
     services: &[impl AsRef<str>],
 ) -> Result<Selection, StatusError> {
+    restrict_to_values(selection, label_name::SERVICE_NAME, op, services)
+}
+
+fn restrict_to_values(
+    selection: &Selection,
+    label: &str,
+    op: MatchOp,
+    values: &[impl AsRef<str>],
+) -> Result<Selection, StatusError> {
     let escape = |name: &str| -> String {
         name.chars()
             .flat_map(|char| r"\.+*?()|[]{}^$".contains(char).then_some('\\').into_iter().chain([char]))
             .collect()
     };
-    let pattern = services.iter().map(|name| escape(name.as_ref())).collect::<Vec<_>>().join("|");
-    let matcher = Selector::from_matchers(vec![Matcher::new(label_name::SERVICE_NAME, op, &pattern)?]);
+    let pattern = values.iter().map(|name| escape(name.as_ref())).collect::<Vec<_>>().join("|");
+    let matcher = Selector::from_matchers(vec![Matcher::new(label, op, &pattern)?]);
     Ok(Selection { selector: selection.selector.clone().and(matcher), ..selection.clone() })
 }

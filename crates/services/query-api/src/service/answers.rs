@@ -12,13 +12,15 @@ use flamelake_model::query::{PartialTimeSeries, Query, Selection, TimeSpan, kind
 use flamelake_model::selector::Selector;
 use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, HeaviestFlameGraphNodes};
 use flamelake_model::tree::{Tree, TreeView};
-use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
+use flamelake_model::{Labels, ProfileType, StatusError, label_name};
+use futures::future::try_join_all;
 
 use super::top_k::WeightedSelections;
 use super::{QueryApi, Request};
 use crate::blocking::run_blocking;
 use crate::budget::ChargedTree;
 use crate::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
+use crate::tenants::TENANTS_AT_ONCE;
 use crate::{heatmap, labels, render, series};
 
 impl QueryApi {
@@ -43,6 +45,7 @@ impl QueryApi {
         message: types::LabelNamesRequest,
     ) -> Result<Vec<String>, StatusError> {
         let types::LabelNamesRequest { start, end, ref matchers, .. } = message;
+        let request = &request.narrow_to_all(matchers);
         let selection = self.check(request, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
         let names = self.execute(request, Query::new(selection, kind::LabelNames)).await?;
@@ -62,6 +65,7 @@ impl QueryApi {
             )),
             false => Ok(()),
         };
+        let request = &request.narrow_to_all(matchers);
         let selection = self.check(request, start, |checker| checker.labels(start, end, matchers, named)).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
         let values: BTreeSet<String> = self.execute(request, Query::new(selection, kind::LabelValues { name })).await?;
@@ -75,6 +79,7 @@ impl QueryApi {
         message: v1::SeriesRequest,
     ) -> Result<Vec<types::Labels>, StatusError> {
         let v1::SeriesRequest { start, end, ref matchers, label_names, .. } = message;
+        let request = &request.narrow_to_all(matchers);
         let selection = self.check(request, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
         // If the client asks for specific label names, assume that it supports them, even if they contain UTF-8 characters.
@@ -110,6 +115,7 @@ impl QueryApi {
         of_top_k: fn(&HeaviestFlameGraphNodes) -> T,
         of_whole: fn(&TreeView<'_>) -> T,
     ) -> Result<T, StatusError> {
+        let request = &request.narrow_to_all(&[&input.label_selector]);
         let checked = self.check(request, input.start, |checker| checker.tree(input)).await?;
         let max_nodes = max_nodes(checked.as_ref());
         let checked = &checked;
@@ -132,6 +138,7 @@ impl QueryApi {
         left: &StacktracesInput,
         right: &StacktracesInput,
     ) -> Result<v1::FlameGraphDiff, StatusError> {
+        let request = &request.narrow_to_any(&[&left.label_selector, &right.label_selector]);
         let check = |checker: &Checker<'_>| {
             Checker::diff_types(left, right)?;
             let mut left = left.clone();
@@ -182,6 +189,7 @@ impl QueryApi {
         request: &Request,
         input: &SeriesInput,
     ) -> Result<Vec<types::Series>, StatusError> {
+        let request = &request.narrow_to_all(&[&input.label_selector]);
         let checked = self.check(request, input.start, |checker| checker.series(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         let merged = self.execute(request, Query::from(checked.query.clone())).await?;
@@ -194,6 +202,7 @@ impl QueryApi {
         request: &Request,
         input: &SeriesInput,
     ) -> Result<Vec<PartialTimeSeries>, StatusError> {
+        let request = &request.narrow_to_all(&[&input.label_selector]);
         let checked = self.check(request, input.start, |checker| checker.series(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         self.execute(request, Query::from(checked.query)).await
@@ -205,6 +214,7 @@ impl QueryApi {
         request: &Request,
         input: &HeatmapInput,
     ) -> Result<Vec<types::HeatmapSeries>, StatusError> {
+        let request = &request.narrow_to_all(&[&input.label_selector]).for_single_profiles();
         let checked = self.check(request, input.start, |checker| checker.heatmap(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         let groups: Vec<HeatmapDotGroup> = self.execute(request, Query::from(checked.query.clone())).await?;
@@ -213,13 +223,16 @@ impl QueryApi {
 
     /// Returns the times of the first and the last profile within the retention, or `None` if there are no such profiles.
     pub(crate) async fn time_span(&self, request: &Request) -> Result<Option<TimeSpan>, StatusError> {
-        let Ok([tenant]) = <&[TenantId; 1]>::try_from(&request.tenants[..]) else {
-            let count = request.tenants.len();
-            return Err(StatusError::invalid_argument(format!(
-                "profile stats require exactly one tenant, but the request names {count}"
-            )));
-        };
-        let range = self.now().retained_range(self.tenant_limits(tenant).longest_retention_period());
+        let mut whole = None;
+        for some in request.split_by_tenant(&Selector::all()).chunks(TENANTS_AT_ONCE) {
+            let spans = try_join_all(Vec::from_iter(some.iter().map(|own| self.time_span_of_tenant(own)))).await?;
+            whole = spans.into_iter().fold(whole, TimeSpan::covering_both);
+        }
+        Ok(whole)
+    }
+
+    async fn time_span_of_tenant(&self, request: &Request) -> Result<Option<TimeSpan>, StatusError> {
+        let range = self.now().retained_range(self.limits(request).retention);
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
         let merged: Option<TimeSpan> = self.execute(request, Query::new(selection, kind::TimeSpan)).await?;
         // Expired data may not have been deleted yet, but must not be visible.

@@ -41,6 +41,7 @@ impl QueryApi {
         input: &StacktracesInput,
         reader: ProfileConsumer,
     ) -> Result<Vec<u8>, StatusError> {
+        let request = &request.narrow_to_all(&[&input.label_selector]);
         let checked = self.check(request, input.start, |checker| checker.pprof(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         let max_nodes =
@@ -67,6 +68,7 @@ impl QueryApi {
 
     /// Returns the merged profile as Graphviz text, which is empty if there are no samples.
     pub(crate) async fn dot(&self, request: &Request, input: &StacktracesInput) -> Result<String, StatusError> {
+        let request = &request.narrow_to_all(&[&input.label_selector]);
         let checked = self.check(request, input.start, |checker| checker.pprof(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         let max_nodes = checked.max_nodes.0.unwrap_or(DOT_NODES_DEFAULT);

@@ -210,7 +210,7 @@ impl CachedBlocks {
 pub struct TenantLabel<'a> {
     /// The tenant.
     pub tenant: &'a TenantId,
-    /// Whether the request has further tenants. Lists of labels then have `__tenant_id__`, even if the query does not name it.
+    /// Whether the request may have further tenants. Lists of labels then have `__tenant_id__`, even if the query does not name it.
     pub has_neighbours: bool,
 }
 
@@ -219,6 +219,13 @@ impl TenantLabel<'_> {
         let mut all = LabelsBuilder::from_labels(labels);
         all.set(TENANT_ID, self.tenant.as_str());
         all.build()
+    }
+
+    /// Adds the label to exemplars, unless their group has it.
+    fn add_to_exemplars<'l>(self, group_by: &[String], exemplars: impl Iterator<Item = &'l mut Labels>) {
+        if self.has_neighbours && group_by.iter().all(|name| name != TENANT_ID) {
+            exemplars.for_each(|labels| *labels = self.add_to(labels));
+        }
     }
 
     fn fill_groups<'g>(self, group_by: &[String], groups: impl Iterator<Item = &'g mut GroupByValues>) {

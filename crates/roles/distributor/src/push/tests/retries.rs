@@ -11,7 +11,9 @@ impl Harness {
         series: Vec<IncomingSeries>,
         idle: Vec<IncomingSeries>,
     ) -> Result<Option<(usize, String)>, RpcError> {
-        self.distributor.push_decoded(&TenantId::anonymous(), series, idle).await?.into_partial_result()
+        let tenant = TenantId::anonymous();
+        let limits = self.distributor.limits.for_tenant(&tenant);
+        self.distributor.push_decoded(&limits, &tenant, series, idle).await?.into_partial_result()
     }
 }
 

@@ -42,7 +42,7 @@ impl ProfileSource<'_> {
                 step_ms: load.bucket_ms,
             },
         };
-        let answer = self.api.read_unweighted_series(self.request, query, owner).await?;
+        let answer = self.api.read_unweighted_series(&self.request, query, owner).await?;
         Ok(series(selected, &load.labels, names, answer, first))
     }
 }

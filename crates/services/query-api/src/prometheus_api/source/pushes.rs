@@ -53,7 +53,7 @@ impl ProfileSource<'_> {
         let others = selected.selector.matchers().iter().filter(|matcher| matcher.name() != label_name::PROFILE_TYPE);
         let selector = Selector::from_matchers(others.cloned().collect());
         let selection = Selection { profile_type: Some(profile_type.clone()), selector, range };
-        Box::pin(self.api.read_coverage(self.request, &CoverageInput::per_process(selection, step_ms))).await
+        Box::pin(self.api.read_coverage(&self.request, &CoverageInput::per_process(selection, step_ms))).await
     }
 }
 

@@ -53,7 +53,7 @@ impl ProfileSource<'_> {
 
     async fn type_ids(&self, selection: Selection) -> Result<BTreeSet<String>, StatusError> {
         let name = label_name::PROFILE_TYPE.to_owned();
-        self.api.execute(self.request, Query::new(selection, kind::LabelValues { name })).await
+        self.api.execute(&self.request, Query::new(selection, kind::LabelValues { name })).await
     }
 }
 

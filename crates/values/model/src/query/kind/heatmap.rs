@@ -50,6 +50,10 @@ impl QueryKind for Heatmap {
 
     fn add_tenant_label(&self, result: &mut Self::Result, tenant: TenantLabel<'_>) {
         tenant.fill_groups(&self.group_by, result.iter_mut().map(|dots| &mut dots.group));
+        if self.labels {
+            let dots = result.iter_mut().flat_map(|group| &mut group.dots);
+            tenant.add_to_exemplars(&self.group_by, dots.map(|dot| &mut dot.labels));
+        }
     }
 }
 

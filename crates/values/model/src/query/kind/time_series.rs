@@ -45,6 +45,8 @@ impl QueryKind for TimeSeries {
 
     fn add_tenant_label(&self, result: &mut Self::Result, tenant: TenantLabel<'_>) {
         tenant.fill_groups(&self.group_by, result.iter_mut().map(|series| &mut series.group));
+        let exemplars = result.iter_mut().flat_map(|series| &mut series.points).flat_map(|point| &mut point.exemplars);
+        tenant.add_to_exemplars(&self.group_by, exemplars.map(|exemplar| &mut exemplar.labels));
     }
 }
 
