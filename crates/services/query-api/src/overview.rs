@@ -8,7 +8,7 @@ mod release;
 mod leads;
 mod waits;
 mod first_leads;
-mod first_leads_by_tenant;
+mod tenant_service;
 mod shared_first_leads;
 mod trace;
 mod missing_ids;

@@ -23,6 +23,7 @@ use futures::future::try_join_all;
 use super::judgement::LeadDetail;
 use super::leads::LeadSearch;
 use super::source::KindProfiles;
+use super::tenant_service::{list_key_labels, split_service_key, to_service_key};
 use super::{ExaminedHistory, KINDS_MAX, OverviewSources, Section, ServiceFindingsCallback, read_sections};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
@@ -69,7 +70,7 @@ impl QueryApi {
         }
         let search = FirstLeadSearch { api: self, request, selection: &selection, probes: &probes, findings };
         for some in suspects.chunks(SERVICES_AT_ONCE) {
-            let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.find_first_lead(suspect))));
+            let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.search_in_own_tenant(suspect))));
             for (mark, note) in try_join_all(reads).await? {
                 list.marks.extend(mark);
                 list.notes.extend(note.filter(|note| list.notes.iter().all(|known| known.kind != note.kind)));
@@ -120,24 +121,27 @@ fn classify(probe: &Probe<'_>) -> ProbeKind {
 async fn list_suspects(probes: &[Probe<'_>]) -> Result<Vec<Suspect>, StatusError> {
     let mut samples = FleetSamples::new(probes.iter().map(classify).collect());
     for (index, probe) in probes.iter().enumerate() {
+        let by_service = list_key_labels(probe.request);
         // A service may have run only between two samples, and be silent now.
         let of_cpu_time = if probe.is_cpu_time { probe.selections() } else { Vec::new() };
         for selection in of_cpu_time {
-            let query = Query::new(selection, kind::LabelValues { name: label_name::SERVICE_NAME.to_owned() });
-            let services: BTreeSet<String> = probe.api.execute(probe.request, query).await?;
-            services.into_iter().for_each(|service| samples.add_service(service, index));
+            let names = by_service.iter().map(|name| (*name).to_owned()).collect();
+            let sets: BTreeSet<Labels> =
+                probe.api.execute(probe.request, Query::new(selection, kind::LabelSets { names })).await?;
+            let services = sets.iter().filter_map(|set| to_service_key(|name| set.get(name)));
+            services.for_each(|service| samples.add_service(service, index));
         }
         let pod_labels = WellKnownLabelKind::PROCESS_IDENTITY
             .iter()
             .filter_map(|kind| probe.find_label(kind.label_names().iter().copied()));
-        let by_pod = Vec::from_iter([label_name::SERVICE_NAME].into_iter().chain(pod_labels));
+        let by_pod = Vec::from_iter(by_service.iter().copied().chain(pod_labels));
         for (time, span) in list_sample_times(probe.past_range()) {
             if !probe.can_read(span.from_ms) {
                 continue;
             }
-            let labels = if time == SampleTime::Now { &by_pod } else { &by_pod[..1] };
-            for mut row in Box::pin(probe.during(span).read_rows(labels)).await? {
-                if let Some(service) = row.labels.remove(label_name::SERVICE_NAME) {
+            let labels = if time == SampleTime::Now { &by_pod[..] } else { by_service };
+            for row in Box::pin(probe.during(span).read_rows(labels)).await? {
+                if let Some(service) = to_service_key(|name| row.labels.get(name).map(String::as_str)) {
                     samples.add_sample(service, index, time, &row.reading);
                 }
             }
@@ -156,6 +160,25 @@ struct FirstLeadSearch<'a> {
 }
 
 impl<'a> FirstLeadSearch<'a> {
+    /// Like [`Self::find_first_lead`], for a suspect that is named by its key. It is examined as its own tenant would examine it.
+    async fn search_in_own_tenant(
+        &self,
+        keyed: &Suspect,
+    ) -> Result<(Option<FirstLead>, Option<QueryResultCaveat>), StatusError> {
+        let (tenant, service) = split_service_key(&keyed.service);
+        let suspect = Suspect { service: service.to_owned(), ..keyed.clone() };
+        let Some(tenant) = tenant else { return Box::pin(self.find_first_lead(&suspect)).await };
+        let request = &self.request.of_tenant(tenant);
+        let asked = self.selection.range;
+        let Some(range) = self.api.checked_range(request, asked.start().0, asked.end().0).await? else {
+            return Ok((None, None));
+        };
+        let selection = &Selection { range, ..self.selection.clone() };
+        let search = FirstLeadSearch { request, selection, ..*self };
+        let (mark, note) = Box::pin(search.find_first_lead(&suspect)).await?;
+        Ok((mark.map(|mark| FirstLead { tenant: Some(tenant.to_owned()), ..mark }), note))
+    }
+
     /// Returns the mark of a suspect, if it deserves one, and a note if a comparison failed.
     async fn find_first_lead(
         &self,

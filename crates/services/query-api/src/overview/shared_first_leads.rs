@@ -25,6 +25,7 @@ pub(crate) type FirstLeadsCell = Arc<OnceCell<PossiblyIncompleteAnswer<FirstLead
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct SearchKey {
     tenants: Vec<TenantLife>,
+    shows_tenant: bool,
     selector: String,
     length_seconds: i64,
 }
@@ -44,6 +45,7 @@ impl SharedFirstLeads {
     pub(crate) fn join(
         &self,
         tenants: Vec<TenantLife>,
+        shows_tenant: bool,
         selector: &str,
         (start, end): (i64, i64),
         now_ms: i64,
@@ -51,8 +53,12 @@ impl SharedFirstLeads {
         if end.abs_diff(now_ms) > PRESENT_MS {
             return FirstLeadsCell::default();
         }
-        let key =
-            SearchKey { tenants, selector: selector.to_owned(), length_seconds: end.saturating_sub(start) / SECOND_MS };
+        let key = SearchKey {
+            tenants,
+            shows_tenant,
+            selector: selector.to_owned(),
+            length_seconds: end.saturating_sub(start) / SECOND_MS,
+        };
         let mut searches = self.0.lock();
         searches.retain(|_, search| search.started_ms.abs_diff(now_ms) < SHARED_MS);
         if searches.len() >= SEARCHES_MAX && !searches.contains_key(&key) {
@@ -76,7 +82,7 @@ mod tests {
     fn only_equal_requests_about_the_present_share_a_search_for_half_a_minute() {
         let shared = SharedFirstLeads::default();
         let join = |tenant: &str, selector: &str, length_ms: i64, end: i64, now_ms: i64| {
-            shared.join(vec![TenantLife::parse(tenant).unwrap()], selector, (end - length_ms, end), now_ms)
+            shared.join(vec![TenantLife::parse(tenant).unwrap()], false, selector, (end - length_ms, end), now_ms)
         };
         let first = join("acme", "{}", HOUR_MS, NOW_MS, NOW_MS);
         let later_ms = NOW_MS + 29 * SECOND_MS;
