@@ -15,7 +15,8 @@ test('switches the tenant, keeps it in the address and remembers it', async ({ o
   await choose('team/a');
   await expect(page.getByRole('alert')).toHaveText(/not a valid tenant name/, RENDERED);
   await page.getByLabel('Tenant', { exact: true }).fill('team-a');
-  const [request] = await Promise.all([page.waitForRequest(/LabelValues/), page.keyboard.press('Enter')]);
+  const isForServices = (sent) => sent.url().endsWith('/LabelValues') && sent.postDataJSON().name === 'service_name';
+  const [request] = await Promise.all([page.waitForRequest(isForServices), page.keyboard.press('Enter')]);
   expect(request.headers()['x-scope-orgid']).toBe('team-a');
   await expect.poll(() => state(page).get('tenant')).toBe('team-a');
   await choose('team-b');
@@ -52,10 +53,11 @@ test('works where the server wants tenants and tokens', async ({ open, server })
     await page.getByRole('button', { name: 'Tenant and token' }).click();
     await page.getByLabel('Token', { exact: true }).fill(token);
     await page.keyboard.press('Enter');
-    await page.getByText('Choose a tenant').first().waitFor();
-    await page.getByRole('button', { name: 'Tenant and token' }).click();
-    await page.getByLabel('Tenant', { exact: true }).fill('team-a');
-    await page.keyboard.press('Enter');
+    // Without a tenant, the page reads both.
+    await drawn(page);
+    await page.locator('#tenant').click();
+    await page.getByRole('group', { name: 'Your tenants' }).getByRole('button', { name: 'team-a' }).click();
+    await page.waitForURL(/tenant=team-a/);
     await drawn(page);
     await expect.poll(() => functionNames(page)).toEqual(['guarded', 'main']);
     expect(page.url(), 'links must not contain the token').not.toContain(token);

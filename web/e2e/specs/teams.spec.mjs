@@ -44,6 +44,17 @@ test('each service has its tenant, its own cost and its own mark', async ({ open
   await page.locator('.service-lead').click();
   await expect(page.getByRole('region', { name: 'What stands out' })).toContainText('retryLoop');
   expect(state(page).get('tenant')).toBe('ns-bank');
+  await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Services' }).click();
+  await expect.poll(() => state(page).get('tenant')).toBe('~ns-*');
+});
+
+test('the menu lists the tenants, and offers them all', async ({ open }) => {
+  const page = await open('tenant=ns-shop');
+  await page.locator('#tenant').click();
+  const own = page.getByRole('group', { name: 'Your tenants' });
+  await expect(own.getByRole('button', { name: 'ns-bank' })).toBeVisible();
+  await own.getByRole('button', { name: 'All my tenants' }).click();
+  await expect.poll(() => state(page).get('tenant')).toBe('~*');
 });
 
 test('one tenant is not named in its rows', async ({ open }) => {

@@ -4,7 +4,7 @@ import { get, postJson, type Call } from './api';
 import { formatMatcher, parseMatchers } from './selector';
 import { usePage } from './state';
 import { fixedRange } from './time';
-import { DEFAULTS, type Side, type State } from './url';
+import { DEFAULTS, enterTenant, type Side, type State, type TenantChoice } from './url';
 import { useQuery, type QueryState } from './use-query';
 import type { Evidence, Finding, FindingList, ReleaseList, Scope, Verdict } from './wire';
 
@@ -53,7 +53,7 @@ function filterOf({ selector }: Scope): string {
  * The comparison of the two sides of some evidence, at fixed times. Nothing else of the present address carries over.
  */
 export function comparisonState(
-  tenant: string,
+  { tenant, among }: TenantChoice,
   service: string,
   type: string,
   { baseline, candidate }: Evidence,
@@ -67,6 +67,7 @@ export function comparisonState(
   return {
     ...DEFAULTS,
     tenant,
+    among,
     service,
     type,
     view: 'compare',
@@ -84,16 +85,17 @@ export function comparisonState(
 export const isGrowth = ({ kind, evidence }: Finding): boolean => kind === 'leak' && evidence.baseline !== null;
 
 /** The address of a finding's evidence, in which its function is marked. */
-export function evidenceState(listed: string, finding: Finding): State {
-  const { id, tenant = listed, service, profile_type: type, evidence } = finding;
+export function evidenceState(listed: TenantChoice, finding: Finding): State {
+  const { id, service, profile_type: type, evidence } = finding;
+  const place = enterTenant(listed, finding.tenant);
   const own = { finding: id, func: finding.function };
-  if (isGrowth(finding)) return { ...DEFAULTS, tenant, service, view: 'finding', ...own };
-  if (evidence.baseline) return { ...comparisonState(tenant, service, type, evidence), ...own };
+  if (isGrowth(finding)) return { ...DEFAULTS, ...place, service, view: 'finding', ...own };
+  if (evidence.baseline) return { ...comparisonState(place, service, type, evidence), ...own };
   // The code that causes the waste is among the callers of the function that the rule matched.
   const search = `"${finding.waste?.function ?? finding.function}"`;
   return {
     ...DEFAULTS,
-    tenant,
+    ...place,
     service,
     type,
     filter: filterOf(evidence.candidate),

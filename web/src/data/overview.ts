@@ -56,7 +56,7 @@ export function withoutIds(labels: string): Pick<State, 'filter' | 'span' | 'tra
  * The address of a destination. If it has the `range` of the present address, a range such as "last hour" stays as it
  * is.
  */
-export function destinationState(to: Destination, { tenant, from, until }: State, range: Instants): State {
+export function destinationState(to: Destination, { tenant, among, from, until }: State, range: Instants): State {
   const times =
     to.from_ms === range.start && to.until_ms === range.end
       ? { from, until }
@@ -64,6 +64,7 @@ export function destinationState(to: Destination, { tenant, from, until }: State
   const common = {
     ...DEFAULTS,
     tenant,
+    among,
     ...times,
     service: to.service || ALL,
     type: to.kind,

@@ -32,6 +32,8 @@ export interface Side {
 export interface State {
   view: View;
   tenant: string;
+  /** The tenants from whose list `tenant` was opened, such as `~ns-*`. The view Services leads back to them. */
+  among: string;
   /** The month whose usage is shown; empty for this one. */
   month: string;
   service: string;
@@ -128,6 +130,7 @@ const FIELDS = Object.keys(SIDE) as (keyof Side)[];
 export const DEFAULTS: State = {
   view: 'explore',
   tenant: '',
+  among: '',
   month: '',
   service: '',
   type: '',
@@ -237,6 +240,19 @@ export const OF_SERVICE: Partial<State> = {
   left: SIDE,
   right: SIDE,
 };
+
+/** The pattern for all tenants that the user may read. With a token, a request without a tenant means the same. */
+export const ALL_TENANTS = '~*';
+
+export type TenantChoice = Pick<State, 'tenant' | 'among'>;
+
+/** Opens the tenant of an entry in a list, and remembers the tenants of that list. */
+export const enterTenant = ({ tenant, among }: TenantChoice, owner?: string): TenantChoice =>
+  owner && owner !== tenant ? { tenant: owner, among: among || tenant || ALL_TENANTS } : { tenant, among };
+
+/** Returns to the list from which the tenant was opened. The service is forgotten, because others may have its name. */
+export const leaveTenant = ({ among }: TenantChoice): Partial<State> =>
+  among ? { ...OF_SERVICE, tenant: among, among: '', service: '' } : {};
 
 export const isBlank = (side: Side): boolean => FIELDS.every((field) => !side[field]);
 

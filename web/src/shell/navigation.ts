@@ -4,7 +4,7 @@ import { ALL } from '../data/selector';
 import { copy } from '../data/share';
 import { fixedLink, type Page } from '../data/state';
 import { dateTime, localTime, zoneName } from '../data/time';
-import type { State, View } from '../data/url';
+import { leaveTenant, type State, type View } from '../data/url';
 import type { Scope } from './use-scope';
 
 /** These views show the profiles of one service, or of all together. */
@@ -24,6 +24,7 @@ export function viewPatch(view: View, state: State, { isList, known }: Scope): P
     view,
     focus: '',
     ...(isList || view === 'services' ? { find: '' } : {}),
+    ...(view === 'services' ? leaveTenant(state) : {}),
     ...(lacksService(view, state) ? firstService(known.data) : {}),
   };
 }

@@ -4,7 +4,7 @@ import type { MouseEvent } from 'react';
 import { heatmap } from '../data/api';
 import { ALL } from '../data/selector';
 import { usePage } from '../data/state';
-import { OF_SERVICE, type View } from '../data/url';
+import { leaveTenant, OF_SERVICE, type View } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { Access, barred } from '../ui/access';
 import { Icon } from '../ui/icons';
@@ -118,11 +118,12 @@ function ViewLink({ view, scope, shortcut, className = 'tab', onFollow, children
 }
 
 function Brand() {
+  const { state } = usePage();
   return (
     <PageLink
       className="brand"
       aria-label="Flamelake"
-      patch={{ ...OF_SERVICE, view: 'services', service: '', search: '', find: '' }}
+      patch={{ ...OF_SERVICE, ...leaveTenant(state), view: 'services', service: '', search: '', find: '' }}
     >
       <svg viewBox="0 0 16 16" width="18" height="18" aria-hidden="true">
         <g fill="currentColor">

@@ -1,7 +1,7 @@
 // Works out what the address asks for, and loads what every view needs to know: the services and their profile types.
 
 import { useEffect, useMemo } from 'react';
-import { longestRange, services } from '../data/api';
+import { inventory, longestRange, services } from '../data/api';
 import { useFindingsOf } from '../data/findings';
 import { kindsOf, NO_KINDS } from '../data/kinds';
 import { findObstacle } from '../data/link';
@@ -110,18 +110,27 @@ export function useScope(state: State, now: number, times: LinkTimes) {
   };
 }
 
+/** Returns the service if there is only one. One name can still stand for the services of several tenants. */
+function useOnlyService(tenant: string, { known, range, rangeKey }: Scope, isWanted: boolean): string | undefined {
+  const name = isWanted && known.data?.length === 1 && !known.stale ? known.data[0] : undefined;
+  const all = useQuery('', name === undefined ? null : `inventory|${rangeKey}`, (signal) =>
+    inventory(range, { tenant, signal }),
+  );
+  return all.data?.size === 1 && !all.stale ? name : undefined;
+}
+
 /** Fills in the service and the profile type if the address lacks them and there is an obvious choice. */
 export function useDefaultChoices(state: State, update: Update, scope: Scope): void {
-  const { known, findings, pasted, isFleet, kinds, typeIds } = scope;
+  const { findings, pasted, isFleet, kinds, typeIds } = scope;
   const hasNoFindings =
     findings.error !== null || findings.cancelled || (!findings.stale && findings.data?.total === 0);
-  const onlyService = known.data?.length === 1 && !known.stale ? known.data[0] : undefined;
   // The start page is skipped if it would list a single service and no findings.
   const skipsList =
     !state.service && !pasted && state.view === 'explore' && hasNoFindings && !state.tenant.includes('~');
+  const onlyService = useOnlyService(state.tenant, scope, skipsList);
   useEffect(() => {
-    if (skipsList && onlyService !== undefined) update({ service: onlyService }, 'replace');
-  }, [skipsList, onlyService, update]);
+    if (onlyService !== undefined) update({ service: onlyService }, 'replace');
+  }, [onlyService, update]);
   useEffect(() => {
     if (isFleet || !typeIds?.length || typeIds.includes(state.type)) return;
     // A link may name the type as another profiler does, or by the name of its kind.

@@ -1,7 +1,7 @@
 // The form for the tenant and the token. The tenant is part of the address, and the token is not.
 
 import { useState, type ReactNode } from 'react';
-import { refusalOf, SIGN_IN_NEEDED, TOKEN_NEEDED } from '../data/api';
+import { labelValues, refusalOf, SIGN_IN_NEEDED, TENANT_LABEL, TOKEN_NEEDED } from '../data/api';
 import {
   isKept,
   person,
@@ -14,10 +14,15 @@ import {
   useToken,
 } from '../data/auth';
 import { usePage } from '../data/state';
-import { OF_SERVICE } from '../data/url';
+import { resolve } from '../data/time';
+import { ALL_TENANTS, OF_SERVICE } from '../data/url';
+import { useQuery } from '../data/use-query';
 import { Icon } from './icons';
 import { Notice } from './notice';
 import { Popover } from './popover';
+
+/** How many tenants the menu lists. Typing a part of a name finds the others. */
+const LISTED_MAX = 8;
 
 /** A server without tenants and tokens never asks who the user is, so the button is hidden. */
 export function Access({ isAsked }: { isAsked: boolean }) {
@@ -49,10 +54,13 @@ function AccessForm({ close }: { close: () => void }) {
   const [entered, setEntered] = useState('');
   const [keep, setKeep] = useState(isKept);
   const problem = tenantProblem(tenant.trim());
-  const others = recentTenants().filter((each) => each !== state.tenant);
+  const search = tenant === state.tenant ? '' : tenant.trim();
+  const own = useOwnTenants().filter((each) => each !== state.tenant && each.includes(search));
+  const others = recentTenants().filter((each) => each !== state.tenant && !own.slice(0, LISTED_MAX).includes(each));
   const go = (next: string) => {
     rememberTenant(next);
-    if (next !== state.tenant) update({ ...OF_SERVICE, tenant: next, service: '', file: '', against: '', kind: '' });
+    if (next !== state.tenant)
+      update({ ...OF_SERVICE, tenant: next, among: '', service: '', file: '', against: '', kind: '' });
     refresh();
     close();
   };
@@ -68,15 +76,9 @@ function AccessForm({ close }: { close: () => void }) {
       }}
     >
       <TenantField value={tenant} problem={problem} change={setTenant} />
-      {others.length > 0 && (
-        <div className="choices" role="group" aria-label="Recent tenants">
-          {others.map((each) => (
-            <button type="button" key={each} className="option" onClick={() => go(each)}>
-              <span className="option-text">{each}</span>
-            </button>
-          ))}
-        </div>
-      )}
+      <TenantChoices label="Your tenants" tenants={own.slice(0, LISTED_MAX)} choose={go} />
+      {own.length > LISTED_MAX && <p className="hint">Type to search {own.length - LISTED_MAX} more.</p>}
+      <TenantChoices label="Recent tenants" tenants={others} choose={go} />
       <label className="form-column">
         Token
         <input
@@ -101,6 +103,35 @@ function AccessForm({ close }: { close: () => void }) {
         </button>
       </div>
     </form>
+  );
+}
+
+/** Lists the user's tenants that have profiles in the range. If there are several, the pattern for all comes first. */
+function useOwnTenants(): string[] {
+  const { state, now } = usePage();
+  const { data = [], error } = useQuery('', `tenants|${state.from}|${state.until}|${now}`, (signal) =>
+    labelValues(TENANT_LABEL, [], resolve(state, now), { tenant: ALL_TENANTS, signal }),
+  );
+  if (error) return [];
+  return data.length > 1 ? [ALL_TENANTS, ...data] : data;
+}
+
+interface TenantChoicesProps {
+  label: string;
+  tenants: string[];
+  choose: (tenant: string) => void;
+}
+
+function TenantChoices({ label, tenants, choose }: TenantChoicesProps) {
+  if (tenants.length === 0) return null;
+  return (
+    <div className="choices" role="group" aria-label={label}>
+      {tenants.map((each) => (
+        <button type="button" key={each} className="option" onClick={() => choose(each)}>
+          <span className="option-text">{each === ALL_TENANTS ? 'All my tenants' : each}</span>
+        </button>
+      ))}
+    </div>
   );
 }
 

@@ -77,7 +77,7 @@ export function FindingRow({ finding, isEvidence = false }: { finding: Finding; 
     <li className={`finding ${finding.state}`}>
       <span className={`badge ${kind}`}>{KINDS[kind] ?? kind}</span>
       <div className="finding-text">
-        <p>{isEvidence ? text : <StateLink to={evidenceState(state.tenant, finding)}>{text}</StateLink>}</p>
+        <p>{isEvidence ? text : <StateLink to={evidenceState(state, finding)}>{text}</StateLink>}</p>
         {isEvidence && finding.evidence.basis && <p className="muted">{finding.evidence.basis}</p>}
         {isEvidence && others.length > 0 && <p className="muted">Also: {others.map(shortName).join(', ')}</p>}
         {isEvidence && remedy && <p>{remedy}</p>}

@@ -61,9 +61,10 @@ export function FindingView({ theme }: { theme: Theme }) {
   const { state, update } = usePage();
   const answer = useFindings('all', state.service);
   const finding = answer.data?.findings.find(({ id }) => id === state.finding);
+  const { tenant, among } = state;
   useEffect(() => {
-    if (finding && !isGrowth(finding)) update(withHome(evidenceState(state.tenant, finding), DEFAULTS), 'replace');
-  }, [finding, state.tenant, update]);
+    if (finding && !isGrowth(finding)) update(withHome(evidenceState({ tenant, among }, finding), DEFAULTS), 'replace');
+  }, [finding, tenant, among, update]);
   const refused = answer.error && barred(answer.code, answer.error);
   if (refused) return refused;
   return (
@@ -205,7 +206,7 @@ function Growth({ finding, theme }: { finding: Finding; theme: Theme }) {
             </span>
             <StateLink
               to={{
-                ...comparisonState(state.tenant, service, type, evidence),
+                ...comparisonState(state, service, type, evidence),
                 scale: 'value',
                 load: 'same',
                 finding: finding.id,

@@ -13,6 +13,7 @@ import {
 } from '../data/findings';
 import { usePage } from '../data/state';
 import { formatCount } from '../data/units';
+import { enterTenant } from '../data/url';
 import { useQuery, type QueryState } from '../data/use-query';
 import { FindingRow, momentText, Sentence, StateLink } from '../ui/finding-row';
 import { Notice } from '../ui/notice';
@@ -124,8 +125,8 @@ export function ReleaseRow({
 }) {
   const { state, now } = usePage();
   const to = finding
-    ? evidenceState(state.tenant, finding)
-    : evidence && comparisonState(tenant ?? state.tenant, service, types[0] ?? '', evidence);
+    ? evidenceState(state, finding)
+    : evidence && comparisonState(enterTenant(state, tenant), service, types[0] ?? '', evidence);
   const text = (
     <>
       <b>

@@ -9,7 +9,7 @@ import { usePage } from '../data/state';
 import { describeRange, resolve } from '../data/time';
 import { preferredType } from '../data/types';
 import { formatCount, formatValue } from '../data/units';
-import { OF_SERVICE, type State, type View } from '../data/url';
+import { enterTenant, OF_SERVICE, type State, type View } from '../data/url';
 import type { QueryState } from '../data/use-query';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
@@ -73,7 +73,7 @@ export function Services() {
   const patchOf = (row: ServiceRow): Partial<State> => {
     const view = isStartPage(state.view) ? 'overview' : state.view;
     const type = kind?.types.find((id) => row.types.includes(id)) ?? preferredType(row.types);
-    return { ...OF_SERVICE, view, tenant: row.tenant ?? state.tenant, service: row.name, type, find: '' };
+    return { ...OF_SERVICE, view, ...enterTenant(state, row.tenant), service: row.name, type, find: '' };
   };
   return (
     <section className={costs.stale ? 'card services stale' : 'card services'} aria-label="Services">

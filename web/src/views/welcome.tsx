@@ -70,7 +70,7 @@ function EmptyTenant() {
             type="button"
             key={each}
             className="chip"
-            onClick={() => update({ ...OF_SERVICE, tenant: each, service: '' })}
+            onClick={() => update({ ...OF_SERVICE, tenant: each, among: '', service: '' })}
           >
             {each}
           </button>

@@ -4,6 +4,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, Parser};
+use flamelake_analysis::finding::Finding;
+use flamelake_client::findings::{web_ui_tenant_parameters, web_ui_url_parameters};
 use flamelake_client::{Client, ClientOptions};
 use flamelake_config::{Secret, read_text, trim_blank_lines};
 use url::Url;
@@ -79,8 +81,17 @@ impl Target {
 
     /// Returns a link to the web UI with the given query parameters and the tenant.
     pub(crate) fn link(&self, client: &Client, parameters: &[(&str, &str)]) -> String {
+        self.link_in_tenant(client, parameters, "")
+    }
+
+    /// The address of a finding's evidence in the web UI.
+    pub(crate) fn finding_link(&self, client: &Client, finding: &Finding) -> String {
+        self.link_in_tenant(client, &web_ui_url_parameters(finding), &finding.tenant)
+    }
+
+    fn link_in_tenant(&self, client: &Client, parameters: &[(&str, &str)], owner: &str) -> String {
         let mut query = Serializer::new(String::new());
-        query.extend_pairs(parameters).extend_pairs(self.tenant.iter().map(|tenant| ("tenant", tenant)));
+        query.extend_pairs(parameters).extend_pairs(web_ui_tenant_parameters(self.tenant.as_deref(), owner));
         format!("{}?{}", page(client.base_url()), query.finish())
     }
 }

@@ -2,12 +2,13 @@
 
 use std::sync::{Arc, OnceLock};
 
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use axum::Router;
 use axum::http::{Method, Request, Response, StatusCode, header};
 use bytes::Bytes;
 use flamelake_config::Secret;
 use flamelake_runtime::boxed;
+use flamelake_wire::ApiErrorBody;
 use prost::Message;
 use serde::de::DeserializeOwned;
 use tower::ServiceExt as _;
@@ -31,6 +32,8 @@ const IN_PROCESS_BYTES_MAX: usize = 256 << 20;
 pub struct Client {
     base: String,
     tenant: Option<String>,
+    /// The pattern for which `tenant` stands. Only a client within the server has one.
+    pattern: Option<String>,
     basic: Option<(String, Secret)>,
     transport: Transport,
     warnings: Arc<Warnings>,
@@ -59,14 +62,26 @@ impl Client {
         let base = if url.contains("://") { url.clone() } else { format!("http://{url}") };
         let base = base.trim_end_matches('/').to_owned();
         let transport = Transport::Network(Arc::new(HttpClients::new(options)?));
-        Ok(Self { base, tenant: options.tenant.clone(), basic: None, transport, warnings: Arc::default() })
+        Ok(Self {
+            base,
+            tenant: options.tenant.clone(),
+            pattern: None,
+            basic: None,
+            transport,
+            warnings: Arc::default(),
+        })
     }
 
     /// Creates a client that calls the given routes in this process. It sends no credentials, so the caller must have
     /// checked that access to `tenant` is allowed.
     pub fn in_process(routes: Router, tenant: Option<String>) -> Self {
         let transport = Transport::InProcess(routes);
-        Self { base: "the server".to_owned(), tenant, basic: None, transport, warnings: Arc::default() }
+        Self { base: "the server".to_owned(), tenant, pattern: None, basic: None, transport, warnings: Arc::default() }
+    }
+
+    /// Tells the routes of this process which pattern the access check has replaced with the client's tenants.
+    pub fn with_tenant_pattern(self, pattern: Option<String>) -> Self {
+        Self { pattern, ..self }
     }
 
     /// Adds basic authentication.
@@ -182,6 +197,7 @@ impl Client {
         body: Bytes,
     ) -> anyhow::Result<Response<Bytes>> {
         let headers = headers.iter().copied().chain(self.tenant.as_deref().map(|tenant| ("x-scope-orgid", tenant)));
+        let headers = headers.chain(self.pattern.as_deref().map(|pattern| ("x-flamelake-tenant-pattern", pattern)));
         let response = match &self.transport {
             Transport::Network(http) => {
                 let request = http.first().request(method, format!("{}/{path}", self.base)).body(body);
@@ -281,8 +297,12 @@ impl Client {
 fn read_text(response: &Response<Bytes>) -> anyhow::Result<String> {
     let status = response.status();
     let text = String::from_utf8_lossy(response.body());
-    let hint = if status == StatusCode::UNAUTHORIZED { hint(&text) } else { "" };
-    ensure!(status.is_success(), "{}{hint} ({status})", text.trim());
+    if status == StatusCode::UNAUTHORIZED {
+        let message =
+            serde_json::from_str::<ApiErrorBody>(&text).map_or_else(|_| text.trim().to_owned(), |body| body.message);
+        bail!("{message}{} ({status})", hint(&message));
+    }
+    ensure!(status.is_success(), "{} ({status})", text.trim());
     Ok(text.into_owned())
 }
 

@@ -1,5 +1,6 @@
 //! Links to the web UI, which keeps its state in the query string (`web/src/data/url.ts`).
 
+use flamelake_client::findings::web_ui_tenant_parameters;
 use url::form_urlencoded::Serializer;
 
 use crate::context::McpToolSettings;
@@ -39,11 +40,14 @@ impl Link {
 
     /// Returns the complete URL.
     pub(crate) fn to_url(&self, site: &McpToolSettings) -> String {
+        self.to_url_in_tenant(site, "")
+    }
+
+    /// Like [`Self::to_url`], for a result of the tenant `owner`. An empty name means the tenant of the connection.
+    pub(crate) fn to_url_in_tenant(&self, site: &McpToolSettings, owner: &str) -> String {
         let mut query = Serializer::new(String::new());
         query.extend_pairs(&self.0);
-        if let Some(tenant) = &site.tenant {
-            query.append_pair("tenant", tenant);
-        }
+        query.extend_pairs(web_ui_tenant_parameters(site.tenant.as_deref(), owner));
         format!("{}?{}", site.page, query.finish())
     }
 }

@@ -11,6 +11,8 @@ use http::request::Parts;
 use crate::context::McpToolSettings;
 
 const TENANT_HEADER: &str = "x-scope-orgid";
+/// The pattern that the access check has replaced with the names in [`TENANT_HEADER`].
+const PATTERN_HEADER: &str = "x-flamelake-tenant-pattern";
 
 /// The query routes of this process, and the scheme and path of its web UI.
 #[derive(Debug)]
@@ -34,8 +36,9 @@ impl LocalRoutes {
 
     /// Returns a client that queries as the tenant of this request.
     pub(crate) fn client(&self, parts: &Parts) -> Client {
-        let tenant = parts.headers.get(TENANT_HEADER).map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
-        Client::in_process(self.queries.clone(), tenant)
+        let text =
+            |name: &str| parts.headers.get(name).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
+        Client::in_process(self.queries.clone(), text(TENANT_HEADER)).with_tenant_pattern(text(PATTERN_HEADER))
     }
 
     /// Derives the address of the web UI from the host name that the sender of the request used.
@@ -52,7 +55,7 @@ impl LocalRoutes {
         let origin = if is_host { format!("{scheme}://{host}") } else { String::new() };
         McpToolSettings {
             page: origin + &self.path,
-            tenant: text(TENANT_HEADER).map(str::to_owned),
+            tenant: text(PATTERN_HEADER).or_else(|| text(TENANT_HEADER)).map(str::to_owned),
             ..McpToolSettings::default()
         }
     }

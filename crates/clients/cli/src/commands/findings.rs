@@ -6,7 +6,7 @@ use clap::Args;
 use clap::builder::PossibleValuesParser;
 use flamelake_analysis::finding::{FindingKind, FindingList};
 use flamelake_client::Client;
-use flamelake_client::findings::{FINDINGS_MAX, FindingsRequest, web_ui_url_parameters};
+use flamelake_client::findings::{FINDINGS_MAX, FindingsRequest};
 use flamelake_runtime::clock::SystemClock;
 
 use crate::arguments::rows;
@@ -98,7 +98,7 @@ impl Findings {
     fn draw(&self, list: &FindingList, client: &Client) -> String {
         let screen = Screen::for_stdout();
         let zone = Zone::local();
-        let draw = |one| finding(one, &self.target.link(client, &web_ui_url_parameters(one)), zone, &screen);
+        let draw = |one| finding(one, &self.target.finding_link(client, one), zone, &screen);
         let mut parts: Vec<String> = list.findings.iter().map(draw).collect();
         if list.total > list.findings.len() {
             parts.push(screen.more_rows(list.total - list.findings.len()));

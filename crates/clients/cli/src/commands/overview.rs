@@ -3,7 +3,6 @@
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_client::findings::web_ui_url_parameters;
 use flamelake_client::selector::selected_service_names;
 use serde::Serialize;
 
@@ -89,7 +88,7 @@ impl Overview {
         {
             bail!(ErrorWithExitCode::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
         }
-        let links = Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &web_ui_url_parameters(it))));
+        let links = Vec::from_iter(overview.findings.iter().map(|it| target.finding_link(&client, it)));
         self.common.print(&overview, |screen| draw_overview(&overview, &links, Zone::local(), screen))
     }
 }

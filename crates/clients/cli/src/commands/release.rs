@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::finding::{self, ReleaseVerdict};
-use flamelake_client::findings::{FindingsRequest, web_ui_url_parameters};
+use flamelake_client::findings::FindingsRequest;
 use flamelake_client::{CallError, Client};
 use flamelake_config::format_duration;
 use flamelake_runtime::clock::SystemClock;
@@ -74,7 +74,7 @@ impl Release {
         let found = self.await_verdict(&client, version).await?;
         match self.output {
             ReleaseFormat::Table => {
-                let link = |one| format!("  {}\n", self.target.link(&client, &web_ui_url_parameters(one)));
+                let link = |one| format!("  {}\n", self.target.finding_link(&client, one));
                 let link = found.finding.as_ref().map(link).unwrap_or_default();
                 let prices = self.price_note(&client, std::slice::from_ref(&found), &screen).await?;
                 print_drawn(&(release(&found, Zone::local(), &screen) + &link + &prices))?;

@@ -19,7 +19,7 @@ pub(crate) fn finding(finding: &Finding, link: &str, zone: Zone, screen: &Screen
     };
     let since = format!("since {}", zone.show_minute(finding.since_ms));
     let facts = [finding.kind.name(), state, &since, &finding.cost_text].into_iter().filter(|fact| !fact.is_empty());
-    let title = screen.paint(BOLD, &screen.escape_name(&finding.title));
+    let title = screen.paint(BOLD, &screen.escape_name(&with_tenant(&finding.tenant, &finding.title)));
     let mut out = format!("{title}: {}\n", screen.escape_sentence(&Vec::from_iter(facts).join(", ")));
     for text in [&finding.summary, &finding.remedy].into_iter().filter(|text| !text.is_empty()) {
         out += &screen.paragraph(text, INDENT);
@@ -27,9 +27,14 @@ pub(crate) fn finding(finding: &Finding, link: &str, zone: Zone, screen: &Screen
     format!("{out}{:INDENT$}{link}\n", "")
 }
 
+/// The server names the tenant only in a list of several tenants.
+fn with_tenant(tenant: &str, title: &str) -> String {
+    if tenant.is_empty() { title.to_owned() } else { format!("{title} in {tenant}") }
+}
+
 /// Returns the findings as rows for CSV.
 pub(crate) fn finding_rows(findings: &[Finding]) -> Rows {
-    let columns = [
+    let mut columns = vec![
         "id",
         "kind",
         "state",
@@ -42,6 +47,7 @@ pub(crate) fn finding_rows(findings: &[Finding]) -> Rows {
         "cost_per_year",
         "since_ms",
     ];
+    columns.extend(findings.iter().any(|finding| !finding.tenant.is_empty()).then_some("tenant"));
     let mut rows = Rows::new(&columns);
     for finding in findings.iter().map(|finding| json!(finding)) {
         rows.push(columns.iter().map(|name| finding[name].clone()).collect());
@@ -69,7 +75,7 @@ pub(crate) fn release(release: &Release, zone: Zone, screen: &Screen) -> String 
     // If the release has a regression, show the summary of the regression's finding instead of `release.reason`. The cost in the line above
     // comes from that finding, which the server keeps updating, so `release.reason` could contradict it.
     let reason = release.finding.as_ref().map_or(&release.reason, |finding| &finding.summary);
-    let title = screen.paint(BOLD, &screen.escape_name(&format!("{service} {version}")));
+    let title = screen.paint(BOLD, &screen.escape_name(&with_tenant(&release.tenant, &format!("{service} {version}"))));
     format!("{title}: {}\n{}", screen.escape_sentence(&facts.join(", ")), screen.paragraph(reason, INDENT))
 }
 

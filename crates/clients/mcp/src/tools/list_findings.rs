@@ -4,6 +4,8 @@
 use flamelake_analysis::finding::{Finding, SelectorWithTimeRange};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_client::findings::FindingsRequest;
+use flamelake_model::label_name::TENANT_ID;
+use flamelake_model::selector::Selector;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -66,14 +68,15 @@ impl ToolCall for ListFindings {
 }
 
 pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
-    let Finding { id, kind, state, service, version, function, evidence, .. } = finding;
-    let link = Link::view("finding").with("service", service).with("finding", id).to_url(site);
+    let Finding { id, tenant, kind, state, service, version, function, evidence, .. } = finding;
+    let link = Link::view("finding").with("service", service).with("finding", id).to_url_in_tenant(site, tenant);
+    let owner = if tenant.is_empty() { String::new() } else { format!(" in the tenant {}", quote(tenant)) };
     let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", escape(&finding.cost_text)) };
     let state_name = json!(state);
     let since = show(finding.since_ms);
     let mut lines = vec![
         format!(
-            "{} ({}) of {}, since {since}{cost}",
+            "{} ({}) of {}{owner}, since {since}{cost}",
             kind.name(),
             state_name.as_str().unwrap_or_default(),
             quote(&finding.title)
@@ -84,23 +87,34 @@ pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
     lines.extend((!finding.remedy.is_empty()).then(|| format!("remedy: {}", escape(&finding.remedy))));
     // Selectors are not shortened, because the assistant passes them to the other tools.
     let describe = |scope: &SelectorWithTimeRange| {
-        format!("{}, {}", escape(&scope.selector), show_range([scope.from_ms, scope.until_ms]))
+        format!("{}, {}", escape(&select_in_tenant(scope, tenant)), show_range([scope.from_ms, scope.until_ms]))
     };
     let against = evidence.baseline.as_ref().map(|scope| format!(", against {}", describe(scope))).unwrap_or_default();
     lines.extend([
         format!("profiles {}: {}{against}", quote(&finding.profile_type), describe(&evidence.candidate)),
         link.clone(),
     ]);
-    let json = json!({
+    let mut json = json!({
         "kind": kind, "state": state, "service": escape(service), "version": escape(version), "function": escape(function),
         "profile_type": escape(&finding.profile_type), "summary": escape(&finding.summary), "remedy": escape(&finding.remedy),
         "cores": finding.cores, "cost_per_year": finding.cost_per_year, "since": since,
-        "profiles": scope_json(&evidence.candidate), "against": evidence.baseline.as_ref().map(scope_json), "link": link,
+        "profiles": scope_json(&evidence.candidate, tenant), "against": evidence.baseline.as_ref().map(|scope| scope_json(scope, tenant)), "link": link,
     });
+    if !tenant.is_empty() {
+        json["tenant"] = json!(escape(tenant));
+    }
     // All rows have the same weight, so if not all fit, the first ones in the server's order are kept.
     Row { weight: 0.0, text: lines.join("\n  "), json }
 }
 
-fn scope_json(scope: &SelectorWithTimeRange) -> Value {
-    json!({ "selector": escape(&scope.selector), "from": show(scope.from_ms), "until": show(scope.until_ms) })
+/// Adds the finding's tenant to a selector of its evidence, so that other tools do not also read another tenant's service of that name.
+fn select_in_tenant(scope: &SelectorWithTimeRange, tenant: &str) -> String {
+    match Selector::parse(&scope.selector) {
+        Ok(selector) if !tenant.is_empty() => selector.with_equal(TENANT_ID, tenant).to_string(),
+        _ => scope.selector.clone(),
+    }
+}
+
+fn scope_json(scope: &SelectorWithTimeRange, tenant: &str) -> Value {
+    json!({ "selector": escape(&select_in_tenant(scope, tenant)), "from": show(scope.from_ms), "until": show(scope.until_ms) })
 }

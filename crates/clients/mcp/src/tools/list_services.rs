@@ -7,7 +7,7 @@ use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
 use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::readings::{ProfileReportRequest, TABLE_ROWS_MAX};
-use flamelake_model::label_name::{PROFILE_TYPE, SERVICE_NAME};
+use flamelake_model::label_name::{PROFILE_TYPE, SERVICE_NAME, TENANT_ID};
 use futures::future::try_join_all;
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -36,14 +36,33 @@ pub(super) struct ListServices {
     max_bytes: usize,
 }
 
-/// The profile types of each service, by service name.
-type ServiceTypes = BTreeMap<String, Vec<String>>;
+/// Two tenants can have services of the same name.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Service {
+    name: String,
+    /// `None` if all listed services are of one tenant.
+    tenant: Option<String>,
+}
+
+impl Service {
+    fn from_labels(labels: &BTreeMap<String, String>) -> Self {
+        Self { name: labels.get(SERVICE_NAME).cloned().unwrap_or_default(), tenant: labels.get(TENANT_ID).cloned() }
+    }
+
+    fn has_labels(&self, labels: &BTreeMap<String, String>) -> bool {
+        labels.get(SERVICE_NAME).map_or("", String::as_str) == self.name
+            && labels.get(TENANT_ID) == self.tenant.as_ref()
+    }
+}
+
+/// The profile types of each service.
+type ServiceTypes = BTreeMap<Service, Vec<String>>;
 
 /// A list of services that are ranked by the same measurement, such as CPU time. Each measurement needs its own list, because their values
 /// cannot be compared.
 struct Ranking<'a> {
     profiles: Profiles,
-    services: Vec<&'a str>,
+    services: Vec<&'a Service>,
 }
 
 /// The cost of each service in one measurement, such as CPU time. It is fetched for the requested time range and for the range before it.
@@ -64,9 +83,8 @@ impl ToolCall for ListServices {
         let all = self.which.profiles(context)?;
         let types = service_types(&all, context).await?;
         let rankings = rankings(&self.which.profile_type, &all, &types)?;
-        let costs =
-            try_join_all(rankings.iter().take(KINDS_MAX).map(|one| fetch_costs(&one.profiles, context))).await?;
-        let listed: Vec<&str> = rankings.iter().flat_map(|ranking| ranking.services.iter().copied()).collect();
+        let costs = try_join_all(rankings.iter().take(KINDS_MAX).map(|one| fetch_costs(one, context))).await?;
+        let listed: Vec<&Service> = rankings.iter().flat_map(|ranking| ranking.services.iter().copied()).collect();
         let common = common_types(listed.iter().map(|name| &types[*name][..]));
         let mut page =
             Page::new(self.max_bytes, Link::for_profiles("services", &rankings[0].profiles).to_url(&context.site));
@@ -101,10 +119,10 @@ impl ToolCall for ListServices {
         let mut rows = Vec::new();
         for (ranking, costs) in rankings.iter().zip(&costs) {
             for group in &costs.now.groups {
-                let name = group.labels.get(SERVICE_NAME).map_or("", String::as_str);
-                if ranking.services.contains(&name) {
-                    let own_types = Some(&types[name][..]).filter(|own| *own != common);
-                    let mut row = row(rows.len(), name, &group.reading, costs, own_types);
+                let service = &Service::from_labels(&group.labels);
+                if ranking.services.contains(&service) {
+                    let own_types = Some(&types[service][..]).filter(|own| *own != common);
+                    let mut row = row(rows.len(), service, &group.reading, costs, own_types);
                     if ranking.profiles != rankings[0].profiles {
                         let kind = short_profile_type_name(&ranking.profiles.type_id);
                         row.text += &format!("; the cost is that of {}", quote(&kind));
@@ -127,9 +145,14 @@ impl ToolCall for ListServices {
 
 async fn service_types(all: &Profiles, context: &Context) -> Result<ServiceTypes, ToolError> {
     let mut types = ServiceTypes::new();
-    for mut set in context.label_sets(all, &[SERVICE_NAME, PROFILE_TYPE]).await? {
+    let sets = context.label_sets(all, &[SERVICE_NAME, PROFILE_TYPE, TENANT_ID]).await?;
+    let has_one_tenant = sets.iter().all(|set| set.get(TENANT_ID) == sets[0].get(TENANT_ID));
+    for mut set in sets {
         let Some(id) = set.remove(PROFILE_TYPE) else { continue };
-        types.entry(set.remove(SERVICE_NAME).unwrap_or_default()).or_default().push(id);
+        if has_one_tenant {
+            set.remove(TENANT_ID);
+        }
+        types.entry(Service::from_labels(&set)).or_default().push(id);
     }
     if types.is_empty() { Err(explain_empty(all, context).await) } else { Ok(types) }
 }
@@ -147,12 +170,12 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
         // Rank by CPU time first. `group_equivalent_profile_types` would not list CPU time first if it is stored only as sample counts.
         names.insert(0, "cpu".to_owned());
     }
-    let mut unranked: Vec<&str> = types.keys().map(String::as_str).collect();
+    let mut unranked: Vec<&Service> = types.keys().collect();
     let mut rankings = Vec::new();
     for name in names {
         let profiles = with_types(all.clone(), &name, &stored)?;
-        let has_kind = |service: &&str| types[*service].iter().any(|id| profiles.stored_types.contains(id));
-        let services: Vec<&str>;
+        let has_kind = |service: &&Service| types[*service].iter().any(|id| profiles.stored_types.contains(id));
+        let services: Vec<&Service>;
         (services, unranked) = unranked.into_iter().partition(has_kind);
         if !services.is_empty() {
             rankings.push(Ranking { profiles, services });
@@ -161,12 +184,13 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
     Ok(rankings)
 }
 
-async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, ToolError> {
-    let now = ProfileReportRequest {
-        group_by: vec![SERVICE_NAME.to_owned()],
-        limit: Some(TABLE_ROWS_MAX),
-        ..profiles.request()
-    };
+async fn fetch_costs(ranking: &Ranking<'_>, context: &Context) -> Result<Costs, ToolError> {
+    let profiles = &ranking.profiles;
+    let mut group_by = vec![SERVICE_NAME.to_owned()];
+    if ranking.services.iter().any(|service| service.tenant.is_some()) {
+        group_by.push(TENANT_ID.to_owned());
+    }
+    let now = ProfileReportRequest { group_by, limit: Some(TABLE_ROWS_MAX), ..profiles.request() };
     let start = profiles.range[0];
     let before = ProfileReportRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
     let (now, before) = futures::join!(context.report(&now), context.report(&before));
@@ -191,9 +215,15 @@ fn short_names(types: &[String]) -> String {
 }
 
 /// Builds the row of one service. `own_types` are the service's profile types if they differ from the most common set.
-fn row(place: usize, name: &str, now: &AggregatedProfileValue, costs: &Costs, own_types: Option<&[String]>) -> Row {
+fn row(
+    place: usize,
+    service: &Service,
+    now: &AggregatedProfileValue,
+    costs: &Costs,
+    own_types: Option<&[String]>,
+) -> Row {
     let mut groups = costs.before.iter().flat_map(|report| &report.groups);
-    let before = groups.find(|group| group.labels.get(SERVICE_NAME).map_or("", String::as_str) == name);
+    let before = groups.find(|group| service.has_labels(&group.labels));
     let before = before.map(|group| &group.reading);
     // Compare only values of the same kind. For example, a rate per second cannot be compared with a plain sum, which profiles without a
     // duration give.
@@ -205,12 +235,16 @@ fn row(place: usize, name: &str, now: &AggregatedProfileValue, costs: &Costs, ow
         (None, _) => "change unknown".to_owned(),
     };
     let unit = &costs.now.unit;
-    let mut text = format!("{}; {change}; {}", explain(now, unit), quote(name));
+    let mut text = format!("{}; {change}; {}", explain(now, unit), quote(&service.name));
     let mut json = json!({
-        "service": escape(name), "cost": cost(now.measure, now.sum, now.value), "unit": escape(unit),
+        "service": escape(&service.name), "cost": cost(now.measure, now.sum, now.value), "unit": escape(unit),
         "before": before.map_or(json!(0.0), |before| cost(before.measure, before.sum, before.value)),
         "reading": reading(now.value), "reading_before": comparable.map(|before| reading(before.value)),
     });
+    if let Some(tenant) = &service.tenant {
+        text += &format!(" with the label {TENANT_ID}={}", quote(tenant));
+        json["tenant"] = json!(escape(tenant));
+    }
     if let Some(types) = own_types {
         text += &format!("; types: {}", short_names(types));
         json["profile_types"] = json!(types.iter().map(|id| escape(&short_profile_type_name(id))).collect::<Vec<_>>());

@@ -173,6 +173,8 @@ impl Create {
         if !self.yes {
             let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
             if is_person {
+                // The preview reads all of the caller's tenants. This call fails as the delete would if that can mean several.
+                client.get_text("api/v1/delete").await?;
                 let preview = preview(&queries, start.is_some()).await;
                 show_warnings(&client);
                 ensure!(

@@ -3,6 +3,7 @@
 use anyhow::Context as _;
 use axum::http::Method;
 use clap::Args;
+use flamelake_model::{NamePattern, TenantSelector};
 use futures::stream::{self, StreamExt as _};
 use serde_json::Value;
 
@@ -29,13 +30,14 @@ const RECOUNTS_AT_ONCE: usize = 8;
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   flamelake admin usage --month last --output csv
-  flamelake admin usage --tenant acme --by day,service")]
+  flamelake admin usage --tenant acme --by day,service
+  flamelake admin usage --tenant '~ns-pr-*'      add up the tenants of a pattern")]
 pub(crate) struct Usage {
     /// Month to report, in UTC: a month such as 2026-12, or one of the words `this` and `last`.
     #[arg(long, num_args = 0..=1, default_value = "this", default_missing_value = "this")]
     month: String,
-    /// Break down each tenant's usage by day, by service, or both.
-    #[arg(long, value_delimiter = ',', value_parser = ["day", "service"], ignore_case = true)]
+    /// Break down each tenant's usage by day, by service, or both. With `tenant`, list the tenants of a pattern one by one.
+    #[arg(long, value_delimiter = ',', value_parser = ["day", "service", "tenant"], ignore_case = true)]
     by: Vec<String>,
     /// Skip the exact count of the newest profiles, which takes time. Their number is then an estimate.
     #[arg(long)]
@@ -85,13 +87,29 @@ impl Usage {
     }
 }
 
+/// Lists the tenants that the flag `--tenant` stands for. Without the flag, these are all tenants.
+async fn list_tenants(api: &Api, flag: Option<&str>) -> anyhow::Result<Vec<String>> {
+    let pattern = match flag.map(TenantSelector::parse).transpose()? {
+        Some(TenantSelector::Name(name)) => return Ok(vec![name.to_string()]),
+        Some(TenantSelector::Pattern(pattern)) => pattern,
+        None => NamePattern::any(),
+    };
+    let listed: Value = api.get(&["tenants"], &[]).await?;
+    let names = listed["tenants"].as_array().into_iter().flatten().filter_map(|row| row["tenant"].as_str());
+    Ok(names.filter(|name| pattern.matches(name)).map(str::to_owned).collect())
+}
+
 async fn recount(api: &Api, tenant: Option<&str>) -> anyhow::Result<()> {
-    let listed = if tenant.is_none() { api.get(&["tenants"], &[]).await? } else { Value::Null };
-    let names =
-        listed["tenants"].as_array().into_iter().flatten().filter_map(|row| row["tenant"].as_str()).chain(tenant);
+    let names = list_tenants(api, tenant).await?;
     let count = async |name: &str| {
         let counted = api.call(Method::POST, &["tenants", name, "recount"], &[], None).await;
         counted.map(drop).with_context(|| format!("cannot count the profiles of tenant {name}"))
     };
-    stream::iter(names).map(count).buffer_unordered(RECOUNTS_AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
+    stream::iter(names.iter().map(String::as_str))
+        .map(count)
+        .buffer_unordered(RECOUNTS_AT_ONCE)
+        .collect::<Vec<_>>()
+        .await
+        .into_iter()
+        .collect()
 }
