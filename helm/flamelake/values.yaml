@@ -3,7 +3,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.6.0-23eabebc
+defaultsOf: 0.6.0-1b1987fb
 
 nameOverride: ""
 fullnameOverride: ""
@@ -457,6 +457,9 @@ alloy:
 tenantPerNamespace:
   enabled: false
   prefix: ns-
+  # A label of namespaces, such as `team`. Namespaces with the same value share a tenant, and those without it keep their own. Profiles get the
+  # result as their label `team`. Empty: only the name of the namespace counts.
+  label: ""
 
 # Runs `flamelake admin backup` on a schedule, and installs the Job for restores (docs/runbooks/backup.md).
 backup:

@@ -362,6 +362,22 @@ def one_value_gives_each_namespace_a_tenant():
     assert collector["service"]["pipelines"]["profiles"]["processors"] == ["resource/distrust", "transform/process", "k8s_attributes", "transform/node", "resource/namespace"]
 
 
+def a_label_of_the_namespace_chooses_the_tenant() -> None:
+    objects = render(values={"profiler": {"enabled": True}, "alloy": {"enabled": True}, "flamelake": {"multitenancyEnabled": True},
+                             "tenantPerNamespace": {"enabled": True, "label": "example.org/owner"}})
+    [limits] = [each["data"]["overrides.yaml"] for each in of(objects, "ConfigMap") if "overrides.yaml" in each["data"]]
+    assert yaml.safe_load(limits)["overrides"]["pods"]["tenant_from_label"] == "team", limits
+    processors = yaml.safe_load(agent_of(objects, "profiler")[1])["processors"]
+    assert {"from": "namespace", "key": "example.org/owner", "tag_name": "flamelake:team"} in processors["k8s_attributes"]["extract"]["labels"]
+    assert {"action": "delete", "key": "flamelake:team"} in processors["resource/distrust"]["attributes"]
+    steps = [(step["action"], step.get("from_attribute")) for step in processors["resource/namespace"]["attributes"] if step["key"] == "team"]
+    assert steps == [("delete", None), ("insert", "flamelake:team"), ("insert", "namespace")], steps
+    alloy = agent_of(objects, "alloy")[1]
+    after_pod_labels = alloy[alloy.index('"labelmap"'):]
+    sources = re.findall(r'source_labels = \["(\w+)"\]\n.*\n *target_label = "team"', after_pod_labels)
+    assert sources == ["namespace", "__meta_kubernetes_namespace_label_example_org_owner"] and "namespace = true" in alloy, sources
+
+
 def one_value_records_waits():
     def rendered(**own):
         return yaml.safe_load(agent_of(render(values={"profiler": {"enabled": True} | own}), "profiler")[1])
@@ -1242,7 +1258,7 @@ def main():
                  links_lead_to_published_runbooks, the_default_image_is_never_pulled,
                  the_backup_runs_with_the_configuration_of_the_servers,
                  the_backup_ends_and_is_missed, only_the_backup_reaches_its_place, agents_reach_a_closed_server, alloy_scrapes_each_address_once,
-                 one_value_gives_each_namespace_a_tenant, one_value_records_waits,
+                 one_value_gives_each_namespace_a_tenant, a_label_of_the_namespace_chooses_the_tenant, one_value_records_waits,
                  both_agents_give_a_pod_the_same_service, a_configuration_of_the_user_runs_as_in_the_chart_of_alloy, what_a_cluster_cannot_run_is_said,
                  the_values_of_every_release_render, services_keep_their_names, rights_in_one_namespace_are_enough, the_notes_give_advice_that_works,
                  the_tag_of_a_role_is_reported_and_can_be_removed, the_manual_gives_the_requests_of_each_size, a_restore_has_all_that_the_backup_has,

@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.6.0-23eabebc
+defaultsOf: 0.6.0-1b1987fb
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -323,6 +323,7 @@ alloy:
 tenantPerNamespace:
   enabled: false
   prefix: ns-
+  label: ""
 backup:
   enabled: false
   schedule: "0 3 * * *"

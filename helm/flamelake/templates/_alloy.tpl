@@ -20,6 +20,7 @@ so it runs on every node. A configuration of the user was written for Alloy's ow
 {{- define "flamelake.alloyConfig" -}}
 {{- $root := .root -}}{{- $own := .values -}}
 {{- $hasCa := and $root.Values.tls.public.existingSecret $root.Values.tls.public.keys.ca -}}
+{{- $teamLabel := and $root.Values.tenantPerNamespace.enabled $root.Values.tenantPerNamespace.label -}}
 pyroscope.write "flamelake" {
   endpoint {
     url = "{{ include "flamelake.scheme" (dict "root" $root "port" "http") | lower }}://{{ include "flamelake.pushService" $root }}:{{ $root.Values.flamelake.service.port }}"
@@ -49,6 +50,11 @@ discovery.kubernetes "pods" {
     role = "pod"
     field = "spec.nodeName=" + sys.env("NODE_NAME")
   }
+  {{- if $teamLabel }}
+  attach_metadata {
+    namespace = true
+  }
+  {{- end }}
 }
 
 // There is a target for each declared port, and one for each container that declares no port.
@@ -58,6 +64,10 @@ discovery.relabel "pods" {
   {{- include "flamelake.alloyRule" (dict "action" "keep" "from" (list (print $pod "_phase")) "regex" "Running") }}
   {{- include "flamelake.alloyRule" (dict "action" "labelmap" "regex" (print $pod "_label_(.+)")) }}
   {{- include "flamelake.alloyRule" (dict "to" "namespace" "from" (list "__meta_kubernetes_namespace")) }}
+  {{- if $teamLabel }}
+  {{- include "flamelake.alloyRule" (dict "to" "team" "from" (list "namespace")) }}
+  {{- include "flamelake.alloyRule" (dict "to" "team" "from" (list (print "__meta_kubernetes_namespace_label_" (regexReplaceAll "[^A-Za-z0-9_]" $teamLabel "_")))) }}
+  {{- end }}
   {{- include "flamelake.alloyRule" (dict "to" "pod" "from" (list (print $pod "_name"))) }}
   {{- include "flamelake.alloyRule" (dict "to" "container" "from" (list (print $pod "_container_name"))) }}
   {{- include "flamelake.alloyRule" (dict "to" "node" "from" (list (print $pod "_node_name"))) }}

@@ -117,7 +117,7 @@
 {{- if not (include "flamelake.isMulti" .) }}{{ fail "tenantPerNamespace.enabled requires tenants: set flamelake.multitenancyEnabled=true" }}{{ end -}}
 {{- range $tenant := list .Values.profiler.tenant .Values.alloy.tenant -}}
 {{- $own := default dict (get $overrides (toString $tenant)) -}}
-{{- range $limit, $value := dict "tenant_from_label" "namespace" "tenant_prefix" $.Values.tenantPerNamespace.prefix -}}
+{{- range $limit, $value := dict "tenant_from_label" (ternary "namespace" "team" (empty $.Values.tenantPerNamespace.label)) "tenant_prefix" $.Values.tenantPerNamespace.prefix -}}
 {{- if not (or (hasKey $own $limit) (hasKey $own (replace "_" "-" $limit))) }}{{ $_ := set $own $limit $value }}{{ end -}}
 {{- end -}}
 {{- $_ := set $overrides (toString $tenant) $own -}}

@@ -23,9 +23,9 @@
 {{- $_ := set $pipeline "processors" (append (default list $pipeline.processors) "transform/off_cpu") }}
 {{- end }}
 {{- if .Values.tenantPerNamespace.enabled }}
-{{- $added := .Files.Get "files/profiler-namespace.yaml" | fromYaml }}
+{{- $added := tpl (.Files.Get "files/profiler-namespace.yaml") . | fromYaml }}
 {{- $extract := $config.processors.k8s_attributes.extract }}
-{{- $_ := set $extract "labels" (append (default list $extract.labels) $added.namespaceLabel) }}
+{{- $_ := set $extract "labels" (concat (default list $extract.labels) $added.namespaceLabels) }}
 {{- $_ := mergeOverwrite $config.processors $added.processors }}
 {{- $pipeline := $config.service.pipelines.profiles }}
 {{- $_ := set $pipeline "processors" (concat (list "resource/distrust") (default list $pipeline.processors) (list "resource/namespace")) }}
