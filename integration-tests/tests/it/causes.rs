@@ -1,7 +1,7 @@
 //! People and assistants are led to the cause of an incident, and nothing is blamed in a healthy service.
 
 mod compare;
-mod findings;
+pub(crate) mod findings;
 mod investigations;
 mod leads;
 mod mcp;

@@ -60,7 +60,7 @@ async fn push_version(
 }
 
 /// Pushes two versions of `shop`. Version 2 doubles the cost of the pricing function.
-async fn push_regression(client: &Client) -> anyhow::Result<()> {
+pub(crate) async fn push_regression(client: &Client) -> anyhow::Result<()> {
     push_version(client, ["shop", "1"], -40..-9, [1.0; 3]).await?;
     push_version(client, ["shop", "2"], -9..0, [2.0; 3]).await
 }

@@ -155,11 +155,11 @@ async fn a_token_is_its_tenant() -> anyhow::Result<()> {
     ensure!(sum(a.clone()).await? == 1 && sum(b.clone()).await? == 6);
     ensure!(sum(a.clone().with_tenant("team-a")).await? == 1);
     ensure!(sum(both.clone().with_tenant("team-b|team-a")).await? == 7);
+    ensure!(sum(both.clone()).await? == 7);
     for (client, status) in [
         (a.clone().with_tenant("team-b"), 403),
         (a.clone().with_tenant("team-a|team-b"), 403),
         (both.clone().with_tenant("team-c"), 403),
-        (both.clone(), 401),
     ] {
         let (got, answer) = client.json("querier.v1.QuerierService/ProfileTypes", &json!({})).await?;
         ensure!(got == status && !answer.to_string().contains("bravo"), "{got}, not {status}: {answer}");

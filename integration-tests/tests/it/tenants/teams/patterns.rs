@@ -2,9 +2,9 @@
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::answers::CPU;
-use flamelake_integration_tests::now_ns;
 use flamelake_integration_tests::pushes::{push, push_cpu};
 use flamelake_integration_tests::server::flamelake_command;
+use flamelake_integration_tests::{now_ns, wait_until};
 use serde_json::{Value, json};
 
 use super::{Platform, SPLIT, expect_refusal, request, total};
@@ -30,17 +30,19 @@ async fn a_pattern_reads_the_active_tenants_that_the_token_allows() -> anyhow::R
         ("shop", "", 1),
         ("shop", "~ns-*", 1),
         ("star", "", 0),
+        ("star", "~ns-*", 0),
         ("operator", "pods|~ns-*", 1111),
     ] {
         let found = read(token, tenant).await.with_context(|| format!("{token} reads {tenant}"))?;
         ensure!(found == expected, "{token} reads {tenant}: {found}");
     }
+    // A tenant that gets its own pushes joins the patterns when the list of tenants is next refreshed.
+    wait_until("the operator reads all tenants", async || Ok(read("operator", "").await? == 1111)).await?;
     for (token, tenant, words) in [
         ("platform", "pods|~ns-*", "does not allow the tenant pods"),
         ("platform", "~ns", "exactly one *"),
         ("shop", "~ns-pr-*", "none of the tenants"),
         ("star", "ns-shop", "does not allow"),
-        ("star", "~ns-*", "none of the tenants"),
     ] {
         expect_refusal(read(token, tenant).await, words)?;
     }

@@ -3,26 +3,27 @@
 use anyhow::{Context as _, ensure};
 use flamelake_api::push::v1::PushResponse;
 use flamelake_integration_tests::pushes::push;
-use flamelake_integration_tests::{Client, Protocol, Server, ServerOptions, now_ns, push_request};
-use flamelake_testkit::ProfileBuilder;
+use flamelake_integration_tests::{Client, Protocol, Server, ServerOptions, now_ns, push_request, wait_until};
+use flamelake_testkit::{EtcdProcess, ProfileBuilder};
 use serde_json::{Value, json};
 
-use super::{Platform, SPLIT, request, total};
+use super::{Platform, SPLIT, get, request, total};
+use crate::operations::mistakes::ShiftedClock;
 use crate::pushes::otlp::export_json;
 
-const AGENT: (&str, &str, &str) = ("agent", "pods,~ns-*", "push");
+pub(super) const AGENT: (&str, &str, &str) = ("agent", "pods,~ns-*", "push");
 /// The CPU time of each profile in these tests. It is that of [`export_json`].
-const VALUE: i64 = 20;
+pub(super) const VALUE: i64 = 20;
 
 #[derive(Clone, Copy, Debug)]
-enum Way {
+pub(super) enum Way {
     Push(Protocol),
     Otlp(&'static str),
     Ingest(&'static str),
     Datadog,
 }
 
-const WAYS: [Way; 9] = [
+pub(super) const WAYS: [Way; 9] = [
     Way::Push(Protocol::ConnectProto),
     Way::Push(Protocol::Grpc),
     Way::Push(Protocol::GrpcWeb),
@@ -54,7 +55,7 @@ fn export(namespaces: &[&str], time_ns: i64) -> Value {
 }
 
 /// Sends one profile whose samples claim to be of the namespace `inner`. Returns the error code, or `ok`.
-async fn send(client: &Client, way: Way, namespace: &str) -> anyhow::Result<String> {
+pub(super) async fn send(client: &Client, way: Way, namespace: &str) -> anyhow::Result<String> {
     let profile = ProfileBuilder::cpu().time_ns(now_ns());
     let pprof = profile.add_sample_with_labels("main;work", &[VALUE], |one| _ = one.label("namespace", "inner")).gzip();
     let (status, _, _) = match way {
@@ -177,6 +178,52 @@ async fn a_sender_creates_a_limited_number_of_tenants() -> anyhow::Result<()> {
     }
     platform.admin("operator", "tenants create ns-new")?;
     push(&platform.client("agent", ""), &request(&[("new", 1)], now_ns())).await??;
+    Ok(())
+}
+
+#[tokio::test]
+async fn ended_namespaces_do_not_count_after_a_restart() -> anyhow::Result<()> {
+    const DAYS_AGO: i64 = 20;
+    let who = "ended_namespaces_do_not_count_after_a_restart";
+    let Some(clock) = ShiftedClock::new(who)? else { return Ok(()) };
+    let Some(etcd) = EtcdProcess::start(who) else { return Ok(()) };
+    clock.shift(-DAYS_AGO)?;
+    let limits = ["pods: {tenant_from_label: namespace, tenant_prefix: ns-, max_tenants_from_label: 2}"];
+    let options = clock.options().flags(["retention-period=2d", "compactor.retention-grace=0s"]);
+    let mut platform = Platform::start_with(options, &limits, &[AGENT]).await?;
+    let old_ns = now_ns() - DAYS_AGO * 86_400 * 1_000_000_000;
+    push(&platform.client("agent", ""), &request(&[("pr-1", 1), ("pr-2", 1)], old_ns)).await??;
+    platform.server.stop().await?;
+
+    clock.shift(0)?;
+    platform.server.launch().await?;
+    let expired = "flamelake_compactor_blocks_expired_total";
+    wait_until("the blocks to expire", async || Ok(platform.server.metric(expired).await? >= 2.0)).await?;
+
+    // Without a compactor, the server stays as it is right after a restart: no cleanup has visited the tenants.
+    platform.server.set_flags(&[
+        "target=distributor,ingester,querier,store-gateway".to_owned(),
+        format!("ring.etcd.endpoints={}", etcd.endpoint()),
+        "ring.instance-addr=127.0.0.1".to_owned(),
+    ]);
+    platform.server.restart().await?;
+    push(&platform.client("agent", ""), &request(&[("shop", 1), ("bank", 1)], now_ns())).await??;
+    ensure!(platform.stored("~ns-*").await? == 2);
+    Ok(())
+}
+
+#[tokio::test]
+async fn agents_with_a_wrong_token_are_listed_and_can_fire_the_alert() -> anyhow::Result<()> {
+    let platform = Platform::start(&[SPLIT], &[("old-agents", "pods", "push")]).await?;
+    for way in WAYS {
+        ensure!(send(&platform.client("old-agents", "pods"), way, "shop").await? == "permission_denied");
+    }
+    let operator = platform.client("operator", "");
+    let refused = get(&operator, "/api/v1/admin/refused", &[]).await?;
+    let sender = &refused["senders"][0];
+    ensure!(sender["token"] == "old-agents" && sender["requests"] == WAYS.len(), "{refused}");
+    let metrics = operator.get_text("/metrics").await?;
+    ensure!(metrics.contains(r#"flamelake_distributor_received_profiles_total{tenant="pods"} 0"#));
     Ok(())
 }
 

@@ -1,0 +1,75 @@
+//! The sender's rules run before the label chooses, and still apply to every team.
+
+use anyhow::ensure;
+use flamelake_integration_tests::pushes::push;
+use flamelake_integration_tests::{now_ns, push_request};
+use flamelake_testkit::ProfileBuilder;
+use serde_json::json;
+
+use super::ways_in::{AGENT, VALUE, WAYS, send};
+use super::{Platform, get};
+
+#[tokio::test]
+async fn rules_join_namespaces_but_reach_only_the_tenants_of_the_token() -> anyhow::Result<()> {
+    let limits = [
+        "pods:",
+        "  tenant_from_label: team",
+        "  tenant_prefix: ns-",
+        "  ingestion_relabeling_rules:",
+        "  - {source_labels: [namespace], target_label: team}",
+        "  - {source_labels: [namespace], regex: 'pr-.*', target_label: team, replacement: previews}",
+        "  - {source_labels: [namespace], regex: 'jobs|inner', target_label: team, replacement: shop}",
+        "  - {source_labels: [namespace], regex: thief, target_label: team, replacement: bank}",
+        "  - {source_labels: [namespace], regex: vault, action: drop}",
+        "ns-previews: {tenant_from_label: team, ingestion_relabeling_rules: [{target_label: team, replacement: ns-shop}]}",
+    ];
+    let platform = Platform::start(&limits, &[("agent", "pods,ns-shop,ns-previews,ns-thief", "push")]).await?;
+    let agent = platform.client("agent", "pods");
+    for (rounds, way) in (1..).zip(WAYS) {
+        // The samples of each profile have the namespace `inner`, which must not choose.
+        for namespace in ["shop", "jobs", "pr-1", "pr-2", "pr-3", "vault", ""] {
+            let code = send(&agent, way, namespace).await?;
+            ensure!(code == "ok", "{way:?} to {namespace:?}: {code}");
+        }
+        ensure!(send(&agent, way, "thief").await? == "permission_denied", "{way:?}");
+        for (tenant, profiles) in [("ns-shop", 2), ("ns-previews", 3), ("pods", 1), ("ns-bank|ns-thief|ns-vault", 0)] {
+            let stored = platform.stored(tenant).await?;
+            ensure!(stored == rounds * profiles * VALUE, "{way:?}: {tenant} has {stored}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn what_the_sender_leaves_out_is_left_out_for_every_team() -> anyhow::Result<()> {
+    let limits = [
+        "pods:",
+        "  tenant_from_label: namespace",
+        "  tenant_prefix: ns-",
+        "  drop_thread_labels: true",
+        "  ingestion_relabeling_rules: [{action: labeldrop, regex: email}, {action: keep, source_labels: [route], regex: public}]",
+        "  sample_type_relabeling_rules: [{action: drop, source_labels: [service_name, __type__], regex: 'typed;cpu'}]",
+        r#"  distributor_usage_groups: {noisy: '{service_name="noisy"}'}"#,
+        "  distributor_sampling: {usage_groups: {noisy: {probability: 0}}}",
+        "ns-shop: {ingestion_relabeling_rules: [{action: labeldrop, regex: route}]}",
+    ];
+    let platform = Platform::start(&limits, &[AGENT]).await?;
+    let mut profile = ProfileBuilder::cpu().time_ns(now_ns());
+    for (route, value) in [("public", 1), ("secret", 10)] {
+        profile = profile.add_sample_with_labels("main;work", &[value], |sample| {
+            sample.label("route", route).label("email", "ann@example.org").label("thread.id", "7");
+        });
+    }
+    let profile = profile.gzip();
+    for service in ["web", "typed", "noisy"] {
+        let labels = [("__name__", "process_cpu"), ("service_name", service), ("namespace", "shop")];
+        push(&platform.client("agent", "pods"), &push_request(&labels, vec![(profile.clone(), "")])).await??;
+    }
+    ensure!(platform.stored("ns-shop").await? == 1 && platform.stored("pods").await? == 0);
+    for label in ["email", "thread.id", "route"] {
+        let values =
+            get(&platform.client("operator", "ns-shop"), "/pyroscope/label-values", &[("label", label)]).await?;
+        ensure!(values == json!([]), "{label}: {values}");
+    }
+    Ok(())
+}
