@@ -65,6 +65,11 @@ impl<'a> TenantQuery<'a> {
             let stored = sets.names.iter().filter(|name| *name != TENANT_ID).cloned();
             query.to_mut().kind = kind::LabelSets { names: stored.chain([service()]).collect() }.into();
         }
+        if let Some(at) = find_withheld_group(asked)
+            && let Kind::Coverage(coverage) = &mut query.to_mut().kind
+        {
+            coverage.group_by.remove(at);
+        }
         Some(Self { tenant, query, samples_max: allowance.samples_max, asked, has_neighbours })
     }
 
@@ -80,7 +85,20 @@ impl<'a> TenantQuery<'a> {
 
     /// Adds the label `__tenant_id__` to the tenant's result, wherever the original query lists it or groups by it.
     pub(crate) fn add_tenant_label(&self, result: &mut PartialResult) {
+        if let Some(at) = find_withheld_group(self.asked)
+            && let PartialResult::Coverage(coverage) = result
+        {
+            let groups = coverage.processes.iter_mut().flat_map(|process| &mut process.groups);
+            groups.filter(|totals| at <= totals.group.len()).for_each(|totals| totals.group.insert(at, None));
+        }
         let label = TenantLabel { tenant: self.tenant, has_neighbours: self.has_neighbours };
         self.asked.kind.add_tenant_label(result, label);
     }
+}
+
+/// Returns the position of `__tenant_id__` among the groups of a query that may read pools. The label is not sent on, because pools
+/// answer only queries that group by nothing but the service.
+fn find_withheld_group(query: &Query) -> Option<usize> {
+    let Kind::Coverage(coverage) = &query.kind else { return None };
+    coverage.group_by.iter().position(|name| name == TENANT_ID).filter(|_| coverage.may_pool)
 }

@@ -79,10 +79,7 @@ impl<'a> SeriesFilter<'a> {
             .filter(|_| !self.stripped && CorrelationIdMatcher::from_selector(&self.selection.selector).is_empty())?;
         let cells = |cell_ms: i64| BucketedTimeRange::new(self.from, self.to, cell_ms);
         let is_by_service = |group_by: &[String], or: &str| {
-            // No series stores its tenant, so that label does not divide a service.
-            let is_per_service =
-                |name: &String| [label_name::SERVICE_NAME, label_name::TENANT_ID, or].contains(&name.as_str());
-            self.selects_only_by_service() && group_by.iter().all(is_per_service)
+            self.selects_only_by_service() && group_by.iter().all(|name| name == label_name::SERVICE_NAME || name == or)
         };
         let has_whole_profiles = RowFilter::new(&query.filter).accepts_all();
         match query.reads() {
