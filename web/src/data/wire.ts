@@ -28,13 +28,13 @@ export interface components {
              * @description Lists only older entries in the history of changes to tenants and tokens: those whose `version` is below this number.
              */
             before?: number | null;
-            /** @description How usage is grouped: `day`, `service`, or both separated by a comma. */
+            /** @description How usage is grouped: `day`, `service`, or both separated by a comma. With `tenant` in this list, each tenant of a pattern has its own rows. */
             by?: string;
             /** @description How long the removal of a tenant can still be undone, counted from now. Default: `7d`. If a removal is already pending, its deadline stays the same when you omit this parameter or repeat its value. */
             grace?: string | null;
             /** @description The month of the usage report: `2026-12`, `this` or `last`. */
             month?: string;
-            /** @description Limits the result to this tenant. */
+            /** @description Limits the result to this tenant. For usage, it can also be a pattern, whose tenants are added up. */
             tenant?: string | null;
         };
         /** @description The cost of one part of the selected profiles, such as a function, a package or a source line. */
@@ -790,7 +790,7 @@ export interface components {
             state: components["schemas"]["FindingState"];
             /** @description One sentence of plain text that contains `function`. It does not contain the title, a time or a price. */
             summary: string;
-            /** @description The tenant of the finding. It is set only if the request names several tenants. */
+            /** @description The tenant of the finding. It is set only if the request is for several tenants, or for a pattern. */
             tenant?: string;
             /** @description The name of the affected release, service or process: `checkout 1.42.0`, `sessions` or `search-3`. */
             title: string;
@@ -1706,7 +1706,7 @@ export interface components {
              * @description When the release's first profile was taken.
              */
             since_ms: number;
-            /** @description The tenant of the release. It is set only if the request names several tenants. */
+            /** @description The tenant of the release. It is set only if the request is for several tenants, or for a pattern. */
             tenant?: string;
             /** @description The verdict on the release across all environments. */
             verdict: components["schemas"]["Verdict"];
