@@ -18,10 +18,9 @@ pub(crate) use self::functions::{FunctionIndexInput, FunctionSeriesInput, Functi
 pub(crate) use self::heatmap::{CheckedHeatmap, HeatmapInput};
 pub(crate) use self::range::Now;
 use crate::hourly_sums::HourlySums;
-use crate::limits::{QueryLimits, TenantLimits};
+use crate::limits::{QueryLimits, TenantLimits, name_tenant};
 use crate::notices::Notices;
 use crate::range_cut::RangeCut;
-use crate::tenants::name_tenant;
 
 /// The maximum number of distinct names in `group_by`.
 const GROUP_BY_MAX: usize = 64;

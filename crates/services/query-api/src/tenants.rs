@@ -6,7 +6,6 @@ use std::sync::Arc;
 use flamelake_api::roles::TenantAllowance;
 use flamelake_model::label_name::TENANT_ID;
 use flamelake_model::selector::Selector;
-use flamelake_model::{StatusError, TenantId};
 
 use crate::limits::{RequestLimits, TenantLimits};
 use crate::range_cut::RangeCut;
@@ -19,11 +18,6 @@ pub(crate) const TENANTS_AT_ONCE: usize = 16;
 
 fn is_selected(own: &TenantLimits, selector: &Selector) -> bool {
     selector.may_match_series_with_label(TENANT_ID, own.tenant.as_str())
-}
-
-/// Says in an error whose limit has caused it.
-pub(crate) fn name_tenant(tenant: &TenantId, error: StatusError) -> StatusError {
-    StatusError::new(error.code, format!("tenant {tenant}: {}", error.message))
 }
 
 impl Request {
@@ -123,6 +117,7 @@ impl Request {
 #[cfg(test)]
 mod tests {
     use flamelake_config::Limits;
+    use flamelake_model::TenantId;
     use flamelake_model::query::Query;
 
     use super::*;

@@ -205,6 +205,7 @@ async fn ended_namespaces_do_not_count_after_a_restart() -> anyhow::Result<()> {
         "target=distributor,ingester,querier,store-gateway".to_owned(),
         format!("ring.etcd.endpoints={}", etcd.endpoint()),
         "ring.instance-addr=127.0.0.1".to_owned(),
+        "rpc.allow-insecure=true".to_owned(),
     ]);
     platform.server.restart().await?;
     push(&platform.client("agent", ""), &request(&[("shop", 1), ("bank", 1)], now_ns())).await??;

@@ -8,9 +8,10 @@ use flamelake_promql::{LabelsToKeep, SampleLoadRequest, SeriesWithSamples};
 use futures::future::try_join_all;
 
 use super::ProfileSource;
+use crate::limits::name_tenant;
 use crate::prometheus_api::call::check_length;
 use crate::request::Request;
-use crate::tenants::{TENANTS_AT_ONCE, name_tenant};
+use crate::tenants::TENANTS_AT_ONCE;
 
 impl ProfileSource<'_> {
     pub(super) async fn load_by_tenant(&self, load: &SampleLoadRequest) -> Result<Vec<SeriesWithSamples>, StatusError> {
