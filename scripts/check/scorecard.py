@@ -52,7 +52,8 @@ def agrees_with_comparison(url: str, lead: Json) -> bool:
 def list_mistakes(url: str, look: Look, seconds: int) -> Iterator[str]:
     truth = look.truth
     marks = ask(url, "overview/marks", look, seconds)["marks"]
-    first = mark = marks[0] if marks else {"kind": "", "is_fault": False, "text": ""}
+    mark: Json = marks[0] if marks else {"kind": "", "is_fault": False, "text": ""}
+    first = mark
     if mark["is_fault"] != truth.is_red:
         yield f"{'red' if mark['is_fault'] else 'not red'}: {mark['text']}"
     if truth.is_whole:

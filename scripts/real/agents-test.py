@@ -63,14 +63,27 @@ AGENTS = {
     "datadog-python": Agent(SOURCES / "shop.py", ["/srv/venv/bin/python", "/srv/shop.py"], None),
 }
 # Under a light load, the JVM's second compiler would work for hours, so it is turned off. Fewer uploads keep the recording small.
-SPRING = ("-XX:TieredStopAtLevel=1", "-Dpyroscope.upload.interval=60s", "-cp", "/srv/spring/classes:/srv/spring/lib/*", "com.example.orders.Orders")
+JVM = ("-XX:TieredStopAtLevel=1", "-Dpyroscope.upload.interval=60s")
+JAVA_WAITS = {"PYROSCOPE_FORMAT": "jfr", "PYROSCOPE_PROFILER_LOCK": "10ms", "PYROSCOPE_AP_EXTRA_ARGUMENTS": "wall=100ms"}
 ORDER_SERVICES = {
-    "orders-spring": Agent(SOURCES / "orders/spring/Orders.java", run_java("agent-2.9.2", SPRING),
-                           {"PYROSCOPE_FORMAT": "jfr", "PYROSCOPE_PROFILER_LOCK": "10ms", "PYROSCOPE_AP_EXTRA_ARGUMENTS": "wall=100ms"}),
     "orders-express": Agent(SOURCES / "orders/express/orders.js", [NODE, "/srv/express/orders.js"], None),
+    "orders-koa": Agent(SOURCES / "orders/koa/orders.js", [NODE, "/srv/koa/orders.js"], None),
     "orders-go": Agent(SOURCES / "orders/go/orders.go", ["/srv/orders-go"], None),
+    "orders-echo": Agent(SOURCES / "orders/echo/orders.go", ["/srv/orders-echo"], None),
+    "orders-django": Agent(SOURCES / "orders/django/django_orders.py", ["/srv/orders-venv/bin/python", "/srv/orders.py"], None),
 }
-INCIDENTS = ["export", "debug", "traffic"]
+for stack in ("spring", "javalin"):
+    PROGRAM = (*JVM, "-cp", f"/srv/{stack}/classes:/srv/{stack}/lib/*", "com.example.orders.Orders")
+    ORDER_SERVICES[f"orders-{stack}"] = Agent(SOURCES / f"orders/{stack}/Orders.java", run_java("agent-2.9.2", PROGRAM), JAVA_WAITS)
+INCIDENTS = {
+    "orders-spring": ["export", "debug", "traffic"], "orders-express": ["export", "debug", "traffic"], "orders-go": ["export", "debug", "traffic"],
+    "orders-django": ["reload", "invoices"], "orders-koa": ["recompile", "surge"], "orders-echo": ["detach", "lull"], "orders-javalin": ["expire", "surge"],
+}
+ENDPOINTS = ["orders", "invoice", "products"]
+# The harmless incidents, each with the factors for the requests of the endpoints.
+Traffic = tuple[float, float, float]
+TRAFFIC: dict[str, Traffic] = {"traffic": (2, 2, 2), "surge": (3, 3, 3), "lull": (0.3, 0.3, 0.3), "invoices": (1, 5, 1)}
+USUAL_TRAFFIC = (1, 1, 1)
 ORDERS_PER_SECOND = 15
 WARM_UP_REQUESTS = 600
 HEALTHY_SECONDS, INCIDENT_SECONDS = 420, 330
@@ -210,19 +223,20 @@ def record_shop(name: str, minutes: float, delay_seconds: float) -> None:
     save(name, agent, [run.result() for run in runs], requests)
 
 
-def ask_for_orders(url: str) -> None:
-    status, text = exercised.ask(f"{url}/{random.choice(['orders', 'invoice', 'products'])}/{random.randrange(20)}")
+def ask_for_orders(url: str, traffic: Traffic = USUAL_TRAFFIC) -> None:
+    status, text = exercised.ask(f"{url}/{random.choices(ENDPOINTS, traffic)[0]}/{random.randrange(20)}")
     assert status == 200, text
 
 
-def send_customers(url: str, pid: int, per_second: float, seconds: float) -> float:
+def send_customers(url: str, pid: int, traffic: Traffic, seconds: float) -> float:
     """Sends requests at random moments, however slowly they are answered. Returns the cores that the service used."""
+    per_second = ORDERS_PER_SECOND * sum(traffic) / len(traffic)
     at, began, cpu_seconds = time.time(), time.time(), read_cpu_seconds(pid)
     with concurrent.futures.ThreadPoolExecutor(50) as pool:
         answers = []
         while (at := at + random.expovariate(per_second)) < began + seconds:
             time.sleep(max(0, at - time.time()))
-            answers.append(pool.submit(ask_for_orders, url))
+            answers.append(pool.submit(ask_for_orders, url, traffic))
     for answer in answers:
         answer.result()
     return (read_cpu_seconds(pid) - cpu_seconds) / (time.time() - began)
@@ -238,25 +252,25 @@ def run_incident(name: str, incident: str, warmed_up: threading.Barrier) -> tupl
             ask_for_orders(url)
         warmed_up.wait(timeout=600)
         # The recording is of a service that has run for long. It begins once every agent has sent its last profile of the warm-up.
-        send_customers(url, pid, ORDERS_PER_SECOND, 65)
+        send_customers(url, pid, USUAL_TRAFFIC, 65)
         requests.clear()
-        send_customers(url, pid, ORDERS_PER_SECOND, HEALTHY_SECONDS)
+        send_customers(url, pid, USUAL_TRAFFIC, HEALTHY_SECONDS)
         incident_ms = int(time.time() * 1000)
-        if incident != "traffic":
+        if incident not in TRAFFIC:
             assert exercised.ask(f"{url}/{incident}", "POST")[0] == 200
-        cores = send_customers(url, pid, ORDERS_PER_SECOND * (2 if incident == "traffic" else 1), INCIDENT_SECONDS)
+        cores = send_customers(url, pid, TRAFFIC.get(incident, USUAL_TRAFFIC), INCIDENT_SECONDS)
     return Run(service, incident_ms, int(time.time() * 1000), "", "", cores), requests
 
 
 def record_orders(name: str, warmed_up: threading.Barrier) -> None:
-    with concurrent.futures.ThreadPoolExecutor(len(INCIDENTS)) as pool:
-        results = list(pool.map(lambda incident: run_incident(name, incident, warmed_up), INCIDENTS))
+    with concurrent.futures.ThreadPoolExecutor(len(INCIDENTS[name])) as pool:
+        results = list(pool.map(lambda incident: run_incident(name, incident, warmed_up), INCIDENTS[name]))
     save(name, ORDER_SERVICES[name], [run for run, _ in results], [request for _, requests in results for request in requests])
 
 
 def record(shops: list[str], order_services: list[str], minutes: float) -> None:
     """Records one group after the other, because they would take the cores from each other."""
-    warmed_up = threading.Barrier(max(1, len(order_services) * len(INCIDENTS)))
+    warmed_up = threading.Barrier(max(1, sum(len(INCIDENTS[name]) for name in order_services)))
     with concurrent.futures.ThreadPoolExecutor(len(AGENTS)) as pool:
         for recording in [pool.submit(record_shop, name, minutes, 7 * at) for at, name in enumerate(shops)]:
             recording.result()
@@ -278,10 +292,11 @@ def main() -> None:
     if shops:
         subprocess.run([SOURCES / "install.sh", INSTALLED], check=True)
     if order_services:
-        subprocess.run([SOURCES / "orders/install.sh", INSTALLED], check=True)
+        subprocess.run([SOURCES / "orders/install.sh", INSTALLED, *order_services], check=True)
     root = ["sudo", "--preserve-env"] if os.geteuid() else []
     subprocess.run([*root, *ISOLATE, sys.executable, __file__, "--inside", *sys.argv[1:]], check=True)
     subprocess.run([exercised.ROOT / "scripts/check/agents-check.py"], check=True)
+    subprocess.run([exercised.ROOT / "scripts/check/scorecard.py", "^(orders|pyroscope|datadog)-"], check=True)
 
 
 if __name__ == "__main__":

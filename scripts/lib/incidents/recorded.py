@@ -29,6 +29,10 @@ TRUTHS = {
     "orders-spring": {"-export": name_cause("com/zaxxer/hikari/"), "-debug": name_cause("ch/qos/logback/|org/jboss/logging/"), "-traffic": MORE_WORK},
     "orders-express": {"-export": name_cause("findOrders"), "-debug": Truth(True, names=("node_modules/(pino|sonic-boom)/", r"orders\.js")), "-traffic": MORE_WORK},
     "orders-go": {"-export": name_cause(r"database/sql\.\(\*DB\)"), "-debug": name_cause("log/slog"), "-traffic": MORE_WORK},
+    "orders-django": {"-reload": name_cause("load_template"), "-invoices": Truth()},
+    "orders-koa": {"-recompile": name_cause("checkRequest|ajv"), "-surge": Truth()},
+    "orders-echo": {"-detach": name_cause("renewLease"), "-lull": Truth()},
+    "orders-javalin": {"-expire": name_cause("findExchangeRate"), "-surge": Truth()},
 }
 for shop in ["pyroscope-go", "pyroscope-java", "pyroscope-node", "pyroscope-python", "datadog-go", "datadog-java", "datadog-node", "datadog-python"]:
     TRUTHS[shop] = {"": name_cause("(?i)rank_?items|reserve_?stock|remember_?order")}
