@@ -53,7 +53,7 @@ impl<'a> Look<'a, '_> {
     ) -> Result<Detection, StatusError> {
         let mut found = Detection::default();
         let Some((main, others)) = self.kinds.split_first() else { return Ok(found) };
-        // Of several verdicts about one trouble, the first is shown. A wait says more than the line that unlocks, and a leak more than its
+        // If several verdicts are about one trouble, the first is shown. A wait says more than the line that unlocks, and a leak more than its
         // allocations.
         let mut others = Vec::from_iter(others.iter().filter(|kind| is_chosen(kind)));
         others.sort_by_key(|it| {

@@ -64,7 +64,7 @@ impl<'a> Sides<'a> {
 
 /// Reads the line of a verdict and how far it reaches, and returns its lead. `kinds` are the service's kinds of measurement.
 pub(super) async fn write_lead(kinds: &[KindProfiles<'_>], mut verdict: Verdict) -> Result<Lead, StatusError> {
-    // Nobody can change the garbage collector, so the link leads to the code that keeps it busy.
+    // The user cannot change the garbage collector, so the link leads to the code that keeps it busy.
     let is_allocator =
         |it: &&Verdict| verdict.cause.is_collector && it.measure.category == ProfileCategory::Allocations;
     let linked = verdict.companions.iter().find(is_allocator).unwrap_or(&verdict).clone();

@@ -33,7 +33,7 @@ const SMALL_SHARE: f64 = 0.003;
 /// The largest relative spread between pods that counts as noise if the pods share one load. Uneven parts of the load
 /// cancel out in the sum of the pods.
 const SHARED_SPREAD_MAX: f64 = 0.1;
-/// If all slices and processes of one side lie above all of the other side by this factor, the difference is not chance.
+/// If all slices and processes of one side exceed all of the other side by this factor, the difference is not chance.
 const FAR_ABOVE: f64 = 3.0;
 
 /// A function with the result of its test.

@@ -86,8 +86,8 @@ impl<'a> Round<'a> {
         let (culprit, risen) = self.find_culprit().filter(|_| !self.has_only_moved())?;
         let of_culprit = tree.keep_stacks(self.sides, |function| function == culprit);
         let chain = Chain::follow(tree, &of_culprit.subtract(work.allowance()));
-        // An idle pod has no work to compare with, so only a single hot spot is a fault.
-        let (function, cause) = chain.name_cause().filter(|_| !self.trial.was_idle() || chain.has_hot_spot())?;
+        // An excess that is spread over all code may be more work, unless the work is known.
+        let (function, cause) = chain.name_cause().filter(|_| self.trial.is_work_known() || chain.has_hot_spot())?;
 
         let (trouble, function, cause) = match self.find_busier_handler(&chain, &risen.rise) {
             Some(handler) => (Trouble::BusierHandler, handler, Cause::from_own_function(tree.name(handler))),
@@ -164,8 +164,12 @@ impl Trial<'_> {
         self.pod.life().start + YOUNG > self.grid.count_minutes()
     }
 
-    fn was_idle(&self) -> bool {
-        self.work.is_measured_here && self.suspicion.before.total < self.grid.find_least_change()
+    /// An idle pod has no work to compare with. The total of the main kind includes fixed costs, so it understates a growth.
+    fn is_work_known(&self) -> bool {
+        match self.work.is_measured_here {
+            true => self.suspicion.before.total >= self.grid.find_least_change(),
+            false => !self.work.has_grown(),
+        }
     }
 
     fn find_least_excess(&self) -> f64 {

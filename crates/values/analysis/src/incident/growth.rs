@@ -42,7 +42,7 @@ impl FunctionHistory<'_> {
         })
     }
 
-    /// Whether the pod only fills up to what older pods or earlier days had. That is no excuse if those pods never stopped climbing.
+    /// Whether the pod only fills up to what older pods or earlier days had. That does not count if those pods never stopped climbing.
     fn is_usual_climb(&self, pod: &Pod, climb: &Rise) -> bool {
         let born = pod.life().start;
         let is_older = |other: &Pod| other.life().start + YOUNG <= born && other.life().len() >= YOUNG;

@@ -93,7 +93,7 @@ pub fn find_stop(today: &Grid, others: &[Grid], days: &[Grid]) -> Option<Verdict
     ((is_silent || has_fallen) && onset + RECENT <= today.count_minutes()).then_some(verdict)
 }
 
-/// Finds the pods whose profiles have begun to break off, as in a crash loop. `others` are the other kinds of measurement.
+/// Finds the pods whose profiles have begun to have gaps, as in a crash loop. `others` are the other kinds of measurement.
 pub fn find_breaks(main: &Grid, others: &[Grid]) -> Option<Verdict> {
     if !main.has_recent_gaps() {
         return None;

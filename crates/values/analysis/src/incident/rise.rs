@@ -8,7 +8,7 @@ use super::{CLEAR, HISTORY, MOST, RECENT, REPEATS, RISE, YOUNG};
 use crate::judge::noise::quantile;
 use crate::peers::{find_odd_cost, find_usual_cost};
 
-/// What a function's recent cost lies above. The variants are in the order in which they are judged.
+/// What a function's recent cost exceeds. The variants are in the order in which they are judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reference {
     /// The start of a steady climb.

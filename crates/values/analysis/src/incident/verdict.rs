@@ -128,7 +128,7 @@ impl Verdict {
         }
     }
 
-    /// Whether the verdict deserves a lead once it is over. A heap that has come down again was no leak, a pod that is no longer odd
+    /// Whether the verdict deserves a lead once it is over. A heap that has come down again was not a leak, a pod that is no longer odd
     /// has had a role, and a short burst of waits or of requests is ordinary.
     pub fn is_worth_recalling(&self) -> bool {
         let is_level = !matches!(self.measure.category, ProfileCategory::Memory | ProfileCategory::Goroutines);
