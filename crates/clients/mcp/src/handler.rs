@@ -27,7 +27,7 @@ pub(crate) enum Backend {
     /// The query routes of this process, called as the tenant of each MCP request.
     Local(Arc<LocalRoutes>),
     /// A remote server, called with the credentials of the user who started this process.
-    Remote(Client, McpToolSettings),
+    Remote(Box<Client>, McpToolSettings),
 }
 
 /// Handles MCP requests. It is cheap to clone and keeps no state between requests.
@@ -46,7 +46,7 @@ pub fn serve_mcp_on_stdio(
     settings: McpToolSettings,
     clock: SharedClock,
 ) -> BoxFuture<'static, std::io::Result<()>> {
-    let handler = Handler::new(Backend::Remote(client, settings), clock);
+    let handler = Handler::new(Backend::Remote(Box::new(client), settings), clock);
     // The future is boxed so that calling crates do not compile the protocol code again.
     Box::pin(async move {
         let running = handler.serve((tokio::io::stdin(), tokio::io::stdout())).await.map_err(std::io::Error::other)?;
@@ -62,7 +62,7 @@ impl Handler {
 
     fn context(&self, request: &RequestContext<RoleServer>) -> Result<Context, ErrorData> {
         let (client, site) = match &self.backend {
-            Backend::Remote(client, site) => (client.clone(), site.clone()),
+            Backend::Remote(client, site) => (Client::clone(client), site.clone()),
             Backend::Local(routes) => {
                 let parts = request.extensions.get::<Parts>();
                 let parts = parts.ok_or_else(|| {
