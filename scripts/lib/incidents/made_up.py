@@ -143,7 +143,7 @@ class Story:
                     profile = encode_profile(kind, END - 86_400 * at.day + int(60 * at.minute), values)
                     series.setdefault(tuple(labels.items()), []).append(encode_part(2, encode_part(1, profile)))
         for pairs, profiles in series.items():
-            encoded = [encode_part(1, encode_part(1, name.encode()), encode_part(2, value.encode())) for name, value in pairs]
+            encoded = [encode_part(1, encode_part(1, name.encode()), encode_part(2, value.encode())) for name, value in pairs if value]
             for first in range(0, len(profiles), PROFILES_PER_PUSH):
                 body = encode_part(1, *encoded, *profiles[first:first + PROFILES_PER_PUSH])
                 status, text = exercised.ask(url + "/push.v1.PusherService/Push", "POST", body, {"content-type": "application/proto"}, 300)

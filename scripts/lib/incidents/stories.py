@@ -164,6 +164,8 @@ FAULTS = [
     Story("as-yesterday", lambda at: Activity(0.3).add(LOOP, at.day < 2 and at.minute >= -5), fault("rise", "main.retryLoop"), 1, 3),
     Story("comes-and-goes", lambda at: Activity(0.3).add(LOOP, at.is_in_last(25) and at.minute % 10 >= 5), Truth(True, "rise", ("main.retryLoop",))),
     Story("ended-loop", lambda at: Activity(0.3).add(LOOP, -50 <= at.minute < -30), note("rise", "main.retryLoop", "for 20 minutes")),
+    Story("loop-without-labels", lambda at: Activity(0.3, pod="", version="").add(LOOP, has_begun(at)), fault("rise", "main.retryLoop"), pods=1),
+    Story("spike-without-labels", lambda at: Activity(0.3, pod="", version="").add(LOOP, -20 <= at.minute < -19), note("spike", "main.retryLoop"), pods=1),
     Story("spike", lambda at: Activity(0.3).add(LOOP, -20 <= at.minute < -19), note("spike", "main.retryLoop")),
     Story("slower", lambda at: Activity(1).add(RANK, 0.25 * has_begun(at)), fault("rise", "main.rank")),
     Story("large-function", lambda at: Activity(0.5).add(RANK, 0.35 + 0.32 * at.is_in_last(20)), fault("rise", "main.rank"), earlier_days=1),

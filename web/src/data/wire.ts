@@ -1129,7 +1129,7 @@ export interface components {
         };
         /** @description The overview of one kind of measurement of a service, such as its CPU time: the total, the time series and the costliest functions. */
         KindOverview: {
-            /** @description The periods in which the series is unusual. Lasting ones come first, and then the larger. */
+            /** @description The periods in which the series is unusual. Lasting ones come first. */
             deviations: components["schemas"]["Deviation"][];
             /** @description The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that the function calls. If no such function is found, all functions are considered. */
             functions: components["schemas"]["PlacedFunction"][];
@@ -1154,7 +1154,7 @@ export interface components {
             total: components["schemas"]["Reading"];
             /**
              * Format: double
-             * @description The usual value of `series`: its median in the last calm hour, or at the same time on an earlier day if the hours before were not calm either. `null` if there are too few profiles.
+             * @description The usual value of `series`: its level in the baseline of the first deviation, or else its median. `null` if there are no profiles.
              */
             usual: number | null;
         };
@@ -1201,7 +1201,7 @@ export interface components {
             to: components["schemas"]["Destination"];
         };
         /**
-         * @description What a lead has noticed. `spike`: A function had a high cost for a short time. `rise`: A function or a pod costs more than usual. `growth`: Memory or goroutines keep growing. `waiting`: Requests or threads wait more than usual. `release`: A new version costs more than the one before it. `silence`: The service sends nothing. `fall`: The service does almost nothing. `work`: The cost is higher, and no function is to blame. This is not a fault. `warm_up`: New processes cost more while they warm up. This is not a fault.
+         * @description What a lead has noticed. `spike`: A function had a high cost for a short time. `rise`: A function or a pod costs more than usual. `growth`: Memory or goroutines keep growing. `waiting`: Requests or threads wait more than usual. `release`: A new version costs more than the one before it. `silence`: The service sends nothing, or its profiles keep breaking off. `fall`: The service does almost nothing. `work`: The cost is higher, and no function is to blame. This is not a fault. `warm_up`: New processes cost more while they warm up. This is not a fault.
          * @enum {string}
          */
         LeadKind: "spike" | "rise" | "growth" | "waiting" | "release" | "silence" | "fall" | "work" | "warm_up";
@@ -1270,7 +1270,7 @@ export interface components {
             service: string;
             /** @description The service's tenant, if the request is for several tenants. */
             tenant?: string | null;
-            /** @description The first sentences of the lead, with the figures and the cause, as plain text. */
+            /** @description The first sentences of the lead, with the figures and the cause, as plain text. Those of a second fault follow. */
             text: string;
         };
         /** @description The response of `/api/v1/overview/marks`. */
@@ -1385,7 +1385,7 @@ export interface components {
             is_compared: boolean;
             /** @description One entry for each kind of measurement that the service sends, such as CPU time or memory in use. */
             kinds: components["schemas"]["KindOverview"][];
-            /** @description What differs from usual in the range, lasting changes first. A comparison has judged each, but unlike the entries of `findings`, they raise no alert. */
+            /** @description What differs from usual in the range, lasting changes first. Unlike the entries of `findings`, they raise no alert. */
             leads: components["schemas"]["Lead"][];
             /** @description Instructions for enabling the kinds of profile that the service does not send. */
             missing: components["schemas"]["MissingKind"][];

@@ -102,6 +102,15 @@ impl FilteredProfileAggregates {
         }
     }
 
+    /// Lists the filter and the value of each group. Without group-by labels, all profiles are one group, which needs no filter.
+    pub(crate) fn list_groups(&self) -> Vec<(Option<GroupByValues>, AggregatedProfileValue)> {
+        let groups = self.readings.values_by_label_group();
+        if groups.is_empty() && self.total().profiles > 0 {
+            return vec![(None, self.total())];
+        }
+        groups.into_iter().map(|(group, value)| (Some(group), value)).collect()
+    }
+
     /// Like [`Self::chart_values_by_time_step`], but without gaps while profiles cover the time. In a step in which no profile begins, the
     /// share of the filtered stacks is unknown, so the value of the step before it is repeated.
     pub fn unbroken_values_by_time_step(&self, group_filter: Option<&GroupByValues>) -> Vec<ValueOrGap> {

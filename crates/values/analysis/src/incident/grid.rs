@@ -127,9 +127,9 @@ impl Grid {
         }
         let is_from_machines = read.readings.is_from_machines();
         let mut pods = BTreeMap::new();
-        for (group, reading) in read.readings.values_by_label_group() {
-            let levels = read.unbroken_values_by_time_step(Some(&group));
-            let sums = read.sample_sums_by_time_step(Some(&group));
+        for (group, reading) in read.list_groups() {
+            let levels = read.unbroken_values_by_time_step(group.as_ref());
+            let sums = read.sample_sums_by_time_step(group.as_ref());
             let totals: Minutes = levels.iter().zip(&sums).map(|(level, sum)| sum.and(*level)).collect();
             let is_frequent =
                 reading.profiles as f64 >= RISE * reading.processes.max(1.0) * list_known(&totals).len() as f64;
@@ -139,7 +139,7 @@ impl Grid {
             if is_from_machines {
                 pod.life().for_each(|minute| _ = pod.totals[minute].get_or_insert(0.0));
             }
-            pods.insert(labels.identify(&group), pod);
+            pods.insert(labels.identify(&group.unwrap_or_default()), pod);
         }
         let is_state = total.measure == AggregationMethod::Average;
         Some(Self { span, measure: Measure { unit: total.value_unit, ..measure }, is_state, is_from_machines, pods })

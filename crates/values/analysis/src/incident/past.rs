@@ -26,8 +26,8 @@ impl Chart {
     pub fn new(read: &FilteredProfileAggregates) -> Self {
         let timestamps = read.readings.timestamps();
         let mut values = vec![None; timestamps.len()];
-        for (pod, _) in read.readings.values_by_label_group() {
-            for (highest, own) in values.iter_mut().zip(read.unbroken_values_by_time_step(Some(&pod))) {
+        for (pod, _) in read.list_groups() {
+            for (highest, own) in values.iter_mut().zip(read.unbroken_values_by_time_step(pod.as_ref())) {
                 *highest = own.into_iter().chain(*highest).reduce(f64::max);
             }
         }

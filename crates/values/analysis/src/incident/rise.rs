@@ -128,15 +128,16 @@ impl<'a> FunctionHistory<'a> {
         alike.count() >= REPEATS && !was_calm
     }
 
-    /// Finds a pod that has been odd since it started. If that is longer than most of the history, it has a role of its own.
+    /// Finds a pod that has been odd since it started. Without earlier days, one that has been so for most of the history has a role of its own.
     fn compare_with_peers(&self, costs: &Minutes, life: Range<usize>, level: f64) -> Option<Rise> {
         let find_usual = |minute: usize| find_usual_cost(self.by_minute[minute].iter().copied());
         let is_odd = |cost: f64, usual: f64| cost >= find_odd_cost(usual, self.least);
         let usual = find_usual(life.end - 1).filter(|usual| is_odd(level, *usual))?;
         let mut pairs = life.clone().filter_map(|minute| costs[minute].zip(find_usual(minute)));
-        let is_of_age = life.len() >= YOUNG && !is_most(life.len(), HISTORY);
+        let warm_minutes = life.len().checked_sub(YOUNG)?;
+        let has_role = self.peaks.is_empty() && is_most(warm_minutes, HISTORY);
         let rise = Rise { reference: Reference::Peers, onset: life.start, calm: life, usual, level };
-        (is_of_age && pairs.all(|(cost, usual)| is_odd(cost, usual))).then_some(rise)
+        (!has_role && pairs.all(|(cost, usual)| is_odd(cost, usual))).then_some(rise)
     }
 
     /// Finds an incident that is older than the history.

@@ -63,7 +63,7 @@ async fn pushes_after_a_delete_that_a_crash_has_interrupted_are_billed() -> anyh
     let folder = tempfile::tempdir()?;
     let delays = ["catalog.delete-delay=1s", "catalog.orphan-grace=4s"];
     let (root, mut server) = start(folder.path(), &[&FLAGS[..], &delays].concat()).await?;
-    let agent = root.with_new_token("agent", "acme", "push,query,admin")?;
+    let agent = root.with_new_token("agent", "acme", "push,query,delete")?;
     let noon_ns = (now_ns() / DAY_NS - 3) * DAY_NS + DAY_NS / 2;
     push_cpu(&agent.client(), "shop", "main 1", noon_ns).await?;
     flush(&root).await?;
