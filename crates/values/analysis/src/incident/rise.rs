@@ -130,7 +130,10 @@ impl<'a> FunctionHistory<'a> {
 
     /// Finds a pod that has been odd since it started. Without earlier days, one that has been so for most of the history has a role of its own.
     fn compare_with_peers(&self, costs: &Minutes, life: Range<usize>, level: f64) -> Option<Rise> {
-        let find_usual = |minute: usize| find_usual_cost(self.by_minute[minute].iter().copied());
+        // Pods that send seldom do so in different minutes.
+        let find_newest = |costs: &[Option<f64>]| costs.iter().rev().take(RECENT).find_map(|cost| *cost);
+        let find_usual =
+            |minute: usize| find_usual_cost(self.pods.iter().filter_map(|(.., costs)| find_newest(&costs[..=minute])));
         let is_odd = |cost: f64, usual: f64| cost >= find_odd_cost(usual, self.least);
         let usual = find_usual(life.end - 1).filter(|usual| is_odd(level, *usual))?;
         let mut pairs = life.clone().filter_map(|minute| costs[minute].zip(find_usual(minute)));
