@@ -160,6 +160,10 @@ pub(crate) fn is_not_found(error: &anyhow::Error) -> bool {
     matches!(storage_error, Some(StorageError::NotFound { .. }))
 }
 
+pub(crate) fn is_disk_full(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(StorageError::OutOfSpace { .. } | StorageError::OnlyReserveLeft))
+}
+
 /// Whether an object is missing or damaged, so that trying again would not help.
 pub(crate) fn is_missing_or_damaged(error: &anyhow::Error) -> bool {
     is_not_found(error)

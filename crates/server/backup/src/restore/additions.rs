@@ -18,7 +18,7 @@ use flamelake_catalog::delete_objects::{
     DELETE_REQUEST_FILE_NAME, DELETION_APPLIED_FILE_NAME, LogPositionsAtDeleteStart,
 };
 use flamelake_catalog::{BACKUP_RESTORE_LOG_NAME_PREFIX, CatalogCommitOutcome, Commit};
-use flamelake_object_storage::RoomPurpose;
+use flamelake_object_storage::{RoomPurpose, StorageError};
 use futures::stream::{self, StreamExt as _};
 
 use super::census::{Census, is_near};
@@ -29,7 +29,7 @@ use super::plan::Scope;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use super::{OBJECTS_AT_ONCE, RestoreRequest};
-use crate::objects::is_missing_or_damaged;
+use crate::objects::{is_disk_full, is_missing_or_damaged};
 use crate::progress::count;
 use crate::stored_block::{BlockAddress, StoredBlock, block_json_key};
 
@@ -247,16 +247,32 @@ impl Transfer<'_> {
         unfinished: &RefCell<BTreeSet<Ulid>>,
     ) -> anyhow::Result<()> {
         for upload in uploads {
-            // Once a block may be complete, the servers may add it to the catalog, so it must not be deleted.
-            unfinished.borrow_mut().remove(&upload.id);
-            self.commit(upload, flushes).await?;
+            let id = upload.id;
+            let flush = self.prepare_flush(upload, flushes).await?;
+            let outcome = self.commit(id, flush, flushes).await;
+            // Once a block may be complete, the servers may add it to the catalog, so it must not be deleted. After a timeout, its
+            // `block.json` can still arrive. After other uploads have filled the disk, it cannot.
+            let is_incomplete = outcome.as_ref().is_err_and(is_disk_full) && self.lacks_description(id).await;
+            if !is_incomplete {
+                unfinished.borrow_mut().remove(&id);
+            }
+            outcome?;
         }
         Ok(())
     }
 
-    /// Adds an uploaded block to the catalog.
-    async fn commit(&self, Upload { source, stored, id }: Upload, flushes: &mut Flushes) -> anyhow::Result<()> {
-        let RestoreRequest { storage, report, .. } = self.run.request;
+    async fn lacks_description(&self, block: Ulid) -> bool {
+        let key = block_json_key(&self.target.tenant, block);
+        matches!(self.run.request.storage.bucket.get(&key).await, Err(StorageError::NotFound { .. }))
+    }
+
+    /// Returns an uploaded block as the next flush, if it may still be added.
+    async fn prepare_flush(
+        &self,
+        Upload { source, stored, id }: Upload,
+        flushes: &mut Flushes,
+    ) -> anyhow::Result<StoredBlock> {
+        let storage = self.run.request.storage;
         let target = &self.target.tenant;
         self.check_life().await?;
         self.check_no_new_delete().await?;
@@ -273,10 +289,16 @@ impl Transfer<'_> {
         }
         flushes.watermark = first + 1;
         let range = WriteAheadLogRange::new(&flushes.log, first, flushes.watermark);
-        let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;
+        stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)
+    }
+
+    /// Completes the block `id`, which is the last of the `flushes`, and adds it to the catalog.
+    async fn commit(&self, id: Ulid, flush: StoredBlock, flushes: &Flushes) -> anyhow::Result<()> {
+        let RestoreRequest { storage, report, .. } = self.run.request;
+        let target = &self.target.tenant;
         // If this restore is interrupted after the block is complete, the servers' regular cleanup adds the block to the catalog.
         flush.write_description(*report).await?;
-        let covered = [(flushes.log.clone(), (first, flushes.watermark))].into();
+        let covered = [(flushes.log.clone(), (flushes.watermark - 1, flushes.watermark))].into();
         let commit = Commit { add: vec![Arc::new(flush.meta)], covered, ..Commit::default() };
         let outcome = storage.catalog.commit(target, commit).await?;
         let after = outcome.state();

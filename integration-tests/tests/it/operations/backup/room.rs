@@ -122,7 +122,10 @@ async fn a_repair_or_restore_that_fills_the_disk_gives_the_room_back() -> anyhow
     fill_disk_except(&server, "ballast", 500 << 10)?;
     expect_refusal("restore anonymous --as copy", &storage, &folder(to.path()), "the disk is full").await?;
     for block in std::fs::read_dir(tenants.join("copy/blocks")).into_iter().flatten() {
-        ensure!(block?.path().join("block.json").exists(), "the restore has left an unfinished block");
+        // If the first write of a block fails, its folder stays, but takes no room.
+        let files = list_files(&block?.path())?;
+        let is_complete = files.iter().any(|file| file.ends_with("block.json"));
+        ensure!(is_complete || files.is_empty(), "the restore has left an unfinished block: {files:?}");
     }
 
     std::fs::remove_file(&ballast)?;
