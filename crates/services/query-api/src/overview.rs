@@ -4,6 +4,7 @@ mod source;
 mod history;
 mod detection;
 mod past;
+mod sides;
 mod spread;
 mod leads;
 mod waits;
@@ -24,21 +25,22 @@ use flamelake_analysis::incident::verdict::{Verdict, rank_verdicts};
 use flamelake_analysis::overview::deviation::{BaselineDeviation, find_usual_level};
 use flamelake_analysis::overview::grown::list_grown_functions;
 use flamelake_analysis::overview::lead::LeadKind;
-use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_analysis::overview::{
     EndpointOrPodCostShare, EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint,
     ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::GroupByResultRow;
+use flamelake_analysis::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_model::query::Selection;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, StatusError, TenantId, TimeRange, TimestampMs};
 use futures::future::{BoxFuture, try_join_all};
 
 use self::detection::Look;
 use self::history::choose_history;
-use self::leads::{Sides, write_lead};
+use self::leads::write_lead;
 pub(crate) use self::shared_first_leads::SharedFirstLeads;
+use self::sides::Sides;
 use self::source::{KindProfiles, Measurement, service_of};
 use self::waits::find_waits;
 use crate::QueryApi;

@@ -21,6 +21,7 @@ pub mod control;
 pub mod cause;
 pub mod outage;
 pub mod past;
+pub(crate) mod lead_kind;
 pub mod verdict;
 pub mod sentence;
 

@@ -14,6 +14,7 @@ pub mod function_name;
 pub mod function_table;
 pub mod gate;
 pub mod goroutines;
+pub mod topic;
 pub mod incident;
 pub mod inverted_tree;
 mod judge;

@@ -15,17 +15,17 @@ pub mod grown;
 pub mod suspects;
 pub mod request_id;
 pub mod sdk;
-pub mod topic;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::deviation::BaselineDeviation;
 use self::lead::LeadKind;
-use self::topic::ProfileCategory;
 use crate::finding::{Finding, Release};
 use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
+pub use crate::report::FunctionWithHottestLine;
 use crate::report::SourceFileLine;
+use crate::topic::ProfileCategory;
 
 /// The response of `/api/v1/overview`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -150,23 +150,6 @@ impl ProfileTypeOverview {
     pub fn choose_functions(&self) -> &[FunctionWithHottestLine] {
         if self.grown.is_empty() { &self.functions } else { &self.grown }
     }
-}
-
-/// A function with its cost and its costliest source line.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
-#[schemars(rename = "PlacedFunction")]
-pub struct FunctionWithHottestLine {
-    /// The name of the function.
-    pub function: String,
-    /// The costliest line of the function.
-    pub place: Option<SourceFileLine>,
-    /// The cost of the function, in the same unit as the total of its measurement, such as cores.
-    pub value: f64,
-    /// `value` formatted for display.
-    pub text: String,
-    /// The cost before the function grew. It is set only in lists of functions that grew.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub before: Option<f64>,
 }
 
 /// The costs of one endpoint or pod.

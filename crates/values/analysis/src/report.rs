@@ -228,6 +228,23 @@ pub struct FunctionRow {
     pub total_sums: Vec<Option<i64>>,
 }
 
+/// A function with its cost and its costliest source line.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "PlacedFunction")]
+pub struct FunctionWithHottestLine {
+    /// The name of the function.
+    pub function: String,
+    /// The costliest line of the function.
+    pub place: Option<SourceFileLine>,
+    /// The cost of the function, in the same unit as the total of its measurement, such as cores.
+    pub value: f64,
+    /// `value` formatted for display.
+    pub text: String,
+    /// The cost before the function grew. It is set only in lists of functions that grew.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub before: Option<f64>,
+}
+
 /// A line of source code.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "Place")]

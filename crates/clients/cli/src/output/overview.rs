@@ -1,12 +1,12 @@
 //! Formats the overview of a service and the samples of a trace for the terminal. All sentences come from the server.
 
 use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::overview::topic::profile_kind_title;
 use flamelake_analysis::overview::{
     EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint,
     ServiceOverviewResponse, TraceReport,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_analysis::topic::profile_kind_title;
 use flamelake_client::overview::shell_command_for_query;
 
 use super::findings::{finding, release};

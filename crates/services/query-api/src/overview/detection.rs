@@ -10,8 +10,8 @@ use flamelake_analysis::incident::suspicion::{History, Suspicion};
 use flamelake_analysis::incident::verdict::{Trouble, Verdict};
 use flamelake_analysis::incident::work::MainKind;
 use flamelake_analysis::incident::{DAYS_AGO, YOUNG};
-use flamelake_analysis::overview::topic::{ProfileCategory, is_lock_wait_measurement};
 use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_analysis::topic::{ProfileCategory, is_lock_wait_measurement};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
 

@@ -6,8 +6,8 @@ use flamelake_analysis::kind::{
     EquivalentProfileTypes, conventional_profile_type_id, group_equivalent_profile_types, resolve_profile_types,
 };
 use flamelake_analysis::overview::request_id::TraceOrSpanId;
-use flamelake_analysis::overview::topic::{ProfileCategory, group_types_for_overview, profile_kind_title};
 use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryDescription, SuggestedQuery};
+use flamelake_analysis::topic::{ProfileCategory, group_types_for_overview, profile_kind_title};
 use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_config::find_most_similar;
 use flamelake_model::query::{Query, Selection, kind};

@@ -8,11 +8,9 @@ use flamelake_analysis::incident::RECENT;
 use flamelake_analysis::incident::verdict::rank_verdicts;
 use flamelake_analysis::kind::EquivalentProfileTypes;
 use flamelake_analysis::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
-use flamelake_analysis::overview::topic::{
-    OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time,
-};
 use flamelake_analysis::overview::{FirstLead, FirstLeadList};
 use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_analysis::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::{Labels, StatusError, label_name};

@@ -3,12 +3,11 @@
 use std::collections::BTreeSet;
 
 use flamelake_analysis::incident::HISTORY;
-use flamelake_analysis::incident::grid::{Grid, Measure, PodId, PodLabels};
+use flamelake_analysis::incident::grid::{Grid, Measure, PodId, PodLabels, Stretch};
 use flamelake_analysis::incident::stacks::StretchStacks;
-use flamelake_analysis::incident::suspicion::Stretch;
 use flamelake_analysis::incident::watch_list::WatchList;
-use flamelake_analysis::overview::topic::ProfileCategory;
 use flamelake_analysis::reading::TimeSteps;
+use flamelake_analysis::topic::ProfileCategory;
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
 use flamelake_model::label_meaning::WellKnownLabelKind;

@@ -5,13 +5,13 @@ use std::sync::Arc;
 
 use flamelake_analysis::kind::EquivalentProfileTypes;
 use flamelake_analysis::overview::sdk::{SDK_LABELS, hints_for_missing_profiles, is_node_js};
-use flamelake_analysis::overview::topic::{
-    NOT_IDLE_FILTER, OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
-    keep_library_frames, profile_kind_title,
-};
 use flamelake_analysis::overview::{FunctionWithHottestLine, ProfileQueryDescription, ProfilingSetupHint};
 use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
 use flamelake_analysis::report::GroupByResultRow;
+use flamelake_analysis::topic::{
+    NOT_IDLE_FILTER, OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
+    keep_library_frames, profile_kind_title,
+};
 use flamelake_analysis::totals::{FilteredProfileAggregates, SampleFilterOutcome};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::function_series::FunctionSelector;

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::amount::{format_aggregated_value, format_count_with_noun};
 use flamelake_analysis::overview::request_id::TraceOrSpanId;
-use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, ProfileCategory};
 use flamelake_analysis::overview::{ServiceTraceSummary, TraceReport};
 use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
+use flamelake_analysis::topic::{ENDPOINT_LABELS, ProfileCategory};
 use flamelake_analysis::type_name::sample_unit_of;
 use flamelake_model::coverage::CONTINUOUS_PROFILING_GAP_MAX_MS;
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};

@@ -3,9 +3,9 @@
 use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::incident::find_least_change;
 use flamelake_analysis::overview::lead::LeadKind;
-use flamelake_analysis::overview::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
 use flamelake_analysis::overview::{FunctionWithHottestLine, Lead, ProfileQueryDescription};
 use flamelake_analysis::reading::AggregationMethod;
+use flamelake_analysis::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
 
 use super::source::{KindProfiles, Measurement};
 

@@ -8,9 +8,8 @@ use flamelake_model::stack_filter::SourceLineInFunction;
 use super::FunctionCostTable;
 use crate::amount::format_aggregated_value;
 use crate::cost::{RawAndWeightedCost, SelfAndTotalCost};
-use crate::overview::FunctionWithHottestLine;
 use crate::reading::{AggregatedProfileValue, QueryResultCaveat};
-use crate::report::{SourceFileLine, SourceLineCost};
+use crate::report::{FunctionWithHottestLine, SourceFileLine, SourceLineCost};
 
 #[derive(Default)]
 struct LineCosts<'a> {

@@ -11,7 +11,7 @@ use super::suspicion::{History, RisenFunction, Suspicion};
 use super::verdict::{Baseline, Trouble, Verdict};
 use super::work::{MainKind, Work, list_votes};
 use super::{CLEAR, HUGE, MOST, NOTABLE, RECENT, RISE, YOUNG, find_least_change};
-use crate::overview::topic::ProfileCategory;
+use crate::topic::ProfileCategory;
 
 /// One pod can have this many faults in one kind of measurement.
 const CAUSES_MAX: usize = 3;

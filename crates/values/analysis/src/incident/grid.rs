@@ -8,8 +8,8 @@ use flamelake_model::{MINUTE_MS, TimestampMs};
 
 use super::minutes::{Minutes, list_known, mean, median};
 use super::{NOTABLE, RECENT, RISE, find_least_change};
-use crate::overview::topic::{ProfileCategory, is_lock_wait_measurement};
 use crate::reading::AggregationMethod;
+use crate::topic::{ProfileCategory, is_lock_wait_measurement};
 use crate::totals::FilteredProfileAggregates;
 use crate::watch::TimeSpan;
 
@@ -53,6 +53,17 @@ impl PodLabels {
             version: self.version.as_ref().map(value).unwrap_or_default(),
         }
     }
+}
+
+/// The profiles of one pod in some time.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Stretch {
+    /// Whose profiles they are.
+    pub pod: PodId,
+    /// When they began.
+    pub span: TimeSpan,
+    /// Their mean cost.
+    pub total: f64,
 }
 
 /// What a grid measures.

@@ -4,10 +4,10 @@ use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 
 use super::RECENT;
 use super::cause::Cause;
+use super::lead_kind::LeadKind;
 use super::suspicion::History;
 use super::verdict::{Baseline, Trouble, Verdict};
 use crate::amount::{format_aggregated_value, format_count_with_noun};
-use crate::overview::lead::LeadKind;
 
 /// A sentence lists this many pods, callers or services, and counts the rest.
 const NAMES_MAX: usize = 3;

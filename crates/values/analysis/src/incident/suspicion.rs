@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use super::grid::{Grid, PodId};
+use super::grid::{Grid, PodId, Stretch};
 use super::minutes::{list_known, mean};
 use super::rise::{FunctionHistory, Reference, Rise};
 use super::verdict::Verdict;
 use super::{MOST, NOTABLE, RECENT, YOUNG};
-use crate::watch::TimeSpan;
 
 /// For each kind of baseline, the stacks of this many pods are read.
 const JUDGED_PODS_MAX: usize = 2;
@@ -22,17 +21,6 @@ pub struct History {
     pub days: Vec<Grid>,
     /// For how many minutes a cost must have been high: [`RECENT`], or 1 for a spike.
     pub lasting: usize,
-}
-
-/// The profiles of one pod in some time.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Stretch {
-    /// Whose profiles they are.
-    pub pod: PodId,
-    /// When they began.
-    pub span: TimeSpan,
-    /// Their mean cost.
-    pub total: f64,
 }
 
 /// A pod in which some functions have risen.

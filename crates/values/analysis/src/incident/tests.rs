@@ -11,7 +11,7 @@ use super::verdict::{Trouble, Verdict, rank_verdicts};
 use super::{HISTORY, RECENT};
 use crate::finding::Finding;
 use crate::overview::FirstLead;
-use crate::overview::topic::ProfileCategory;
+use crate::topic::ProfileCategory;
 use crate::watch::TimeSpan;
 
 /// Returns a grid with one function. `cost` takes the minute, which is -1 for the last one.

@@ -4,12 +4,11 @@ use flamelake_model::MINUTE_MS;
 
 use super::RECENT;
 use super::cause::Cause;
-use super::grid::{Grid, Measure};
-use super::suspicion::Stretch;
+use super::grid::{Grid, Measure, Stretch};
+use super::lead_kind::LeadKind;
 use crate::finding::{Finding, FindingKind, Release, ReleaseVerdict};
-use crate::overview::lead::LeadKind;
-use crate::overview::topic::ProfileCategory;
 use crate::report::SourceFileLine;
+use crate::topic::ProfileCategory;
 use crate::watch::TimeSpan;
 
 /// What has happened.

@@ -3,7 +3,7 @@
 //! Backticks enclose what the user must write. scripts/check/agents-check.py holds that against recordings of services that have done so.
 
 use super::ProfilingSetupHint;
-use super::topic::ProfileCategory;
+use crate::topic::ProfileCategory;
 
 /// The labels whose values name an SDK.
 pub const SDK_LABELS: [&str; 4] = ["pyroscope_spy", "otel.scope.name", "otel_scope_name", "runtime"];
