@@ -156,7 +156,7 @@ mod tests {
 
     #[test]
     fn the_web_ui_has_the_same_labels_of_endpoints() {
-        let labels = include_str!("../../../../../web/src/data/endpoint-labels.json");
+        let labels = include_str!("../../../../web/src/data/endpoint-labels.json");
         assert_eq!(serde_json::from_str::<Vec<String>>(labels).unwrap(), ENDPOINT_LABELS);
     }
 }
