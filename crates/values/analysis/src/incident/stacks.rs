@@ -10,7 +10,7 @@ use foldhash::HashMap;
 use crate::judge::anonymous::{AnonymousFunctions, list_anonymous};
 use crate::judge::names::{is_nameless, is_overhead, is_task_frame};
 
-/// What has been read of a [`Stretch`](super::suspicion::Stretch).
+/// What has been read of a [`Stretch`](super::grid::Stretch).
 #[derive(Debug, Default)]
 pub struct StretchStacks {
     /// The samples.
