@@ -32,7 +32,7 @@ class Fault:
 
 @dataclasses.dataclass
 class Run:
-    """One service, which was healthy at first. A shop then ran as the faulty version 1.1, and an order service had an incident."""
+    """One service, which was healthy at first. A shop then ran as the faulty version 1.1, and an order service or a worker had an incident."""
     service: str
     release_ms: int
     """When version 1.1 or the incident began."""
@@ -48,7 +48,7 @@ class Run:
 @dataclasses.dataclass
 class Recording:
     runs: list[Run]
-    """For a shop: with default settings, and then with our advice, if we give any. For an order service: one per incident."""
+    """For a shop: with default settings, and then with our advice, if we give any. For an order service or a worker: one per incident."""
     faults: dict[str, Fault]
     settings: str
     """The source of the service, and the variables that the run with our advice has set."""

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Records the shops and the order services of scripts/real/agents with their real agents, and then checks the new recordings.
+"""Records the shops, the order services and the workers of scripts/real/agents with their real agents, and then checks the new recordings.
 
-The shops take 20 minutes, and the order services 15. FLAMELAKE_BIN names the server."""
+The shops take 20 minutes, the order services 15, and the workers 18. FLAMELAKE_BIN names the server."""
 import argparse
 import concurrent.futures
 import contextlib
@@ -12,6 +12,7 @@ import os
 import pathlib
 import random
 import re
+import resource
 import shutil
 import subprocess
 import sys
@@ -87,6 +88,14 @@ USUAL_TRAFFIC = (1, 1, 1)
 ORDERS_PER_SECOND = 15
 WARM_UP_REQUESTS = 600
 HEALTHY_SECONDS, INCIDENT_SECONDS = 420, 330
+WORKERS = {
+    "restarts-go": Agent(SOURCES / "restarts/worker.go", ["/srv/restarts/worker-go"], None),
+    "restarts-datadog-node": Agent(SOURCES / "restarts/worker.js", [NODE, "--max-old-space-size=128", "/srv/restarts/worker.js"], None),
+    "restarts-python": Agent(SOURCES / "restarts/worker.py", ["/srv/restarts/venv/bin/python", "/srv/restarts/worker.py"], None),
+}
+STORIES = {"restarts-go": ["oom", "crash", "deploy", "job"], "restarts-datadog-node": ["oom"], "restarts-python": ["crash"]}
+WORKER_SECONDS, SECOND_DEPLOY_SECONDS, JOB_INTERVAL_SECONDS = 1080, 900, 180
+MEMORY_LIMIT_BYTES = 300 << 20
 
 
 def unpack(content: bytes) -> bytes:
@@ -144,8 +153,8 @@ def start_recorder(requests: list[Request]) -> str:
 
 
 def build_environment(service: str, version: str, server: str) -> dict[str, str]:
-    pod = f"shop-{version}"
-    agent = "datadog" if service.startswith("datadog") else "pyroscope"
+    pod = f"{'worker' if service.startswith('restarts-') else 'shop'}-{version}"
+    agent = "datadog" if "datadog" in service else "pyroscope"
     common = {"AGENT": agent, "SERVICE": service, "VERSION": version, "POD": pod, "SERVER": server, "PATH": "/usr/bin:/bin"}
     if agent == "pyroscope":
         return common | {"PYROSCOPE_APPLICATION_NAME": service, "PYROSCOPE_SERVER_ADDRESS": server, "PYROSCOPE_LABELS": f"pod={pod},version={version}"}
@@ -268,7 +277,55 @@ def record_orders(name: str, warmed_up: threading.Barrier) -> None:
     save(name, ORDER_SERVICES[name], [run for run, _ in results], [request for _, requests in results for request in requests])
 
 
-def record(shops: list[str], order_services: list[str], minutes: float) -> None:
+def read_resident_bytes(pid: int) -> int:
+    return int(pathlib.Path(f"/proc/{pid}/statm").read_text().split()[1]) * resource.getpagesize()
+
+
+def supervise(name: str, story: str) -> tuple[Run, list[Request]]:
+    """Runs a worker as one pod, and restarts it as the kubelet does. Prints the time of each start and exit."""
+    service = f"{name}-{story}"
+    requests: list[Request] = []
+    began = time.time()
+    trouble_at, end = began + HEALTHY_SECONDS, began + WORKER_SECONDS
+    deploys = [trouble_at, began + SECOND_DEPLOY_SECONDS] if story == "deploy" else []
+    start_at, back_off_seconds, cpu_seconds = began, 0, 0.0
+    with tempfile.TemporaryDirectory() as folder:
+        trouble = pathlib.Path(folder, "trouble")
+        environment = build_environment(service, "1.0", start_recorder(requests)) | {"STORY": story, "TROUBLE_FILE": str(trouble)}
+        threading.Timer(HEALTHY_SECONDS, trouble.touch).start()
+        while start_at < end:
+            time.sleep(max(0, start_at - time.time()))
+            with subprocess.Popen(WORKERS[name].command, env=environment, cwd="/srv", stdout=subprocess.DEVNULL) as process:
+                print(f"{service}: start at {time.time():.1f}", flush=True)
+                counted_seconds = 0.0
+                while process.poll() is None:
+                    used_seconds = read_cpu_seconds(process.pid)
+                    if time.time() > trouble_at:
+                        cpu_seconds += used_seconds - counted_seconds
+                    counted_seconds = used_seconds
+                    if time.time() > end or read_resident_bytes(process.pid) > MEMORY_LIMIT_BYTES:
+                        process.kill()
+                    elif deploys and time.time() > deploys[0]:
+                        del deploys[0]
+                        process.terminate()
+                    time.sleep(0.2)
+            print(f"{service}: exit with {process.returncode} at {time.time():.1f}", flush=True)
+            if process.returncode:
+                start_at, back_off_seconds = time.time() + back_off_seconds, max(10, 2 * back_off_seconds)
+            elif story == "job":
+                start_at += JOB_INTERVAL_SECONDS
+    return Run(service, int(trouble_at * 1000), int(end * 1000), "", "", cpu_seconds / (end - trouble_at)), requests
+
+
+def record_workers(name: str) -> None:
+    # V8 aborts when it runs out of memory, which must not leave a core file.
+    resource.setrlimit(resource.RLIMIT_CORE, (0, 0))
+    with concurrent.futures.ThreadPoolExecutor(len(STORIES[name])) as pool:
+        results = list(pool.map(lambda story: supervise(name, story), STORIES[name]))
+    save(name, WORKERS[name], [run for run, _ in results], [request for _, requests in results for request in requests])
+
+
+def record(shops: list[str], order_services: list[str], workers: list[str], minutes: float) -> None:
     """Records one group after the other, because they would take the cores from each other."""
     warmed_up = threading.Barrier(max(1, sum(len(INCIDENTS[name]) for name in order_services)))
     with concurrent.futures.ThreadPoolExecutor(len(AGENTS)) as pool:
@@ -276,27 +333,32 @@ def record(shops: list[str], order_services: list[str], minutes: float) -> None:
             recording.result()
         for recording in [pool.submit(record_orders, name, warmed_up) for name in order_services]:
             recording.result()
+        for recording in [pool.submit(record_workers, name) for name in workers]:
+            recording.result()
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("names", nargs="*", default=[*AGENTS, *ORDER_SERVICES], help="the recordings to make (default: all)")
+    parser.add_argument("names", nargs="*", default=[*AGENTS, *ORDER_SERVICES, *WORKERS], help="the recordings to make (default: all)")
     parser.add_argument("--minutes", type=float, default=8, help="how long each version of a shop runs")
     parser.add_argument("--inside", action="store_true", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
-    shops = [name for name in arguments.names if name not in ORDER_SERVICES]
+    shops = [name for name in arguments.names if name not in ORDER_SERVICES | WORKERS]
     order_services = [name for name in arguments.names if name in ORDER_SERVICES]
+    workers = [name for name in arguments.names if name in WORKERS]
     if arguments.inside:
-        record(shops, order_services, arguments.minutes)
+        record(shops, order_services, workers, arguments.minutes)
         return
     if shops:
         subprocess.run([SOURCES / "install.sh", INSTALLED], check=True)
     if order_services:
         subprocess.run([SOURCES / "orders/install.sh", INSTALLED, *order_services], check=True)
+    if workers:
+        subprocess.run([SOURCES / "restarts/install.sh", INSTALLED], check=True)
     root = ["sudo", "--preserve-env"] if os.geteuid() else []
     subprocess.run([*root, *ISOLATE, sys.executable, __file__, "--inside", *sys.argv[1:]], check=True)
     subprocess.run([exercised.ROOT / "scripts/check/agents-check.py"], check=True)
-    subprocess.run([exercised.ROOT / "scripts/check/scorecard.py", "^(orders|pyroscope|datadog)-"], check=True)
+    subprocess.run([exercised.ROOT / "scripts/check/scorecard.py", "^(orders|restarts|pyroscope|datadog)-"], check=True)
 
 
 if __name__ == "__main__":
