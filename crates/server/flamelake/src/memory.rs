@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn the_page_on_memory_has_the_table() {
-        let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/operations/memory.md");
+        let path = flamelake_testkit::cargo_package_dir().join("../../../docs/operations/memory.md");
         let page = std::fs::read_to_string(&path).unwrap();
         let start = "<!-- table of bounds -->\n";
         let end = "<!-- end of the table -->";

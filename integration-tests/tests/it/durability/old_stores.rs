@@ -39,7 +39,7 @@ struct Answer {
 }
 
 fn stores() -> anyhow::Result<Vec<PathBuf>> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("testdata/stores");
+    let folder = flamelake_testkit::cargo_package_dir().join("testdata/stores");
     let mut found: Vec<PathBuf> =
         std::fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<std::io::Result<_>>()?;
     found.retain(|path| path.extension().is_some_and(|ending| ending == "json"));

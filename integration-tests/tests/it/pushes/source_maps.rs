@@ -13,7 +13,8 @@ use flamelake_integration_tests::{Server, ServerOptions, now_ns, wait_until};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
 
-const BUNDLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/bundle");
+/// Tests run in the folder of their package.
+const BUNDLE: &str = "testdata/bundle";
 const MAP: &str = include_str!("../../../testdata/bundle/shop.js.map");
 const NAMES: [&str; 4] = ["applyDiscount", "checkOut", "computeTax", "total"];
 /// The source map that `tsc` writes for a file that contains only type declarations.

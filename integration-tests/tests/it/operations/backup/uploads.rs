@@ -7,7 +7,8 @@ use serde_json::json;
 use super::{erase, flip_a_bit, folder, manage, options, push, run};
 use crate::operations::size_limit::upload;
 
-const BUNDLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/testdata/bundle");
+/// Tests run in the folder of their package.
+const BUNDLE: &str = "testdata/bundle";
 
 /// Gives the tenant `acme` a source map, an ad hoc profile and a setting.
 async fn add_documents(server: &Server, version: &str) -> anyhow::Result<()> {
