@@ -12,8 +12,8 @@ export const SLOWER = own('pricing.applyDiscounts');
 export const LEAKING = own('store.(*Cache).remember');
 export const ODD = own('index.(*Shard).rebuild');
 export const WASTEFUL = own('routing.matchTenant');
-/** The server must accept old profiles. */
-export const FLAGS = ['--validation.reject-older-than=0'];
+/** The server must accept old profiles, and store findings. */
+export const FLAGS = ['--validation.reject-older-than=0', '--findings.enabled=true'];
 
 /** Each kind of request, with the stacks below it and their cores. */
 const requests = (service) => [

@@ -31,9 +31,15 @@ export function skipWithoutSharedData(reason) {
   base.skip(true, reason);
 }
 
-/** Provides the `server` fixture. `pushProfiles(url, now, server)` fills the server with profiles that end at `now`. */
+/**
+ * Provides the `server` fixture. `pushProfiles(url, now, server)` fills the server with profiles that end at `now`.
+ *
+ * No profiles follow, so after some minutes the background job would report every service as silent. It is therefore off, unless `flags` switch it on.
+ * The server then computes incidents on demand, for the time at which the page's clock stands.
+ */
 export async function provideServer(pushProfiles, use, flags = []) {
-  const server = await startServer({ flags: [...FAST_PUSHES, ...flags] });
+  const findings = flags.includes('--findings.enabled=true') ? [] : ['--findings.enabled=false'];
+  const server = await startServer({ flags: [...FAST_PUSHES, ...findings, ...flags] });
   const { url, stop } = server;
   try {
     const seededAt = Date.now();

@@ -91,6 +91,13 @@ export async function download(page, name) {
   return { name: file.suggestedFilename(), bytes: readFileSync(await file.path()) };
 }
 
+/** Fails if a text in the row of a finding is wider than its cell, or if a list of findings scrolls sideways. */
+export async function expectWholeFindings(page) {
+  await settled(page, '.finding');
+  const listCutOff = (all) => all.filter((each) => each.scrollWidth > each.clientWidth).map((each) => each.textContent);
+  expect(await page.locator('.finding-list, .finding-cells > *').evaluateAll(listCutOff)).toEqual([]);
+}
+
 /** Fails on serious and critical findings of axe. The debugger injects its script, so the content security policy does not apply. */
 export async function expectAccessible(page, name, options = {}) {
   // Outdated results are dimmed, which would count as low contrast.

@@ -9,7 +9,7 @@ export const SPECS_BY_PROJECT = {
   'many-services': ['services', 'explore', 'trend', 'compare', 'changes', 'heatmap', 'spans', 'functions'],
   controls: ['controls'],
   accessibility: ['accessibility'],
-  files: ['files', 'flame-graph'],
+  files: ['files', 'flame-graph', 'call-tree'],
   corpus: ['files'],
   incidents: ['incidents', 'own-code'],
   findings: ['findings', 'stories'],

@@ -17,6 +17,9 @@ const folder = args[1] ?? fileURLToPath(new URL('../../docs/images', import.meta
 const base = 'service=shop%2Fcheckout&type=process_cpu%3Acpu%3Ananoseconds%3Acpu%3Ananoseconds';
 const versions = 'left.filter=version%3D%222.3.1%22&right.filter=version%3D%222.4.0%22';
 
+/** Waits for the small charts of the findings, which load in the background. */
+const expectCharts = (page) => page.waitForFunction(() => !document.querySelector('.finding-chart:empty'));
+
 export const SHOTS = [
   {
     name: 'findings-light',
@@ -24,7 +27,19 @@ export const SHOTS = [
     query: 'from=now-6h',
     height: 720,
     hasFindings: true,
-    before: (page) => page.locator('.mark.fault').first().waitFor(),
+    before: (page) => expectCharts(page),
+  },
+  {
+    name: 'regression-light',
+    scheme: 'light',
+    query: 'from=now-6h',
+    height: 720,
+    hasFindings: true,
+    before: async (page) => {
+      await page.locator('.finding.regression').getByRole('link').click();
+      await page.locator('.flame-scroll canvas').first().waitFor();
+      await expectCharts(page);
+    },
   },
   {
     name: 'leak-dark',
@@ -33,11 +48,9 @@ export const SHOTS = [
     height: 720,
     hasFindings: true,
     before: async (page) => {
-      await page
-        .locator('.finding-list')
-        .getByRole('link', { name: /^sessions/ })
-        .click();
+      await page.locator('.finding.leak').getByRole('link').click();
       await page.locator('.flame-scroll canvas').first().waitFor();
+      await expectCharts(page);
     },
   },
   {
@@ -64,6 +77,7 @@ export const SHOTS = [
       await page.getByRole('region', { name: 'region' }).getByRole('listitem').nth(1).waitFor();
     },
   },
+  { name: 'call-tree-dark', scheme: 'dark', query: `${base}&pane=tree`, height: 720 },
   { name: 'explore-light', scheme: 'light', query: base },
   { name: 'explore-dark', scheme: 'dark', query: `${base}&group=version` },
   { name: 'search-dark', scheme: 'dark', query: `${base}&search=json&pane=flame` },

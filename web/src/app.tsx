@@ -21,8 +21,8 @@ import { Progress } from './ui/progress';
 import { RefusalsContext, RefusalsDialog, useRefusals } from './ui/refusals';
 import { useShortcuts } from './ui/shortcuts';
 import { useTheme } from './ui/theme';
-import { Help } from './views/help';
 
+const Help = loadedOnUse(async () => (await import('./views/help')).Help);
 const Upload = loadedOnUse(async () => (await import('./views/upload')).Upload);
 
 export function App() {

@@ -1,9 +1,10 @@
 // How the tables and sentences of a comparison are written.
 
 import { expect, test } from 'vitest';
-import { columnFormat, formatSigned } from '../src/data/units';
+import { columnFormat, formatFactor, formatSigned } from '../src/data/units';
 import { joinTrees } from '../src/flame/diff';
 import { callersWithSameCosts, functions } from '../src/flame/functions';
+import { putJavaFirst } from '../src/flame/java-first';
 import { splitAtNames } from '../src/ui/linked-names';
 import { treeOf } from './trees';
 
@@ -33,6 +34,22 @@ test('entry functions include the layers of a framework that each lose a little'
 test('a change that is too small for its column has no sign', () => {
   const format = columnFormat(2, 'cores', false);
   expect([0.5, -0.5, 0.001, 0].map((change) => formatSigned(change, format))).toEqual(['+0.50', '−0.50', '≈0', '0']);
+});
+
+test('native frames of the JVM come after the methods that changed, and before those that hardly did', () => {
+  const order = (sizes: Record<string, number>) => {
+    const rows = Object.keys(sizes).map((label) => ({ label }));
+    return putJavaFirst(rows, ({ label }) => sizes[label]).map(({ label }) => label);
+  };
+  const [futex, park] = ['libc.so.6.__futex_wait', 'Parker::park'];
+  const java = { [futex]: 10, [park]: 10, 'shop/Pool.borrow': 9, 'java/lang/String.trim': 0.1 };
+  expect(order(java)).toEqual(['shop/Pool.borrow', futex, park, 'java/lang/String.trim']);
+  expect(order({ 'shop::price': 10, main: 9 })).toEqual(['shop::price', 'main']);
+});
+
+test('all factors of a column have one form', () => {
+  const factors = [0, 0.87, 3.87, 9.999, 135.2, 2e6].map(formatFactor);
+  expect(factors).toEqual(['×0.00', '×0.87', '×3.87', '×10.0', '×135', '>×10k']);
 });
 
 test('a column of tiny rates is in millionths', () => {

@@ -17,7 +17,7 @@ test('says which functions changed beyond the noise', async ({ open }) => {
     RENDERED,
   );
   const rows = table.locator('.changes-row');
-  await expect(rows.first()).toHaveText(/backtrack[\s\S]*\+\d[\d.]*\s+\+1\d\d %[\s\S]*<0.0001/, RENDERED);
+  await expect(rows.first()).toHaveText(/backtrack[\s\S]*\+\d[\d.]*\s+×2\.\d\d[\s\S]*<0.0001/, RENDERED);
   await drawn(page);
   const all = await rows.count();
   await expectAccessible(page, 'what changed');

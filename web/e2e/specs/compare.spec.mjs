@@ -17,7 +17,7 @@ test('compares two versions', async ({ open }) => {
     RENDERED,
   );
   await expect(page.locator('.table-row').filter({ hasText: 'pricing.matchRule' })).toHaveText(
-    /\+0\.\d+\s+\+\d+ %/,
+    /\+0\.\d+\s+×\d\.\d\d/,
     RENDERED,
   );
   await page.getByRole('radio', { name: 'Share', exact: true }).click();

@@ -3,12 +3,12 @@
 import { spawnSync } from 'node:child_process';
 import { FLAGS, LEAKING, ODD, seedFindings, SLOWER, WASTEFUL } from '../findings.mjs';
 import { expect, PER_WORKER, provideServer, test as base } from '../fixtures.mjs';
-import { drawn, expectAccessible, RENDERED, settled, state } from '../page.mjs';
+import { drawn, expectAccessible, expectWholeFindings, RENDERED, settled, state } from '../page.mjs';
 import { binary } from '../server.mjs';
 
 const test = base.extend({ server: [({}, use) => provideServer(seedFindings, use, FLAGS), PER_WORKER] });
 
-const row = (page, kind) => page.locator('.finding-list .finding').filter({ has: page.locator(`.badge.${kind}`) });
+const row = (page, kind) => page.locator(`.findings .finding.${kind}`);
 const marked = (page) => page.locator('.table-row.marked [data-name]');
 
 test('the start page leads with findings by urgency, and one click opens each kind of evidence', async ({ open }) => {
@@ -16,14 +16,21 @@ test('the start page leads with findings by urgency, and one click opens each ki
   await expect(page.locator('.finding .badge')).toHaveText(['Leak', 'Regression', 'Outlier', 'Advice']);
   await expect(page.getByRole('region', { name: 'Findings' })).toContainText('$0.0425 per core-hour');
   await expect(page.locator('.service-row').first()).toHaveText(/^checkout[\s\S]*cores[\s\S]*\$[\d,]+00\n/, RENDERED);
+  await expect(row(page, 'regression').locator('.finding-cells')).toHaveText(
+    /^checkout 1\.42\.0\s+pricing\.applyDiscounts main\.go\s+CPU [\d.]+ → [\d.]+ cores\s+about .* a year\s+since /,
+    RENDERED,
+  );
+  // Advice has a chart too, but it is not a fault.
+  await expect(page.locator('.small-chart')).toHaveCount(4);
+  await expect(page.locator('.small-chart .fault')).toHaveCount(3);
+  await expectWholeFindings(page);
   await expectAccessible(page, 'findings');
   const follow = async (kind, name) => {
     await row(page, kind).getByRole('link').click();
     await drawn(page);
-    await expect(page.getByRole('region', { name: 'Finding', exact: true }).locator('code')).toHaveAttribute(
-      'title',
-      name,
-    );
+    await expect(
+      page.getByRole('region', { name: 'Finding', exact: true }).locator('.finding-function code'),
+    ).toHaveAttribute('title', name);
     // The table of advice lists only the function that the rule matched.
     if (kind !== 'advice') await expect(marked(page)).toHaveAttribute('data-name', name);
   };
@@ -72,6 +79,54 @@ test('a link from the command line opens the evidence, also in the dark on a pho
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
 });
 
+test('the card of a leak comes first in the overview, with its band', async ({ open }) => {
+  const page = await open('service=sessions&view=overview&from=now-6h');
+  const card = page.locator('.kind').first();
+  await expect(card.getByRole('heading', { level: 2 })).toHaveText('Memory in use');
+  await expect(card.locator('.deviation')).toHaveCount(1);
+});
+
+/** Lets `change` rewrite the list of findings that the server returns. */
+const rewriteFindings = (page, change) =>
+  page.route('**/api/v1/findings?*', async (route) => {
+    const list = await (await route.fetch()).json();
+    await route.fulfill({ json: { ...list, findings: change(list.findings) } });
+  });
+
+test('long names, markup and findings of an earlier release fit their rows', { tag: '@chromium' }, async ({ open }) => {
+  const page = await open(null, { viewport: { width: 1280, height: 720 } });
+  const long = `<b>${'VeryLongName'.repeat(12)}`;
+  await rewriteFindings(page, ([first, second]) => [
+    { ...first, service: long, function: long, place: { file: long, line: 7 }, is_onset_known: false },
+    { ...second, change: '' },
+  ]);
+  await page.goto('/');
+  await expectWholeFindings(page);
+  await expect(row(page, 'leak').locator('code')).toContainText('<b>VeryLongName');
+  await expect(row(page, 'leak')).toContainText('since before');
+  await expect(row(page, 'regression').locator('.finding-change')).toContainText('for the same work');
+});
+
+test('the link to an incident opens the finding that explains it', { tag: '@chromium' }, async ({ open }) => {
+  const page = await open(null);
+  await rewriteFindings(page, (findings) => findings.map((each) => ({ ...each, replaces: ['abc'] })));
+  await page.goto('/?view=finding&service=checkout&finding=abc');
+  await drawn(page);
+  await expect(page.locator('.finding-banner .badge')).toHaveText('Regression');
+});
+
+test('restarts without an earlier heap show a line for each process', { tag: '@chromium' }, async ({ open }) => {
+  const page = await open(null);
+  await rewriteFindings(page, ([leak]) => [
+    { ...leak, kind: 'restarts', function: '', evidence: { ...leak.evidence, baseline: null } },
+  ]);
+  await page.goto('/');
+  await settled(page, '.finding');
+  await row(page, 'restarts').getByRole('link').click();
+  await expect(page.getByRole('list', { name: 'Lines' }).getByRole('listitem')).toHaveCount(6);
+  await expect(page.locator('.growth-legend')).toHaveCount(0);
+});
+
 test('the command line and MCP report the same findings, and the exit code of a release is its verdict', async ({
   server,
 }) => {
@@ -87,7 +142,7 @@ test('the command line and MCP report the same findings, and the exit code of a 
     status: 3,
     stdout: expect.stringMatching(/^No open findings\./),
   });
-  expect(run('findings', '--dismiss', findings[0].id).stdout).toContain(', dismissed,');
+  expect(run('findings', '--dismiss', findings[0].id).stdout).toMatch(/, dismissed[,)]/);
   expect(run('findings').stdout).not.toContain(findings[0].id);
   expect(run('findings', '--restore', findings[0].id).status).toBe(0);
 

@@ -13,7 +13,7 @@ const EXAMPLE = fileURLToPath(new URL('../../../docs/examples/shop.pb.gz', impor
 async function followQuickStart(page) {
   await page.getByRole('table', { name: 'Services' }).getByRole('link', { name: 'checkout', exact: true }).click();
   await expect(page.getByRole('region', { name: 'What stands out' })).toContainText('stock.Reserve');
-  await page.locator('.overview .finding-list').getByRole('link').first().click();
+  await page.locator('.overview .finding.regression').getByRole('link').click();
   await page.getByRole('radio', { name: 'Lines' }).click();
   const lines = page.getByRole('region', { name: 'Lines' });
   await expect(lines.locator('td:first-child').last()).toHaveText('87');
@@ -41,8 +41,8 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     const ui = await uiOf(demo.url);
     const page = await open('from=now-6h', { at: ui, realTime: true });
     await expect(page.getByRole('note')).toContainText('generated example data');
-    await expect(page.locator('.finding .badge')).toHaveText(['Leak', 'Regression', 'Outlier', 'Advice']);
-    await expect(page.locator('.service-lead').first()).toContainText(/Mutex delay.*stock\.Reserve/);
+    await expect(page.locator('.finding .badge')).toHaveText(['Incident', 'Leak', 'Regression', 'Outlier', 'Advice']);
+    await expect(page.locator('.finding').first()).toContainText(/checkout.*stock\.Reserve.*threads waiting/);
     await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();
     await page.getByRole('radio', { name: 'Lines' }).click();
     await expect(page.getByRole('region', { name: 'Lines' }).locator('tbody tr')).toHaveText(
@@ -61,7 +61,9 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
     await expect(page.locator('#tenant')).toHaveCount(0);
     const [trace] = (await page.getByRole('note').innerText()).match(/[0-9a-f]{32}/);
     await page.goto(`${ui}/?service=checkout&view=overview`);
-    await expect(page.getByRole('region', { name: 'What stands out' })).toContainText(/Mutex delay.*stock\.Reserve/);
+    await expect(page.locator('.overview .finding').filter({ hasText: 'stock.Reserve' })).toHaveText([
+      /threads waiting/,
+    ]);
     await page.goto(`${ui}/?trace=${trace}`);
     await expect(page.getByRole('region', { name: 'CPU in checkout' })).toContainText(/4\.20 s.*BestCoupons/);
     await page.close();
@@ -78,7 +80,7 @@ test('an empty server notices its first profile, and gives advice on it and on a
     const page = await open('', { at: url, realTime: true });
     await expect(page.locator('.command')).toContainText(url);
     execFileSync(binary(), ['push', '--now', EXAMPLE, '--label', 'service_name=shop', '--url', url]);
-    await expect(page.locator('.finding')).toContainText(/compiles regular expressions.*main.search/);
+    await expect(page.locator('.finding')).toContainText(/main.search.*known waste/);
     await page.keyboard.press('u');
     await page.locator('input[type=file]').setInputFiles(EXAMPLE);
     await page.locator('dialog button[type=submit]').click();

@@ -18,12 +18,9 @@ const JENKINS_POLICY = "sandbox allow-same-origin; default-src 'none'; img-src '
 const viewport = { width: 1280, height: 720 };
 const { requests } = readRecording();
 
-// Findings would replace some leads, at a moment that depends on the machine. They have their own tests.
-const FLAGS = ['--findings.enabled=false'];
-
 const test = base.extend({
   // Spikes are found in whole steps of the clock, so the recording always ends on a full minute.
-  server: [({}, use) => provideServer((url, now) => play(url, now - (now % 60_000)), use, FLAGS), PER_WORKER],
+  server: [({}, use) => provideServer((url, now) => play(url, now - (now % 60_000)), use), PER_WORKER],
 });
 
 /** `main.go:88`, of the line that the source marks. */

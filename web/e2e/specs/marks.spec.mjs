@@ -1,7 +1,7 @@
-// The start page: which services it marks, and what it shows for one without CPU time.
+// The start page: the incidents that the server computes on demand, grey notes, and a service without CPU time.
 
 import { expect, PER_WORKER, provideServer, test as base } from '../fixtures.mjs';
-import { expectAccessible } from '../page.mjs';
+import { expectAccessible, expectWholeFindings, settled, state } from '../page.mjs';
 import { pprof, push } from '../seed.mjs';
 
 const MINUTE = 60_000;
@@ -56,26 +56,49 @@ const test = base.extend({ server: [({}, use) => provideServer(pushServices, use
 
 const rowOf = (page, name) => page.locator('.service-row').filter({ has: page.getByRole('link', { name }) });
 
-test('services with a fault are red, show their lead and come before costlier ones', async ({ open }) => {
-  const page = await open('');
-  for (const [name, mark] of Object.entries({ looping: 'Rise', uneven: 'Odd pod', stopped: 'Silent' }))
-    await expect(rowOf(page, name).locator('.mark.fault')).toHaveText(mark);
-  await expect(rowOf(page, 'busier').locator('.mark:not(.fault)')).toHaveText('More work');
-  await expect(page.locator('.service-row .name a')).toHaveText([
-    'looping',
-    'uneven',
-    'stopped',
-    'large',
-    'busier',
-    'tiny',
-    'front',
+const findingOf = (page, service) => page.locator('.finding').filter({ has: page.getByText(service, { exact: true }) });
+
+test('each incident has one row with its cause, and more traffic is only a note', async ({ open }) => {
+  const page = await open('', { viewport: { width: 1280, height: 720 } });
+  await expect(page.locator('.findings-head')).toContainText('3 open findings');
+  await expect(findingOf(page, 'looping').locator('.finding-cells > *')).toHaveText([
+    /^looping\s*$/,
+    /^main\.retryLoop main\.go:\d+$/,
+    /^CPU [\d.]+ → [\d.]+ cores/,
+    /^since .*\d\d:\d\d$/,
+    '',
   ]);
-  await expectAccessible(page, 'marks');
-  const lead = page.locator('.service-lead').filter({ hasText: 'on uneven-3' });
-  await expect(lead).toContainText('retryLoop');
-  const sentence = await lead.innerText();
-  await lead.click();
-  await expect(page.getByRole('region', { name: 'What stands out' })).toContainText(sentence);
+  await expect(findingOf(page, 'looping').locator('.small-chart .fault')).toBeAttached();
+  await expect(findingOf(page, 'uneven')).toContainText('uneven-3');
+  await expect(findingOf(page, 'stopped')).toContainText('No profiles');
+  await expect(page.getByRole('button', { name: /^Dismiss/ })).toHaveCount(0);
+  await expectWholeFindings(page);
+
+  const withDot = page.locator('.service-row').filter({ has: page.getByRole('img', { name: 'Has a finding' }) });
+  await expect(withDot.getByRole('link')).toHaveText(['uneven', 'looping', 'stopped']);
+  await expect(rowOf(page, 'busier').locator('.service-note')).toHaveText('more traffic');
+  await expect(page.locator('main')).not.toContainText(/\b(leads?|marks?|the watch)\b/i);
+  await expectAccessible(page, 'incidents');
+});
+
+test('an incident of a past range opens the overview of that range, which has the same row', async ({ open }) => {
+  const page = await open('from=now-45m&until=now-2m');
+  const row = findingOf(page, 'looping');
+  const change = await row.locator('.finding-change').innerText();
+  await row.getByRole('link').click();
+  await settled(page, '.overview');
+  expect(['view', 'from', 'until'].map((name) => state(page).get(name))).toEqual(['overview', 'now-45m', 'now-2m']);
+  await expect(page.locator('.finding-change')).toHaveText([change]);
+  await expect(page.getByRole('region', { name: 'CPU', exact: true }).locator('.kind-text')).toContainText('retryLoop');
+});
+
+test('the start page does not report calm if the incidents cannot be loaded', async ({ open }) => {
+  const page = await open(null);
+  await page.route('**/overview/marks?*', (route) => route.fulfill({ status: 500, json: { message: 'broken' } }));
+  await page.goto('/');
+  await expect(page.getByText('The incidents could not be loaded')).toBeVisible();
+  await settled(page);
+  await expect(page.locator('.findings-head')).not.toContainText('No open findings');
 });
 
 test('a calm service says what it was compared with', async ({ open }) => {
@@ -101,8 +124,8 @@ test('a service and a tab open in a new tab, and leave this one as it is', { tag
     expect(page.url()).toBe(address);
     return tab;
   };
-  // The marks change the order of the rows.
-  await rowOf(page, 'looping').locator('.mark').waitFor();
+  // The findings move the rows down.
+  await settled(page, '.finding');
   const overview = await openBeside('large');
   await expect(overview.getByRole('heading', { level: 1 })).toHaveText('large');
   await overview.close();

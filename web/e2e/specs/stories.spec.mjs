@@ -33,9 +33,9 @@ test('a release with less work and a slower function says both', async ({ open }
     /^Total −15(\.\d)? %.*Work −20(\.\d)? % \(.*\)\. For the same work, 1\.42\.0 costs (6|6\.\d|5\.9) % more: (shop\.)?applyDiscounts \+30 %/,
   );
   expect(await colours(page)).toEqual({ red: ['applyDiscounts'], blue: [] });
-  await expect(row(page, 'applyDiscounts')).toHaveText(/\+30 %/, RENDERED);
+  await expect(row(page, 'applyDiscounts')).toHaveText(/×1\.30/, RENDERED);
   await page.getByRole('radio', { name: 'Changes' }).click();
-  await expect(page.locator('.changes-row')).toHaveText([/applyDiscounts[\s\S]*\+30 %/], RENDERED);
+  await expect(page.locator('.changes-row')).toHaveText([/applyDiscounts[\s\S]*×1\.30/], RENDERED);
   await expectAccessible(page, 'a verdict');
   await page.getByRole('radio', { name: 'Cost', exact: true }).click();
   await page.waitForURL(/scale=value/);
@@ -52,7 +52,7 @@ test('a pod is compared with the average of its peers', async ({ open }) => {
   );
   expect(await colours(page)).toEqual({ red: [], blue: [] });
   await page.getByRole('radio', { name: 'Cost', exact: true }).click();
-  await expect(row(page, 'main.serve')).toHaveText(/\+80 %/, RENDERED);
+  await expect(row(page, 'main.serve')).toHaveText(/×1\.80/, RENDERED);
 });
 
 test('one steady core equals its import of yesterday', async ({ open }) => {

@@ -50,9 +50,9 @@ task('what the last release changed', { clicks: 1 }, async ({ page, click }) => 
   await expect(page.locator('.headline-summary')).toHaveText(/^Total \+(4|5)\d %/);
   // The new function costs 1.50 cores. With the spike the baseline did a fifth more work, and for that work it would cost 1.80.
   const price = page.locator('.table-row').filter({ hasText: 'price.Run' });
-  await expect(price).toHaveText(/\+1\.80\s+new/, RENDERED);
+  await expect(price).toHaveText(/^new\s[\s\S]*\+1\.80$/, RENDERED);
   await page.goto(`${page.url()}&scale=value`);
-  await expect(price).toHaveText(/\+1\.50\s+new/, RENDERED);
+  await expect(price).toHaveText(/^new\s[\s\S]*\+1\.50$/, RENDERED);
 });
 
 task('the pod that stands out', { clicks: 2 }, async ({ page, click }) => {

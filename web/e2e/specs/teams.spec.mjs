@@ -34,14 +34,15 @@ async function pushTeams(url, now) {
 
 const test = base.extend({ server: [({}, use) => provideServer(pushTeams, use, FLAGS), PER_WORKER] });
 
-test('each service has its tenant, its own cost and its own mark', async ({ open }) => {
+test('each service has its tenant, its own cost and its own findings', async ({ open }) => {
   const page = await open('tenant=~ns-*');
   const rows = page.locator('.service-row');
-  await expect(rows.locator('.name')).toHaveText(['webns-bankRise', 'webns-shop', 'cartns-shop']);
-  await expect(rows.locator('.cost .value')).toHaveText([/^0\.9/, /^8\.0/, /^2\.0/]);
+  await expect(rows.locator('.name')).toHaveText(['webns-shop', 'cartns-shop', 'webns-bank']);
+  await expect(rows.filter({ has: page.getByRole('img', { name: 'Has a finding' }) })).toHaveText([/^webns-bank/]);
+  await expect(rows.locator('.cost .value')).toHaveText([/^8\.0/, /^2\.0/, /^0\.9/]);
   await expect(page.getByRole('status').filter({ hasText: 'together' })).toContainText('10.9');
   await expectAccessible(page, 'teams');
-  await page.locator('.service-lead').click();
+  await page.getByRole('link', { name: /^web ns-bank.*retryLoop/ }).click();
   await expect(page.getByRole('region', { name: 'What stands out' })).toContainText('retryLoop');
   expect(state(page).get('tenant')).toBe('ns-bank');
   await page.getByRole('navigation', { name: 'Views' }).getByRole('link', { name: 'Services' }).click();

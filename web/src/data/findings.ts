@@ -36,6 +36,13 @@ export const releasesOf = (call: Call): Promise<ReleaseList> => get('api/v1/rele
 export const setDismissed = (id: string, isDismissed: boolean, call: Call): Promise<Finding> =>
   postJson(`api/v1/findings/${isDismissed ? 'dismiss' : 'restore'}?${new URLSearchParams({ id })}`, {}, call);
 
+/** Whether something is wrong now. Advice is about a cost that the service has always had. */
+export const isFault = ({ kind, state }: Finding): boolean => state === 'open' && kind !== 'advice';
+
+/** Finds a finding by the id in a link. That can be the id of an incident which the finding has since explained. */
+export const findById = (findings: Finding[] | undefined, id: string): Finding | undefined =>
+  findings?.find((finding) => finding.id === id) ?? findings?.find(({ replaces }) => replaces?.includes(id));
+
 export const rangeOf = ({ from_ms: start, until_ms: end }: Scope) => ({ start, end });
 
 /** The matchers of a scope without its service, which has a place of its own in the address. */
@@ -56,7 +63,7 @@ export function comparisonState(
   { tenant, among }: TenantChoice,
   service: string,
   type: string,
-  { baseline, candidate }: Evidence,
+  { baseline, candidate, stacks = '' }: Evidence,
 ): State {
   const side = (scope: Scope): Side => ({ ...DEFAULTS.left, filter: filterOf(scope), ...fixedRange(rangeOf(scope)) });
   const before = baseline ?? candidate;
@@ -70,6 +77,7 @@ export function comparisonState(
     among,
     service,
     type,
+    stacks,
     view: 'compare',
     ...whole,
     left: side(before),
@@ -79,29 +87,29 @@ export function comparisonState(
 }
 
 /**
- * Whether the evidence is growth over time. Goroutines that the runtime has found to be leaked need no earlier time to
- * compare with.
+ * Whether the evidence is a line for each process, which has a view of its own. Goroutines that the runtime has found to
+ * be leaked need no earlier time to compare with.
  */
-export const isGrowth = ({ kind, evidence }: Finding): boolean => kind === 'leak' && evidence.baseline !== null;
+export const isOfProcesses = ({ kind, evidence }: Finding): boolean =>
+  kind === 'restarts' || (kind === 'leak' && evidence.baseline !== null);
 
 /** The address of a finding's evidence, in which its function is marked. */
 export function evidenceState(listed: TenantChoice, finding: Finding): State {
   const { id, service, profile_type: type, evidence } = finding;
   const place = enterTenant(listed, finding.tenant);
-  const own = { finding: id, func: finding.function };
-  if (isGrowth(finding)) return { ...DEFAULTS, ...place, service, view: 'finding', ...own };
+  const own = { finding: id, func: finding.function, stacks: evidence.stacks ?? '' };
+  if (isOfProcesses(finding)) return { ...DEFAULTS, ...place, service, view: 'finding', ...own };
   if (evidence.baseline) return { ...comparisonState(place, service, type, evidence), ...own };
+  const { candidate } = evidence;
+  const range = fixedRange(rangeOf(candidate));
+  const explore = { ...DEFAULTS, ...place, service, type, filter: filterOf(candidate), ...range, ...own };
+  if (finding.kind === 'incident') return explore;
   // The code that causes the waste is among the callers of the function that the rule matched.
-  const search = `"${finding.waste?.function ?? finding.function}"`;
-  return {
-    ...DEFAULTS,
-    ...place,
-    service,
-    type,
-    filter: filterOf(evidence.candidate),
-    ...fixedRange(rangeOf(evidence.candidate)),
-    sort: 'total',
-    search,
-    ...own,
-  };
+  return { ...explore, sort: 'total', search: `"${finding.waste?.function ?? finding.function}"` };
+}
+
+/** The address of the overview of a finding's service, for the range that the user has selected. */
+export function overviewState(state: State, { tenant, service }: Finding): State {
+  const { from, until } = state;
+  return { ...DEFAULTS, ...enterTenant(state, tenant), view: 'overview', service, from, until };
 }

@@ -4,7 +4,7 @@ import { get, type Call } from './api';
 import { ALL, formatMatcher, parseMatchers } from './selector';
 import { fixedRange, timeText, type Instants } from './time';
 import { DEFAULTS, type State } from './url';
-import type { Destination, EmptyReason, MarkList, Overview, TraceReport } from './wire';
+import type { Destination, EmptyReason, Lead, MarkList, Overview, TraceReport } from './wire';
 
 export type {
   Destination,
@@ -18,6 +18,9 @@ export type {
   PlacedFunction,
   TracePart,
 } from './wire';
+
+/** These leads explain a higher cost, and blame nothing. */
+export const isHarmless = ({ kind }: Pick<Lead, 'kind'>): boolean => ['work', 'warm_up'].includes(kind);
 
 const within = ({ start, end }: Instants) => ({ from: timeText(start), until: timeText(end) });
 

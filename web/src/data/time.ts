@@ -192,3 +192,7 @@ export function zoomRange({ start, end }: Instants, factor: number, now: number)
   const until = Math.min(now, middle + half);
   return fixedRange({ start: Math.min(middle - half, until - 1e4), end: until });
 }
+
+/** Writes a time as `20:45` if it is today, and otherwise with its date. */
+export const momentText = (time: number, now: number): string =>
+  `${localDate(time) === localDate(now) ? '' : `${localDate(time)} `}${localTime(time, 1e12)}`;

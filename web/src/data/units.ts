@@ -198,6 +198,13 @@ export function formatSigned(change: number, format: (size: number) => string): 
   return size.startsWith('<') ? '≈0' : `${change > 0 ? '+' : '−'}${size}`;
 }
 
+/** Writes how many times as much something costs: `×0.87`, `×3.87`, `×135`. It is never wider than five signs. */
+export function formatFactor(factor: number): string {
+  if (factor >= 9999.5) return '>×10k';
+  const decimals = factor >= 99.95 ? 0 : factor >= 9.995 ? 1 : 2;
+  return `×${factor.toFixed(decimals)}`;
+}
+
 /** A probability: `0.031`, `<0.0001`. */
 export function formatChance(p: number): string {
   return p < 0.0001 ? '<0.0001' : p.toFixed(p < 0.001 ? 4 : 3);

@@ -18,7 +18,8 @@ export type View =
   | 'cardinality'
   | 'usage'
   | 'finding';
-export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'inverted' | 'calls' | 'lines' | 'trend' | 'changes';
+export type Pane =
+  'both' | 'flame' | 'table' | 'tree' | 'sandwich' | 'inverted' | 'calls' | 'lines' | 'trend' | 'changes';
 
 /** A side of a comparison; empty fields are those of the main query. */
 export interface Side {
@@ -200,7 +201,7 @@ const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
     'finding',
   ],
   findings: ['open', 'all', 'releases'],
-  pane: ['both', 'flame', 'table', 'sandwich', 'inverted', 'calls', 'lines', 'trend', 'changes'],
+  pane: ['both', 'flame', 'table', 'tree', 'sandwich', 'inverted', 'calls', 'lines', 'trend', 'changes'],
   orientation: ['icicle', 'flame'],
   color: ['package', 'function'],
   sort: ['name', 'self', 'total', 'left', 'right', 'change', 'p'],

@@ -686,6 +686,7 @@ export interface components {
             process_labels: string[];
             /** @description The restarts within `timeline`. */
             restarts: components["schemas"]["Restart"][];
+            stacks?: string;
             /** @description For a leak or an outlier: the profiles to draw as one line per process. */
             timeline: components["schemas"]["Scope"] | null;
         };
@@ -720,6 +721,11 @@ export interface components {
         };
         /** @description A problem that the server has found in the profiles of one service. */
         Finding: {
+            change: string;
+            chart?: components["schemas"]["FindingChart"] | null;
+            is_onset_known: boolean;
+            place?: components["schemas"]["Place"] | null;
+            replaces?: string[];
             /**
              * Format: double
              * @description The additional cost in `unit`.
@@ -805,7 +811,7 @@ export interface components {
          * @description The category of a finding. `regression`: A function costs more than it did, even after correcting for more or fewer requests. `leak`: Memory or goroutines keep growing. `outlier`: One process costs more than its peers. `advice`: A known pattern of wasted CPU time. Advice never triggers an alert.
          * @enum {string}
          */
-        FindingKind: "regression" | "leak" | "outlier" | "advice";
+        FindingKind: "incident" | "restarts" | "regression" | "leak" | "outlier" | "advice";
         /** @description The response of `GET /api/v1/findings` and of `POST /api/v1/findings/refresh`. */
         FindingList: {
             /** @description How many services and releases the server has checked for findings so far. */
@@ -821,6 +827,12 @@ export interface components {
              * @description Number of matching findings before the limit was applied.
              */
             total: number;
+        };
+        FindingChart: {
+            from_ms: number;
+            step_ms: number;
+            unit: string;
+            values: (number | null)[];
         };
         FindingParameters: {
             /** @description For a request to refresh the findings (the problems that the server detects by itself): the start of the time range to analyse. Default: a day before `until`. */
@@ -1186,6 +1198,8 @@ export interface components {
         };
         /** @description A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting. */
         Lead: {
+            change: string;
+            finding?: string;
             /** @description What was noticed. */
             kind: components["schemas"]["LeadKind"];
             /** @description The costliest line of the function in `to.function`. */
@@ -1260,6 +1274,7 @@ export interface components {
         };
         /** @description The first lead of a service's overview that lasts and still goes on. The overview may show a finding in its place. */
         Mark: {
+            change: string;
             /** @description The function that `text` blames. It can be empty. */
             function: string;
             /** @description Whether something is wrong. It is false for more work and for a warm-up. */
@@ -1275,6 +1290,7 @@ export interface components {
         };
         /** @description The response of `/api/v1/overview/marks`. */
         MarkList: {
+            findings?: components["schemas"]["Finding"][];
             /** @description The services that have a lead at the end of the range, those with a fault first. */
             marks: components["schemas"]["Mark"][];
             /** @description Caveats, such as services that were not examined. */
@@ -2971,6 +2987,7 @@ export type ExcludedBlock = components['schemas']['ExcludedBlock'];
 export type Excused = components['schemas']['Excused'];
 export type Explanation = components['schemas']['Explanation'];
 export type Finding = components['schemas']['Finding'];
+export type FindingChart = components['schemas']['FindingChart'];
 export type FindingKind = components['schemas']['FindingKind'];
 export type FindingList = components['schemas']['FindingList'];
 export type FindingParameters = components['schemas']['FindingParameters'];

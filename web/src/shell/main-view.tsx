@@ -9,10 +9,9 @@ import { barred } from '../ui/access';
 import { ObstacleNotice } from '../ui/link-notice';
 import { loadedOnUse } from '../ui/loaded-on-use';
 import { Notice } from '../ui/notice';
-import { FindingBanner, FindingView } from '../views/evidence';
 import { Explore } from '../views/explore';
+import { FindingBanner } from '../views/finding-banner';
 import { Findings } from '../views/findings';
-import { Overview } from '../views/overview';
 import { Services } from '../views/services';
 import { EmptyRange, MissingType, SilentService } from './missing-profiles';
 import { QueryBar } from './query-bar';
@@ -22,8 +21,10 @@ import type { Scope } from './use-scope';
 // Few visits begin with these views, so the first view does not load them.
 const Compare = loadedOnUse(async () => (await import('../views/compare')).Compare);
 const Files = loadedOnUse(async () => (await import('../views/files')).Files);
+const FindingView = loadedOnUse(async () => (await import('../views/evidence')).FindingView);
 const Functions = loadedOnUse(async () => (await import('../views/functions')).Functions);
 const Heatmap = loadedOnUse(async () => (await import('../views/heatmap')).Heatmap);
+const Overview = loadedOnUse(async () => (await import('../views/overview')).Overview);
 const Spans = loadedOnUse(async () => (await import('../views/spans')).Spans);
 const Trace = loadedOnUse(async () => (await import('../views/trace')).Trace);
 const Cardinality = loadedOnUse(async () => (await import('../views/cardinality')).Cardinality);
@@ -83,7 +84,7 @@ export function MainView({ scope, theme, upload }: Props) {
 function FindingsAbove({ scope: { obstacle, refused, request, isList, known, findings } }: { scope: Scope }) {
   if (obstacle || refused || request) return null;
   if (!isList) return <FindingBanner />;
-  return known.data?.length || findings.data?.total ? <Findings answer={findings} /> : null;
+  return known.data?.length || findings.total ? <Findings findings={findings} /> : null;
 }
 
 function ViewOrNotice({ scope, theme, upload }: Props) {
@@ -134,7 +135,7 @@ function ViewOrNotice({ scope, theme, upload }: Props) {
 function ChosenView({ scope, theme }: Omit<Props, 'upload'>) {
   switch (scope.currentView) {
     case 'services':
-      return <Services />;
+      return <Services findings={scope.findings} />;
     case 'overview':
       return <Overview />;
     case 'compare':

@@ -2,11 +2,11 @@
 
 import { useEffect, useMemo } from 'react';
 import { inventory, longestRange, services } from '../data/api';
-import { useFindingsOf } from '../data/findings';
 import { kindsOf, NO_KINDS } from '../data/kinds';
 import { findObstacle } from '../data/link';
 import { useHasRequestId } from '../data/requests';
 import { ALL, selector } from '../data/selector';
+import { useStartFindings } from '../data/start-findings';
 import type { Update } from '../data/state';
 import { resolve, type Instants } from '../data/time';
 import { closestType, preferredType } from '../data/types';
@@ -69,11 +69,12 @@ export function useScope(state: State, now: number, times: LinkTimes) {
   const kindsSelector = selector(isFleet ? ALL : service, '');
   const { types, kinds, typeIds } = useKinds(kindsSelector, range, tenant, hasRange ? rangeKey : null);
   const longest = useQuery('', `limits|${tenant}`, (signal) => longestRange({ tenant, signal }));
-  const listedFindings = state.findings === 'all' ? 'all' : 'open';
-  const findings = useFindingsOf(tenant, isList && obstacle === null ? listedFindings : null);
 
   const search = isFleet ? searchWithoutNames(state, known.data) : '';
   const pasted = useHasRequestId(state.tenant, search) ? search : '';
+  const request = pasted || (service ? '' : state.span || state.trace);
+  const listsFindings = isList && obstacle === null && !request;
+  const findings = useStartFindings(state, listsFindings ? range : null);
   return {
     range,
     /** The tenant and the range as a text, for the keys of queries. */
@@ -106,7 +107,7 @@ export function useScope(state: State, now: number, times: LinkTimes) {
     findings,
     pasted,
     /** The id of the request that is looked for in all services, or ''. */
-    request: pasted || (service ? '' : state.span || state.trace),
+    request,
   };
 }
 
@@ -122,8 +123,7 @@ function useOnlyService(tenant: string, { known, range, rangeKey }: Scope, isWan
 /** Fills in the service and the profile type if the address lacks them and there is an obvious choice. */
 export function useDefaultChoices(state: State, update: Update, scope: Scope): void {
   const { findings, pasted, isFleet, kinds, typeIds } = scope;
-  const hasNoFindings =
-    findings.error !== null || findings.cancelled || (!findings.stale && findings.data?.total === 0);
+  const hasNoFindings = findings.isAnswered && !findings.isStale && findings.total === 0;
   // The start page is skipped if it would list a single service and no findings.
   const skipsList =
     !state.service && !pasted && state.view === 'explore' && hasNoFindings && !state.tenant.includes('~');

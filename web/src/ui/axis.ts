@@ -40,6 +40,15 @@ export function axisTicks(highest: number, unit: string): number[] {
   return Array.from({ length: Math.floor(highest / step) + 1 }, (_, i) => i * step);
 }
 
+/**
+ * Returns the values of an axis from zero to `highest`, `step` apart. In a low chart, the step can exceed `highest`.
+ * The axis then has the largest round value that fits, so that it shows more than zero.
+ */
+export function axisSplits(highest: number, step: number, unit: string): number[] {
+  if (step > highest) return [...new Set([0, axisTicks(highest, unit).at(-1)!])];
+  return Array.from({ length: Math.floor(highest / step) + 1 }, (_, i) => i * step);
+}
+
 /** What an axis of plain numbers counts, such as `goroutines` or `objects/s`; '' if its values carry their unit. */
 export function axisCaption(unit: string, typeId: string): string {
   if (unit !== 'count' && unit !== 'count/s') return '';

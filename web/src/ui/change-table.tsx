@@ -3,7 +3,7 @@
 
 import { useMemo, useRef, useState, type KeyboardEvent } from 'react';
 import type { FunctionChange } from '../data/comparison';
-import { columnFormat, columnName, formatChance, formatChange, formatSigned } from '../data/units';
+import { columnFormat, columnName, formatChance, formatChange, formatFactor, formatSigned } from '../data/units';
 import { niceStep } from './axis';
 import { Name, rowsAround } from './name';
 
@@ -84,6 +84,7 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
               >
                 <Name of={row.name} among={rowsAround(sorted, i).map(({ name }) => name)} />
               </button>
+              {row.relative === null && <span className="new-function">new</span>}
             </div>
             <div role="cell" className="cell left">
               {format(row.before)}
@@ -92,7 +93,8 @@ export function ChangeTable({ rows, sure, baseline, unit, sort, ascending, setSo
               {format(row.after)}
             </div>
             <div role="cell" className={`cell change ${row.change > 0 ? 'more' : 'less'}`}>
-              {formatSigned(row.change, format)} <span className="relative">{formatRelative(row.relative)}</span>
+              {formatSigned(row.change, format)}{' '}
+              <span className="relative">{row.relative !== null && formatFactor(1 + row.relative)}</span>
             </div>
             <Interval row={row} x={scale.x} />
             <div role="cell" className="cell p">
@@ -132,7 +134,7 @@ function Head({ order: { sort, ascending, setSort }, unitName, sure, scale }: He
       {head('name', unitName ? `Function, in ${unitName}` : 'Function', 'Sort by name')}
       {head('left', 'Before', 'What it costs in the baseline')}
       {head('right', 'After', 'What it costs in the comparison, for the same work')}
-      {head('change', 'Change', 'Change of its cost for the same work, and relative to its cost in the baseline')}
+      {head('change', 'Change', 'Change of its cost for the same work, and as a multiple of its cost in the baseline')}
       <div
         role="columnheader"
         className="cell plot"

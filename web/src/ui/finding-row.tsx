@@ -1,104 +1,109 @@
-// Shows one finding or release as a row. All sentences come from the server, and are never interpreted as markup.
+// Shows one finding as a row, with the button that dismisses it.
 
-import type { ReactNode } from 'react';
-import { evidenceState, setDismissed, type Finding } from '../data/findings';
-import { usePage, withHome } from '../data/state';
-import { localDate, localTime } from '../data/time';
-import type { State } from '../data/url';
+import { useFindingChart } from '../data/finding-chart';
+import { evidenceState, isFault, overviewState, setDismissed, type Finding } from '../data/findings';
+import { usePage } from '../data/state';
+import { momentText } from '../data/time';
 import { messageOf } from '../data/use-query';
 import { shortName } from '../flame/draw';
-import { PageLink } from './page-link';
+import { CauseRow, type Cause } from './cause-row';
+import { Sentence } from './sentence';
+import { SmallChart } from './small-chart';
 
-const KINDS = { regression: 'Regression', leak: 'Leak', outlier: 'Outlier', advice: 'Advice' };
+const KINDS: Record<Finding['kind'], string> = {
+  incident: 'Incident',
+  restarts: 'Restarts',
+  regression: 'Regression',
+  leak: 'Leak',
+  outlier: 'Outlier',
+  advice: 'Advice',
+};
 
-/** Writes a time as `20:45` if it is today, and otherwise with its date. */
-export const momentText = (time: number, now: number): string =>
-  `${localDate(time) === localDate(now) ? '' : `${localDate(time)} `}${localTime(time, 1e12)}`;
+/** Says since when a finding lasts, and how it ended. */
+export function timeText(finding: Finding, now: number): string {
+  // A server of an earlier release does not send this field.
+  const since = finding.is_onset_known === false ? 'since before' : 'since';
+  const start = `${since} ${momentText(finding.since_ms, now)}`;
+  if (finding.state === 'dismissed') return `${start}, dismissed`;
+  if (finding.state === 'resolved' && finding.resolved_ms)
+    return `${start}, resolved ${momentText(finding.resolved_ms, now)}`;
+  return start;
+}
 
-/** A link that replaces the whole state, and remembers the user's range. */
-export function StateLink({
-  to,
-  className = 'finding-link',
-  label,
-  children,
-}: {
-  to: State;
-  className?: string;
-  label?: string;
-  children?: ReactNode;
-}) {
-  const { state } = usePage();
+/** Above its evidence, a finding is not a link, and has the sentences that explain it. */
+export function FindingRow({ finding, isEvidence = false }: { finding: Finding; isEvidence?: boolean }) {
+  const { state, now } = usePage();
+  const { kind } = finding;
+  const series = useFindingChart(finding, state.tenant);
+  const period = kind === 'advice' ? undefined : { start: finding.since_ms, end: finding.resolved_ms };
+  const cause: Cause = {
+    kind: KINDS[kind] ?? kind,
+    isFault: isFault(finding),
+    service: finding.service,
+    qualifiers: [finding.tenant, kind === 'regression' ? finding.version : finding.process],
+    function: finding.function,
+    place: finding.place,
+    // A finding that an earlier release has stored has only its summary.
+    change: finding.change || finding.summary,
+    cost: finding.cost_text,
+    time: timeText(finding, now),
+    chart: series && <SmallChart series={series} fault={period} />,
+  };
+  // A finding without an id was computed for the selected range. It is not stored, so it has no page and no state.
+  const isStored = finding.id !== '';
+  const to = isStored ? evidenceState(state, finding) : overviewState(state, finding);
+  const canDismiss = isStored && finding.state !== 'resolved';
   return (
-    <PageLink className={className} aria-label={label} title={label} patch={withHome(to, state)}>
-      {children}
-    </PageLink>
+    <CauseRow
+      cause={cause}
+      to={isEvidence ? undefined : to}
+      className={`${kind} ${finding.state}`}
+      action={canDismiss && <DismissButton finding={finding} />}
+    >
+      {isEvidence && <Explanation finding={finding} />}
+    </CauseRow>
   );
 }
 
-/** A sentence in which the name of a function stands out, without its path. */
-export function Sentence({ text, name }: { text: string; name: string }) {
-  const at = name ? text.indexOf(name) : -1;
-  if (at < 0) return text;
+function Explanation({ finding }: { finding: Finding }) {
+  const { kind, title, change, summary, evidence, remedy, other_functions: others } = finding;
+  // The summary of the other kinds continues their title.
+  const isWholeSentence = kind === 'incident' || kind === 'restarts';
   return (
     <>
-      {text.slice(0, at)}
-      <code title={name}>{shortName(name)}</code>
-      {text.slice(at + name.length)}
+      {change && (
+        <p>
+          {!isWholeSentence && `${title}: `}
+          <Sentence text={summary} name={finding.function} />
+        </p>
+      )}
+      {evidence.basis && <p className="muted">{evidence.basis}</p>}
+      {others.length > 0 && <p className="muted">Also: {others.map(shortName).join(', ')}</p>}
+      {remedy && <p>{remedy}</p>}
     </>
   );
 }
 
-/** Above its evidence, a finding is not a link, and has the numbers that made it, its remedy and further functions. */
-export function FindingRow({ finding, isEvidence = false }: { finding: Finding; isEvidence?: boolean }) {
-  const { state, now, refresh, notify } = usePage();
-  const { id, kind, title, summary, remedy, other_functions: others } = finding;
+function DismissButton({ finding }: { finding: Finding }) {
+  const { state, refresh, notify } = usePage();
   const isDismissed = finding.state === 'dismissed';
+  const verb = isDismissed ? 'Restore' : 'Dismiss';
   const toggle = () =>
-    setDismissed(id, !isDismissed, { tenant: finding.tenant ?? state.tenant }).then(
+    setDismissed(finding.id, !isDismissed, { tenant: finding.tenant ?? state.tenant }).then(
       () => {
         notify(isDismissed ? 'Restored' : 'Dismissed. To restore it, open the history');
         refresh();
       },
       (error: unknown) => notify(`Not ${isDismissed ? 'restored' : 'dismissed'}: ${messageOf(error)}`),
     );
-  const end =
-    finding.state === 'resolved' && finding.resolved_ms
-      ? `, resolved ${momentText(finding.resolved_ms, now)}`
-      : isDismissed
-        ? ', dismissed'
-        : '';
-  const text = (
-    <>
-      {finding.tenant && `${finding.tenant}: `}
-      <b>{title}</b> <Sentence text={summary} name={finding.function} />
-    </>
-  );
   return (
-    <li className={`finding ${finding.state}`}>
-      <span className={`badge ${kind}`}>{KINDS[kind] ?? kind}</span>
-      <div className="finding-text">
-        <p>{isEvidence ? text : <StateLink to={evidenceState(state, finding)}>{text}</StateLink>}</p>
-        {isEvidence && finding.evidence.basis && <p className="muted">{finding.evidence.basis}</p>}
-        {isEvidence && others.length > 0 && <p className="muted">Also: {others.map(shortName).join(', ')}</p>}
-        {isEvidence && remedy && <p>{remedy}</p>}
-      </div>
-      <span className="finding-time muted">
-        since {momentText(finding.since_ms, now)}
-        {end}
-      </span>
-      <span className="finding-cost">{finding.cost_text}</span>
-      <span className="finding-action">
-        {finding.state !== 'resolved' && (
-          <button
-            type="button"
-            className="button quiet"
-            aria-label={`${isDismissed ? 'Restore' : 'Dismiss'}: ${kind} of ${title}`}
-            onClick={() => void toggle()}
-          >
-            {isDismissed ? 'Restore' : 'Dismiss'}
-          </button>
-        )}
-      </span>
-    </li>
+    <button
+      type="button"
+      className="button quiet"
+      aria-label={`${verb}: ${finding.kind} of ${finding.title}`}
+      onClick={() => void toggle()}
+    >
+      {verb}
+    </button>
   );
 }

@@ -8,6 +8,7 @@ import {
   columnFormat,
   columnName,
   formatChange,
+  formatFactor,
   formatShare,
   formatSigned,
   formatValue,
@@ -15,9 +16,9 @@ import {
 } from '../data/units';
 import { confirmedChanges } from '../flame/color';
 import { callersWithSameCosts, change, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
+import { putJavaFirst } from '../flame/java-first';
 import { matcher } from '../flame/search';
 import { wholes, type FlameTree } from '../flame/tree';
-import { formatRelative } from './change-table';
 import { classNames } from './class-names';
 import { fileLine, Name, rowsAround } from './name';
 import { reveal, useWindow } from './virtual-list';
@@ -82,7 +83,8 @@ function useSortedRows({ tree, rows: all, places }: TableContent, search: string
     if (key !== 'change' || ascending) return sorted;
     const size = (row: FunctionRow, by?: 'self') => Math.abs(change(row, left, right, by));
     // A function comes before the callers that only pass its change on.
-    return sorted.sort((a, b) => size(b) - size(a) || size(b, 'self') - size(a, 'self'));
+    sorted.sort((a, b) => size(b) - size(a) || size(b, 'self') - size(a, 'self'));
+    return putJavaFirst(sorted, size);
   }, [places, all, sameCallers, search, key, ascending, left, right]);
   return { rows, sameCallers };
 }
@@ -179,6 +181,7 @@ export function FunctionTable({ content, values, stale, search, choose, open }: 
                 among={rowsAround(rows, first + i).map(({ label }) => label)}
                 place={places?.get(row.label)}
                 sameCallers={sameCallers?.get(row.label)}
+                isNew={sides !== null && row.leftTotal === 0}
               />
               {sides ? (
                 <Compared
@@ -256,12 +259,15 @@ interface NameCellProps {
   among: string[];
   place?: Place;
   sameCallers?: string[];
+  /** Whether the baseline of a diff lacks the function. */
+  isNew: boolean;
 }
 
-function NameCell({ name, among, place, sameCallers }: NameCellProps) {
+function NameCell({ name, among, place, sameCallers, isNew }: NameCellProps) {
   const line = place?.line ? `:${place.line}` : '';
   return (
     <div role="cell" className="cell name" title={place ? `${name}\n${place.file}${line}` : name}>
+      {isNew && <span className="new-function">new</span>}
       <FoldedCallers names={sameCallers} />
       <Name of={name} among={among} file={place && fileLine(place)} />
     </div>
@@ -362,7 +368,7 @@ function Compared({ row, wholes: [left, right], format, confirmed }: ComparedPro
       <div role="cell" className={`cell number ${confirmed === null || confirmed * points > 0 ? tone : ''}`}>
         {format ? formatSigned(tone ? by : 0, format) : formatChange(points)}
         {format && (
-          <span className="relative">{tone && formatRelative(row.leftTotal > 0 ? by / row.leftTotal : null)}</span>
+          <span className="relative">{tone && row.leftTotal > 0 && formatFactor(row.rightTotal / row.leftTotal)}</span>
         )}
       </div>
     </>

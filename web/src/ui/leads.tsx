@@ -2,16 +2,28 @@
 // sentences are never interpreted as markup.
 
 import { useMemo, type ReactNode } from 'react';
-import { destinationState, type Destination, type Lead, type MissingKind, type PlacedFunction } from '../data/overview';
+import type { SmallSeries } from '../data/finding-chart';
+import {
+  destinationState,
+  isHarmless,
+  type Destination,
+  type Lead,
+  type MissingKind,
+  type PlacedFunction,
+} from '../data/overview';
+import { parseMatchers } from '../data/selector';
 import { usePage } from '../data/state';
-import { resolve, type Instants } from '../data/time';
+import { momentText, resolve, type Instants } from '../data/time';
 import { readingColumn } from '../data/units';
 import type { State } from '../data/url';
-import { momentText, Sentence, StateLink } from './finding-row';
+import { CauseRow, type Cause } from './cause-row';
 import { fileLine, Name } from './name';
+import { Sentence } from './sentence';
+import { SmallChart } from './small-chart';
+import { StateLink } from './state-link';
 
-/** The names of the kinds of leads and marks. */
-export const LEADS: Partial<Record<string, string>> = {
+/** The word in the badge of each kind of lead. */
+const LEADS: Record<Lead['kind'], string> = {
   spike: 'Spike',
   rise: 'Rise',
   growth: 'Growth',
@@ -19,12 +31,9 @@ export const LEADS: Partial<Record<string, string>> = {
   release: 'Release',
   silence: 'Silent',
   fall: 'Fall',
-  work: 'More work',
-  warm_up: 'Warm-up',
-  pod: 'Odd pod',
+  work: 'Note',
+  warm_up: 'Note',
 };
-/** These leads explain a higher cost, and blame nothing. */
-export const isHarmless = ({ kind }: Pick<Lead, 'kind'>): boolean => ['work', 'warm_up'].includes(kind);
 
 export function useRange(): Instants {
   const {
@@ -48,27 +57,50 @@ export function DestinationLink({ to, patch, ...rest }: LinkProps) {
   return <StateLink to={{ ...destinationState(to, state, useRange()), ...patch }} {...rest} />;
 }
 
-export function LeadRow({
-  lead: { kind, text, place, to, since_ms: since },
-  namesService = false,
-}: {
+interface LeadProps {
   lead: Lead;
-  namesService?: boolean;
-}) {
-  const { now } = usePage();
+  /** The series of the lead's measurement. */
+  series?: SmallSeries;
+  /** Whether the sentences of the lead are elsewhere on the page. Otherwise they are below its row. */
+  isToldElsewhere?: boolean;
+}
+
+/** Shows a lead in the same columns as a finding, because users need not tell the two apart. */
+export function LeadRow({ lead, series, isToldElsewhere = false }: LeadProps) {
+  const { state, now } = usePage();
+  const range = useRange();
+  const { kind, change, text, place, to, since_ms: since } = lead;
+  const isFault = !isHarmless(lead);
+  const period = isFault && since ? { start: since, end: to.until_ms } : undefined;
+  const cause: Cause = {
+    kind: LEADS[kind] ?? kind,
+    isFault,
+    service: to.service,
+    qualifiers: [listLabelValues(to.labels)],
+    function: to.function,
+    place,
+    change: change || text,
+    time: since ? `${kind === 'spike' ? 'at' : 'since'} ${momentText(since, now)}` : '',
+    chart: series && <SmallChart series={series} fault={period} />,
+  };
+  const hasDetails = Boolean(change) && !isToldElsewhere;
   return (
-    <li className="finding open">
-      <span className={isHarmless({ kind }) ? 'badge' : 'badge outlier'}>{LEADS[kind] ?? kind}</span>
-      <p className="finding-text">
-        <DestinationLink to={to}>
-          {namesService && <b>{to.service}</b>} <Sentence text={text} name={to.function} />
-        </DestinationLink>
-      </p>
-      <span className="finding-time muted" title={place?.file}>
-        {[place && fileLine(place), since && `since ${momentText(since, now)}`].filter(Boolean).join(', ')}
-      </span>
-    </li>
+    <CauseRow cause={cause} to={destinationState(to, state, range)} className="open">
+      {hasDetails && (
+        <p className="muted">
+          <Sentence text={text} name={to.function} />
+        </p>
+      )}
+    </CauseRow>
   );
+}
+
+/** Returns the values that a label filter asks for, such as the name of a pod. */
+function listLabelValues(labels: string): string {
+  const parsed = parseMatchers(labels);
+  const matchers = 'matchers' in parsed ? parsed.matchers : [];
+  const exact = matchers.filter(({ op }) => op === '=');
+  return exact.map(({ value }) => value).join(' · ');
 }
 
 interface OwnFunctionsProps {

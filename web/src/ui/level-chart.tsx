@@ -2,10 +2,9 @@
 
 import type { KindOverview } from '../data/overview';
 import { usePage } from '../data/state';
-import { localTime } from '../data/time';
+import { localTime, momentText, type Instants } from '../data/time';
 import { formatValue } from '../data/units';
 import { axisTicks, axisValues } from './axis';
-import { momentText } from './finding-row';
 import { DestinationLink } from './leads';
 
 /** A chart is drawn in percent of its box, and its highest value leaves this much room. */
@@ -18,11 +17,16 @@ export interface ChartRelease {
 
 /** The series from zero, its usual level as a dashed line, and a link over each time in which it differs from that. */
 export function LevelChart({
-  kind: { title, series, timestamps, step_ms: step, usual, deviations, total, to },
+  kind: { title, series, timestamps, step_ms: step, deviations, total, to },
+  usual,
+  bands,
   releases,
   hasAxis,
 }: {
   kind: KindOverview;
+  /** Null if the measurement has no usual level. */
+  usual: number | null;
+  bands: Instants[];
   releases: ChartRelease[];
   hasAxis: boolean;
 }) {
@@ -39,6 +43,10 @@ export function LevelChart({
     )
     .join('');
   const format = (value: number) => formatValue(value, total.value_unit);
+  const valueFrom = (start: number) => {
+    const deviation = deviations.find(({ from_ms: from }) => from === start);
+    return deviation ? format(deviation.value) : 'unusual';
+  };
   const ticks = hasAxis ? axisTicks(highest * HEADROOM, total.value_unit) : [];
   return (
     <>
@@ -62,12 +70,16 @@ export function LevelChart({
               title={`${name}, ${localTime(since)}`}
             />
           ))}
-        {deviations.map(({ from_ms: start, until_ms: end, value }) => (
-          <span key={start} className="deviation" style={{ left: `${x(start)}%`, width: `${x(end) - x(start)}%` }}>
+        {bands.map(({ start, end }) => (
+          <span
+            key={`${start} ${end}`}
+            className="deviation"
+            style={{ left: `${x(start)}%`, width: `${x(end) - x(start)}%` }}
+          >
             <DestinationLink
               to={{ ...to, from_ms: start, until_ms: end }}
               className="deviation-link"
-              label={`${title}: ${format(value)} from ${localTime(start)} to ${localTime(end)}`}
+              label={`${title}: ${valueFrom(start)} from ${localTime(start)} to ${localTime(end)}`}
             />
           </span>
         ))}

@@ -22,6 +22,7 @@ import { TablePane, useListing, type Listing } from './analysis/table-pane';
 import { Sandwich } from './sandwich';
 
 const Lines = loadedOnUse(async () => (await import('./lines')).Lines);
+const CallTree = loadedOnUse(async () => (await import('./call-tree')).CallTree);
 const InvertedPane = loadedOnUse(async () => (await import('./whole-graphs')).InvertedPane);
 const CallGraphPane = loadedOnUse(async () => (await import('./whole-graphs')).CallGraphPane);
 
@@ -41,7 +42,7 @@ export function Analysis(analysis: AnalysisProps) {
   if (isEmpty(shown.original)) return null;
 
   const offered = panes.filter(({ value }) => !isCompact || value === pane || COMPACT_PANES.includes(value));
-  const hasTable = pane !== 'flame' && pane !== 'calls' && pane !== 'changes';
+  const hasTable = !['flame', 'tree', 'calls', 'changes'].includes(pane);
   const canvases = () => Object.values(handles).flatMap((handle) => handle.current?.canvas() ?? []);
   const focusOn = (func: string): Partial<State> => {
     const node = heaviestNode(shown.tree, func);
@@ -102,6 +103,9 @@ function MainPane({ analysis, shown, listing: { rows, ownRows }, pane, handles }
   switch (pane) {
     case 'table':
       return null;
+    case 'tree':
+      // A new search unfolds the tree anew.
+      return <CallTree key={query} shown={shown} places={analysis.places} />;
     case 'lines': {
       if (!linesSource) return analysis.lines?.(func);
       const isOwnCode = ownRows?.some(({ label }) => label === func);

@@ -1,5 +1,5 @@
-// The evidence of a finding. Explore and Compare show most kinds, below the finding itself; a leak has a view of its
-// own.
+// The evidence of a finding. Explore and Compare show most kinds, below the finding itself; leaks and restarts
+// have a view of their own.
 
 import { useEffect, useMemo, useState } from 'react';
 import type { Query } from '../data/api';
@@ -7,11 +7,11 @@ import { diffOf } from '../data/comparison';
 import {
   comparisonState,
   evidenceState,
-  isGrowth,
+  findById,
+  isOfProcesses,
   rangeOf,
   useFindings,
   type Finding,
-  type FindingList,
   type Scope,
 } from '../data/findings';
 import { chartOf } from '../data/lines';
@@ -26,44 +26,27 @@ import type { Theme } from '../flame/color';
 import { growthOf } from '../flame/diff';
 import { isEmpty } from '../flame/tree';
 import { barred } from '../ui/access';
-import { FindingRow, StateLink } from '../ui/finding-row';
 import { GraphState } from '../ui/graph-state';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { lineColor, TimeChart } from '../ui/time-chart';
 import { StackTerms } from '../ui/stack-filter';
+import { StateLink } from '../ui/state-link';
 import { Analysis } from './analysis';
+import { Banner } from './finding-banner';
 
 const POINTS = 240;
 const LINES_MAX = 40;
 
-/** Shows the finding that the address names, above the view of its evidence. */
-export function FindingBanner() {
-  const { state } = usePage();
-  const { data } = useFindings(state.finding ? 'all' : null, state.service);
-  const finding = data?.findings.find(({ id }) => id === state.finding);
-  return data && finding ? <Banner finding={finding} list={data} /> : null;
-}
-
-function Banner({ finding, list }: { finding: Finding; list: FindingList }) {
-  return (
-    <section className="card finding-banner" aria-label="Finding">
-      <ul>
-        <FindingRow finding={finding} isEvidence />
-      </ul>
-      {finding.cost_text && <p className="price-note">{list.price_note}</p>}
-    </section>
-  );
-}
-
-/** The view that links from outside open. For other kinds than leaks, it leads on to their evidence. */
+/** The view that links from outside open. For other kinds than leaks and restarts, it leads on to their evidence. */
 export function FindingView({ theme }: { theme: Theme }) {
   const { state, update } = usePage();
   const answer = useFindings('all', state.service);
-  const finding = answer.data?.findings.find(({ id }) => id === state.finding);
+  const finding = findById(answer.data?.findings, state.finding);
   const { tenant, among } = state;
   useEffect(() => {
-    if (finding && !isGrowth(finding)) update(withHome(evidenceState({ tenant, among }, finding), DEFAULTS), 'replace');
+    if (finding && !isOfProcesses(finding))
+      update(withHome(evidenceState({ tenant, among }, finding), DEFAULTS), 'replace');
   }, [finding, tenant, among, update]);
   const refused = answer.error && barred(answer.code, answer.error);
   if (refused) return refused;
@@ -77,11 +60,11 @@ export function FindingView({ theme }: { theme: Theme }) {
           It may have been deleted with its profiles, or belong to another tenant.
         </Notice>
       )}
-      {answer.data && finding && isGrowth(finding) && (
+      {answer.data && finding && isOfProcesses(finding) && (
         <>
           <Banner finding={finding} list={answer.data} />
           <Processes finding={finding} theme={theme} />
-          <Growth finding={finding} theme={theme} />
+          {finding.evidence.baseline && <Growth finding={finding} theme={theme} />}
         </>
       )}
     </GraphState>
@@ -180,7 +163,8 @@ function Growth({ finding, theme }: { finding: Finding; theme: Theme }) {
   const { evidence, service, profile_type: type } = finding;
   const [early, late] = [evidence.baseline ?? evidence.candidate, evidence.candidate].map((scope) => ({
     ...queryOf(finding, scope),
-    stacks: state.stacks,
+    // A link from outside has no filter of stacks.
+    stacks: state.stacks || evidence.stacks,
   }));
   const answer = useQuery(
     'the flame graph',

@@ -1,66 +1,103 @@
-// What the server has found by itself, at the top of the start page. If it has found nothing, one line says what it has
-// checked.
+// The one list of what is wrong, at the top of the start page. If it is empty, one line says what was checked.
 
 import { useState, type ReactNode } from 'react';
 import { filterNames } from '../data/filter';
-import {
-  comparisonState,
-  evidenceState,
-  releasesOf,
-  VERDICTS,
-  type FindingList,
-  type JudgedRelease,
-} from '../data/findings';
+import { releasesOf, type FindingList } from '../data/findings';
+import type { StartFindings } from '../data/start-findings';
 import { usePage } from '../data/state';
+import { momentText } from '../data/time';
 import { formatCount } from '../data/units';
-import { enterTenant } from '../data/url';
-import { useQuery, type QueryState } from '../data/use-query';
-import { FindingRow, momentText, Sentence, StateLink } from '../ui/finding-row';
+import { useQuery } from '../data/use-query';
+import { FindingRow } from '../ui/finding-row';
+import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
+import { ReleaseRow } from '../ui/release-row';
 import { Segmented } from '../ui/segmented';
 
 /** How many rows are shown at first, which leaves room for the services. The next constant is how many a click adds. */
-const FIRST = 5;
+const FIRST = 8;
 const MORE = 50;
 
-export function Findings({ answer }: { answer: QueryState<FindingList> }) {
-  const { state, update, now } = usePage();
-  const showsReleases = state.findings === 'releases';
-  const releases = useQuery('the releases', showsReleases ? `releases|${state.tenant}` : null, (signal) =>
-    releasesOf({ tenant: state.tenant, signal }),
-  );
-  if (['404', 'not_found', 'unimplemented'].includes(answer.code)) return null;
-  const list = answer.error ? undefined : answer.data;
+/** Keeps the rows of the services that the search finds. */
+function filterRows<Row extends { service: string }>(rows: Row[], search: string): Row[] {
+  if (!search) return rows;
+  const services = new Set(rows.map(({ service }) => service));
+  const found = new Set(filterNames([...services], search));
+  return rows.filter(({ service }) => found.has(service));
+}
+
+function countText(count: number, plural: string, search: string): string {
+  if (count === 0) return `No ${plural}${search ? ' of these services' : ''}.`;
+  return `${formatCount(count)} ${count === 1 ? plural.slice(0, -1) : plural}.`;
+}
+
+export function Findings({ findings }: { findings: StartFindings }) {
+  const { state } = usePage();
+  return state.findings === 'releases' ? <Releases /> : <FindingRows findings={findings} />;
+}
+
+function FindingRows({ findings }: { findings: StartFindings }) {
+  const { state, now } = usePage();
+  const { list, markList, problems } = findings;
   const search = state.find.trim();
-  const matching = <T extends { service: string }>(rows: T[] = []): T[] => {
-    const names = search ? new Set(filterNames([...new Set(rows.map(({ service }) => service))], search)) : null;
-    return rows.filter(({ service }) => names?.has(service) ?? true);
-  };
-  const findings = matching(list?.findings);
-  const rows = showsReleases
-    ? matching(releases.data?.releases).map((release) => (
-        <ReleaseRow
-          key={JSON.stringify([release.tenant, release.service, release.version, release.since_ms])}
-          release={release}
-        />
-      ))
-    : findings.map((finding) => <FindingRow key={`${finding.tenant} ${finding.id}`} finding={finding} />);
-  const shown = showsReleases ? releases : answer;
-  const what = { open: 'open findings', all: 'findings', releases: 'releases' }[state.findings];
-  const found = search ? rows.length : (shown.data?.total ?? 0);
-  const count =
-    found > 0
-      ? `${formatCount(found)} ${found === 1 ? what.slice(0, -1) : what}`
-      : `No ${what}${search ? ' of these services' : ''}`;
-  const until = list?.checked.until_ms ? ` Checked up to ${momentText(list.checked.until_ms, now)}.` : '';
-  // An empty list means something only together with what was checked.
-  const checked = list && rows.length === 0 ? inLocalTime(list.checked.summary, now) : '';
-  const prices = list && !showsReleases && findings.some(({ cost_text: cost }) => cost) ? list.price_note : '';
+  const what = state.findings === 'all' ? 'findings' : 'open findings';
+  const listed = filterRows(findings.all, search);
+  const rows = listed.map((finding, i) => (
+    <FindingRow key={`${finding.tenant} ${finding.id || i}`} finding={finding} />
+  ));
+
+  const count = countText(search ? rows.length : findings.total, what, search);
+  const until = list?.checked.until_ms ? `Checked up to ${momentText(list.checked.until_ms, now)}.` : '';
+  const prices = listed.some(({ cost_text: cost }) => cost) ? list?.price_note : '';
+  const line = [count, until, prices].filter(Boolean).join(' ');
+  // "No findings" would be a guess while an answer is missing.
+  const canCount = rows.length > 0 || (findings.isAnswered && problems.length === 0);
   return (
-    <section className={shown.stale && !shown.error ? 'card findings stale' : 'card findings'} aria-label="Findings">
+    <Card isStale={findings.isStale} status={canCount && <Status line={line} list={rows.length ? undefined : list} />}>
+      {problems.map(({ title, text, retry }) => (
+        <Notice key={title} title={title} line action={{ text: 'Load again', run: retry }}>
+          {text}
+        </Notice>
+      ))}
+      <Rows key={state.findings} rows={rows} label={what} />
+      <Notes notes={markList?.notes} />
+    </Card>
+  );
+}
+
+function Releases() {
+  const { state } = usePage();
+  const { tenant } = state;
+  const { data, error, stale, retry } = useQuery('the releases', `releases|${tenant}`, (signal) =>
+    releasesOf({ tenant, signal }),
+  );
+  const search = state.find.trim();
+  const rows = filterRows(data?.releases ?? [], search).map((release) => (
+    <ReleaseRow
+      key={JSON.stringify([release.tenant, release.service, release.version, release.since_ms])}
+      release={release}
+    />
+  ));
+  const line = data && !error && countText(search ? rows.length : data.total, 'releases', search);
+  return (
+    <Card isStale={stale && !error} status={line && <Status line={line} />}>
+      {error && (
+        <Notice title="The releases could not be loaded" line action={{ text: 'Load again', run: retry }}>
+          {error}
+        </Notice>
+      )}
+      <Rows rows={rows} label="releases" />
+    </Card>
+  );
+}
+
+function Card({ isStale, status, children }: { isStale: boolean; status: ReactNode; children: ReactNode }) {
+  const { state, update } = usePage();
+  return (
+    <section className={isStale ? 'card findings stale' : 'card findings'} aria-label="Findings">
       <div className="card-head findings-head">
         <h2>Findings</h2>
-        {shown.data && !shown.error && <Bookkeeping line={`${count}.${until}`} checked={checked} prices={prices} />}
+        {status}
         <span className="spacer" />
         <Segmented
           label="Which findings"
@@ -73,12 +110,7 @@ export function Findings({ answer }: { answer: QueryState<FindingList> }) {
           choose={(which) => update({ findings: which }, 'replace')}
         />
       </div>
-      {shown.error && (
-        <Notice title={`The ${what} could not be loaded`} line action={{ text: 'Load again', run: shown.retry }}>
-          {shown.error}
-        </Notice>
-      )}
-      {rows.length > 0 && <Rows key={state.findings} rows={rows} label={what} />}
+      {children}
     </section>
   );
 }
@@ -91,19 +123,21 @@ const inLocalTime = (text: string, now: number): string =>
     momentText(Date.parse(`${day}T${time}Z`), now),
   );
 
-/** One short line, which unfolds to what was checked. */
-function Bookkeeping({ line, checked, prices }: { line: string; checked: string; prices: string }) {
-  if (!checked) return <span className="muted">{`${line} ${prices}`}</span>;
+/** One short line. With a `list`, it unfolds to what was checked, without which an empty list means little. */
+function Status({ line, list }: { line: string; list?: FindingList }) {
+  const { now } = usePage();
+  if (!list?.checked.summary) return <span className="muted">{line}</span>;
   return (
     <details className="muted">
       <summary>{line}</summary>
-      {checked}
+      {inLocalTime(list.checked.summary, now)}
     </details>
   );
 }
 
 function Rows({ rows, label }: { rows: ReactNode[]; label: string }) {
   const [count, setCount] = useState(FIRST);
+  if (rows.length === 0) return null;
   return (
     <>
       <ul className="finding-list" aria-label={label}>
@@ -115,32 +149,5 @@ function Rows({ rows, label }: { rows: ReactNode[]; label: string }) {
         </button>
       )}
     </>
-  );
-}
-
-export function ReleaseRow({
-  release: { tenant, service, version, since_ms: since, verdict, reason, profile_types: types, evidence, finding },
-}: {
-  release: JudgedRelease;
-}) {
-  const { state, now } = usePage();
-  const to = finding
-    ? evidenceState(state, finding)
-    : evidence && comparisonState(enterTenant(state, tenant), service, types[0] ?? '', evidence);
-  const text = (
-    <>
-      <b>
-        {tenant && `${tenant}: `}
-        {service} {version}
-      </b>{' '}
-      <Sentence text={reason} name={finding?.function ?? ''} />
-    </>
-  );
-  return (
-    <li className="finding">
-      <span className={`badge ${verdict}`}>{VERDICTS[verdict] ?? verdict}</span>
-      <p className="finding-text">{to ? <StateLink to={to}>{text}</StateLink> : text}</p>
-      <span className="finding-time muted">since {momentText(since, now)}</span>
-    </li>
   );
 }

@@ -47,6 +47,16 @@ export const KEYS: { group: string; keys: [string, string][] }[] = [
     ],
   },
   {
+    group: 'Tree',
+    keys: [
+      ['↑ ↓', 'Move'],
+      ['→ ←', 'Unfold, fold'],
+      ['*', 'Unfold the costliest path'],
+      ['Enter', 'Choose the function'],
+      ['s', 'Callers and callees'],
+    ],
+  },
+  {
     group: 'Changes',
     keys: [
       ['Arrows', 'Move'],

@@ -5,8 +5,12 @@ import {
   type KindCost,
   type KindOverview,
   type LabelCosts,
+  type Lead,
   type Overview as Answer,
 } from '../data/overview';
+import type { SmallSeries } from '../data/finding-chart';
+import { findById } from '../data/findings';
+import { NO_KINDS } from '../data/kinds';
 import { selector } from '../data/selector';
 import { usePage } from '../data/state';
 import type { Instants } from '../data/time';
@@ -15,21 +19,20 @@ import { useQuery } from '../data/use-query';
 import { classNames } from '../ui/class-names';
 import { FindingRow } from '../ui/finding-row';
 import { GraphState } from '../ui/graph-state';
-import { DestinationLink, isHarmless, LeadRow, MissingKinds, OwnFunctions, useRange } from '../ui/leads';
+import { DestinationLink, LeadRow, MissingKinds, OwnFunctions, useRange } from '../ui/leads';
 import { LevelChart, type ChartRelease } from '../ui/level-chart';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
+import { ReleaseRow } from '../ui/release-row';
+import { Sentence } from '../ui/sentence';
 import { WhyEmpty } from '../ui/why-empty';
 import { lastDay } from './explore';
-import { ReleaseRow } from './findings';
+import { isUnusual, listCards, type Card } from './overview/trouble';
 
 const FUNCTIONS = 3;
 
-/** Whether the kind's chart has a marked period, or a lead tells of its growth. */
-const isUnusual = ({ deviations, grown }: KindOverview): boolean => deviations.length + grown.length > 0;
-
 export function Overview() {
-  const { state, update } = usePage();
+  const { state, update, kinds: knownKinds } = usePage();
   const range = useRange();
   const selected = selector(state.service, state.filter);
   const answer = useQuery(
@@ -38,13 +41,16 @@ export function Overview() {
     (signal, progress) => overviewOf(selected, range, { tenant: state.tenant, signal, progress }),
   );
   const overview = answer.data;
+  const cards = overview ? listCards(overview, knownKinds ?? NO_KINDS) : [];
+  // The columns of the tables keep the server's order.
   const kinds = overview?.kinds.filter(({ total }) => total.profiles > 0) ?? [];
-  const cardOf = (kind: KindOverview) => overview && <KindCard key={kind.to.kind} kind={kind} overview={overview} />;
+  const releases = overview ? listReleases(overview) : [];
+  const show = (card: Card) => <KindCard key={card.kind.to.kind} card={card} releases={releases} />;
   return (
     <GraphState query={answer}>
       {overview && (
         <div className={answer.stale ? 'overview stale' : 'overview'}>
-          <StandingOut overview={overview} isEmpty={kinds.length === 0} />
+          <StandingOut overview={overview} kinds={kinds} />
           <Notes notes={overview.notes} />
           <MissingKinds missing={overview.missing} />
           {kinds.length === 0 && (
@@ -52,8 +58,8 @@ export function Overview() {
               <WhyEmpty query={{ ...range, type: state.type, selector: selected }} />
             </Notice>
           )}
-          <div className="overview-grid troubled">{kinds.filter(isUnusual).map(cardOf)}</div>
-          <div className="overview-grid">{kinds.filter((kind) => !isUnusual(kind)).map(cardOf)}</div>
+          <div className="overview-grid troubled">{cards.filter(({ tone }) => tone !== 'calm').map(show)}</div>
+          <div className="overview-grid">{cards.filter(({ tone }) => tone === 'calm').map(show)}</div>
           <div className="overview-tables">
             <Costs title="Endpoints" rows={overview.endpoints} kinds={kinds} />
             <Costs title="Pods" rows={overview.pods} kinds={kinds} />
@@ -64,8 +70,9 @@ export function Overview() {
   );
 }
 
-function StandingOut({ overview, isEmpty }: { overview: Answer; isEmpty: boolean }) {
-  const { service, findings, releases, leads } = overview;
+function StandingOut({ overview, kinds }: { overview: Answer; kinds: KindOverview[] }) {
+  const { service, findings, releases } = overview;
+  const leads = leadsWithoutFinding(overview);
   const range = useRange();
   const [urgent, advice] = [
     findings.filter(({ kind }) => kind !== 'advice'),
@@ -74,9 +81,13 @@ function StandingOut({ overview, isEmpty }: { overview: Answer; isEmpty: boolean
   const findingRow = (finding: Answer['findings'][number]) => (
     <FindingRow key={`${finding.tenant} ${finding.id}`} finding={finding} />
   );
+  const leadRow = (lead: Lead) => {
+    const kind = kinds.find(({ to }) => to.kind === lead.to.kind);
+    return <LeadRow key={lead.text} lead={lead} series={kind && seriesOf(kind)} isToldElsewhere={kind !== undefined} />;
+  };
   const rows = [
     ...urgent.map(findingRow),
-    ...leads.map((lead) => <LeadRow key={lead.text} lead={lead} />),
+    ...leads.map(leadRow),
     ...releasesWorthListing(releases, range).map((release) => (
       <ReleaseRow key={`${release.tenant} ${release.version} ${release.since_ms}`} release={release} />
     )),
@@ -86,11 +97,24 @@ function StandingOut({ overview, isEmpty }: { overview: Answer; isEmpty: boolean
     <section className="card findings" aria-label="What stands out">
       <div className="card-head findings-head">
         <h1>{service}</h1>
-        {!isEmpty && urgent.length + leads.length === 0 && <span className="muted">{textWithoutLeads(overview)}</span>}
+        {kinds.length > 0 && urgent.length + leads.length === 0 && (
+          <span className="muted">{textWithoutLeads(overview)}</span>
+        )}
       </div>
       {rows.length > 0 && <ul className="finding-list">{rows}</ul>}
     </section>
   );
+}
+
+const seriesOf = ({ timestamps, step_ms: step, series }: KindOverview): SmallSeries => ({
+  from_ms: timestamps[0],
+  step_ms: step,
+  values: series,
+});
+
+/** An open incident is both a lead and a finding, and gets only the row of the finding. */
+export function leadsWithoutFinding({ leads, findings }: Pick<Answer, 'leads' | 'findings'>): Lead[] {
+  return leads.filter(({ finding: id }) => !id || !findById(findings, id));
 }
 
 /** Says what was found and compared if there is neither a lead nor a finding. */
@@ -126,16 +150,11 @@ function listReleases({ releases, leads }: Answer): ChartRelease[] {
     : ofLeads;
 }
 
-/** Whether more work or a warm-up explains what is unusual in a kind, so that its card is grey. */
-function isExplained({ to }: KindOverview, { leads, findings }: Answer): boolean {
-  const hasFault = leads.some((lead) => !isHarmless(lead) && lead.to.kind === to.kind);
-  return !hasFault && leads.some(isHarmless) && findings.every(({ kind }) => kind === 'advice');
-}
-
-function KindCard({ kind, overview }: { kind: KindOverview; overview: Answer }) {
+function KindCard({ card, releases }: { card: Card; releases: ChartRelease[] }) {
+  const { kind, tone, isGrowing, bands, leads } = card;
   const { title, total, to, functions, grown } = kind;
-  const isLarge = isUnusual(kind);
-  const tones = { unusual: isLarge, explained: isLarge && isExplained(kind, overview) };
+  const isLarge = tone !== 'calm';
+  const tones = { unusual: isLarge, explained: tone === 'explained' };
   return (
     <section className={classNames('card kind', tones)} aria-label={title}>
       <div className="card-head">
@@ -146,7 +165,18 @@ function KindCard({ kind, overview }: { kind: KindOverview; overview: Answer }) 
         </h2>
         <span className="muted">{readingText(total)}</span>
       </div>
-      <LevelChart kind={kind} releases={listReleases(overview)} hasAxis={isLarge} />
+      <LevelChart
+        kind={kind}
+        usual={isGrowing ? null : kind.usual}
+        bands={bands}
+        releases={releases}
+        hasAxis={isLarge}
+      />
+      {leads.map(({ text, to: { function: name } }) => (
+        <p key={text} className="kind-text">
+          <Sentence text={text} name={name} />
+        </p>
+      ))}
       {grown.length > 0 && (
         <>
           <h3 className="level-text">What grew</h3>

@@ -5,6 +5,7 @@ import { useDeferredValue, useMemo } from 'react';
 import { chosenKind, NO_KINDS, type Kind } from '../data/kinds';
 import type { Report } from '../data/readings';
 import { ALL } from '../data/selector';
+import type { StartFindings } from '../data/start-findings';
 import { usePage } from '../data/state';
 import { describeRange, resolve } from '../data/time';
 import { preferredType } from '../data/types';
@@ -17,7 +18,7 @@ import { KindPicker } from '../ui/kind-picker';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { PriceNote } from '../ui/price-note';
-import { filterServices, putFaultsFirst, sortServices, type ServiceRow } from './services/rows';
+import { addHealth, filterServices, sortServices, type ServiceRow } from './services/rows';
 import { ServiceTable } from './services/table';
 import { useServices } from './services/use-services';
 
@@ -54,20 +55,21 @@ export function ServiceSearch() {
 /** A link to another view also lists the services if it names none. The chosen service then opens in that view. */
 const isStartPage = (view: View) => ['services', 'overview', 'explore'].includes(view);
 
-export function Services() {
+export function Services({ findings }: { findings: StartFindings }) {
   const { state, now, kinds: knownKinds } = usePage();
   const { from, until, order, ascending } = state;
   const kinds = knownKinds ?? NO_KINDS;
   const kind = chosenKind(kinds, state.type);
   const range = useMemo(() => resolve({ from, until }, now), [from, until, now]);
-  const { known, costs, rows, notes } = useServices(range, kinds, kind);
+  const { known, costs, rows: costRows } = useServices(range, kinds, kind);
+  const marks = findings.markList?.marks;
+  const rows = useMemo(() => addHealth(costRows, findings.all, marks ?? []), [costRows, findings.all, marks]);
 
   const search = useDeferredValue(state.find.trim());
-  const shown = useMemo(() => {
-    const sorted = sortServices(filterServices(rows, search), order, ascending);
-    const isDefaultOrder = order === 'cost' && !ascending;
-    return isDefaultOrder ? putFaultsFirst(sorted) : sorted;
-  }, [rows, search, order, ascending]);
+  const shown = useMemo(
+    () => sortServices(filterServices(rows, search), order, ascending),
+    [rows, search, order, ascending],
+  );
   const count = search ? `${formatCount(shown.length)} of ${formatCount(rows.length)}` : formatCount(rows.length);
 
   const patchOf = (row: ServiceRow): Partial<State> => {
@@ -78,7 +80,7 @@ export function Services() {
   return (
     <section className={costs.stale ? 'card services stale' : 'card services'} aria-label="Services">
       <Heading count={count} costs={costs} kinds={kinds} kind={kind} />
-      <Notes notes={notes} />
+      <Notes notes={costs.data?.notes} />
       <GraphState query={known}>
         {known.data && (
           <>

@@ -64,7 +64,7 @@ export function Trace({ id }: { id: string }) {
               </div>
               <ul className="finding-list">
                 {report.waits.map((lead) => (
-                  <LeadRow key={`${lead.to.service} ${lead.text}`} lead={lead} namesService />
+                  <LeadRow key={`${lead.to.service} ${lead.text}`} lead={lead} />
                 ))}
               </ul>
             </section>

@@ -4,7 +4,7 @@ import type { RefObject } from 'react';
 import uPlot from 'uplot';
 import type { Instants } from '../../data/time';
 import type { Theme } from '../../flame/color';
-import { axisTimes, axisValue } from '../axis';
+import { axisSplits, axisTimes, axisValue } from '../axis';
 import { drawEarlier, drawReleases } from '../chart-backdrop';
 import { lineColor, paintOf } from './colors';
 import { lonely, type Line, type Mark, type Overlays } from './columns';
@@ -67,6 +67,7 @@ function axesOf({ unit, range, theme }: Design, width: number): uPlot.Axis[] {
       size: AXIS_WIDTH,
       space: 26,
       ...(unit.startsWith('bytes') ? { incrs: POWERS_OF_TWO } : unit === 'count' ? { incrs: WHOLE_STEPS } : {}),
+      splits: (_plot, _axis, _lowest, highest, step) => axisSplits(highest, step, unit),
       values: (_, splits) => splits.map((value) => axisValue(value, unit)),
     },
   ];

@@ -13,6 +13,7 @@ const PANES: PaneChoice[] = [
   { value: 'both', text: 'Both', title: 'Table and flame graph' },
   { value: 'flame', text: 'Graph', title: 'Flame graph' },
   { value: 'table', text: 'Table', title: 'Table' },
+  { value: 'tree', text: 'Tree', title: 'The call tree as a table that unfolds' },
   { value: 'sandwich', text: 'Callers', title: 'Callers and callees of one function' },
   { value: 'inverted', text: 'Inverted', title: 'The functions with own cost on top, and their callers below' },
   { value: 'calls', text: 'Call graph', title: 'Functions as boxes and calls as arrows, as in go tool pprof' },
@@ -28,6 +29,8 @@ export const hasLines = (props: AnalysisProps, shown: ShownTree): boolean => Boo
 
 export function availablePanes(props: AnalysisProps, shown: ShownTree): PaneChoice[] {
   const isAvailable: Partial<Record<Pane, boolean>> = {
+    // In order of time, a stack occurs many times, which a call tree would have to merge.
+    tree: !props.isOrdered,
     inverted: shown.allStacks !== undefined,
     calls: shown.allStacks !== undefined && !shown.tree.sides,
     lines: hasLines(props, shown),
@@ -45,6 +48,11 @@ export const showsAllStacks = (pane: Pane): boolean => pane === 'inverted' || pa
 
 /** Returns the class that divides the width between the table and the pane. */
 export function layoutClassOf(pane: Pane): string {
-  const sharedLayouts: Partial<Record<Pane, Pane>> = { lines: 'sandwich', calls: 'flame', inverted: 'both' };
+  const sharedLayouts: Partial<Record<Pane, Pane>> = {
+    lines: 'sandwich',
+    calls: 'flame',
+    tree: 'flame',
+    inverted: 'both',
+  };
   return `show-${sharedLayouts[pane] ?? pane}`;
 }

@@ -2,6 +2,7 @@
 
 import { serviceKey, TENANT_LABEL, type KnownService } from '../../data/api';
 import { filterNames } from '../../data/filter';
+import { isFault, type Finding } from '../../data/findings';
 import { stepsOf, unfinished, type Steps } from '../../data/lines';
 import type { Mark } from '../../data/overview';
 import type { GroupRow, Report } from '../../data/readings';
@@ -17,8 +18,10 @@ export interface ServiceRow extends KnownService {
   group?: GroupRow;
   /** The wall clock in own code, which stands in for the CPU time of a service that does not send any. */
   wall?: GroupRow;
-  /** The first lead of the service's overview, if it still goes on. */
-  mark?: Mark;
+  /** Whether the service has an open finding other than advice. */
+  hasFault?: boolean;
+  /** Why the service costs more although nothing is wrong, such as `more traffic`. */
+  note?: string;
 }
 
 /** The small chart of a service. A step that can still change would look like a fall, so it is left out. */
@@ -81,16 +84,18 @@ export function buildRows(
   });
 }
 
-/** Gives the rows their marks. A service that is silent in the whole range has a mark, but no row yet. */
-export function addMarks(rows: ServiceRow[], marks: readonly Mark[] = []): ServiceRow[] {
-  const byKey = new Map(rows.map((row) => [serviceKey(row.name, row.tenant), row]));
-  for (const mark of marks) {
-    // The rows have no tenant if only one of several tenants has profiles.
-    const tenant = byKey.has(serviceKey(mark.service)) ? undefined : (mark.tenant ?? undefined);
-    const key = serviceKey(mark.service, tenant);
-    byKey.set(key, { ...(byKey.get(key) ?? emptyRow({ name: mark.service, tenant, types: [] })), mark });
-  }
-  return [...byKey.values()];
+/** Tells each row whether its service has a fault, and gives it its grey note. */
+export function addHealth(rows: ServiceRow[], findings: readonly Finding[], marks: readonly Mark[]): ServiceRow[] {
+  // The rows have no tenant if only one of several tenants has profiles.
+  const hasTenants = rows.some(({ tenant }) => tenant);
+  const keyOf = ({ service, tenant }: Finding | Mark) => serviceKey(service, (hasTenants && tenant) || undefined);
+  const faulty = new Set(findings.filter(isFault).map(keyOf));
+  const harmless = marks.filter((mark) => !mark.is_fault);
+  const notes = new Map(harmless.map((mark) => [keyOf(mark), mark.change]));
+  return rows.map((row) => {
+    const key = serviceKey(row.name, row.tenant);
+    return { ...row, hasFault: faulty.has(key), note: notes.get(key) };
+  });
 }
 
 /** Returns the change since the day before as a fraction, or null if the two days cannot be compared. */
@@ -117,8 +122,4 @@ export function sortServices(rows: readonly ServiceRow[], order: State['order'],
     if (one === null || two === null) return one === two ? byName(a, b) : one === null ? 1 : -1;
     return sign * (one - two) || byName(a, b);
   });
-}
-
-export function putFaultsFirst(rows: ServiceRow[]): ServiceRow[] {
-  return [...rows.filter(({ mark }) => mark?.is_fault), ...rows.filter(({ mark }) => !mark?.is_fault)];
 }

@@ -1,9 +1,8 @@
 // The table of services. Only its visible rows are rendered.
 
-import { useMemo, useRef, type KeyboardEvent } from 'react';
+import { useMemo, useRef, type CSSProperties, type KeyboardEvent } from 'react';
 import { serviceKey } from '../../data/api';
 import { kindLabel, NO_KINDS } from '../../data/kinds';
-import type { Mark } from '../../data/overview';
 import type { Reading } from '../../data/readings';
 import { usePage } from '../../data/state';
 import type { Instants } from '../../data/time';
@@ -11,8 +10,6 @@ import { sortTypes } from '../../data/types';
 import { formatShare, partTimeText, readingColumn } from '../../data/units';
 import type { State } from '../../data/url';
 import { formatRelative } from '../../ui/change-table';
-import { Sentence } from '../../ui/finding-row';
-import { LEADS } from '../../ui/leads';
 import { PageLink } from '../../ui/page-link';
 import { useWindow } from '../../ui/virtual-list';
 import { relativeChange, type ServiceRow } from './rows';
@@ -31,29 +28,27 @@ interface Props {
   patchOf: (row: ServiceRow) => Partial<State>;
 }
 
-/** A line of the table. A marked service has a second one, which shows its lead. */
-interface Line {
-  row: ServiceRow;
-  lead?: Mark;
+/** Returns how many letters the longest name has with the texts beside it, so that the costs can follow closely. */
+function measureNames(rows: ServiceRow[]): number {
+  const lengthOf = ({ name, tenant = '', note = '' }: ServiceRow) => name.length + tenant.length + note.length;
+  return rows.reduce((longest, row) => Math.max(longest, lengthOf(row)), 0);
 }
-
-const toLines = (row: ServiceRow): Line[] => (row.mark ? [{ row }, { row, lead: row.mark }] : [{ row }]);
 
 export function ServiceTable({ rows, total, label, range, patchOf }: Props) {
   const { update } = usePage();
-  const open = (row: ServiceRow) => update(patchOf(row));
   const scroller = useRef<HTMLDivElement>(null);
-  const lines = useMemo(() => rows.flatMap(toLines), [rows]);
-  const { first, last, top, height } = useWindow(scroller, lines.length, ROW_HEIGHT);
+  const nameLetters = useMemo(() => measureNames(rows), [rows]);
+  const { first, last, top, height } = useWindow(scroller, rows.length, ROW_HEIGHT);
   const largestCost = rows.reduce((largest, { cost }) => Math.max(largest, cost ?? 0), Number.MIN_VALUE);
   const format = useMemo(() => costFormat(rows), [rows]);
   const isPriced = total?.cost_per_year !== undefined;
   return (
     <div
       className={isPriced ? 'service-table priced' : 'service-table'}
+      style={{ '--name-letters': nameLetters } as CSSProperties}
       role="table"
       aria-label="Services"
-      aria-rowcount={lines.length + 1}
+      aria-rowcount={rows.length + 1}
       ref={scroller}
       tabIndex={0}
       onKeyDown={moveFocus}
@@ -61,53 +56,28 @@ export function ServiceTable({ rows, total, label, range, patchOf }: Props) {
       <Head label={label} isPerProcess={total?.measure === 'average'} isPriced={isPriced} />
       <div style={{ height, position: 'relative' }} role="rowgroup">
         <div style={{ transform: `translateY(${top}px)` }} role="presentation">
-          {lines.slice(first, last).map(({ row, lead }, i) =>
-            lead ? (
-              <LeadLine
-                key={`lead of\n${serviceKey(row.name, row.tenant)}`}
-                lead={lead}
-                index={first + i + 2}
-                open={() => open(row)}
-              />
-            ) : (
-              <div
-                key={serviceKey(row.name, row.tenant)}
-                role="row"
-                aria-rowindex={first + i + 2}
-                className="service-row"
-                onClick={() => open(row)}
-              >
-                <NameCell row={row} total={total} patch={patchOf(row)} />
-                <CostCell row={row} total={total} largestCost={largestCost} format={format} />
-                {isPriced && (
-                  <div role="cell" className="cell yearly">
-                    {row.group?.cost_per_year_text}
-                  </div>
-                )}
-                <div role="cell" className="cell line">
-                  <Spark times={row.times} values={row.values} range={range} />
+          {rows.slice(first, last).map((row, i) => (
+            <div
+              key={serviceKey(row.name, row.tenant)}
+              role="row"
+              aria-rowindex={first + i + 2}
+              className="service-row"
+              onClick={() => update(patchOf(row))}
+            >
+              <NameCell row={row} total={total} patch={patchOf(row)} />
+              <CostCell row={row} total={total} largestCost={largestCost} format={format} />
+              {isPriced && (
+                <div role="cell" className="cell yearly">
+                  {row.group?.cost_per_year_text}
                 </div>
-                <ChangeCell row={row} />
-                <KindsCell types={row.types} />
+              )}
+              <ChangeCell row={row} />
+              <div role="cell" className="cell line">
+                <Spark times={row.times} values={row.values} range={range} />
               </div>
-            ),
-          )}
+            </div>
+          ))}
         </div>
-      </div>
-    </div>
-  );
-}
-
-function LeadLine({ lead, index, open }: { lead: Mark; index: number; open: () => void }) {
-  return (
-    <div
-      role="row"
-      aria-rowindex={index}
-      className={lead.is_fault ? 'service-lead' : 'service-lead muted'}
-      onClick={open}
-    >
-      <div role="cell" title={lead.text}>
-        <Sentence text={lead.text} name={lead.function} />
       </div>
     </div>
   );
@@ -138,16 +108,13 @@ function Head({ label, isPerProcess, isPriced }: { label: string; isPerProcess: 
           Per year
         </div>
       )}
-      <div role="columnheader" className="cell line">
-        Over time
-      </div>
       <SortingHeader
         order="change"
         text="vs. yesterday"
         title="Compared with the same time yesterday. Sorts by the increase in cost"
       />
-      <div role="columnheader" className="cell types">
-        Profiles
+      <div role="columnheader" className="cell line">
+        Over time
       </div>
     </div>
   );
@@ -181,16 +148,23 @@ interface CellProps {
   total: Reading | undefined;
 }
 
-function NameCell({ row: { name, tenant, group, mark }, total, patch }: CellProps & { patch: Partial<State> }) {
+function NameCell({
+  row: { name, tenant, types, group, hasFault, note },
+  total,
+  patch,
+}: CellProps & { patch: Partial<State> }) {
+  const kinds = usePage().kinds ?? NO_KINDS;
+  const sent = new Set(sortTypes(types).map((id) => kindLabel(kinds, id)));
   const partTime = group && total && partTimeText(group, total);
   return (
     <div role="cell" className="cell name">
-      <PageLink className="link plain" title={name} patch={patch}>
+      <PageLink className="link plain" title={`${name}\nProfiles: ${[...sent].join(', ')}`} patch={patch}>
         {name}
       </PageLink>
       {tenant && <span className="owner">{tenant}</span>}
-      {mark && <span className={mark.is_fault ? 'mark fault' : 'mark'}>{LEADS[mark.kind] ?? mark.kind}</span>}
-      {partTime && !mark && (
+      {hasFault && <span className="fault-dot" role="img" aria-label="Has a finding" title="Has a finding" />}
+      {note && <span className="service-note">{note}</span>}
+      {partTime && !note && (
         <span className="part-time" title="The rate is spread over the time of all services, so that the rows add up">
           {partTime}
         </span>
@@ -251,22 +225,10 @@ function ChangeCell({ row }: { row: ServiceRow }) {
         {row.cost !== null && '–'}
       </div>
     );
-  const direction = change > 0 ? 'more' : 'less';
+  // A higher cost is not a fault, so it does not have that colour.
   return (
-    <div role="cell" className={`cell change ${Math.abs(change) < NOISE ? 'muted' : direction}`}>
+    <div role="cell" className={Math.abs(change) < NOISE ? 'cell change muted' : 'cell change'}>
       {formatRelative(change)}
-    </div>
-  );
-}
-
-/** Names the kinds of profiles that a service sends. */
-function KindsCell({ types }: { types: string[] }) {
-  const kinds = usePage().kinds ?? NO_KINDS;
-  const labels = new Set(sortTypes(types).map((id) => kindLabel(kinds, id)));
-  const text = [...labels].join(', ');
-  return (
-    <div role="cell" className="cell types muted" title={text}>
-      {text}
     </div>
   );
 }

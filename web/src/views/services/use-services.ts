@@ -1,9 +1,8 @@
-// Loads the list of services: first their names, then their costs, and then the day before and their marks.
+// Loads the list of services: first their names, then their costs, and then the day before.
 
 import { useMemo } from 'react';
 import { inventory, TENANT_LABEL, type KnownService } from '../../data/api';
 import { chosenKind, typeFields, type Kind } from '../../data/kinds';
-import { marksOf } from '../../data/overview';
 import { readings, ROWS_MAX, type ReportOptions } from '../../data/readings';
 import { queryKey } from '../../data/selection';
 import { formatMatcher } from '../../data/selector';
@@ -11,7 +10,7 @@ import { usePage } from '../../data/state';
 import { daysBefore, step, type Instants } from '../../data/time';
 import { useQuery } from '../../data/use-query';
 import { quoteRegex } from '../../flame/search';
-import { addMarks, buildRows } from './rows';
+import { buildRows } from './rows';
 
 /** The largest and the smallest number of points of each small chart. */
 const POINTS_MAX = 40;
@@ -67,16 +66,11 @@ export function useServices(range: Instants, kinds: readonly Kind[], kind: Kind 
     const ownWallClock = { ...range, ...wallType, selector: selectServices(wallOnly), stacks: 'own' };
     return readings(ownWallClock, charted, { tenant, signal });
   });
-  const marks = useQuery('', hasCosts ? `services|marks|${span}` : null, (signal) =>
-    marksOf(range, { tenant, signal }),
-  );
 
   const freshWall = wall.stale ? undefined : wall.data;
-  const unmarked = useMemo(
+  const rows = useMemo(
     () => buildRows(known.data, { current: current.data, dayBefore: dayBefore.data, wall: freshWall }, now),
     [known.data, current.data, dayBefore.data, freshWall, now],
   );
-  const rows = useMemo(() => addMarks(unmarked, marks.data?.marks), [unmarked, marks.data]);
-  const notes = [...(current.data?.notes ?? []), ...(marks.data?.notes ?? [])];
-  return { known, costs: current, rows, notes };
+  return { known, costs: current, rows };
 }

@@ -1,0 +1,76 @@
+// The row in which every page shows a finding: service, function with file and line, change, since when, and a chart.
+// Its texts come from profiles and from the server, and are never interpreted as markup.
+
+import type { ReactNode } from 'react';
+import type { Place } from '../data/readings';
+import type { State } from '../data/url';
+import { shortName, withoutArguments } from '../flame/draw';
+import { fileLine } from './name';
+import { StateLink } from './state-link';
+
+export interface Cause {
+  /** The word in the badge, such as `Leak`. */
+  kind: string;
+  /** Whether something is wrong now. Only then does the row have the colour of a fault. */
+  isFault: boolean;
+  service: string;
+  /** What narrows the service down, such as its tenant, a version or a pod. */
+  qualifiers: (string | undefined)[];
+  function: string;
+  place?: Place | null;
+  /** The measurement before and now. */
+  change: string;
+  cost?: string;
+  time: string;
+  chart: ReactNode;
+}
+
+interface Props {
+  cause: Cause;
+  /** Where the row leads. Above its evidence, it leads nowhere. */
+  to?: State;
+  className: string;
+  /** A button at the end of the row. */
+  action?: ReactNode;
+  /** Sentences below the row. */
+  children?: ReactNode;
+}
+
+export function CauseRow({ cause, to, className, action, children }: Props) {
+  const cells = <Cells cause={cause} />;
+  return (
+    <li className={`finding ${className}`}>
+      <span className={cause.isFault ? 'badge fault' : 'badge'}>{cause.kind}</span>
+      {to ? (
+        <StateLink to={to} className="finding-cells">
+          {cells}
+        </StateLink>
+      ) : (
+        <div className="finding-cells">{cells}</div>
+      )}
+      <span className="finding-action">{action}</span>
+      {children && <div className="finding-details">{children}</div>}
+    </li>
+  );
+}
+
+function Cells({ cause }: { cause: Cause }) {
+  const { service, function: name, place, change, cost, time, chart } = cause;
+  const qualifiers = cause.qualifiers.filter(Boolean).join(' · ');
+  return (
+    <>
+      <span className="finding-service">
+        <b>{service}</b> {qualifiers && <small>{qualifiers}</small>}
+      </span>
+      <span className="finding-function">
+        {name && <code title={name}>{withoutArguments(shortName(name))}</code>}{' '}
+        {place && <small title={place.file}>{fileLine(place)}</small>}
+      </span>
+      <span className="finding-change">
+        <span>{change}</span> {cost && <small className="finding-cost">{cost}</small>}
+      </span>
+      <small className="finding-time">{time}</small>
+      <span className="finding-chart">{chart}</span>
+    </>
+  );
+}

@@ -1,0 +1,38 @@
+// The columns of numbers in the call tree, for one graph or for a diff.
+
+import { columnFormat, formatChange, formatShare, formatSigned, readingColumn } from '../../data/units';
+import type { FlameTree, Sides } from '../../flame/tree';
+
+export interface Column {
+  heading: string;
+  textOf: (node: number) => string;
+}
+
+function columnsOfShares({ leftTotal, rightTotal, leftTicks, rightTicks }: Sides): Column[] {
+  const points = (node: number) => 100 * (rightTotal[node] / (rightTicks || 1) - leftTotal[node] / (leftTicks || 1));
+  return [
+    { heading: 'Baseline', textOf: (node) => formatShare(leftTotal[node], leftTicks) },
+    { heading: 'Comparison', textOf: (node) => formatShare(rightTotal[node], rightTicks) },
+    { heading: 'Change', textOf: (node) => formatChange(points(node)) },
+  ];
+}
+
+function columnsOfCosts({ leftTotal, rightTotal, leftTicks, rightTicks }: Sides, unit: string): Column[] {
+  const format = columnFormat(Math.max(leftTicks, rightTicks), unit);
+  return [
+    { heading: 'Baseline', textOf: (node) => format(leftTotal[node]) },
+    { heading: 'Comparison', textOf: (node) => format(rightTotal[node]) },
+    { heading: 'Change', textOf: (node) => formatSigned(rightTotal[node] - leftTotal[node], format) },
+  ];
+}
+
+/** Shares are of the cost of `root`. */
+export function columnsOf({ total, self, sides }: FlameTree, root: number, unit: string): Column[] {
+  if (sides) return sides.byShare ? columnsOfShares(sides) : columnsOfCosts(sides, unit);
+  const format = readingColumn([total[root]], unit);
+  return [
+    { heading: 'Share', textOf: (node) => formatShare(total[node], total[root]) },
+    { heading: 'Total', textOf: (node) => format(total[node]) },
+    { heading: 'Self', textOf: (node) => (self[node] > 0 ? format(self[node]) : '') },
+  ];
+}

@@ -1,0 +1,86 @@
+// Holds which rows of the call tree are unfolded and which one is active, and lets keys change both.
+
+import { useMemo, useState, type KeyboardEvent } from 'react';
+import { heaviestNode } from '../../flame/functions';
+import { callersOfMatches, firstOpen, hotPath, listRows } from '../../flame/outline';
+import type { Found } from '../../flame/search';
+import { pathKeys, type FlameTree } from '../../flame/tree';
+
+/** By how many rows each key moves. */
+const KEY_STEPS: Record<string, number> = {
+  ArrowDown: 1,
+  ArrowUp: -1,
+  PageDown: 15,
+  PageUp: -15,
+  Home: -Infinity,
+  End: Infinity,
+};
+
+interface Inputs {
+  tree: FlameTree;
+  root: number;
+  found: Found | null;
+  /** The function to which the table is unfolded at first, or ''. */
+  marked: string;
+}
+
+export type Outline = ReturnType<typeof useOutline>;
+
+/** The user's choices are kept by call path, not by node number, so that they outlast a refresh of the tree. */
+export function useOutline({ tree, root, found, marked }: Inputs) {
+  const keys = useMemo(() => pathKeys(tree), [tree]);
+  // If the user marks another function later, the rows must stay where they are.
+  const [firstMarked] = useState(marked);
+  const target = useMemo(() => heaviestNode(tree, firstMarked), [tree, firstMarked]);
+  const openAtFirst = useMemo(
+    () => (found ? callersOfMatches(tree, found.names).add(root) : firstOpen(tree, root, target)),
+    [tree, root, found, target],
+  );
+  const [chosen, setChosen] = useState<ReadonlyMap<number, boolean>>(new Map());
+  const rows = useMemo(
+    () => listRows(tree, root, (node) => chosen.get(keys[node]) ?? openAtFirst.has(node)),
+    [tree, root, keys, chosen, openAtFirst],
+  );
+
+  const [activeKey, setActiveKey] = useState<number | null>(null);
+  const active = useMemo(() => {
+    const isWanted = (node: number) => {
+      if (activeKey !== null) return keys[node] === activeKey;
+      return found ? found.names[tree.name[node]] === 1 : node === target;
+    };
+    const index = rows.findIndex(({ node }) => isWanted(node));
+    return Math.max(0, index);
+  }, [rows, keys, activeKey, found, tree, target]);
+
+  return {
+    rows,
+    /** The index of the row that the keys act on. */
+    active,
+    activate: (node: number) => setActiveKey(keys[node]),
+    setOpen: (nodes: number[], isOpen: boolean) =>
+      setChosen(new Map([...chosen, ...nodes.map((node) => [keys[node], isOpen] as const)])),
+  };
+}
+
+/** Moves, folds or unfolds as in a file browser. Returns whether the key has a meaning here. */
+export function handleKey({ key }: KeyboardEvent, tree: FlameTree, outline: Outline): boolean {
+  const { rows, active, activate, setOpen } = outline;
+  const { node, level, hasChildren, isOpen } = rows[active];
+  const moveBy = (steps: number) => activate(rows[Math.max(0, Math.min(rows.length - 1, active + steps))].node);
+  if (key in KEY_STEPS) {
+    moveBy(KEY_STEPS[key]);
+  } else if (key === 'ArrowRight') {
+    if (isOpen) moveBy(1);
+    else if (hasChildren) setOpen([node], true);
+  } else if (key === 'ArrowLeft') {
+    if (isOpen) setOpen([node], false);
+    else if (level > 0) activate(tree.parent[node]);
+  } else if (key === '*') {
+    const path = hotPath(tree, node);
+    setOpen(path, true);
+    activate(path.at(-1)!);
+  } else {
+    return false;
+  }
+  return true;
+}
