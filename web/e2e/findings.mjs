@@ -4,6 +4,8 @@ import { generator, pprof, push } from './seed.mjs';
 
 const STEP = 600_000;
 const HOUR = 3.6e6;
+/** The profiles go on for this long after the seeding. Otherwise the server would soon report every service as silent. */
+const AHEAD = HOUR;
 const MIB = 1 << 20;
 const SERVE = 'runtime.goexit;net/http.(*conn).serve;net/http.serverHandler.ServeHTTP';
 const own = (...names) => names.map((name) => `github.com/acme/shop/${name}`).join(';');
@@ -12,8 +14,12 @@ export const SLOWER = own('pricing.applyDiscounts');
 export const LEAKING = own('store.(*Cache).remember');
 export const ODD = own('index.(*Shard).rebuild');
 export const WASTEFUL = own('routing.matchTenant');
-/** The server must accept old profiles, and store findings. */
-export const FLAGS = ['--validation.reject-older-than=0', '--findings.enabled=true'];
+/** The server must accept old and future profiles, and store findings. */
+export const FLAGS = [
+  '--validation.reject-older-than=0',
+  '--validation.reject-newer-than=2h',
+  '--findings.enabled=true',
+];
 
 /** Each kind of request, with the stacks below it and their cores. */
 const requests = (service) => [
@@ -40,7 +46,7 @@ const requests = (service) => [
 /** Eight hours of CPU profiles. `further(pod, hoursAgo)` returns the pod's version, and further stacks of the second kind of request. */
 function cpu(service, pods, now, random, further) {
   const series = [];
-  for (let timeMs = now - 8 * HOUR; timeMs < now; timeMs += STEP) {
+  for (let timeMs = now - 8 * HOUR; timeMs < now + AHEAD; timeMs += STEP) {
     const loads = [0, 1].map((kind) => 1 + 0.3 * Math.sin((timeMs - now) / HOUR / (0.8 + kind) + service.length));
     for (let pod = 1; pod <= pods; pod++) {
       const [version, more] = further(pod, (now - timeMs) / HOUR);
@@ -62,7 +68,7 @@ function cpu(service, pods, now, random, further) {
 /** Thirty hours of a heap that leaks in five of six pods. Each pod restarts every twelve hours. */
 function heaps(now, random) {
   const series = [];
-  for (let timeMs = now - 30 * HOUR; timeMs < now; timeMs += STEP) {
+  for (let timeMs = now - 30 * HOUR; timeMs < now + AHEAD; timeMs += STEP) {
     for (let pod = 1; pod <= 6; pod++) {
       const age = ((timeMs - now) / HOUR + 36 + 2 * pod) % 12;
       const stacks = [

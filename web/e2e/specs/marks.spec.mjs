@@ -75,7 +75,7 @@ test('each incident has one row with its cause, and more traffic is only a note'
   await expectWholeFindings(page);
 
   const withDot = page.locator('.service-row').filter({ has: page.getByRole('img', { name: 'Has a finding' }) });
-  await expect(withDot.getByRole('link')).toHaveText(['uneven', 'looping', 'stopped']);
+  await expect(withDot.getByRole('link')).toHaveText(['looping', 'uneven', 'stopped']);
   await expect(rowOf(page, 'busier').locator('.service-note')).toHaveText('more traffic');
   await expect(page.locator('main')).not.toContainText(/\b(leads?|marks?|the watch)\b/i);
   await expectAccessible(page, 'incidents');
