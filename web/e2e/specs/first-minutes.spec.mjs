@@ -77,8 +77,9 @@ test('the demo leads to the line of its regression in two clicks, has a lock and
 test('an empty server notices its first profile, and gives advice on it and on a file', async ({ open }) => {
   const { url, stop } = await startServer();
   try {
-    const page = await open('', { at: url, realTime: true });
-    await expect(page.locator('.command')).toContainText(url);
+    const ui = await uiOf(url);
+    const page = await open('', { at: ui, realTime: true });
+    await expect(page.locator('.command')).toContainText(ui);
     execFileSync(binary(), ['push', '--now', EXAMPLE, '--label', 'service_name=shop', '--url', url]);
     await expect(page.locator('.finding')).toContainText(/main.search.*known waste/);
     await page.keyboard.press('u');
