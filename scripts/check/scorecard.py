@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
 """Plays healthy services and incidents, and prints how often the start page and the overview are right at ranges of an hour, a day and a week.
 
+Then the server's clock steps through the same minutes, and the background check must store what a request computes.
+
 Fails if any story is wrong more often than its own limit allows. The cases are in scripts/lib/incidents. FLAMELAKE_BIN names the server."""
 import argparse
 import concurrent.futures
@@ -8,6 +10,7 @@ import json
 import pathlib
 import re
 import sys
+import tempfile
 import urllib.parse
 from collections.abc import Iterator
 from typing import Any
@@ -15,11 +18,13 @@ from typing import Any
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 from agent_recordings import SERVER_FLAGS
-from incidents import Case, Look, recorded, stories
+from fake_clock import FakeClock
+from incidents import Case, Look, Truth, recorded, stories
 
 HOUR = 3600
 RANGES = {"hour": HOUR, "day": 24 * HOUR, "week": 168 * HOUR}
 HARMLESS = ("work", "warm_up")
+BACKGROUND_MINUTES = 5
 Json = dict[str, Any]
 
 
@@ -86,6 +91,29 @@ def score(url: str, draws: list[Case], ranges: list[str]) -> tuple[bool, str]:
     return is_ok, f"{'ok ' if is_ok else 'NOT'} {draws[0].name:<26}{cells}{example}"
 
 
+def list_minutes(case: Case) -> range:
+    """Lists the ends of the minutes in which the background check is compared. In the first ones, it fills its cache."""
+    last = case.looks[-1].until // 60 * 60
+    return range(last - 60 * (BACKGROUND_MINUTES - 1), last + 1, 60)
+
+
+def compare_with_background(url: str, clock: FakeClock, cases: list[Case]) -> dict[str, str]:
+    """Returns the first difference of each story between the stored marks and the computed ones."""
+    def summarise(marks: list[Json], service: str) -> list[tuple[str, str, str]]:
+        return sorted((mark["service"], mark["kind"], mark["function"]) for mark in marks if service in ("", mark["service"]))
+    differences: dict[str, str] = {}
+    for end in sorted({end for case in cases for end in list_minutes(case)}):
+        clock.judge_minute(end, [url])
+        stored = json.loads(exercised.ask(url + "/api/v1/overview/marks")[1])
+        assert "findings" not in stored and not stored["notes"], stored
+        for case in (case for case in cases if end in list_minutes(case) and case.looks[-1].service):
+            look = Look(case.looks[-1].service, end, Truth())
+            computed, known = (summarise(marks, look.service) for marks in (ask(url, "overview/marks", look, HOUR)["marks"], stored["marks"]))
+            if computed != known:
+                differences.setdefault(case.name, f"at {end}, the background check has {known}, and a request {computed}")
+    return differences
+
+
 def list_cases(draws: int, shared: pathlib.Path | None) -> Iterator[Case]:
     for draw in range(1, draws + 1):
         yield from (story.to_case(draw) for story in stories.HEALTHY + stories.FAULTS)
@@ -105,12 +133,20 @@ def main() -> None:
     by_story = {case.name: [draw for draw in cases if draw.name == case.name] for case in cases}
     is_pushed = arguments.data and pathlib.Path(arguments.data).exists()
     right = 0
-    with exercised.server(*SERVER_FLAGS, data=arguments.data) as url, concurrent.futures.ThreadPoolExecutor(2) as pool:
-        for case in [] if is_pushed else cases:
-            case.push(url)
-        for is_ok, lines in pool.map(lambda draws: score(url, draws, arguments.ranges), by_story.values()):
-            print(lines, flush=True)
-            right += is_ok
+    with tempfile.TemporaryDirectory() as scratch:
+        data = arguments.data or scratch + "/data"
+        with exercised.server(*SERVER_FLAGS, data=data) as url, concurrent.futures.ThreadPoolExecutor(2) as pool:
+            for case in [] if is_pushed else cases:
+                case.push(url)
+            scores = dict(zip(by_story, pool.map(lambda draws: score(url, draws, arguments.ranges), by_story.values())))
+        # The slower checks stay out of it, because they would read profiles that lie in this clock's future.
+        clock = FakeClock(scratch, min((list_minutes(case)[0] for case in cases), default=0) - HOUR)
+        flags = [flag for flag in SERVER_FLAGS if not flag.startswith("--findings.")] + ["--findings.interval=24h"]
+        with exercised.server(*flags, data=data, before=clock.to_wrapper()) as url:
+            differences = compare_with_background(url, clock, cases)
+    for name, (is_ok, lines) in scores.items():
+        print(f"NOT{lines[3:]}\n      {differences[name]}" if name in differences else lines)
+        right += is_ok and name not in differences
     print(f"scorecard: {right} passed, {len(by_story) - right} failed")
     sys.exit(not by_story or right < len(by_story))
 

@@ -13,7 +13,7 @@ import time
 import urllib.error
 import urllib.parse
 import urllib.request
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 from ports import free_port as free_port
@@ -103,11 +103,11 @@ def varint(number: int) -> bytes:
 
 
 @contextlib.contextmanager
-def server(*flags: str, data: str | None = None) -> Iterator[str]:
-    """A process of `all` on free ports; yields its URL. Without `data`, its folder is a temporary one."""
+def server(*flags: str, data: str | None = None, before: Sequence[str] = ()) -> Iterator[str]:
+    """A process of `all` on free ports; yields its URL. Without `data`, its folder is a temporary one. `before` is a wrapper command."""
     with tempfile.TemporaryDirectory() as scratch:
         port = free_port()
-        args = [binary(), "--target=all", f"--storage.filesystem.dir={data or scratch + '/data'}", "--server.http-listen-address=127.0.0.1",
+        args = [*before, binary(), "--target=all", f"--storage.filesystem.dir={data or scratch + '/data'}", "--server.http-listen-address=127.0.0.1",
                 f"--server.http-listen-port={port}", "--server.grpc-listen-port=0", "--log.level=error", *rules_flags(port), *flags]
         process = subprocess.Popen(args, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         url = f"http://127.0.0.1:{port}"

@@ -199,7 +199,7 @@ tags:
       curl "$FLAMELAKE/api/v1/overview" --get --data-urlencode 'query={service_name="shop"}'
       ```
 
-      `/api/v1/overview/marks` lists the services that have a lead at the end of the range, each with its first one. If the range ends in the present, the answer can be 30 seconds old.
+      `/api/v1/overview/marks` lists the services that have a lead at the end of the range, each with its first one. If the range ends in the present, it returns what the last check for incidents has stored, which can be a minute old.
 
       ```sh
       curl "$FLAMELAKE/api/v1/overview/marks"
@@ -295,7 +295,7 @@ tags:
   - name: Findings and releases
     routes:
       GET /api/v1/findings: {id: list_findings, summary: Lists findings, query: FindingParameters, only: [state, kind, service, limit], returns: FindingList}
-      POST /api/v1/findings/refresh: {id: refresh_findings, summary: "Lists findings after it has [judged a range](findings.md#operate-the-watch). A querier runs one refresh per tenant at a time", query: FindingParameters, only: [state, kind, service, limit, from, until], returns: FindingList}
+      POST /api/v1/findings/refresh: {id: refresh_findings, summary: "Lists findings after it has [judged a range](findings.md#operate-the-checks). A querier runs one refresh per tenant at a time", query: FindingParameters, only: [state, kind, service, limit, from, until], returns: FindingList}
       POST /api/v1/findings/dismiss: {id: dismiss_finding, summary: Hides a finding, query: FindingParameters, only: [id], returns: Finding}
       POST /api/v1/findings/restore: {id: restore_finding, summary: Shows a finding again, query: FindingParameters, only: [id], returns: Finding}
       GET /api/v1/releases: {id: list_releases, summary: "Lists releases with their [verdicts](findings.md#regressions)", query: FindingParameters, only: [service, version, limit], returns: ReleaseList}
@@ -305,7 +305,7 @@ tags:
       curl "$FLAMELAKE/api/v1/releases?service=shop&version=2"
       ```
 
-      A list of [findings](findings.md) first checks up to 20 services that began in the last hour for advice. The `POST` routes require the right `write-settings`. They are for one tenant.
+      A list of [findings](findings.md) first checks the services that began in the last hour for advice, if it is for one service or there are at most 20. The `POST` routes require the right `write-settings`. They are for one tenant.
   - name: PromQL
     routes:
       GET /prometheus/api/v1/query: {summary: Evaluates an expression at one time, returns: application/json, errors: application/json, form: true,

@@ -33,6 +33,10 @@ TRUTHS = {
     "orders-koa": {"-recompile": name_cause("checkRequest|ajv"), "-surge": Truth()},
     "orders-echo": {"-detach": name_cause("renewLease"), "-lull": Truth()},
     "orders-javalin": {"-expire": name_cause("findExchangeRate"), "-surge": Truth()},
+    "restarts-go": {"-oom": Truth(True, "restarts", ("keepReceipt", "last heap")), "-crash": Truth(True, names=("restart", "^(?!.*heap)")),
+                    "-deploy": Truth(), "-job": Truth()},
+    "restarts-datadog-node": {"-oom": Truth(True, "restarts", ("keepReceipt", "memory ran out"))},
+    "restarts-python": {"-crash": Truth(True, names=("restart", "^(?!.*heap)"))},
 }
 for shop in ["pyroscope-go", "pyroscope-java", "pyroscope-node", "pyroscope-python", "datadog-go", "datadog-java", "datadog-node", "datadog-python"]:
     TRUTHS[shop] = {"": name_cause("(?i)rank_?items|reserve_?stock|remember_?order")}

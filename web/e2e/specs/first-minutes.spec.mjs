@@ -81,7 +81,7 @@ test('an empty server notices its first profile, and gives advice on it and on a
     const page = await open('', { at: ui, realTime: true });
     await expect(page.locator('.command')).toContainText(ui);
     execFileSync(binary(), ['push', '--now', EXAMPLE, '--label', 'service_name=shop', '--url', url]);
-    await expect(page.locator('.finding')).toContainText(/main.search.*known waste/);
+    await expect(page.locator('.finding')).toContainText(/main.search.*compiles regular expressions/);
     await page.keyboard.press('u');
     await page.locator('input[type=file]').setInputFiles(EXAMPLE);
     await page.locator('dialog button[type=submit]').click();

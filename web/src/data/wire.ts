@@ -295,6 +295,16 @@ export interface components {
             services: number;
             /**
              * Format: uint
+             * @description Number of services that are checked for incidents every minute. It is 0 before the first check, and in an idle tenant.
+             */
+            services_for_incidents: number;
+            /**
+             * Format: uint
+             * @description Number of services in `services_for_incidents` whose last check failed.
+             */
+            services_for_incidents_failed: number;
+            /**
+             * Format: uint
              * @description Number of services that are checked in the background and have profiles of memory in use or of goroutines.
              */
             services_with_memory: number;
@@ -686,8 +696,9 @@ export interface components {
             process_labels: string[];
             /** @description The restarts within `timeline`. */
             restarts: components["schemas"]["Restart"][];
+            /** @description The stack filter under which a comparison of `baseline` and `candidate` shows the problem. It can be empty. */
             stacks?: string;
-            /** @description For a leak or an outlier: the profiles to draw as one line per process. */
+            /** @description For a leak, an outlier or an incident: the profiles to draw as one line per process. */
             timeline: components["schemas"]["Scope"] | null;
         };
         /** @description A block that is excluded from merging. The server logs give the reason. */
@@ -721,16 +732,15 @@ export interface components {
         };
         /** @description A problem that the server has found in the profiles of one service. */
         Finding: {
-            change: string;
-            chart?: components["schemas"]["FindingChart"] | null;
-            is_onset_known: boolean;
-            place?: components["schemas"]["Place"] | null;
-            replaces?: string[];
             /**
              * Format: double
              * @description The additional cost in `unit`.
              */
             amount: number;
+            /** @description The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty. */
+            change: string;
+            /** @description For an incident or for restarts, the measurement before and during the trouble. */
+            chart?: components["schemas"]["FindingChart"] | null;
             /**
              * Format: double
              * @description The additional CPU use of all processes together.
@@ -754,6 +764,8 @@ export interface components {
             function: string;
             /** @description Identifies the finding within its tenant. It consists of hexadecimal digits, and never changes. */
             id: string;
+            /** @description False if the problem is older than `since_ms`, because it is older than the profiles that were read. */
+            is_onset_known: boolean;
             /** @description The category of the finding. */
             kind: components["schemas"]["FindingKind"];
             /** @description Labels for routing alerts, such as `namespace`. Only labels that all affected processes share are included. */
@@ -765,14 +777,18 @@ export interface components {
              * @description The memory that a leak holds in all processes together.
              */
             memory_bytes: number;
-            /** @description The functions that are involved besides `function`. For a regression, they explain the rest of the growth. For advice, they call the wasteful code. */
+            /** @description The functions that are involved besides `function`. For a regression, they explain the rest of the growth. For advice, they call the wasteful code. For an incident, the cost is spent in them. */
             other_functions: string[];
-            /** @description For an outlier, the name of the process. */
+            /** @description The line of `function` to look at, if it is known. */
+            place?: components["schemas"]["Place"] | null;
+            /** @description For an outlier, the name of the process. For an incident, the names of the affected pods, unless most pods are affected. */
             process: string;
             /** @description The ID of the profile type in which the problem was found. */
             profile_type: string;
             /** @description How to fix the problem, if it matches a known pattern of wasted CPU time. */
             remedy: string;
+            /** @description The ids of the incidents that this finding explains. They are not listed themselves. */
+            replaces?: string[];
             /**
              * Format: int64
              * @description When the additional cost that the finding reports disappeared from the profiles.
@@ -794,29 +810,46 @@ export interface components {
             since_ms: number;
             /** @description Whether the finding still needs attention. */
             state: components["schemas"]["FindingState"];
-            /** @description One sentence of plain text that contains `function`. It does not contain the title, a time or a price. */
+            /** @description One sentence of plain text that contains `function`. It does not contain the title, a time of day or a price. An incident has several sentences. */
             summary: string;
             /** @description The tenant of the finding. It is set only if the request is for several tenants, or for a pattern. */
             tenant?: string;
             /** @description The name of the affected release, service or process: `checkout 1.42.0`, `sessions` or `search-3`. */
             title: string;
-            /** @description The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly amounts of leaks are per process. */
+            /** @description The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly amounts of leaks are per process. So is the amount of an incident, which has the unit of its measurement. */
             unit: string;
             /** @description For a regression, the release that introduced it. For other findings, the first version in which they were seen. Empty if the service has no version label. */
             version: string;
             /** @description For advice, the details of the waste. */
             waste?: components["schemas"]["Waste"] | null;
         };
+        /** @description The values of a small chart. */
+        FindingChart: {
+            /**
+             * Format: int64
+             * @description The start of the first time step.
+             */
+            from_ms: number;
+            /**
+             * Format: int64
+             * @description The duration of one time step.
+             */
+            step_ms: number;
+            /** @description The unit of the values, such as `cores`. */
+            unit: string;
+            /** @description The value in each time step, or `null` for a step without profiles. */
+            values: (number | null)[];
+        };
         /**
-         * @description The category of a finding. `regression`: A function costs more than it did, even after correcting for more or fewer requests. `leak`: Memory or goroutines keep growing. `outlier`: One process costs more than its peers. `advice`: A known pattern of wasted CPU time. Advice never triggers an alert.
+         * @description The category of a finding. `regression`: A function costs more than it did, even after correcting for more or fewer requests. `leak`: Memory or goroutines keep growing. `outlier`: One process costs more than its peers. `advice`: A known pattern of wasted CPU time. Advice never triggers an alert. `incident`: For some minutes, a function has cost far more than usual, or the service has stopped. `restarts`: Processes keep restarting, or their profiles keep breaking off.
          * @enum {string}
          */
-        FindingKind: "incident" | "restarts" | "regression" | "leak" | "outlier" | "advice";
+        FindingKind: "regression" | "leak" | "outlier" | "advice" | "incident" | "restarts";
         /** @description The response of `GET /api/v1/findings` and of `POST /api/v1/findings/refresh`. */
         FindingList: {
             /** @description How many services and releases the server has checked for findings so far. */
             checked: components["schemas"]["Checked"];
-            /** @description Open findings come first. Within a state, the order is leaks, regressions, outliers and advice, each by cost. */
+            /** @description Open findings come first. Within a state, the order is restarts, incidents, leaks, regressions, outliers and advice, each by cost. */
             findings: components["schemas"]["Finding"][];
             /** @description A sentence that states the prices assumed for `cost_per_year`. */
             price_note: string;
@@ -828,18 +861,12 @@ export interface components {
              */
             total: number;
         };
-        FindingChart: {
-            from_ms: number;
-            step_ms: number;
-            unit: string;
-            values: (number | null)[];
-        };
         FindingParameters: {
             /** @description For a request to refresh the findings (the problems that the server detects by itself): the start of the time range to analyse. Default: a day before `until`. */
             from?: string;
             /** @description The id of the finding to dismiss or restore. */
             id?: string;
-            /** @description Lists only findings of this kind: `regression`, `leak`, `outlier` or `advice`. */
+            /** @description Lists only findings of this kind: `incident`, `restarts`, `regression`, `leak`, `outlier` or `advice`. */
             kind?: string;
             /**
              * Format: uint32
@@ -1198,7 +1225,9 @@ export interface components {
         };
         /** @description A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting. */
         Lead: {
+            /** @description The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty. */
             change: string;
+            /** @description The id of the open incident that tells of the same, if there is one. */
             finding?: string;
             /** @description What was noticed. */
             kind: components["schemas"]["LeadKind"];
@@ -1215,10 +1244,10 @@ export interface components {
             to: components["schemas"]["Destination"];
         };
         /**
-         * @description What a lead has noticed. `spike`: A function had a high cost for a short time. `rise`: A function or a pod costs more than usual. `growth`: Memory or goroutines keep growing. `waiting`: Requests or threads wait more than usual. `release`: A new version costs more than the one before it. `silence`: The service sends nothing, or its profiles keep breaking off. `fall`: The service does almost nothing. `work`: The cost is higher, and no function is to blame. This is not a fault. `warm_up`: New processes cost more while they warm up. This is not a fault.
+         * @description What a lead has noticed. `spike`: A function had a high cost for a short time. `rise`: A function or a pod costs more than usual. `growth`: Memory or goroutines keep growing. `waiting`: Requests or threads wait more than usual. `release`: A new version costs more than the one before it. `silence`: The service sends nothing, or its profiles keep breaking off. `restarts`: Processes keep restarting. `fall`: The service does almost nothing. `work`: The cost is higher, and no function is to blame. This is not a fault. `warm_up`: New processes cost more while they warm up. This is not a fault.
          * @enum {string}
          */
-        LeadKind: "spike" | "rise" | "growth" | "waiting" | "release" | "silence" | "fall" | "work" | "warm_up";
+        LeadKind: "spike" | "rise" | "growth" | "waiting" | "release" | "silence" | "restarts" | "fall" | "work" | "warm_up";
         Limit: {
             /** @description If the source is `file`, the tenant name or the pattern of the line that sets the value. */
             line?: string | null;
@@ -1274,6 +1303,7 @@ export interface components {
         };
         /** @description The first lead of a service's overview that lasts and still goes on. The overview may show a finding in its place. */
         Mark: {
+            /** @description What has changed, in a few words, such as `more traffic` or `CPU 0.580 → 1.60 cores`. */
             change: string;
             /** @description The function that `text` blames. It can be empty. */
             function: string;
@@ -1290,6 +1320,7 @@ export interface components {
         };
         /** @description The response of `/api/v1/overview/marks`. */
         MarkList: {
+            /** @description The faults among the marks that this request has computed, as findings without an id. `/api/v1/findings` lists the stored ones. */
             findings?: components["schemas"]["Finding"][];
             /** @description The services that have a lead at the end of the range, those with a fault first. */
             marks: components["schemas"]["Mark"][];
@@ -1401,7 +1432,7 @@ export interface components {
             is_compared: boolean;
             /** @description One entry for each kind of measurement that the service sends, such as CPU time or memory in use. */
             kinds: components["schemas"]["KindOverview"][];
-            /** @description What differs from usual in the range, lasting changes first. Unlike the entries of `findings`, they raise no alert. */
+            /** @description What differs from usual in the range, lasting changes first. One that goes on is also stored as an incident. */
             leads: components["schemas"]["Lead"][];
             /** @description Instructions for enabling the kinds of profile that the service does not send. */
             missing: components["schemas"]["MissingKind"][];

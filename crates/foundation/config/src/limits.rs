@@ -138,11 +138,13 @@ crate::section! {
         "recording-rules.static" => pub recording_rules: ConfiguredRecordingRules = ConfiguredRecordingRules::default(),
         /// Maximum number of recording rules per tenant that requests may create. 0 = no limit.
         "recording-rules.max-rules-per-tenant" => pub max_recording_rules: usize = 25,
-        /// If true, queriers watch the tenant's profiles for regressions, leaks, outliers and known waste.
+        /// If true, queriers check the tenant's profiles for incidents, restarts, regressions, leaks, outliers and known waste.
         "findings.enabled" => pub findings_enabled: bool = true,
         /// Names of the services that are not checked for findings, such as regressions and leaks. A trailing `*` is a wildcard: `test-*`
         /// matches all names that begin with `test-`.
         "findings.ignored-services" => pub findings_ignored_services: Vec<String> = Vec::new(),
+        /// If true, the webhook and the metric `flamelake_findings_open` also get the tenant's incidents and restarts.
+        "findings.notify-incidents" => pub findings_notify_incidents: bool = false,
         /// URL that is notified of the tenant's findings, in place of `findings.webhook-url`. A URL that ends with `/api/v2/alerts` gets
         /// Alertmanager alerts, and any other URL gets messages for Slack.
         "findings.tenant-webhook-url" => pub findings_webhook_url: Secret = Secret::default(),

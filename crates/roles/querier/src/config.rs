@@ -21,8 +21,8 @@ flamelake_config::section! {
         "query-frontend.async-queries-enabled" => pub async_queries_enabled: bool = false,
         /// Maximum size of the result of an asynchronous query. A query with a larger result fails.
         "query-frontend.async-result-bytes-max" => pub async_result_bytes_max: ByteSize = ByteSize(64 << 20),
-        /// Maximum size of the querier's cache of call paths, which it receives from other processes or has matched for comparisons. If
-        /// the call paths of a flame graph do not fit, it takes up to three rounds of queries instead of one. The default is a share of
+        /// Maximum size of the querier's cache of call paths, which it receives from other processes or has matched for comparisons. It
+        /// also holds the last hours of each service for the check for incidents. If the call paths of a flame graph do not fit, it takes up to three rounds of queries instead of one. The default is a share of
         /// `memory.limit`.
         "querier.cache-bytes-max" => pub cache_bytes_max: ByteSize = ByteSize(1 << 30),
         /// Maximum number of samples that a PromQL query may hold in memory at once. Both the samples it reads and the values it computes

@@ -38,6 +38,7 @@ pub use restore::{TenantRestoreRequest, TenantsInRestoreTarget};
 pub use rewind::{RollbackOutcome, TenantsAndTokensRollback};
 pub use service::{AdminService, AdminServiceDeps};
 pub use settings::TenantSettings;
+pub use tenant_list::{UnflushedTenants, list_unflushed_tenants};
 pub use usage::RestoreBillingExempter;
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::ClusterBroadcastTopic;
+use flamelake_api::roles::inquiry::{ClusterBroadcastTopic, ClusterBroadcaster};
 use flamelake_auth::TenantList;
 use flamelake_model::{NamePattern, StatusError, TenantId, TenantLife};
 use flamelake_wire::admin::TenantState;
@@ -30,6 +30,24 @@ const CATALOGS_AT_ONCE: usize = 64;
 struct EmptyTenants {
     tenants: BTreeSet<TenantId>,
     found_at: Option<Duration>,
+}
+
+/// The tenants of which an ingester has rows that are not in blocks. A new tenant may not have a folder in the bucket yet.
+#[derive(Debug)]
+pub struct UnflushedTenants {
+    /// The tenants that the members have reported.
+    pub tenants: BTreeSet<TenantId>,
+    /// False if the list may be incomplete.
+    pub have_all_answered: bool,
+}
+
+/// Requests the tenants with unflushed rows from all members of the cluster.
+pub async fn list_unflushed_tenants(members: &(dyn ClusterBroadcaster + 'static)) -> UnflushedTenants {
+    let answers =
+        members.broadcast::<Vec<String>>(ClusterBroadcastTopic::Admin, &MemberRequest::UnflushedTenants).await;
+    let have_all_answered = answers.iter().all(|answer| answer.result.is_ok());
+    let names = answers.into_iter().flat_map(|answer| answer.result.unwrap_or_default());
+    UnflushedTenants { tenants: names.flat_map(|name| TenantId::parse(&name)).collect(), have_all_answered }
 }
 
 #[async_trait]
@@ -92,12 +110,8 @@ impl AdminService {
     }
 
     async fn refresh_tenant_list(&self, empty: &mut EmptyTenants) {
-        let request = MemberRequest::UnflushedTenants;
-        let answers = self.deps.members.broadcast::<Vec<String>>(ClusterBroadcastTopic::Admin, &request).await;
-        let have_all_answered = answers.iter().all(|answer| answer.result.is_ok());
-        let names = answers.into_iter().flat_map(|answer| answer.result.unwrap_or_default());
-        let unflushed = BTreeSet::from_iter(names.flat_map(|name| TenantId::parse(&name)));
-
+        let UnflushedTenants { tenants: unflushed, have_all_answered } =
+            list_unflushed_tenants(&*self.deps.members).await;
         let mut found = unflushed.clone();
         let folders = self.deps.catalog.tenants().await.map_err(to_status);
         let is_listed = self.record_outcome("tenants", folders.map(|folders| found.extend(folders)));

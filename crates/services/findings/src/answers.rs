@@ -3,9 +3,12 @@
 
 use std::cmp::Reverse;
 
+use flamelake_analysis::amount::format_count_with_noun;
 use flamelake_analysis::finding::{
     Finding, FindingKind, FindingList, FindingScanProgress, FindingState, Release, ReleaseVerdict, ReleasesResponse,
 };
+use flamelake_analysis::overview::FirstLeadList;
+use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
 use flamelake_api::roles::QueryPriority;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
@@ -23,6 +26,8 @@ pub(crate) struct FindingFilter<'a> {
     pub(crate) kind: Option<FindingKind>,
     pub(crate) service: Option<&'a str>,
     pub(crate) limit: usize,
+    /// Whether incidents and restarts are listed.
+    pub(crate) has_incidents: bool,
 }
 
 /// Merges advice into the open regression that concerns the same function, so that the cost is not counted twice. Advice is a finding that
@@ -44,11 +49,17 @@ fn fold_advice(findings: &mut Vec<StoredFinding>) {
     }
 }
 
-/// Sorts open findings first, then by kind, and then by cost. Leaks come first, because they end in an outage, and
-/// advice comes last.
+/// Sorts open findings first, then by kind, and then by cost. What is happening now comes first, then leaks, because they end in an
+/// outage. Advice comes last.
 pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
-    const BY_URGENCY: [FindingKind; 4] =
-        [FindingKind::Leak, FindingKind::Regression, FindingKind::Outlier, FindingKind::Advice];
+    const BY_URGENCY: [FindingKind; 6] = [
+        FindingKind::Restarts,
+        FindingKind::Incident,
+        FindingKind::Leak,
+        FindingKind::Regression,
+        FindingKind::Outlier,
+        FindingKind::Advice,
+    ];
     let rank = |it: &Finding| {
         let cents = (it.cost_per_year.unwrap_or_default() * 100.0) as i64;
         (it.state != FindingState::Open, BY_URGENCY.iter().position(|kind| *kind == it.kind), Reverse(cents))
@@ -64,8 +75,9 @@ impl FindingsService {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
         let mut document = self.load_retained(tenant).await?;
-        document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
+        document.retain_findings(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
+        document.fold_incidents();
         fold_advice(&mut document.findings);
         document.findings.iter_mut().for_each(|stored| stored.finding.set_yearly_cost(&prices));
         Ok(document)
@@ -81,6 +93,7 @@ impl FindingsService {
         let checked = self.describe_checks(tenant, &document);
         let matches = |finding: &Finding| {
             filter.state.is_none_or(|state| state == finding.state)
+                && (filter.has_incidents || !finding.kind.is_incident())
                 && filter.kind.is_none_or(|kind| kind == finding.kind)
                 && filter.service.is_none_or(|service| service == finding.service)
         };
@@ -90,6 +103,25 @@ impl FindingsService {
         let total = findings.len();
         findings.truncate(filter.limit);
         Ok(FindingList { findings, total, checked, price_note: prices.describe_assumed_prices(), prices })
+    }
+
+    /// Returns the marks of the tenant's services at present, or `None` if they have not been checked for incidents lately.
+    pub async fn list_current_marks(&self, tenant: &TenantId) -> Result<Option<FirstLeadList>, StatusError> {
+        let limits = self.deps.limits.for_tenant(tenant);
+        if !limits.findings_enabled {
+            return Ok(None);
+        }
+        let document = self.load_retained(tenant).await?;
+        let Some(check) = document.find_current_check(self.now_ms()) else { return Ok(None) };
+        let note = || {
+            let services = format_count_with_noun(check.failed, "service");
+            QueryResultCaveat::new("leads_left_out", format!("The last check for incidents failed for {services}."))
+        };
+        Ok(Some(FirstLeadList {
+            marks: document.list_marks().filter(|mark| is_watched(&limits, &mark.service)).collect(),
+            findings: Vec::new(),
+            notes: (check.failed > 0).then(note).into_iter().collect(),
+        }))
     }
 
     fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> FindingScanProgress {
@@ -115,8 +147,12 @@ impl FindingsService {
                 _ => None,
             })
         };
+        let enabled = self.deps.limits.for_tenant(tenant).findings_enabled;
+        let incident_check = document.find_current_check(self.now_ms()).filter(|_| enabled);
         let mut checked = FindingScanProgress {
-            enabled: self.deps.limits.for_tenant(tenant).findings_enabled,
+            enabled,
+            services_for_incidents: incident_check.map_or(0, |check| check.services),
+            services_for_incidents_failed: incident_check.map_or(0, |check| check.failed),
             until_ms: document.census.map(|census| census.until_ms),
             services: census.services,
             services_with_versions: census.with_versions,
@@ -201,7 +237,7 @@ impl FindingsService {
             Some(inventory) if version.is_some_and(|version| inventory.rollouts.iter().any(|it| it.0 == version)) => {
                 release(
                     ReleaseVerdict::Pending,
-                    "The watch has not checked this version yet. If it no longer runs, request a refresh.",
+                    "This version has not been checked yet. If it no longer runs, request a refresh.",
                 )
             }
             Some(_) => release(ReleaseVerdict::Pending, "No profile has this version yet."),

@@ -5,11 +5,11 @@ use std::time::Duration;
 use flamelake_config::Secret;
 
 flamelake_config::section! {
-    /// Findings: regressions, leaks and outliers that queriers find by themselves.
+    /// Findings: incidents, regressions, leaks and outliers that queriers find by themselves.
     pub struct FindingsConfig {
-        /// How often queriers check new releases for regressions, and send open alerts again.
+        /// How often queriers check new releases for regressions, and send open alerts again. Incidents are checked every minute.
         "findings.interval" => pub interval: Duration = Duration::from_secs(300),
-        /// URL to which the findings of all tenants are posted, except advice. Separate the replicas of an Alertmanager with spaces. Empty:
+        /// URL to which the findings of all tenants are posted, except advice. Incidents need `findings.notify-incidents`. Separate the replicas of an Alertmanager with spaces. Empty:
         /// no webhook.
         "findings.webhook-url" => pub webhook_url: Secret = Secret::default(),
         /// Body of the webhook: `slack` or `alertmanager`. Empty: `alertmanager` if the URL ends with `/api/v2/alerts`, and otherwise

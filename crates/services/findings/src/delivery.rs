@@ -2,17 +2,27 @@
 //! Alertmanager receives all open findings every time, because it forgets its alerts when it restarts. It is also notified when a finding
 //! is resolved.
 
-use flamelake_analysis::finding::{Finding, FindingState};
+use flamelake_analysis::amount::format_count_with_noun;
+use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
+use flamelake_analysis::overview::lead::LeadKind;
 use flamelake_model::{StatusError, TenantId};
 use tracing::warn;
 
 use crate::document::{FindingsDocument, StoredFinding};
 use crate::reader::is_watched;
 use crate::service::FindingsService;
+use crate::waves::{Member, Part, Waves};
 use crate::webhook::{DeliveryFailure, Destination, WebhookFormat};
 
 /// One message to a chat has at most this many findings. The others follow after the next periodic check.
 const CHAT_FINDINGS_MAX: usize = 20;
+
+/// Which findings are posted. Each check posts its own.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Topic<'a> {
+    Incidents(&'a Waves),
+    Others,
+}
 
 impl FindingsService {
     fn find_destination(&self, tenant: &TenantId) -> Option<Destination> {
@@ -26,8 +36,9 @@ impl FindingsService {
 
     /// Whether the tenant has findings that must be posted to its webhook.
     pub(crate) fn has_pending_notifications(&self, tenant: &TenantId, document: &FindingsDocument) -> bool {
-        self.find_destination(tenant)
-            .is_some_and(|destination| !self.list_notifications(tenant, document, destination.format).is_empty())
+        self.find_destination(tenant).is_some_and(|destination| {
+            !self.list_notifications(tenant, document, destination.format, Topic::Others).is_empty()
+        })
     }
 
     fn list_notifications(
@@ -35,18 +46,81 @@ impl FindingsService {
         tenant: &TenantId,
         document: &FindingsDocument,
         format: WebhookFormat,
+        topic: Topic<'_>,
+    ) -> Vec<Finding> {
+        let mut post = match topic {
+            Topic::Incidents(waves) => self.list_incident_notifications(tenant, document, format, waves),
+            Topic::Others => self.list_other_notifications(tenant, document, format),
+        };
+        post.truncate(if format == WebhookFormat::Slack { CHAT_FINDINGS_MAX } else { usize::MAX });
+        let prices = self.prices(tenant);
+        post.iter_mut().for_each(|finding| finding.set_yearly_cost(&prices));
+        post
+    }
+
+    /// Lists the incidents that the tenant wants to hear of, and that go on or may only be flapping.
+    fn list_wanted_incidents<'a>(&self, tenant: &TenantId, document: &'a FindingsDocument) -> Vec<&'a StoredFinding> {
+        let limits = self.deps.limits.for_tenant(tenant);
+        let now_ms = self.now_ms();
+        let recent = document.incidents.iter().filter(|it| limits.findings_notify_incidents && it.is_recent(now_ms));
+        recent.filter(|it| is_watched(&limits, &it.finding.service) && !document.is_dismissed(it)).collect()
+    }
+
+    pub(crate) fn list_wave_members(&self, tenant: &TenantId, document: &FindingsDocument) -> Vec<Member> {
+        let to_member = |stored: &StoredFinding| Member {
+            id: stored.finding.id.clone(),
+            since_ms: stored.finding.since_ms,
+            is_silence: stored.mark == LeadKind::Silence.name(),
+            is_told: stored.is_notified && stored.finding.since_ms <= stored.finding.found_ms,
+            is_news: is_news(document, stored),
+        };
+        self.list_wanted_incidents(tenant, document).into_iter().map(to_member).collect()
+    }
+
+    fn list_incident_notifications(
+        &self,
+        tenant: &TenantId,
+        document: &FindingsDocument,
+        format: WebhookFormat,
+        waves: &Waves,
+    ) -> Vec<Finding> {
+        let is_alert = format == WebhookFormat::Alertmanager;
+        let mut post = Vec::new();
+        for stored in self.list_wanted_incidents(tenant, document) {
+            let part = waves.find_part(tenant, &stored.finding.id);
+            let has_returned = is_alert && stored.is_notified && stored.finding.resolved_ms.is_none();
+            let begins = (is_news(document, stored) || has_returned) && part != Some(Part::Follower);
+            if begins || is_alert && stored.alerted.is_some() {
+                post.push(to_open_notification(stored, part));
+            }
+        }
+        for StoredFinding { finding, alerted, .. } in document.incidents.iter().filter(|_| is_alert) {
+            if let Some(labels) = alerted.clone().filter(|_| post.iter().all(|open| open.id != finding.id)) {
+                post.push(Finding { state: FindingState::Resolved, labels, ..finding.clone() });
+            }
+        }
+        post
+    }
+
+    fn list_other_notifications(
+        &self,
+        tenant: &TenantId,
+        document: &FindingsDocument,
+        format: WebhookFormat,
     ) -> Vec<Finding> {
         let limits = self.deps.limits.for_tenant(tenant);
-        let prices = self.prices(tenant);
         let now_ms = self.now_ms();
         let retained_from_ms = self.retained_from_ms(tenant);
         let mut post = Vec::new();
         for stored @ StoredFinding { finding, alerted, .. } in &document.findings {
             let is_shown = stored.age_ms() >= retained_from_ms && is_watched(&limits, &finding.service);
             let is_open = is_shown && finding.state == FindingState::Open;
-            if is_open
-                && (stored.needs_notification(now_ms) || stored.is_notified && format == WebhookFormat::Alertmanager)
-            {
+            // One cause gives one message. An Alertmanager gets the finding when the alert of its incident has ended.
+            let is_told_as_incident =
+                |it: &StoredFinding| it.is_notified && (format == WebhookFormat::Slack || it.alerted.is_some());
+            let is_news =
+                stored.needs_notification(now_ms) && !document.list_explained(finding).any(is_told_as_incident);
+            if is_open && (is_news || stored.is_notified && format == WebhookFormat::Alertmanager) {
                 post.push(finding.clone());
             }
             // Alertmanager identifies an alert by its labels. If a finding's labels change, for example because a regression reaches
@@ -58,8 +132,6 @@ impl FindingsService {
                 post.push(Finding { state: FindingState::Resolved, labels, ..finding.clone() });
             }
         }
-        post.truncate(if format == WebhookFormat::Slack { CHAT_FINDINGS_MAX } else { usize::MAX });
-        post.iter_mut().for_each(|finding| finding.set_yearly_cost(&prices));
         post
     }
 
@@ -69,14 +141,15 @@ impl FindingsService {
         &self,
         tenant: &TenantId,
         mut document: FindingsDocument,
+        topic: Topic<'_>,
     ) -> Result<FindingsDocument, StatusError> {
         let Some(destination) = self.find_destination(tenant) else { return Ok(document) };
         let format = destination.format;
-        let mut post = self.list_notifications(tenant, &document, destination.format);
+        let mut post = self.list_notifications(tenant, &document, format, topic);
         // Findings are marked as sent before they are posted. So a crash can lose a chat message, but never repeat one.
         if format == WebhookFormat::Slack && !post.is_empty() {
             let claim = |document: &mut FindingsDocument| {
-                let post = self.list_notifications(tenant, document, format);
+                let post = self.list_notifications(tenant, document, format, topic);
                 mark(document, &post, |stored, _| stored.is_notified = true);
                 Ok(post)
             };
@@ -100,12 +173,37 @@ impl FindingsService {
             },
             _ => return Ok(document),
         };
+        // An alert that is only repeated changes nothing, which saves the requests.
+        let mut noted = document.clone();
+        mark(&mut noted, &post, note);
+        if noted == document {
+            return Ok(document);
+        }
         let change = |document: &mut FindingsDocument| {
             mark(document, &post, note);
             Ok(())
         };
         Ok(self.store.change(tenant, change).await?.0)
     }
+}
+
+/// Whether an incident goes on, and has not been told. That pods die is news even if their leak has been told.
+fn is_news(document: &FindingsDocument, incident: &StoredFinding) -> bool {
+    let explanation = document.find_explanation(incident).filter(|_| incident.finding.kind != FindingKind::Restarts);
+    !incident.is_notified && incident.finding.resolved_ms.is_none() && explanation.is_none_or(|it| !it.is_notified)
+}
+
+fn to_open_notification(stored: &StoredFinding, part: Option<Part>) -> Finding {
+    let mut finding = Finding { state: FindingState::Open, ..stored.finding.clone() };
+    if let Some(Part::Leader(others)) = part {
+        finding.title = format!("{} and {}", finding.title, format_count_with_noun(others, "other service"));
+        // The wave is not the matter of one team.
+        finding.labels.clear();
+    }
+    // Alertmanager would take other labels for another alert, so they stay as they were at first, including the kind.
+    finding.labels.insert("kind".to_owned(), finding.kind.name().to_owned());
+    finding.labels = stored.alerted.clone().unwrap_or(finding.labels);
+    finding
 }
 
 /// Applies `change` to each stored finding that occurs in `post`. If a finding occurs several times, its first entry

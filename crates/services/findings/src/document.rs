@@ -8,6 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
+use flamelake_analysis::overview::FirstLead;
 use flamelake_analysis::watch::{
     LeakDetectionSensitivity, REGRESSION_LOOKBACK_MS, RELEASE_OBSERVATION_MIN_MS, RegressionOnset,
 };
@@ -18,14 +19,16 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::metrics::OpenCounts;
 
-/// The maximum number of findings, releases and delete request ids that are stored per tenant. Above a limit, the oldest entries are
+/// The maximum number of findings, incidents, releases and delete request ids that are stored per tenant. Above a limit, the oldest entries are
 /// dropped. Resolved findings are dropped before unresolved ones.
 const FINDINGS_MAX: usize = 2000;
+const INCIDENTS_MAX: usize = 2000;
 const RELEASES_MAX: usize = 2000;
 const ERASED_MAX: usize = 256;
 /// An open finding that no check has confirmed for this long is resolved, because its service or process has gone.
 const UNSEEN_MS: i64 = 2 * DAY_MS;
-const OUTLIER_UNSEEN_MS: i64 = 3 * HOUR_MS;
+/// The same for an outlier or an incident, which are checked far more often.
+const FLEETING_UNSEEN_MS: i64 = 3 * HOUR_MS;
 
 /// What is stored for one tenant: its findings, its releases, and how far the periodic checks have got.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -39,10 +42,29 @@ pub(crate) struct FindingsDocument {
     /// [`service_key`].
     pub(crate) leak_coverage: BTreeMap<String, LeakDetectionSensitivity>,
     pub(crate) findings: Vec<StoredFinding>,
+    /// The findings of the check that runs every minute. They stand apart, because release 0.6.0 cannot read their kinds. It ignores this
+    /// field, and drops it when it writes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) incidents: Vec<StoredFinding>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) incident_check: Option<IncidentCheck>,
     pub(crate) releases: Vec<StoredRelease>,
     /// The ids of the most recent requests to delete profiles that have been applied to this document. Applying a request drops the
     /// findings and releases that may be derived from its profiles.
     pub(crate) erased: Vec<String>,
+}
+
+/// The last stored check for incidents.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct IncidentCheck {
+    /// The end of the minutes that were judged.
+    pub(crate) until_ms: i64,
+    pub(crate) services: usize,
+    /// The number of services that could not be judged.
+    pub(crate) failed: usize,
+    /// The harmless reasons for a higher cost, such as more traffic.
+    pub(crate) notes: Vec<FirstLead>,
 }
 
 /// How many services the last full check of a tenant saw: in total, with version labels, and with profiles that can show leaks.
@@ -67,6 +89,9 @@ pub(crate) struct StoredFinding {
     pub(crate) alerted: Option<BTreeMap<String, String>>,
     /// How the regression began. It is unused for other kinds of findings.
     pub(crate) onset: RegressionOnset,
+    /// For an incident, the kind of its mark, such as `silence`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) mark: String,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -155,7 +180,7 @@ impl StoredFinding {
         *self = new;
     }
 
-    fn resolve(&mut self, at_ms: i64) {
+    pub(crate) fn resolve(&mut self, at_ms: i64) {
         self.finding.resolved_ms.get_or_insert(at_ms);
         if self.finding.state == FindingState::Open {
             self.finding.state = FindingState::Resolved;
@@ -165,11 +190,39 @@ impl StoredFinding {
 
 impl FindingsDocument {
     pub(crate) fn find(&self, id: &str) -> Option<&StoredFinding> {
-        self.findings.iter().find(|stored| stored.finding.id == id)
+        self.list_all().find(|stored| stored.finding.id == id)
     }
 
     pub(crate) fn find_mut(&mut self, id: &str) -> Option<&mut StoredFinding> {
-        self.findings.iter_mut().find(|stored| stored.finding.id == id)
+        self.findings.iter_mut().chain(&mut self.incidents).find(|stored| stored.finding.id == id)
+    }
+
+    fn list_all(&self) -> impl Iterator<Item = &StoredFinding> {
+        self.findings.iter().chain(&self.incidents)
+    }
+
+    /// Keeps the findings and incidents that `keep` accepts.
+    pub(crate) fn retain_findings(&mut self, keep: impl Fn(&StoredFinding) -> bool) {
+        self.findings.retain(&keep);
+        self.incidents.retain(&keep);
+    }
+
+    /// Returns the regression, leak or outlier that is listed in the place of an incident.
+    pub(crate) fn find_explanation(&self, incident: &StoredFinding) -> Option<&StoredFinding> {
+        self.findings.iter().find(|stored| stored.finding.explains(&incident.finding))
+    }
+
+    /// Lists the incidents in whose place a finding is listed.
+    pub(crate) fn list_explained<'a>(&'a self, finding: &'a Finding) -> impl Iterator<Item = &'a StoredFinding> {
+        self.incidents.iter().filter(|stored| finding.explains(&stored.finding))
+    }
+
+    /// A user who has dismissed an incident does not want to see it again under another name.
+    fn add_finding(&mut self, mut new: StoredFinding) {
+        if self.list_explained(&new.finding).any(|stored| stored.finding.state == FindingState::Dismissed) {
+            new.finding.state = FindingState::Dismissed;
+        }
+        self.findings.push(new);
     }
 
     pub(crate) fn find_release(&self, service: &str, version: &str) -> Option<&StoredRelease> {
@@ -180,7 +233,7 @@ impl FindingsDocument {
         match change {
             DocumentChange::Found(new) => match self.find_mut(&new.finding.id) {
                 Some(old) => old.renew(*new),
-                None => self.findings.push(*new),
+                None => self.add_finding(*new),
             },
             DocumentChange::Gone(id, at_ms) => self.find_mut(&id).into_iter().for_each(|stored| stored.resolve(at_ms)),
             DocumentChange::Judged(new) => self.apply_release(*new),
@@ -218,9 +271,10 @@ impl FindingsDocument {
 
     /// Resolves the findings that no check has confirmed for a long time.
     pub(crate) fn resolve_unseen(&mut self, now_ms: i64) {
-        for stored in &mut self.findings {
+        for stored in self.findings.iter_mut().chain(&mut self.incidents) {
             let Finding { kind, seen_ms, found_ms, .. } = stored.finding;
-            let unseen_max_ms = if kind == FindingKind::Outlier { OUTLIER_UNSEEN_MS } else { UNSEEN_MS };
+            let unseen_max_ms =
+                if kind == FindingKind::Outlier || kind.is_incident() { FLEETING_UNSEEN_MS } else { UNSEEN_MS };
             if seen_ms.max(found_ms) + unseen_max_ms < now_ms {
                 stored.resolve(seen_ms);
             }
@@ -229,14 +283,18 @@ impl FindingsDocument {
 
     /// Drops the findings and releases whose timestamp `is_dropped` accepts.
     pub(crate) fn drop_by_time(&mut self, is_dropped: impl Fn(i64) -> bool) {
-        self.findings.retain(|stored| !is_dropped(stored.age_ms()));
+        self.retain_findings(|stored| !is_dropped(stored.age_ms()));
+        self.incident_check.take_if(|check| is_dropped(check.until_ms));
         self.releases.retain(|stored| !is_dropped(stored.release.since_ms));
     }
 
     /// Sorts the findings and releases, and drops those above the maximum number of entries.
     pub(crate) fn trim(&mut self) {
-        self.findings
-            .sort_by_key(|stored| (stored.finding.state == FindingState::Resolved, Reverse(stored.finding.seen_ms)));
+        let rank = |it: &StoredFinding| (it.finding.state == FindingState::Resolved, Reverse(it.finding.seen_ms));
+        self.findings.sort_by_key(rank);
+        // Incidents come and go, so dismissed ones that have ended must make room too.
+        self.incidents.sort_by_key(|it| (it.finding.resolved_ms.is_some(), Reverse(it.finding.seen_ms)));
+        self.incidents.truncate(INCIDENTS_MAX);
         self.releases.sort_by_key(|stored| Reverse(stored.release.since_ms));
         self.findings.truncate(FINDINGS_MAX);
         self.releases.truncate(RELEASES_MAX);
@@ -251,7 +309,8 @@ impl FindingsDocument {
     /// Lists the timestamp of each finding and release from which its retention period is counted.
     pub(crate) fn list_times(&self) -> impl Iterator<Item = i64> {
         let releases = self.releases.iter().map(|stored| stored.release.since_ms);
-        self.findings.iter().map(StoredFinding::age_ms).chain(releases)
+        let notes = self.incident_check.iter().filter(|check| !check.notes.is_empty()).map(|check| check.until_ms);
+        self.list_all().map(StoredFinding::age_ms).chain(releases).chain(notes)
     }
 
     /// Drops every finding and release that may be derived from deleted profiles. These entries do not record all labels of their profiles,
@@ -267,8 +326,11 @@ impl FindingsDocument {
                 && range.start().0 <= until_ms
                 && from_ms - REGRESSION_LOOKBACK_MS - RELEASE_OBSERVATION_MIN_MS <= range.end().0
         };
-        self.findings
-            .retain(|stored| !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms));
+        self.retain_findings(|stored| {
+            !is_hit(&stored.finding.service, stored.finding.since_ms, stored.finding.seen_ms)
+        });
+        // Its notes can name functions and pods. Without it, the start page judges the services itself until the next check.
+        self.incident_check = None;
         self.releases.retain(|StoredRelease { release, .. }| {
             let judged_ms = release.evidence.as_ref().map_or(0, |evidence| evidence.candidate.until_ms);
             let id = finding_id(FindingKind::Regression, &release.service, &release.version);
@@ -285,10 +347,12 @@ impl FindingsDocument {
         self.erased.drain(..self.erased.len().saturating_sub(ERASED_MAX));
     }
 
-    pub(crate) fn count_open(&self, is_watched: impl Fn(&str) -> bool) -> OpenCounts {
-        let open =
-            || self.findings.iter().map(|stored| &stored.finding).filter(|finding| finding.state == FindingState::Open);
-        FindingKind::ALL
-            .map(|kind| open().filter(|finding| finding.kind == kind && is_watched(&finding.service)).count())
+    /// Counts the open findings that `is_counted` accepts. An incident that another finding explains does not count.
+    pub(crate) fn count_open(&self, is_counted: impl Fn(&Finding) -> bool) -> OpenCounts {
+        let open = self.list_all().filter(|stored| stored.finding.state == FindingState::Open);
+        let listed =
+            open.filter(|stored| !stored.finding.kind.is_incident() || self.find_explanation(stored).is_none());
+        let counted = Vec::from_iter(listed.map(|stored| &stored.finding).filter(|finding| is_counted(finding)));
+        FindingKind::ALL.map(|kind| counted.iter().filter(|finding| finding.kind == kind).count())
     }
 }

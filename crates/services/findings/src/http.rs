@@ -8,8 +8,9 @@ use flamelake_analysis::moment::parse_time_to_unix_ms;
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{HttpError, RequestTenants, TenancyMode};
+use flamelake_wire::old_commands::knows_incidents;
 use flamelake_wire::parameters::{FindingsApiParameters, parameters_from_pairs};
-use http::HeaderMap;
+use http::{HeaderMap, HeaderValue};
 
 use crate::answers::FindingFilter;
 use crate::joined::ListedTenants;
@@ -36,13 +37,15 @@ impl FindingsService {
 struct Request {
     tenants: RequestTenants,
     params: FindingsApiParameters,
+    knows_incidents: bool,
 }
 
 impl Request {
     fn new(tenancy: TenancyMode, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
         let pairs = url::form_urlencoded::parse(query.as_deref().unwrap_or_default().as_bytes()).into_owned();
         let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
-        Ok(Self { tenants: tenancy.tenants(headers)?, params: parameters_from_pairs(&pairs) })
+        let knows_incidents = knows_incidents(|name| headers.get(name).map(HeaderValue::as_bytes));
+        Ok(Self { tenants: tenancy.tenants(headers)?, params: parameters_from_pairs(&pairs), knows_incidents })
     }
 
     fn tenant(&self) -> Result<&TenantId, StatusError> {
@@ -75,7 +78,7 @@ impl Request {
         let kind = |text: &str| {
             let invalid = || {
                 StatusError::invalid_argument(format!(
-                    "the parameter kind must be regression, leak, outlier or advice, not {text:?}"
+                    "the parameter kind must be incident, restarts, regression, leak, outlier or advice, not {text:?}"
                 ))
             };
             FindingKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(text)).ok_or_else(invalid)
@@ -85,6 +88,7 @@ impl Request {
             kind: given(&self.params.kind).map(kind).transpose()?,
             service: given(&self.params.service),
             limit: self.limit()?,
+            has_incidents: self.knows_incidents,
         })
     }
 

@@ -7,12 +7,9 @@ mod leaks;
 mod outliers;
 mod advice;
 
-use std::collections::BTreeMap;
-
-use flamelake_analysis::finding::{Finding, FindingKind, SelectorWithTimeRange};
+use flamelake_analysis::finding::{Finding, FindingKind, SelectorWithTimeRange, keep_routing_labels};
 use flamelake_analysis::watch::{MeasuredResource, ProfileSelection, TimeSpan};
-use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::{HOUR_MS, Labels, StatusError};
+use flamelake_model::{HOUR_MS, StatusError};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::document::{DocumentChange, FindingsDocument, StoredFinding, finding_id};
@@ -96,8 +93,9 @@ impl Inspection<'_> {
             service: self.service.to_owned(),
             title: self.service.to_owned(),
             profile_type: profiled.profile_type.to_string(),
-            labels: route_by(&profiled.fleet.labels_common_to_all_processes()),
+            labels: keep_routing_labels(&profiled.fleet.labels_common_to_all_processes()),
             found_ms: self.reader.now_ms,
+            is_onset_known: true,
             ..Finding::default()
         }
     }
@@ -110,13 +108,6 @@ impl Inspection<'_> {
         changes.extend(gone.map(|old| DocumentChange::Gone(old.id.clone(), until_ms)));
         changes.extend(findings.into_iter().map(to_change));
     }
-}
-
-/// Returns the labels by which teams route alerts.
-fn route_by(labels: &Labels) -> BTreeMap<String, String> {
-    let names =
-        WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS).chain(["team", "owner"]);
-    names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 
 fn to_change(finding: Finding) -> DocumentChange {

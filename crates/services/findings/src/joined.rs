@@ -5,6 +5,7 @@ use flamelake_model::{StatusError, TenantId};
 use futures::future::try_join_all;
 
 use crate::answers::{FindingFilter, sort_by_urgency};
+use crate::newcomers::NEW_SERVICES_MAX;
 use crate::service::FindingsService;
 
 /// The number of findings and of releases in the overview of a service.
@@ -28,7 +29,20 @@ impl FindingsService {
         tenants: ListedTenants<'_>,
         filter: FindingFilter<'_>,
     ) -> Result<FindingList, StatusError> {
-        self.advise_new_services(tenants.names, filter.service).await;
+        let stored = self.list_stored_findings(tenants, filter).await?;
+        // In a large fleet, even the search for new services would cost far more than the list.
+        let is_few = filter.service.is_some() || stored.checked.services_for_incidents <= NEW_SERVICES_MAX;
+        if is_few && self.advise_new_services(tenants.names, filter.service).await {
+            return self.list_stored_findings(tenants, filter).await;
+        }
+        Ok(stored)
+    }
+
+    async fn list_stored_findings(
+        &self,
+        tenants: ListedTenants<'_>,
+        filter: FindingFilter<'_>,
+    ) -> Result<FindingList, StatusError> {
         let mut lists = Vec::new();
         for some in tenants.names.chunks(TENANTS_AT_ONCE) {
             let reads = Vec::from_iter(some.iter().map(|tenant| self.list_findings(tenant, filter)));
@@ -63,6 +77,7 @@ impl FindingsService {
             kind: None,
             service: Some(service),
             limit: OVERVIEW_FINDINGS,
+            has_incidents: true,
         };
         let tenants = ListedTenants { names: tenants, are_shown: tenants.len() > 1 };
         let open_findings = self.list_findings_of_all(tenants, filter).await?.findings;
@@ -84,6 +99,8 @@ fn join_findings(tenants: ListedTenants<'_>, mut lists: Vec<FindingList>, limit:
         all.checked = FindingScanProgress {
             enabled: all.checked.enabled || checked.enabled,
             until_ms: all.checked.until_ms.into_iter().chain(checked.until_ms).min(),
+            services_for_incidents: sum(|it| it.services_for_incidents),
+            services_for_incidents_failed: sum(|it| it.services_for_incidents_failed),
             services: sum(|it| it.services),
             services_with_versions: sum(|it| it.services_with_versions),
             services_with_memory: sum(|it| it.services_with_memory),

@@ -13,6 +13,10 @@ flamelake_runtime::metrics! {
             &["tenant", "kind"];
         checks: IntCounterVec = "flamelake_findings_checks_total", "Checks of one service for findings, by outcome: ok, failed.",
             &["outcome"];
+        incident_checks: IntCounterVec = "flamelake_findings_incident_checks_total",
+            "Checks of one service for incidents, by outcome: ok, failed.", &["outcome"];
+        incidents_checked: IntGauge = "flamelake_findings_incidents_checked_timestamp_seconds",
+            "End of the last minute that this querier has checked for incidents, as a Unix time. 0 before the first check.";
         notifications: IntCounterVec = "flamelake_findings_notifications_total",
             "Findings posted to the webhook, by outcome: sent, failed, unknown.", &["outcome"];
     }
@@ -21,6 +25,7 @@ flamelake_runtime::metrics! {
 impl Metrics {
     pub(crate) fn started_at_zero(self) -> Self {
         init_counters_to_zero(&self.checks, &["ok", "failed"]);
+        init_counters_to_zero(&self.incident_checks, &["ok", "failed"]);
         init_counters_to_zero(&self.notifications, &["sent", "failed", "unknown"]);
         self
     }

@@ -15,15 +15,15 @@ use crate::service::FindingsService;
 /// The maximum numbers of tenants and of new services that one request checks, and the maximum time that it spends on them. The periodic
 /// check handles the rest.
 const TENANTS_MAX: usize = 20;
-const SERVICES_MAX: usize = 20;
+pub(crate) const NEW_SERVICES_MAX: usize = 20;
 const TIME_MAX: Duration = Duration::from_secs(2);
 
 impl FindingsService {
     /// Checks services that are new to a tenant for known patterns of wasteful code, within a time limit. Errors are only logged, so that
-    /// the caller can still list the stored findings.
-    pub(crate) async fn advise_new_services(&self, tenants: &[TenantId], only: Option<&str>) {
+    /// the caller can still list the stored findings. Returns whether any service was checked.
+    pub(crate) async fn advise_new_services(&self, tenants: &[TenantId], only: Option<&str>) -> bool {
+        let mut services_left = NEW_SERVICES_MAX;
         let advise_all = async {
-            let mut services_left = SERVICES_MAX;
             for tenant in tenants.iter().take(TENANTS_MAX) {
                 if let Err(error) = Box::pin(self.advise(tenant, only, &mut services_left)).await {
                     debug!(%tenant, %error, "cannot check new services for known waste");
@@ -34,6 +34,7 @@ impl FindingsService {
             () = advise_all => {}
             () = self.deps.clock.sleep(TIME_MAX) => {}
         }
+        services_left < NEW_SERVICES_MAX
     }
 
     async fn advise(

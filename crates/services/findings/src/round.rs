@@ -10,6 +10,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, ErrorCode, HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use tracing::warn;
 
+use crate::delivery::Topic;
 use crate::document::{DocumentChange, FindingsDocument, ServiceCounts, service_key};
 use crate::inspection::{Inspection, InspectionTrigger};
 use crate::reader::{ProfileReader, ServiceInventory, is_watched, oldest_ms, select_service};
@@ -62,7 +63,7 @@ impl FindingsService {
             document.resolve_unseen(until_ms);
         };
         let document = self.commit(tenant, &known, &changes, finish).await?;
-        self.post_findings(tenant, document).await
+        self.post_findings(tenant, document, Topic::Others).await
     }
 
     /// Checks a time span immediately, for one service or for all. Partial results are stored even if an error is
@@ -103,7 +104,7 @@ impl FindingsService {
             }
         };
         let document = self.commit(tenant, &known, &changes, finish).await?;
-        self.post_findings(tenant, document).await?;
+        self.post_findings(tenant, document, Topic::Others).await?;
         failure.map_or(Ok(()), Err)
     }
 

@@ -5,13 +5,17 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use async_trait::async_trait;
+use flamelake_analysis::finding::Finding;
 use flamelake_analysis::money::Prices;
+use flamelake_analysis::overview::trouble::{FindServiceFn, TenantTrouble};
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::LimitsSource;
-use flamelake_model::TenantId;
+use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
+use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::Registry;
 
@@ -28,11 +32,28 @@ use crate::webhook::Webhook;
 /// the work, but no chat message is sent twice.
 pub type ShouldCheckTenantFn = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
 
+/// A callback that returns some tenants.
+pub type ListTenantsFn = Arc<dyn Fn() -> BoxFuture<'static, BTreeSet<TenantId>> + Send + Sync>;
+
+/// Runs the detector of incidents, which the overviews use too.
+#[async_trait]
+pub trait IncidentFinder: Send + Sync {
+    /// Judges the last whole minute of each service of a tenant.
+    async fn search(&self, tenant: &TenantId, find: FindServiceFn<'_>) -> Result<TenantTrouble, StatusError>;
+
+    /// Frees what is cached of the tenants that `keep` refuses.
+    fn retain_tenants(&self, keep: &dyn Fn(&TenantId) -> bool);
+}
+
 /// The dependencies of [`FindingsService`].
 #[derive(Clone)]
 pub struct FindingsServiceDeps {
     /// Runs the profile queries that the checks for findings need.
     pub querier: Arc<dyn ProfileQueryRunner>,
+    /// Finds the incidents.
+    pub incidents: Arc<dyn IncidentFinder>,
+    /// Lists the tenants whose newest profiles are not in blocks yet. A new tenant has no folder in the bucket before that.
+    pub list_unflushed_tenants: ListTenantsFn,
     /// The bucket that stores findings and releases.
     pub bucket: Bucket,
     /// Provides each tenant's settings for findings: whether they are enabled, the version labels, the prices and the retention.
@@ -69,7 +90,8 @@ pub struct FindingsService {
 }
 
 impl FindingsService {
-    /// Creates the service. No periodic checks run until you call [`run`](Self::run).
+    /// Creates the service. No periodic checks run until you call [`run`](Self::run) and
+    /// [`run_incident_job`](Self::run_incident_job).
     pub fn new(config: &FindingsConfig, deps: FindingsServiceDeps) -> Result<Self, FindingsConfigError> {
         Ok(Self {
             interval: config.interval,
@@ -92,6 +114,15 @@ impl FindingsService {
         self.deps.clock.unix_nanos() / 1_000_000
     }
 
+    /// Lists the tenants that may have findings enabled.
+    pub(crate) async fn list_tenants_to_check(&self) -> Result<Vec<TenantId>, StatusError> {
+        let limits = &self.deps.limits;
+        match limits.limits_of_unlisted_tenants().iter().any(|shared| shared.findings_enabled) {
+            true => self.store.list_tenants().await,
+            false => Ok(limits.tenants_with_overrides()),
+        }
+    }
+
     pub(crate) fn reader(&self, tenant: &TenantId, urgency: QueryPriority) -> ProfileReader {
         let querier = Arc::clone(&self.deps.querier);
         let limits = self.deps.limits.for_tenant(tenant);
@@ -111,6 +142,9 @@ impl FindingsService {
         let limits = self.deps.limits.for_tenant(tenant);
         let is_owner = (self.deps.owns)(tenant);
         let document = self.without_expired(tenant, document.clone());
-        self.metrics.set_open(tenant, document.count_open(|service| is_owner && is_watched(&limits, service)));
+        // Users alert on this gauge, so it has the incidents only if the tenant has asked for them.
+        let is_wanted = |it: &Finding| limits.findings_notify_incidents || !it.kind.is_incident();
+        self.metrics
+            .set_open(tenant, document.count_open(|it| is_owner && is_watched(&limits, &it.service) && is_wanted(it)));
     }
 }

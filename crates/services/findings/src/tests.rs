@@ -1,5 +1,8 @@
 //! Tests the bookkeeping with two processes on one bucket. `integration-tests/tests/it/causes/findings.rs` tests the watch with real profiles.
 
+mod incidents;
+
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -9,6 +12,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
+use flamelake_analysis::overview::trouble::{FindServiceFn, TenantTrouble};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
     ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery, ProfileTotalsReader,
@@ -29,7 +33,7 @@ use serde_json::Value;
 
 use crate::document::{DocumentChange, FindingsDocument, StoredFinding, StoredRelease, finding_id};
 use crate::watch::WatchState;
-use crate::{FindingsConfig, FindingsService, FindingsServiceDeps};
+use crate::{FindingsConfig, FindingsService, FindingsServiceDeps, IncidentFinder};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -73,7 +77,25 @@ impl ProfileQueryRunner for EmptyQuerier {
     }
 }
 
+/// A detector that finds what a test has prepared, and counts its searches.
+#[derive(Default)]
+struct ScriptedFinder {
+    troubles: Mutex<BTreeMap<TenantId, TenantTrouble>>,
+    searches: AtomicUsize,
+}
+
+#[async_trait]
+impl IncidentFinder for ScriptedFinder {
+    async fn search(&self, tenant: &TenantId, _: FindServiceFn<'_>) -> Result<TenantTrouble, StatusError> {
+        self.searches.fetch_add(1, Ordering::Relaxed);
+        Ok(self.troubles.lock().get(tenant).cloned().unwrap_or_default())
+    }
+
+    fn retain_tenants(&self, _: &dyn Fn(&TenantId) -> bool) {}
+}
+
 struct World {
+    finder: Arc<ScriptedFinder>,
     bucket: Bucket,
     clock: FakeClock,
     querier: Arc<EmptyQuerier>,
@@ -84,7 +106,7 @@ impl World {
     fn new() -> Self {
         let clock = FakeClock::at_unix_nanos(NOW_MS * 1_000_000);
         let tenant = TenantId::parse("shop").unwrap();
-        Self { bucket: Bucket::in_memory(), clock, querier: Arc::default(), tenant }
+        Self { finder: Arc::default(), bucket: Bucket::in_memory(), clock, querier: Arc::default(), tenant }
     }
 
     fn start(&self, webhook_url: &str, is_owner: bool) -> FindingsService {
@@ -94,7 +116,12 @@ impl World {
     fn start_with_limits(&self, webhook_url: &str, is_owner: bool, limits: Limits) -> FindingsService {
         let clock = self.clock.to_shared_clock();
         let catalog = CatalogStore::new(self.bucket.clone(), clock, CatalogConfig::default(), &Registry::new());
+        let finder = Arc::clone(&self.finder);
         let deps = FindingsServiceDeps {
+            incidents: Arc::clone(&finder) as Arc<dyn IncidentFinder>,
+            list_unflushed_tenants: Arc::new(move || {
+                Box::pin(std::future::ready(finder.troubles.lock().keys().cloned().collect()))
+            }),
             querier: Arc::clone(&self.querier) as Arc<dyn ProfileQueryRunner>,
             bucket: self.bucket.clone(),
             limits: Arc::new(Arc::new(limits)),

@@ -19,7 +19,7 @@ use crate::round::{DELAY_MS, LATE_MS};
 use crate::service::FindingsService;
 
 /// A tenant that has sent no profiles for an hour is checked for new ones only this often.
-const SILENT_EVERY_MS: i64 = 15 * MINUTE_MS;
+pub(crate) const SILENT_EVERY_MS: i64 = 15 * MINUTE_MS;
 /// How often the stored findings of an idle tenant are read again, because a request to another querier may have changed them.
 const RELOAD_EVERY_MS: i64 = 24 * HOUR_MS;
 const RELOAD_OPEN_EVERY_MS: i64 = HOUR_MS;
@@ -85,11 +85,7 @@ impl FindingsService {
             agenda.marked = self.store.list_tenants_with_findings().await?.into_iter().collect();
             agenda.marked_ms = Some(now_ms);
         }
-        let mut tenants = if limits.limits_of_unlisted_tenants().iter().any(|shared| shared.findings_enabled) {
-            self.store.list_tenants().await?
-        } else {
-            limits.tenants_with_overrides()
-        };
+        let mut tenants = self.list_tenants_to_check().await?;
         tenants.extend(agenda.marked.iter().cloned());
         let owned: BTreeSet<TenantId> = tenants.into_iter().filter(|tenant| (self.deps.owns)(tenant)).collect();
         let lives = limits.lives();

@@ -151,7 +151,8 @@ impl Webhook {
         let escape = |line: String| line.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
         let line = |finding: &Finding| {
             let link = self.link_to(tenant, finding).map(|link| format!(" <{}|Evidence>", escape(link.into())));
-            format!("• {}{}", escape(to_line(finding)), link.unwrap_or_default())
+            let details = to_details(finding).map(|details| format!("\n   {}", escape(details))).unwrap_or_default();
+            format!("• {}{}{details}", escape(to_line(finding)), link.unwrap_or_default())
         };
         let heading = escape(format!("Flamelake found something in tenant {tenant}:"));
         let lines: Vec<String> = std::iter::once(heading).chain(findings.iter().map(line)).collect();
@@ -171,7 +172,7 @@ impl Webhook {
         let mut alert = json!({
             "labels": {
                 "alertname": "FlamelakeFinding",
-                "severity": "info",
+                "severity": if finding.kind.is_incident() { "warning" } else { "info" },
                 "tenant": tenant.to_string(),
                 "kind": finding.kind.name(),
                 "service": finding.service,
@@ -181,6 +182,9 @@ impl Webhook {
             "startsAt": format_time(finding.found_ms.min(now_ms)),
             "endsAt": format_time(if finding.state == FindingState::Open { now_ms + self.alert_ms } else { now_ms }),
         });
+        if let Some(details) = to_details(finding) {
+            alert["annotations"]["description"] = details.into();
+        }
         for (name, value) in &finding.labels {
             alert["labels"][name.replace('.', "_")] = value.as_str().into();
         }
@@ -196,10 +200,22 @@ pub(crate) fn parse_url(key: &'static str, text: &str) -> Result<Option<Url>, Fi
     if url.is_none() && !text.trim().is_empty() { Err(FindingsConfigError::Url { key }) } else { Ok(url) }
 }
 
+/// Returns the row of a finding. One that an older release has stored has only a sentence.
 fn to_line(finding: &Finding) -> String {
-    let Finding { title, summary, cost_text, .. } = finding;
-    let line = format!("{title}: {summary}{}{cost_text}", if cost_text.is_empty() { "" } else { ", " });
-    line.chars().map(|char| if char.is_control() { ' ' } else { char }).take(LINE_CHARS_MAX).collect()
+    let Finding { title, summary, change, cost_text, since_ms, .. } = finding;
+    let since = DateTime::from_timestamp_millis(*since_ms).unwrap_or_default().format("%Y-%m-%d %H:%M UTC");
+    let line =
+        if change.is_empty() { format!("{title}: {summary}") } else { finding.write_row(title, &since.to_string()) };
+    to_plain_line(&format!("{line}{}{cost_text}", if cost_text.is_empty() { "" } else { ", " }))
+}
+
+/// Returns the sentences below the row.
+fn to_details(finding: &Finding) -> Option<String> {
+    (!finding.change.is_empty()).then(|| to_plain_line(&finding.summary))
+}
+
+fn to_plain_line(text: &str) -> String {
+    text.chars().map(|char| if char.is_control() { ' ' } else { char }).take(LINE_CHARS_MAX).collect()
 }
 
 fn format_time(unix_ms: i64) -> String {

@@ -38,5 +38,5 @@ mod metrics;
 #[cfg(test)]
 mod fixture;
 
-pub use overview::ServiceFindingsCallback;
+pub use overview::{IncidentSearch, StoredFindings};
 pub use service::{QueryApi, QueryApiDeps};

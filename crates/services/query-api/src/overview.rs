@@ -1,6 +1,7 @@
 //! Builds the overview of a service (docs/design/overview.md). The rules that judge a series are in `flamelake_analysis::incident`.
 
 mod source;
+mod records;
 mod history;
 mod detection;
 mod past;
@@ -8,9 +9,12 @@ mod sides;
 mod spread;
 mod leads;
 mod waits;
+mod incident;
+mod incident_search;
 mod first_leads;
 mod tenant_service;
 mod shared_first_leads;
+mod stored_marks;
 mod trace;
 mod missing_ids;
 mod empty;
@@ -18,6 +22,7 @@ mod empty;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use flamelake_analysis::finding::FindingsOverview;
 use flamelake_analysis::incident::RECENT;
 use flamelake_analysis::incident::sentence::describe_what_was_compared;
@@ -26,19 +31,21 @@ use flamelake_analysis::overview::deviation::{BaselineDeviation, find_usual_leve
 use flamelake_analysis::overview::grown::list_grown_functions;
 use flamelake_analysis::overview::lead::LeadKind;
 use flamelake_analysis::overview::{
-    EndpointOrPodCostShare, EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint,
-    ServiceOverviewResponse,
+    EndpointOrPodCostShare, EndpointOrPodCosts, FirstLeadList, FunctionWithHottestLine, Lead, ProfileTypeOverview,
+    ProfilingSetupHint, ServiceOverviewResponse,
 };
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::report::GroupByResultRow;
 use flamelake_analysis::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_model::query::Selection;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, StatusError, TenantId, TimeRange, TimestampMs};
-use futures::future::{BoxFuture, try_join_all};
+use futures::future::try_join_all;
 
 use self::detection::Look;
 use self::history::choose_history;
+pub use self::incident_search::IncidentSearch;
 use self::leads::write_lead;
+use self::records::Records;
 pub(crate) use self::shared_first_leads::SharedFirstLeads;
 use self::sides::Sides;
 use self::source::{KindProfiles, Measurement, service_of};
@@ -55,10 +62,15 @@ const ROWS: usize = 6;
 /// A function is listed only if it has at least this share of the total of its kind of measurement.
 const SHARE_MIN: f64 = 0.001;
 
-/// A callback that takes a list of tenants and a service name. It returns the open findings of that service, such as regressions and
-/// leaks, and its newest releases.
-pub type ServiceFindingsCallback =
-    Arc<dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<FindingsOverview, StatusError>> + Send + Sync>;
+/// Reads the findings that the background checks have stored.
+#[async_trait]
+pub trait StoredFindings: Send + Sync {
+    /// Returns the open findings of a service, such as regressions and leaks, and its newest releases.
+    async fn read_service(&self, tenants: &[TenantId], service: &str) -> Result<FindingsOverview, StatusError>;
+
+    /// Returns the marks of a tenant's services at present, or `None` if the background check has not judged them lately.
+    async fn read_marks(&self, tenant: &TenantId) -> Result<Option<FirstLeadList>, StatusError>;
+}
 
 /// The kinds of measurement that the overview of a service examines.
 struct OverviewSources<'a> {
@@ -86,7 +98,7 @@ impl QueryApi {
         selector: &str,
         start: i64,
         end: i64,
-        findings: &ServiceFindingsCallback,
+        findings: &dyn StoredFindings,
     ) -> Result<ServiceOverviewResponse, StatusError> {
         let selection = self.check_selection(request, selector, start, end).await?;
         let mut overview =
@@ -98,7 +110,7 @@ impl QueryApi {
                 "an overview requires exactly one service: select it with service_name=\"NAME\"",
             )
         })?;
-        match findings(request.tenants.to_vec(), overview.service.clone()).await {
+        match findings.read_service(&request.tenants, &overview.service).await {
             Ok(found) => {
                 overview.findings = found.open_findings;
                 overview.releases = found.newest_releases;
@@ -205,7 +217,8 @@ async fn add_leads<'a>(
     sections: &[Section<'a>],
 ) -> Result<Vec<Verdict>, StatusError> {
     let until_ms = recent.first().map_or(overview.until_ms, KindProfiles::find_end_ms);
-    let mut found = Box::pin(Look { kinds: recent, until_ms, lasting: RECENT }.detect(&|_| true)).await?;
+    let look = Look { kinds: recent, records: &Records::default(), until_ms, lasting: RECENT };
+    let mut found = Box::pin(look.detect(&|_| true)).await?;
     for section in sections {
         let outcome = Box::pin(past::add_ended(section, kinds, &mut found)).await;
         found.failure = found.failure.or(outcome.err());
@@ -213,8 +226,11 @@ async fn add_leads<'a>(
     let verdicts = rank_verdicts(std::mem::take(&mut found.verdicts), &overview.releases);
     for verdict in &verdicts {
         if !verdict.is_told_by(&overview.findings) {
-            match Box::pin(write_lead(if verdict.is_ongoing { recent } else { kinds }, verdict.clone())).await {
-                Ok(lead) => overview.leads.push(lead),
+            match Box::pin(write_lead(if verdict.is_ongoing { recent } else { kinds }, verdict)).await {
+                Ok(lead) => {
+                    let finding = verdict.find_incident(&overview.findings).map(|it| it.id.clone()).unwrap_or_default();
+                    overview.leads.push(Lead { finding, ..lead });
+                }
                 Err(error) => found.failure = Some(error),
             }
         }

@@ -59,7 +59,7 @@ impl QueryApi {
     }
 
     /// Runs a query, and fails if its answer is incomplete. Missing data would otherwise look like a change in the profiled code.
-    async fn run_complete<T: Send>(
+    pub(crate) async fn run_complete<T: Send>(
         &self,
         request: &Request,
         urgency: QueryPriority,

@@ -100,7 +100,7 @@ impl Request {
     }
 
     /// A request always has a tenant. So it stays as it is if none would be left, and its selector then matches nothing.
-    fn keep_tenants(&self, keep: impl Fn(&TenantLimits) -> bool) -> Self {
+    pub(crate) fn keep_tenants(&self, keep: impl Fn(&TenantLimits) -> bool) -> Self {
         let kept = Vec::from_iter(self.limits.each.iter().filter(|own| keep(own)));
         if kept.is_empty() || kept.len() == self.tenants.len() {
             return self.clone();

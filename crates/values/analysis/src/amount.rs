@@ -49,6 +49,24 @@ pub fn format_aggregated_value(value: f64, value_unit: &str) -> String {
     }
 }
 
+/// Formats seconds per second as the number of threads that spend them: `10.2 threads`.
+pub fn format_threads(seconds_per_second: f64) -> String {
+    format!("{} threads", format_significant((seconds_per_second * 1e4).round() / 1e4))
+}
+
+/// Formats two values of one `value_unit`, and names a multiple that both have only once: `0.580 → 1.60 cores`.
+pub fn format_change(before: f64, now: f64, value_unit: &str) -> String {
+    let format = |value: f64| match value_unit {
+        "seconds/s" => format_threads(value),
+        _ => format_aggregated_value(value, value_unit),
+    };
+    // Beside a value that is a thousand times as large, a few stray samples would only bring in another unit.
+    let least = before.max(now) / 1000.0;
+    let [before, now] = [before, now].map(|value| format(if value < least { 0.0 } else { value }));
+    let unit = now.find(' ').map_or("", |at| &now[at..]);
+    format!("{} → {now}", before.strip_suffix(unit).unwrap_or(&before))
+}
+
 /// Whether a rate has so many zeros after the point that it is easier to read in millionths. What rounds to zero there stays zero.
 fn is_tiny(value: f64) -> bool {
     (5e-10..0.000_999_5).contains(&value.abs())
@@ -112,6 +130,15 @@ mod tests {
         for AmountCase { value, unit, text } in cases {
             assert_eq!(format_aggregated_value(value, &unit), text, "{value} {unit}");
         }
+    }
+
+    #[test]
+    fn a_change_names_a_common_unit_once() {
+        assert_eq!(format_change(0.58, 1.6, "cores"), "0.580 → 1.60 cores");
+        assert_eq!(format_change(0.0841, 10.2, "seconds/s"), "0.0841 → 10.2 threads");
+        assert_eq!(format_change(3e7, 3e9, "bytes"), "28.6 MiB → 2.79 GiB");
+        assert_eq!(format_change(0.000_013_9, 0.583, "cores"), "0 → 0.583 cores");
+        assert_eq!(format_change(40.0, 900.0, "count"), "40 → 900");
     }
 
     #[test]

@@ -3,14 +3,18 @@
 //! The server computes every sentence and number, and clients display them. All times are Unix milliseconds. Names come from profiles, so
 //! a client must treat them as text.
 
+mod row;
 mod text;
 
 use std::collections::BTreeMap;
 
+use flamelake_model::Labels;
+use flamelake_model::label_meaning::WellKnownLabelKind;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::money::Prices;
+use crate::report::SourceFileLine;
 use crate::waste::CpuWaste;
 
 /// The category of a finding.
@@ -26,11 +30,21 @@ pub enum FindingKind {
     Outlier,
     /// A known pattern of wasted CPU time. Advice never triggers an alert.
     Advice,
+    /// For some minutes, a function has cost far more than usual, or the service has stopped.
+    Incident,
+    /// Processes keep restarting, or their profiles keep breaking off.
+    Restarts,
 }
 
 impl FindingKind {
     /// All categories of finding.
-    pub const ALL: [Self; 4] = [Self::Regression, Self::Leak, Self::Outlier, Self::Advice];
+    pub const ALL: [Self; 6] =
+        [Self::Incident, Self::Restarts, Self::Regression, Self::Leak, Self::Outlier, Self::Advice];
+
+    /// Whether the check that runs every minute finds this category.
+    pub fn is_incident(self) -> bool {
+        matches!(self, Self::Incident | Self::Restarts)
+    }
 
     /// Returns the name of the category as it appears in JSON and in metrics, such as `regression`.
     pub fn name(self) -> &'static str {
@@ -39,6 +53,8 @@ impl FindingKind {
             Self::Leak => "leak",
             Self::Outlier => "outlier",
             Self::Advice => "advice",
+            Self::Incident => "incident",
+            Self::Restarts => "restarts",
         }
     }
 }
@@ -80,16 +96,28 @@ pub struct Finding {
     pub labels: BTreeMap<String, String>,
     /// The function that best explains the finding. Empty if the cost of all code grew evenly.
     pub function: String,
+    /// The line of `function` to look at, if it is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub place: Option<SourceFileLine>,
+    /// The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty.
+    pub change: String,
+    /// For an incident or for restarts, the measurement before and during the trouble.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub chart: Option<FindingChart>,
+    /// The ids of the incidents that this finding explains. They are not listed themselves.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub replaces: Vec<String>,
     /// The functions that are involved besides `function`. For a regression, they explain the rest of the growth. For advice, they call the
-    /// wasteful code.
+    /// wasteful code. For an incident, the cost is spent in them.
     pub other_functions: Vec<String>,
-    /// For an outlier, the name of the process.
+    /// For an outlier, the name of the process. For an incident, the names of the affected pods, unless most pods are affected.
     pub process: String,
     /// For advice, the name of the rule that matched.
     pub rule: String,
     /// The name of the affected release, service or process: `checkout 1.42.0`, `sessions` or `search-3`.
     pub title: String,
-    /// One sentence of plain text that contains `function`. It does not contain the title, a time or a price.
+    /// One sentence of plain text that contains `function`. It does not contain the title, a time of day or a price. An
+    /// incident has several sentences.
     pub summary: String,
     /// How to fix the problem, if it matches a known pattern of wasted CPU time.
     pub remedy: String,
@@ -99,7 +127,7 @@ pub struct Finding {
     /// The additional cost in `unit`.
     pub amount: f64,
     /// The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly
-    /// amounts of leaks are per process.
+    /// amounts of leaks are per process. So is the amount of an incident, which has the unit of its measurement.
     pub unit: String,
     /// The additional CPU use of all processes together.
     pub cores: f64,
@@ -111,6 +139,9 @@ pub struct Finding {
     pub cost_text: String,
     /// When the problem first appears in the profiles.
     pub since_ms: i64,
+    /// False if the problem is older than `since_ms`, because it is older than the profiles that were read.
+    #[serde(default = "is_known_by_default")]
+    pub is_onset_known: bool,
     /// The end of the newest profiles that show the problem.
     pub seen_ms: i64,
     /// When the server created the finding.
@@ -119,6 +150,34 @@ pub struct Finding {
     pub resolved_ms: Option<i64>,
     /// The queries that show the problem.
     pub evidence: FindingEvidence,
+}
+
+/// Lists the names of the labels by which teams route alerts.
+pub fn list_routing_label_names() -> impl Iterator<Item = &'static str> {
+    WellKnownLabelKind::list_label_names(&WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS).chain(["team", "owner"])
+}
+
+/// Returns those of the `labels` by which teams route alerts.
+pub fn keep_routing_labels(labels: &Labels) -> BTreeMap<String, String> {
+    list_routing_label_names().filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
+}
+
+fn is_known_by_default() -> bool {
+    true
+}
+
+/// The values of a small chart.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FindingChart {
+    /// The start of the first time step.
+    pub from_ms: i64,
+    /// The duration of one time step.
+    pub step_ms: i64,
+    /// The value in each time step, or `None` for a step without profiles.
+    pub values: Vec<Option<f64>>,
+    /// The unit of the values, such as `cores`.
+    pub unit: String,
 }
 
 /// The selectors and time ranges with which a client can display a finding. They apply to the finding's `profile_type`.
@@ -132,8 +191,11 @@ pub struct FindingEvidence {
     /// The profiles with the problem: the new version, the late part of a leak, the outlier process, or the profiles that contain the
     /// waste.
     pub candidate: SelectorWithTimeRange,
-    /// For a leak or an outlier: the profiles to draw as one line per process.
+    /// For a leak, an outlier or an incident: the profiles to draw as one line per process.
     pub timeline: Option<SelectorWithTimeRange>,
+    /// The stack filter under which a comparison of `baseline` and `candidate` shows the problem. It can be empty.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub stacks: String,
     /// The labels that distinguish the processes. Empty if there is only one series.
     pub process_labels: Vec<String>,
     /// The restarts within `timeline`.
@@ -174,7 +236,7 @@ pub struct ProcessRestart {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FindingList {
-    /// Open findings come first. Within a state, the order is leaks, regressions, outliers and advice, each by cost.
+    /// Open findings come first. Within a state, the order is restarts, incidents, leaks, regressions, outliers and advice, each by cost.
     pub findings: Vec<Finding>,
     /// Number of matching findings before the limit was applied.
     pub total: usize,
@@ -196,6 +258,10 @@ pub struct FindingScanProgress {
     pub enabled: bool,
     /// The end of the newest profiles that were checked, or `None` before the first check.
     pub until_ms: Option<i64>,
+    /// Number of services that are checked for incidents every minute. It is 0 before the first check, and in an idle tenant.
+    pub services_for_incidents: usize,
+    /// Number of services in `services_for_incidents` whose last check failed.
+    pub services_for_incidents_failed: usize,
     /// Number of services that the server checks for findings in the background.
     pub services: usize,
     /// Number of services that are checked in the background and have a version label.

@@ -1,16 +1,20 @@
 //! Finds incidents with one test, one control and one way to name the cause (docs/design/overview.md#the-detector).
 //!
-//! 1. `grid` holds the cost of each function, for each pod and minute. `watch_list` chooses the functions.
+//! 1. `grid` holds the cost of each function, for each pod and minute. `watch_list` chooses the functions. `record` keeps
+//!    what has been read for the grids, and `seams` measures how the profiles join.
 //! 2. `rise` has the test, and `growth` finds a heap that climbs. `suspicion` applies both to all pods, and chooses their baselines.
 //! 3. `stacks` holds a pod's stacks beside those of its baseline. `work` measures how the work has grown, `control` decides
 //!    whether that explains the difference, and `cause` names it.
-//! 4. `outage` finds a service that has stopped, and `past` the earlier moments of a range that deserve a look.
-//! 5. The result is a `verdict`, from which `sentence` writes the text.
+//! 4. `outage` finds a service that has stopped, `restarts` one that keeps restarting, and `past` the earlier moments of a range that
+//!    deserve a look.
+//! 5. The result is a `verdict`, from which `sentence` writes the text. It has a small `chart`.
 //!
 //! All thresholds are in this file.
 
 pub(crate) mod minutes;
 pub mod grid;
+mod seams;
+pub mod record;
 pub mod watch_list;
 mod rise;
 mod growth;
@@ -20,8 +24,10 @@ pub mod work;
 pub mod control;
 pub mod cause;
 pub mod outage;
+pub mod restarts;
 pub mod past;
 pub(crate) mod lead_kind;
+mod chart;
 pub mod verdict;
 pub mod sentence;
 
@@ -51,6 +57,8 @@ const VOTES: usize = 10;
 const CLIMB_WINDOWS: [usize; 4] = [HISTORY, 60, 30, 15];
 /// A cache has mostly filled after this many minutes, and a heap has been collected.
 const FILLING: usize = 30;
+/// The profiles of one process may leave out this much time per minute. Some agents state their times in whole seconds.
+const SEAM_SLACK_MS: i64 = 2 * flamelake_model::SECOND_MS;
 
 /// Returns the smallest change of one pod's cost that is worth an engineer's time. It is in `value_unit`, such as `cores`.
 pub fn find_least_change(value_unit: &str) -> f64 {

@@ -6,9 +6,10 @@
 //!
 //! The module [`incident`](crate::incident) finds what an overview tells of. `lead` makes a mark of its verdicts, and `deviation` a band in a
 //! chart. `spread` says how far an incident reaches, and `grown` lists the functions that cost more during it. `suspects` chooses the
-//! services that the start page examines.
+//! services that a request examines, and `trouble` has the results of the background check.
 
 pub mod lead;
+pub mod trouble;
 pub mod deviation;
 pub mod spread;
 pub mod grown;
@@ -42,7 +43,7 @@ pub struct ServiceOverviewResponse {
     pub findings: Vec<Finding>,
     /// The newest releases of the service, each with the result of its regression check.
     pub releases: Vec<Release>,
-    /// What differs from usual in the range, lasting changes first. Unlike the entries of `findings`, they raise no alert.
+    /// What differs from usual in the range, lasting changes first. One that goes on is also stored as an incident.
     pub leads: Vec<Lead>,
     /// A sentence that says what was compared with what, or that nothing could be compared.
     #[serde(default)]
@@ -60,6 +61,22 @@ pub struct ServiceOverviewResponse {
     pub missing: Vec<ProfilingSetupHint>,
     /// Caveats that help to interpret the numbers.
     pub notes: Vec<QueryResultCaveat>,
+}
+
+impl ServiceOverviewResponse {
+    /// Leaves only the kinds of findings and leads that release 0.6.0 knows. The leads still tell of the incidents.
+    pub fn leave_out_incidents(&mut self) {
+        self.findings.retain(|finding| !finding.kind.is_incident());
+        for lead in self.leads.iter_mut().filter(|lead| lead.kind == LeadKind::Restarts) {
+            lead.kind = LeadKind::Silence;
+        }
+    }
+
+    /// Returns the sentences for an overview without leads.
+    pub fn describe_calm(&self) -> String {
+        let what = if self.findings.is_empty() { "Nothing" } else { "Nothing else" };
+        if self.is_compared { format!("{what} is unusual. {}", self.compared) } else { self.compared.clone() }
+    }
 }
 
 /// A reference to a set of profiles, which a client turns into a link or a command.
@@ -105,6 +122,12 @@ pub struct Lead {
     pub kind: LeadKind,
     /// A few sentences of plain text that describe what was noticed. They contain the function name from `to.function`.
     pub text: String,
+    /// The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty.
+    #[serde(default)]
+    pub change: String,
+    /// The id of the open incident that tells of the same, if there is one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub finding: String,
     /// When it began, if that is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<i64>,
@@ -195,6 +218,9 @@ pub struct ProfilingSetupHint {
 pub struct FirstLeadList {
     /// The services that have a lead at the end of the range, those with a fault first.
     pub marks: Vec<FirstLead>,
+    /// The faults among the marks that this request has computed, as findings without an id. `/api/v1/findings` lists the stored ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Finding>,
     /// Caveats, such as services that were not examined.
     pub notes: Vec<QueryResultCaveat>,
 }
@@ -215,6 +241,9 @@ pub struct FirstLead {
     pub is_fault: bool,
     /// The first sentences of the lead, with the figures and the cause, as plain text. Those of a second fault follow.
     pub text: String,
+    /// What has changed, in a few words, such as `more traffic` or `CPU 0.580 → 1.60 cores`.
+    #[serde(default)]
+    pub change: String,
     /// The function that `text` blames. It can be empty.
     #[serde(default)]
     pub function: String,

@@ -2,7 +2,7 @@
 //! profile is a file in a part of its own.
 
 use bytes::Bytes;
-use flamelake_model::label_meaning::WellKnownLabelKind;
+use flamelake_model::label_meaning::{OUT_OF_MEMORY_LABEL, WellKnownLabelKind};
 use flamelake_model::label_name;
 use serde::Deserialize;
 
@@ -123,7 +123,7 @@ fn add_tags(event: &Event, parts: &[Part], mut source: IngestQueryParams) -> Res
     }
     for (name, value) in tags.split(',').map(str::trim).map(|tag| tag.split_once(':').unwrap_or((tag, "true"))) {
         if !name.is_empty()
-            && !WellKnownLabelKind::Noise.includes_label_name(name)
+            && (!WellKnownLabelKind::Noise.includes_label_name(name) || (name, value) == OUT_OF_MEMORY_LABEL)
             && !DROPPED.iter().any(|start| name.starts_with(start))
         {
             let name = RENAMED.iter().find(|(tag, _)| *tag == name).map_or(name, |(_, label)| label);

@@ -5,6 +5,12 @@
 
 use crate::Labels;
 
+/// The name and value with which Datadog's profiler for Node.js marks the last heap of a process that has run out of memory.
+pub const OUT_OF_MEMORY_LABEL: (&str, &str) = ("snapshot", "on_oom");
+/// The labels that get a new value when a process restarts in the same pod. The session id of Pyroscope's Go SDK is not among them,
+/// because it stays the same on one host.
+pub const PROCESS_RUN_LABELS: [&str; 3] = ["runtime_id", "service.instance.id", "service_instance_id"];
+
 /// The kind of information that a label gives about a process or a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WellKnownLabelKind {
@@ -112,10 +118,10 @@ mod tests {
         ]
         .concat();
         let lists = serde_json::json!({"version": Version.label_names(), "filters": Vec::from_iter(WellKnownLabelKind::list_label_names(&filters))});
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../web/src/data/label-meanings.json");
+        let path = flamelake_testkit::cargo_package_dir().join("../../../web/src/data/label-meanings.json");
         let text = format!("{lists}\n");
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
-            std::fs::write(path, &text).unwrap();
+            std::fs::write(&path, &text).unwrap();
         }
         assert_eq!(std::fs::read_to_string(path).unwrap(), text, "renew it with UPDATE_GOLDEN=1");
     }

@@ -13,6 +13,7 @@ pub mod deletes;
 pub mod admin;
 pub mod cluster;
 pub mod response;
+pub mod old_commands;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

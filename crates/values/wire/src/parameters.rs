@@ -138,7 +138,7 @@ pub struct FunctionSearchParameters {
 pub struct FindingsApiParameters {
     /// Lists only findings in this state: `open` (the default), `resolved`, `dismissed` or `all`.
     pub state: String,
-    /// Lists only findings of this kind: `regression`, `leak`, `outlier` or `advice`.
+    /// Lists only findings of this kind: `incident`, `restarts`, `regression`, `leak`, `outlier` or `advice`.
     pub kind: String,
     pub service: String,
     /// The version of a deployed service. Together with `service`, it selects one release. The response then includes the verdict on that

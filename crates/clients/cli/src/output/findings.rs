@@ -10,17 +10,18 @@ use crate::time::Zone;
 const BOLD: &str = "\x1b[1m";
 const INDENT: usize = 2;
 
-/// Draws a finding: its heading, summary and remedy, and a link to its evidence.
+/// Draws a finding: its row, summary and remedy, and a link to its evidence.
 pub(crate) fn finding(finding: &Finding, link: &str, zone: Zone, screen: &Screen) -> String {
     let state = match finding.state {
         FindingState::Open => "",
         FindingState::Resolved => "resolved",
         FindingState::Dismissed => "dismissed",
     };
-    let since = format!("since {}", zone.show_minute(finding.since_ms));
-    let facts = [finding.kind.name(), state, &since, &finding.cost_text].into_iter().filter(|fact| !fact.is_empty());
-    let title = screen.paint(BOLD, &screen.escape_name(&with_tenant(&finding.tenant, &finding.title)));
-    let mut out = format!("{title}: {}\n", screen.escape_sentence(&Vec::from_iter(facts).join(", ")));
+    let since = zone.show_minute(finding.since_ms);
+    let row = finding.write_row(&with_tenant(&finding.tenant, &finding.title), &since);
+    let facts = [finding.kind.name(), state, &finding.cost_text].into_iter().filter(|fact| !fact.is_empty());
+    let facts = screen.escape_sentence(&Vec::from_iter(facts).join(", "));
+    let mut out = format!("{} ({facts})\n", screen.paint(BOLD, &screen.escape_name(&row)));
     for text in [&finding.summary, &finding.remedy].into_iter().filter(|text| !text.is_empty()) {
         out += &screen.paragraph(text, INDENT);
     }
@@ -90,7 +91,10 @@ mod tests {
             title: "shop\x1b[2J 1.1".to_owned(),
             summary: "pricing.apply costs 30 % more for the same work,\n+0.13 cores".to_owned(),
             cost_text: "about $48 a year".to_owned(),
+            function: "pricing.apply".to_owned(),
+            change: "CPU 0.430 → 0.560 cores".to_owned(),
             since_ms: 1_795_359_600_000,
+            is_onset_known: true,
             ..Finding::default()
         }
     }
@@ -99,7 +103,7 @@ mod tests {
     fn a_finding_fits_the_terminal_and_cannot_control_it() {
         let terminal = Screen { is_terminal: true, size: Some((30, 24)), ..Screen::PIPE };
         let expected = "\
-shop\\u001b[2J 1.1: regression, since 2026-11-22 15:00 UTC, about $48 a year
+shop\\u001b[2J 1.1 · pricing.apply · CPU 0.430 → 0.560 cores · since 2026-11-22 15:00 UTC (regression, about $48 a year)
   pricing.apply costs 30 %
   more for the same
   work,\\u000a+0.13 cores

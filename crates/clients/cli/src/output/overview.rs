@@ -29,9 +29,10 @@ pub(crate) fn draw_overview(
     let mut parts = vec![heading(&format!("{}, {range}", overview.service), screen)];
     parts.extend(overview.findings.iter().zip(links).map(|(one, link)| finding(one, link, zone, screen)));
     parts.extend(overview.releases.iter().filter(|it| it.finding.is_none()).map(|it| release(it, zone, screen)));
-    parts.extend(overview.leads.iter().map(|lead| draw_lead(lead, Some(zone), screen)));
+    let unlisted = overview.leads.iter().filter(|lead| lead.finding.is_empty());
+    parts.extend(unlisted.map(|lead| draw_lead(lead, Some(zone), screen)));
     if overview.leads.is_empty() && !overview.compared.is_empty() {
-        parts.push(screen.paragraph(&format!("No leads. {}", overview.compared), 0));
+        parts.push(screen.paragraph(&overview.describe_calm(), 0));
     }
     parts.extend(overview.kinds.iter().map(|kind| draw_kind(kind, zone, screen)));
     parts.push(draw_costs("Endpoints", &overview.endpoints, screen));
@@ -74,9 +75,10 @@ fn line(text: &str, screen: &Screen) -> String {
 
 fn draw_lead(lead: &Lead, zone: Option<Zone>, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
-    let since =
-        zone.zip(lead.since_ms).map(|(zone, ms)| format!(", since {}", zone.show_minute(ms))).unwrap_or_default();
-    let title = heading(&format!("{}: {}{since}", lead.to.service, lead.kind.name().replace('_', "-")), screen);
+    let since = zone.zip(lead.since_ms).map(|(zone, ms)| format!("since {}", zone.show_minute(ms))).unwrap_or_default();
+    let columns = [&lead.to.service, &lead.to.function, &lead.change, &since].map(String::as_str);
+    let row = Vec::from_iter(columns.into_iter().filter(|column| !column.is_empty())).join(" · ");
+    let title = heading(&format!("{row} ({})", lead.kind.name().replace('_', "-")), screen);
     title + &screen.paragraph(&lead.text, 2) + &place + &line(&shell_command_for_query(&lead.to), screen)
 }
 

@@ -1,4 +1,4 @@
-//! `list_findings`: the regressions, leaks, outliers and known inefficiencies that the server has detected
+//! `list_findings`: the incidents, regressions, leaks, outliers and known inefficiencies that the server has detected
 //! automatically.
 
 use flamelake_analysis::finding::{Finding, SelectorWithTimeRange};
@@ -26,7 +26,7 @@ const FINDINGS_MAX: usize = 200;
 pub(super) struct ListFindings {
     /// Only findings of this service.
     service: String,
-    /// Only this kind: regression, leak, outlier or advice.
+    /// Only this kind: incident, restarts, regression, leak, outlier or advice.
     kind: String,
     /// Also list resolved and dismissed findings.
     all: bool,
@@ -38,8 +38,8 @@ impl ToolCall for ListFindings {
     const NAME: &'static str = "list_findings";
     const TITLE: &'static str = "What the server has found";
     const ABOUT: &'static str = "\
-        Releases that got slower, leaks, pods that cost more than their peers, and known waste with its remedy: each with \
-        its function, its cost per year, and the profiles that show it.";
+        Incidents, pods that restart, slower releases, leaks, odd pods, and known waste with its remedy: each with \
+        its function, its cost, and the profiles that show it.";
 
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let service = self.service.trim().to_owned();
@@ -74,15 +74,16 @@ pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
     let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", escape(&finding.cost_text)) };
     let state_name = json!(state);
     let since = show(finding.since_ms);
+    let place = finding.place.as_ref().map(ToString::to_string);
+    let code = [Some(function), place.as_ref()].into_iter().flatten().filter(|text| !text.is_empty());
+    let code = Vec::from_iter(code.map(|text| quote(text))).join(", ");
+    let quoted = Finding { function: code, place: None, change: escape(&finding.change), ..finding.clone() };
+    let first = quoted.write_row(&format!("{}{owner}", quote(&finding.title)), &since);
     let mut lines = vec![
-        format!(
-            "{} ({}) of {}{owner}, since {since}{cost}",
-            kind.name(),
-            state_name.as_str().unwrap_or_default(),
-            quote(&finding.title)
-        ),
-        format!("function {}: {}", quote(function), quote(&finding.summary)),
+        format!("{first} ({}, {}{cost})", kind.name(), state_name.as_str().unwrap_or_default()),
+        quote(&finding.summary),
     ];
+    lines.extend((!evidence.stacks.is_empty()).then(|| format!("stacks: {}", quote(&evidence.stacks))));
     lines.extend((!evidence.basis.is_empty()).then(|| format!("basis: {}", escape(&evidence.basis))));
     lines.extend((!finding.remedy.is_empty()).then(|| format!("remedy: {}", escape(&finding.remedy))));
     // Selectors are not shortened, because the assistant passes them to the other tools.
@@ -98,6 +99,7 @@ pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
         "kind": kind, "state": state, "service": escape(service), "version": escape(version), "function": escape(function),
         "profile_type": escape(&finding.profile_type), "summary": escape(&finding.summary), "remedy": escape(&finding.remedy),
         "cores": finding.cores, "cost_per_year": finding.cost_per_year, "since": since,
+        "change": escape(&finding.change), "at": place.as_deref().map(escape),
         "profiles": scope_json(&evidence.candidate, tenant), "against": evidence.baseline.as_ref().map(|scope| scope_json(scope, tenant)), "link": link,
     });
     if !tenant.is_empty() {

@@ -57,7 +57,7 @@ impl ToolCall for ServiceOverview {
         let mut page = Page::new(max_bytes, Link::for_profiles("overview", &profiles).to_url(&context.site));
         page.notes(&overview.notes);
         if overview.leads.is_empty() && !overview.compared.is_empty() {
-            page.notes(&[QueryResultCaveat::new("compared", format!("No leads. {}", overview.compared))]);
+            page.notes(&[QueryResultCaveat::new("compared", overview.describe_calm())]);
         }
         add_rows(&mut page, "findings", overview.findings.iter().map(|it| list_findings::row(it, &context.site)), 0.4);
         add_rows(&mut page, "leads", overview.leads.iter().map(lead_row), 0.5);

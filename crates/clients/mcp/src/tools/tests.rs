@@ -257,9 +257,9 @@ fn lead() -> Lead {
     Lead {
         kind: flamelake_analysis::overview::lead::LeadKind::Spike,
         text: bad(),
-        since_ms: None,
         place: Some(SourceFileLine { file: bad(), line: 42 }),
         to,
+        ..Lead::default()
     }
 }
 

@@ -2,19 +2,20 @@
 
 use std::sync::Arc;
 
-use flamelake_admin::TenantDirectory;
+use flamelake_admin::{TenantDirectory, list_unflushed_tenants};
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::LocalRingView;
 use flamelake_findings::{FindingsService, FindingsServiceDeps, ShouldCheckTenantFn};
 use flamelake_model::TenantId;
 use flamelake_querier::{Querier, QuerierDeps, ShardedStoreGatewayClient};
-use flamelake_query_api::{QueryApi, QueryApiDeps, ServiceFindingsCallback};
+use flamelake_query_api::{IncidentSearch, QueryApi, QueryApiDeps};
 use flamelake_recording_rules::{RecordingRuleOwnership, RecordingRules, RecordingRulesDeps};
 use flamelake_ring::ClusterRole;
 use flamelake_rpc::RouterBuilder;
 use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, TenantSettingsService};
 use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
 
+use super::findings::{DetectorForFindings, FindingsForOverviews};
 use super::store::Store;
 use super::{Deps, LocalRoles};
 use crate::adhoc_formats;
@@ -29,6 +30,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     let api = query_api(deps, &querier);
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &api)?;
+    let for_incidents = findings.clone();
     let watched = querier.clone();
     let watched_api = api.clone();
     let catalog = Arc::clone(&store.catalog);
@@ -42,6 +44,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
         forgetting,
         Contribution { meters: vec![Arc::clone(querier.usage_meter())], ..queries(deps, store, &api, &findings) },
         mcp_queries(deps, &api, &findings),
+        Contribution::default().with_task("incidents", |stop| for_incidents.run_incident_job(stop)),
         Contribution::default().with_task("findings", |stop| findings.run(stop)),
         recording_rules(deps, store, api)?,
         public(RouterBuilder::new().with_http_routes(flamelake_web::web_ui_routes())),
@@ -59,16 +62,16 @@ fn public(public: RouterBuilder) -> Contribution {
     Contribution { public, ..Contribution::default() }
 }
 
-/// Returns the part of `querier.cache-bytes-max` for the paths of comparisons. The rest is for the tries that other processes send, and a
-/// single server does not get any.
-fn size_kept_paths(deps: &Deps<'_>) -> u64 {
+/// Returns the part of `querier.cache-bytes-max` for the paths of comparisons. The check for incidents gets as much. The rest is for the
+/// tries that other processes send, and a single server does not get any.
+fn size_own_cache(deps: &Deps<'_>) -> u64 {
     let bytes = deps.settings.querier.cache_bytes_max.0;
-    if deps.cluster.is_single_server() { bytes } else { bytes / 4 }
+    if deps.cluster.is_single_server() { bytes / 2 } else { bytes / 4 }
 }
 
 fn querier(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> Querier {
     let mut config = deps.settings.querier.clone();
-    config.cache_bytes_max.0 -= size_kept_paths(deps);
+    config.cache_bytes_max.0 -= 2 * size_own_cache(deps);
     let gateways: Arc<dyn StoreGatewayApi> = match &local.gateway {
         Some(gateway) if deps.cluster.is_single_server() => Arc::clone(gateway),
         _ => Arc::new(ShardedStoreGatewayClient::new(
@@ -95,7 +98,7 @@ fn query_api(deps: &Deps<'_>, querier: &Querier) -> QueryApi {
         executor: Arc::new(querier.clone()),
         limits: Arc::clone(&deps.limits),
         promql_samples_max: deps.settings.querier.promql_samples_max,
-        kept_paths_bytes_max: size_kept_paths(deps) as usize,
+        kept_paths_bytes_max: size_own_cache(deps) as usize,
         clock: Arc::clone(deps.clock),
         registry: deps.registry.clone(),
         budget: deps.budget.clone(),
@@ -132,20 +135,22 @@ fn mcp_queries(deps: &Deps<'_>, api: &QueryApi, findings: &FindingsService) -> C
 
 fn plain_routes(deps: &Deps<'_>, api: &QueryApi, findings: &FindingsService) -> axum::Router {
     let tenancy = deps.settings.tenancy();
-    let all = findings.clone();
-    let of_service: ServiceFindingsCallback = Arc::new(move |tenants, service| {
-        let all = all.clone();
-        Box::pin(async move { all.list_open_findings_and_newest_releases(&tenants, &service).await })
-    });
-    api.http_routes(tenancy).merge(api.overview_routes(tenancy, of_service)).merge(findings.http_routes(tenancy))
+    let stored = Arc::new(FindingsForOverviews(findings.clone()));
+    api.http_routes(tenancy).merge(api.overview_routes(tenancy, stored)).merge(findings.http_routes(tenancy))
 }
 
 fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<FindingsService> {
     // The querier that evaluates a tenant's recording rules also checks that tenant for findings, such as regressions and leaks.
     let owned = OwnedTenants::new(deps, store);
     let owns: ShouldCheckTenantFn = Arc::new(move |tenant| owned.owns(tenant));
+    let members = Arc::clone(&deps.inquiries);
     let findings_deps = FindingsServiceDeps {
         querier: Arc::new(api.clone()),
+        incidents: Arc::new(DetectorForFindings(IncidentSearch::new(api.clone(), size_own_cache(deps) as usize))),
+        list_unflushed_tenants: Arc::new(move || {
+            let members = Arc::clone(&members);
+            Box::pin(async move { list_unflushed_tenants(&*members).await.tenants })
+        }),
         bucket: store.bucket.clone(),
         limits: Arc::clone(&deps.limits),
         catalog: Arc::clone(&store.catalog),

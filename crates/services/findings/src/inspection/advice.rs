@@ -1,5 +1,6 @@
 //! Checks the last hour of a service's profiles for known patterns of wasteful code.
 
+use flamelake_analysis::amount::format_aggregated_value;
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
 use flamelake_analysis::waste::{CpuWaste, REPORTABLE_WASTED_CORES_MIN, find_cpu_waste};
 use flamelake_analysis::watch::{MeasuredResource, ProfileSelection};
@@ -38,6 +39,7 @@ impl Inspection<'_> {
         Finding {
             version: profiled.fleet.versions().pop().map(|version| version.name).unwrap_or_default(),
             summary: waste.summary(),
+            change: format!("{}: {}", waste.title, format_aggregated_value(waste.cores, "cores")),
             function: waste.function_to_investigate().to_owned(),
             other_functions: waste.callers.iter().skip(1).map(|caller| caller.function.clone()).collect(),
             rule: waste.rule.clone(),

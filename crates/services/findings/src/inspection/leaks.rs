@@ -1,5 +1,6 @@
 //! Looks for leaks of memory and of goroutines in the last day of a service.
 
+use flamelake_analysis::amount::format_count_with_noun;
 use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
 use flamelake_analysis::watch::{
     LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots, LeakDetectionSensitivity, LeakDetector, LeakVerdict,
@@ -134,6 +135,7 @@ impl Inspection<'_> {
         let is_memory = profiled.subject != MeasuredResource::Goroutines;
         Finding {
             summary: leak.describe(profiled.subject, function),
+            change: leak.describe_change(profiled.subject),
             version: leak.version,
             amount: leak.per_hour,
             unit: if is_memory { "bytes/h" } else { "goroutines/h" }.to_owned(),
@@ -146,7 +148,7 @@ impl Inspection<'_> {
                 timeline: Some(to_scope(self.service, &profiled.fleet.select_profiles_in(plan.window))),
                 process_labels: plan.process_labels.clone(),
                 restarts: leak.restarts,
-                basis: String::new(),
+                ..FindingEvidence::default()
             },
             ..self.new_leak(profiled, function)
         }
@@ -176,6 +178,7 @@ impl Inspection<'_> {
                 if count == 1.0 { "1 goroutine that is".to_owned() } else { format!("{count} goroutines that are") };
             changes.push(to_change(Finding {
                 summary: format!("has {blocked} blocked for ever in {}", site.function),
+                change: format!("{} blocked for ever", format_count_with_noun(count, "goroutine")),
                 version: versions.last().map(|version| version.name.clone()).unwrap_or_default(),
                 amount: count,
                 unit: "goroutines".to_owned(),

@@ -1,12 +1,12 @@
 //! Looks for processes that use clearly more CPU than their peers.
 
-use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState};
+use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState, keep_routing_labels};
 use flamelake_analysis::watch::{
     CpuOutlierProcess, MeasuredResource, RateWithUnit, USAGE_HISTORY_STEP_MS, find_cpu_outlier_processes,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
-use super::{Inspection, route_by, to_scope};
+use super::{Inspection, to_scope};
 use crate::document::DocumentChange;
 use crate::reader::ProfiledFleet;
 
@@ -48,9 +48,10 @@ impl Inspection<'_> {
         Finding {
             state: if is_over { FindingState::Resolved } else { FindingState::Open },
             version,
-            labels: route_by(&labels),
+            labels: keep_routing_labels(&labels),
             title: if process.contains(self.service) { process.clone() } else { format!("{} {process}", self.service) },
             summary: format!("uses {:.1} times the CPU of its peers, in {function}", rates[1] / rates[0]),
+            change: MeasuredResource::Cpu.describe_change(rates[0], rates[1]),
             function,
             amount: cores,
             unit: unit.to_owned(),
@@ -63,8 +64,8 @@ impl Inspection<'_> {
                 candidate: to_scope(&process, &sides[1]),
                 timeline: Some(to_scope(self.service, &timeline)),
                 process_labels,
-                restarts: Vec::new(),
                 basis,
+                ..FindingEvidence::default()
             },
             process,
             ..finding

@@ -1,6 +1,8 @@
 //! Runs the search for regressions, and turns its results into findings.
 
-use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState, SelectorWithTimeRange};
+use flamelake_analysis::finding::{
+    Finding, FindingEvidence, FindingKind, FindingState, SelectorWithTimeRange, keep_routing_labels,
+};
 use flamelake_analysis::watch::{
     MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, RateWithUnit, Regression,
     RegressionCause, RegressionImpact, RegressionSearch, RolloutOutcome, TimeSpan,
@@ -8,7 +10,7 @@ use flamelake_analysis::watch::{
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
 
 use super::releases::{DueRollouts, RolloutResult};
-use super::{Inspection, InspectionTrigger, route_by, to_scope};
+use super::{Inspection, InspectionTrigger, to_scope};
 use crate::document::{DocumentChange, StoredFinding};
 use crate::reader::{ProfiledFleet, select_service};
 
@@ -151,13 +153,15 @@ impl Inspection<'_> {
             let RegressionImpact { growth, summary } = regression.estimate_impact(*subject, total);
             let RateWithUnit { value: amount, unit } = subject.to_display_rate(growth.actual_minus_expected());
             finding.summary = summary;
+            finding.change = subject.describe_change(growth.expected, growth.actual);
+            finding.place.clone_from(&regression.onset.explanation.place);
             finding.amount = amount;
             finding.unit = unit.to_owned();
             finding.cores = if *subject == MeasuredResource::Cpu { amount } else { 0.0 };
             finding.seen_ms = seen_ms.clamp(finding.seen_ms, self.span.until_ms);
         }
         if let Some(course) = regression.courses.iter().find(|course| course.is_open) {
-            finding.labels = route_by(&course.labels);
+            finding.labels = keep_routing_labels(&course.labels);
         }
         finding.resolved_ms = (!regression.is_still_present()).then_some(finding.seen_ms);
         finding.state = if regression.is_still_present() { FindingState::Open } else { FindingState::Resolved };

@@ -3,44 +3,42 @@
 use std::sync::Arc;
 
 use axum::extract::{RawQuery, State};
+use axum::http::HeaderValue;
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
-use flamelake_analysis::overview::ServiceOverviewResponse;
 use flamelake_analysis::overview::request_id::{RequestIds, TraceOrSpanId};
+use flamelake_analysis::overview::{FirstLeadList, ServiceOverviewResponse};
 use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_model::{HOUR_MS, StatusError};
+use flamelake_model::{HOUR_MS, PossiblyIncompleteAnswer, StatusError};
 use flamelake_rpc::{HttpError, TenancyMode};
+use flamelake_wire::old_commands::knows_incidents;
 use tower_http::compression::CompressionLayer;
 
 use super::selector::split;
 use super::{Params, Routes, json};
 use crate::QueryApi;
 use crate::notices::RequestHead;
-use crate::overview::{ServiceFindingsCallback, SharedFirstLeads};
+use crate::overview::{SharedFirstLeads, StoredFindings};
 use crate::service::Request;
 
 impl QueryApi {
     /// Returns the routes of overviews and marks. They are separate from [`Self::http_routes`] because they need the findings service,
     /// which is created after this API.
-    pub fn overview_routes(&self, tenancy: TenancyMode, load_findings: ServiceFindingsCallback) -> Router {
+    pub fn overview_routes(&self, tenancy: TenancyMode, findings: Arc<dyn StoredFindings>) -> Router {
         let routes = Routes { api: self.clone(), tenancy };
         Router::new()
             .route("/api/v1/overview", get(overview))
             .route("/api/v1/overview/marks", get(marks))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
             .layer(axum::middleware::from_fn(crate::notices::add_header))
-            .with_state(Arc::new(OverviewRoutes {
-                routes,
-                findings: load_findings,
-                shared_first_leads: SharedFirstLeads::default(),
-            }))
+            .with_state(Arc::new(OverviewRoutes { routes, findings, shared_first_leads: SharedFirstLeads::default() }))
     }
 }
 
 struct OverviewRoutes {
     routes: Routes,
-    findings: ServiceFindingsCallback,
+    findings: Arc<dyn StoredFindings>,
     shared_first_leads: SharedFirstLeads,
 }
 
@@ -69,8 +67,11 @@ async fn overview(
 ) -> Result<Response, HttpError> {
     let OverviewRoutes { routes, findings, .. } = &*state;
     let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
-    let read = Box::pin(read_overview(&routes.api, &request, &selector, range, findings));
-    let overview = routes.api.run(&request, "overview", read).await?;
+    let read = Box::pin(read_overview(&routes.api, &request, &selector, range, &**findings));
+    let mut overview = routes.api.run(&request, "overview", read).await?;
+    if !knows_incidents(|name| head.headers.get(name).map(HeaderValue::as_bytes)) {
+        overview.value.leave_out_incidents();
+    }
     json(overview.map(|overview| move || Ok(overview))).await
 }
 
@@ -80,7 +81,7 @@ async fn read_overview(
     request: &Request,
     selector: &str,
     range: (i64, i64),
-    findings: &ServiceFindingsCallback,
+    findings: &dyn StoredFindings,
 ) -> Result<ServiceOverviewResponse, StatusError> {
     let selector = api.add_owner_to_selector(request, selector, range).await?;
     let request = request.narrow_to_all(&[&selector]);
@@ -100,12 +101,20 @@ async fn marks(
     let OverviewRoutes { routes, findings, shared_first_leads } = &*state;
     let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
     let api = &routes.api;
-    let result =
-        shared_first_leads.join(api.list_tenant_lives(&request), request.shows_tenant, &selector, range, api.now().0.0);
-    // Only the request that searches takes a turn in the queue.
-    let search = api.run(&request, "marks", Box::pin(api.list_first_leads(&request, &selector, range, findings)));
-    let marks = result.get_or_try_init(|| search).await?.clone();
-    json(marks.map(|marks| move || Ok(marks))).await
+    // Findings that cannot be read must not hide the trouble, which can also be computed.
+    let stored = Box::pin(api.read_stored_marks(&request, &selector, range.1, &**findings)).await;
+    let (mut marks, unjudged) = stored.unwrap_or_else(|_| (FirstLeadList::default(), Some(request.clone())));
+    let mut excluded = request.list_excluded();
+    if let Some(request) = unjudged {
+        let lives = api.list_tenant_lives(&request);
+        let result = shared_first_leads.join(lives, request.shows_tenant, &selector, range, api.now().0.0);
+        // Only the request that searches takes a turn in the queue.
+        let search = Box::pin(api.list_first_leads(&request, &selector, range, &**findings));
+        let computed = result.get_or_try_init(|| api.run(&request, "marks", search)).await?.clone();
+        marks.append(computed.value);
+        excluded = computed.excluded;
+    }
+    json(PossiblyIncompleteAnswer { value: move || Ok(marks), excluded }).await
 }
 
 pub(super) async fn trace(

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use flamelake_analysis::incident::control::judge;
 use flamelake_analysis::incident::grid::Grid;
-use flamelake_analysis::incident::outage::{find_breaks, find_stop};
+use flamelake_analysis::incident::outage::find_stop;
+use flamelake_analysis::incident::restarts::{RestartSigns, name_leak};
 use flamelake_analysis::incident::suspicion::{History, Suspicion};
 use flamelake_analysis::incident::verdict::{Trouble, Verdict};
 use flamelake_analysis::incident::work::MainKind;
@@ -13,9 +14,11 @@ use flamelake_analysis::incident::{DAYS_AGO, YOUNG};
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::topic::{ProfileCategory, is_lock_wait_measurement};
 use flamelake_analysis::watch::TimeSpan;
+use flamelake_model::label_meaning::OUT_OF_MEMORY_LABEL;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
 
-use super::history::choose_history;
+use super::history::{Moment, choose_history};
+use super::records::Records;
 use super::source::KindProfiles;
 use crate::blocking::run_blocking;
 
@@ -33,6 +36,7 @@ pub(super) struct Detection {
 pub(super) struct Look<'a, 'b> {
     /// All kinds of measurement of the service. The first is the main one, which is CPU time if the service sends it.
     pub(super) kinds: &'b [KindProfiles<'a>],
+    pub(super) records: &'b Records,
     pub(super) until_ms: i64,
     /// For how many minutes a cost must have been high.
     pub(super) lasting: usize,
@@ -40,12 +44,16 @@ pub(super) struct Look<'a, 'b> {
 
 impl Detection {
     pub(super) fn to_note(&self) -> Option<QueryResultCaveat> {
-        let text = format!("A query failed, so a lead may be missing: {}.", self.failure.as_ref()?.message);
+        let text = format!("A query failed, so an incident may be missing: {}.", self.failure.as_ref()?.message);
         Some(QueryResultCaveat::new("leads_left_out", text))
     }
 }
 
 impl<'a> Look<'a, '_> {
+    fn moment(&self) -> Moment<'_> {
+        Moment { until_ms: self.until_ms, records: self.records }
+    }
+
     /// Judges the kinds that `is_chosen` accepts.
     pub(super) async fn detect(
         &self,
@@ -66,7 +74,7 @@ impl<'a> Look<'a, '_> {
             )
         });
         for kind in [main].into_iter().chain(others) {
-            let Some(today) = kind.read_grid(choose_history(self.until_ms)).await? else { continue };
+            let Some(today) = kind.read_grid(self.moment(), choose_history(self.until_ms)).await? else { continue };
             let outcome = Box::pin(self.examine(kind, today, is_chosen(kind), &mut found)).await;
             found.failure = found.failure.or(outcome.err());
             // Later kinds need only the functions of the main one.
@@ -87,7 +95,7 @@ impl<'a> Look<'a, '_> {
             today.add_minutes_without_waits(&main.today);
         }
         let functions = if is_chosen { kind.choose_functions(&today, self.lasting).await? } else { BTreeSet::new() };
-        let today = kind.add_functions(today, &functions).await?;
+        let today = kind.add_functions(self.moment(), today, &functions).await?;
         let (history, suspicions) = Box::pin(self.test(kind, today, &functions)).await?;
         let history = Arc::new(history);
         found.histories.push(Arc::clone(&history));
@@ -118,8 +126,8 @@ impl<'a> Look<'a, '_> {
         let has_risen_today = !suspicions.is_empty();
         for days in [&DAYS_AGO[..1], &DAYS_AGO[1..]] {
             let known = history.days.len();
-            for day in read_days(kind, around, days).await? {
-                history.days.push(kind.add_functions(day, functions).await?);
+            for day in self.read_days(kind, around, days).await? {
+                history.days.push(kind.add_functions(self.moment(), day, functions).await?);
             }
             if history.days.len() > known {
                 (suspicions, history) = list(history).await?;
@@ -133,26 +141,64 @@ impl<'a> Look<'a, '_> {
 
     async fn find_outage(&self, History { today, days, .. }: &History) -> Result<Option<Verdict>, StatusError> {
         let mut others = Vec::new();
-        if today.has_recent_gaps() {
+        if today.has_seams() {
+            let last_heaps = self.read_last_heaps(today.span).await?;
             for kind in &self.kinds[1..] {
-                others.extend(kind.read_grid(today.span).await?.filter(|other| other.span == today.span));
+                others
+                    .extend(kind.read_grid(self.moment(), today.span).await?.filter(|other| other.span == today.span));
+            }
+            let signs = RestartSigns { main: today, others: &others, last_heaps: last_heaps.as_ref(), days };
+            if let Some(restarts) = signs.find_restarts() {
+                return Box::pin(self.add_leak(restarts)).await.map(Some);
             }
         }
-        let breaks = find_breaks(today, &others);
-        if breaks.is_some() || !today.may_have_stopped(days) {
-            return Ok(breaks);
+        if !today.may_have_stopped(days) {
+            return Ok(None);
         }
-        Ok(find_stop(today, &others, &read_days(&self.kinds[0], today.span, &DAYS_AGO).await?))
+        Ok(find_stop(today, &others, &self.read_days(&self.kinds[0], today.span, &DAYS_AGO).await?))
     }
-}
 
-/// Reads the totals of the time `span` on earlier days. Days without profiles are left out.
-async fn read_days(kind: &KindProfiles<'_>, span: TimeSpan, days_ago: &[i64]) -> Result<Vec<Grid>, StatusError> {
-    let mut days = Vec::new();
-    for days_ago in days_ago {
-        days.extend(kind.read_grid(span.shifted(-days_ago * DAY_MS)).await?.filter(|day| day.count_pods() > 0));
+    /// Reads the heaps that a profiler has sent when its process ran out of memory.
+    async fn read_last_heaps(&self, span: TimeSpan) -> Result<Option<Grid>, StatusError> {
+        let (name, value) = OUT_OF_MEMORY_LABEL;
+        let is_heap = |it: &&KindProfiles<'_>| ProfileCategory::from_profile_types(&it.kind) == ProfileCategory::Memory;
+        let Some(kind) = self.kinds.iter().find(is_heap) else { return Ok(None) };
+        let grid = kind.with_label(name, value).read_grid(self.moment(), span).await?;
+        Ok(grid.filter(|grid| grid.span == span && grid.count_pods() > 0))
     }
-    Ok(days)
+
+    /// Names the function that held the memory before the last of the `restarts`, if the heap had climbed.
+    async fn add_leak(&self, mut restarts: Verdict) -> Result<Verdict, StatusError> {
+        let heap = self.kinds.iter().find(|kind| kind.kind.name == restarts.measure.kind);
+        let Some((heap, (_, [healthy, last]))) = heap.zip(restarts.compared.clone()) else { return Ok(restarts) };
+        let (healthy, last) = (&healthy, &last);
+        let read = |request| async move {
+            let (healthy, charge) = Box::pin(heap.read_stacks(&request, healthy)).await?;
+            let (last, other_charge) = Box::pin(heap.read_stacks(&request, last)).await?;
+            Ok(([healthy, last], [charge, other_charge]))
+        };
+        let (stacks, _charges) = heap.api.in_budget(heap.request, read).await?;
+        run_blocking(move || {
+            name_leak(&mut restarts, &stacks);
+            restarts
+        })
+        .await
+    }
+
+    /// Reads the totals of the time `span` on earlier days. Days without profiles are left out.
+    async fn read_days(
+        &self,
+        kind: &KindProfiles<'_>,
+        span: TimeSpan,
+        days_ago: &[i64],
+    ) -> Result<Vec<Grid>, StatusError> {
+        let mut days = Vec::new();
+        for days_ago in days_ago {
+            let day = kind.read_grid(self.moment(), span.shifted(-days_ago * DAY_MS)).await?;
+            days.extend(day.filter(|day| day.count_pods() > 0));
+        }
+        Ok(days)
+    }
 }
 
 /// `found` has what is known of the kinds before this one.

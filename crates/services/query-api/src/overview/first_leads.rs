@@ -1,14 +1,13 @@
-//! Finds the services that the start page marks (docs/design/overview.md#marks). Short samples of all services show the suspects, and the
-//! detector then judges each of them, as it does for an overview.
+//! Finds the marks that the background check has not stored (docs/design/overview.md#marks). Short samples of all services show the
+//! suspects, and the detector then judges each of them, as it does for an overview.
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::finding::FindingsOverview;
 use flamelake_analysis::incident::RECENT;
-use flamelake_analysis::incident::verdict::rank_verdicts;
 use flamelake_analysis::kind::EquivalentProfileTypes;
+use flamelake_analysis::overview::FirstLeadList;
 use flamelake_analysis::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
-use flamelake_analysis::overview::{FirstLead, FirstLeadList};
+use flamelake_analysis::overview::trouble::ServiceTrouble;
 use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_analysis::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time};
 use flamelake_model::label_meaning::WellKnownLabelKind;
@@ -17,9 +16,11 @@ use flamelake_model::{Labels, StatusError, label_name};
 use futures::future::try_join_all;
 
 use super::detection::Look;
+use super::incident::describe_trouble;
+use super::records::Records;
 use super::source::KindProfiles;
 use super::tenant_service::{list_key_labels, split_service_key, to_service_key};
-use super::{KINDS_MAX, ServiceFindingsCallback};
+use super::{KINDS_MAX, StoredFindings};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::selection::{join_first_names, missing_data_notes};
@@ -38,7 +39,7 @@ impl QueryApi {
         request: &Request,
         selector: &str,
         (start, end): (i64, i64),
-        findings: &ServiceFindingsCallback,
+        findings: &dyn StoredFindings,
     ) -> Result<FirstLeadList, StatusError> {
         let mut list = FirstLeadList::default();
         let Some(selection) = self.check_selection(request, selector, start, end).await? else { return Ok(list) };
@@ -67,8 +68,11 @@ impl QueryApi {
         let search = FirstLeadSearch { api: self, request, selection: &selection, probes: &probes, findings };
         for some in suspects.chunks(SERVICES_AT_ONCE) {
             let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.search_in_own_tenant(suspect))));
-            for (mark, note) in try_join_all(reads).await? {
-                list.marks.extend(mark);
+            for (trouble, note) in try_join_all(reads).await? {
+                if let Some(ServiceTrouble { mark, incident }) = trouble {
+                    list.marks.push(mark);
+                    list.findings.extend(incident);
+                }
                 list.notes.extend(note.filter(|note| list.notes.iter().all(|known| known.kind != note.kind)));
             }
         }
@@ -154,7 +158,7 @@ struct FirstLeadSearch<'a> {
     request: &'a Request,
     selection: &'a Selection,
     probes: &'a [Probe<'a>],
-    findings: &'a ServiceFindingsCallback,
+    findings: &'a dyn StoredFindings,
 }
 
 impl<'a> FirstLeadSearch<'a> {
@@ -162,7 +166,7 @@ impl<'a> FirstLeadSearch<'a> {
     async fn search_in_own_tenant(
         &self,
         keyed: &Suspect,
-    ) -> Result<(Option<FirstLead>, Option<QueryResultCaveat>), StatusError> {
+    ) -> Result<(Option<ServiceTrouble>, Option<QueryResultCaveat>), StatusError> {
         let (tenant, service) = split_service_key(&keyed.service);
         let suspect = Suspect { service: service.to_owned(), ..keyed.clone() };
         let Some(tenant) = tenant else { return Box::pin(self.find_first_lead(&suspect)).await };
@@ -173,22 +177,27 @@ impl<'a> FirstLeadSearch<'a> {
         };
         let selection = &Selection { range, ..self.selection.clone() };
         let search = FirstLeadSearch { request, selection, ..*self };
-        let (mark, note) = Box::pin(search.find_first_lead(&suspect)).await?;
-        Ok((mark.map(|mark| FirstLead { tenant: Some(tenant.to_owned()), ..mark }), note))
+        let (mut trouble, note) = Box::pin(search.find_first_lead(&suspect)).await?;
+        if let Some(ServiceTrouble { mark, incident }) = &mut trouble {
+            mark.tenant = Some(tenant.to_owned());
+            incident.iter_mut().for_each(|finding| tenant.clone_into(&mut finding.tenant));
+        }
+        Ok((trouble, note))
     }
 
     /// Returns the mark of a suspect, if it deserves one, and a note if a query failed.
     async fn find_first_lead(
         &self,
         suspect: &Suspect,
-    ) -> Result<(Option<FirstLead>, Option<QueryResultCaveat>), StatusError> {
+    ) -> Result<(Option<ServiceTrouble>, Option<QueryResultCaveat>), StatusError> {
         let selector = self.selection.selector.clone().with_equal(label_name::SERVICE_NAME, &suspect.service);
         let selection = Selection { selector, ..self.selection.clone() };
         let kinds = Box::pin(self.api.list_overview_sources(self.request, &selection)).await?.kinds;
         let is_suspect = |kind: &KindProfiles<'_>| {
             suspect.probes.iter().any(|probe| self.probes[*probe].kind.name == kind.kind.name)
         };
-        let look = Look { kinds: &kinds, until_ms: selection.range.end().0, lasting: RECENT };
+        let look =
+            Look { kinds: &kinds, records: &Records::default(), until_ms: selection.range.end().0, lasting: RECENT };
         let mut found = Box::pin(look.detect(&is_suspect)).await?;
         if found.verdicts.is_empty() {
             return Ok((None, found.to_note()));
@@ -198,10 +207,8 @@ impl<'a> FirstLeadSearch<'a> {
             found = Box::pin(look.detect(&|_| true)).await?;
         }
         // The overview also goes on without findings that cannot be read, and says so.
-        let findings = (self.findings)(self.request.tenants.to_vec(), suspect.service.clone()).await;
-        let FindingsOverview { open_findings, newest_releases } = findings.unwrap_or_default();
+        let known = self.findings.read_service(&self.request.tenants, &suspect.service).await.unwrap_or_default();
         let note = found.to_note();
-        let verdicts = rank_verdicts(found.verdicts, &newest_releases);
-        Ok((FirstLead::choose(&suspect.service, &verdicts, &open_findings), note))
+        Ok((Box::pin(describe_trouble(&suspect.service, &kinds, found.verdicts, &known)).await?, note))
     }
 }

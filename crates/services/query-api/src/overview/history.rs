@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use flamelake_analysis::incident::HISTORY;
 use flamelake_analysis::incident::grid::{Grid, Measure, PodId, PodLabels, Stretch};
+use flamelake_analysis::incident::record::Record;
 use flamelake_analysis::incident::stacks::StretchStacks;
 use flamelake_analysis::incident::watch_list::WatchList;
 use flamelake_analysis::reading::TimeSteps;
@@ -14,6 +15,7 @@ use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{MINUTE_MS, StatusError};
 use flamelake_runtime::query_memory::MemoryReservation;
 
+use super::records::{Plan, RecordKey, Records};
 use super::source::KindProfiles;
 use crate::blocking::run_blocking;
 use crate::selection::ResolvedSelection;
@@ -23,6 +25,13 @@ use crate::service::Request;
 pub(super) fn choose_history(until_ms: i64) -> TimeSpan {
     let end_ms = until_ms - until_ms.rem_euclid(MINUTE_MS);
     TimeSpan::new(end_ms - HISTORY as i64 * MINUTE_MS, end_ms)
+}
+
+/// The moment that is judged, with what has been read for it.
+#[derive(Clone, Copy)]
+pub(super) struct Moment<'a> {
+    pub(super) until_ms: i64,
+    pub(super) records: &'a Records,
 }
 
 impl KindProfiles<'_> {
@@ -59,12 +68,41 @@ impl KindProfiles<'_> {
             .fold(self.in_location_of(pod).during(*span), |profiles, (label, value)| profiles.with_label(&label, value))
     }
 
-    /// Reads the totals of each pod in the whole minutes of `span`, as far as the look-back limit allows.
-    pub(super) async fn read_grid(&self, span: TimeSpan) -> Result<Option<Grid>, StatusError> {
+    /// Returns the totals of each pod in the whole minutes of `span`, as far as the look-back limit allows.
+    pub(super) async fn read_grid(&self, moment: Moment<'_>, span: TimeSpan) -> Result<Option<Grid>, StatusError> {
         // The limit moves on while the queries run, so the grid keeps a minute's distance from it.
         let mut minutes = (span.from_ms..span.until_ms).step_by(MINUTE_MS as usize);
         let Some(from_ms) = minutes.find(|from_ms| self.can_read(*from_ms - MINUTE_MS)) else { return Ok(None) };
         let span = TimeSpan { from_ms, ..span };
+        let key = self.to_record_key(moment, span);
+        let plan = moment.records.plan(&key, span);
+        let known = moment.records.take(&key);
+        let newer = match plan {
+            Plan::Nothing => None,
+            Plan::Whole(read) | Plan::Newest { read, .. } => self.read_record(read).await?,
+        };
+        let update = move || {
+            let record = match plan {
+                Plan::Nothing => known,
+                Plan::Whole(_) => newer,
+                Plan::Newest { from_ms, .. } => known.zip(newer).map(|(mut record, newer)| {
+                    record.advance(span, from_ms, newer);
+                    record
+                }),
+            };
+            (record.as_ref().map(|record| record.to_grid(span)), record)
+        };
+        let (grid, record) = run_blocking(update).await?;
+        moment.records.put(key, record);
+        Ok(grid)
+    }
+
+    fn to_record_key(&self, moment: Moment<'_>, span: TimeSpan) -> RecordKey {
+        let profiles = (self.kind.name.clone(), self.selection.selector.to_string());
+        RecordKey { profiles, age_ms: choose_history(moment.until_ms).until_ms - span.until_ms }
+    }
+
+    async fn read_record(&self, span: TimeSpan) -> Result<Option<Record>, StatusError> {
         let labels = self.find_pod_labels();
         let names = labels.list_names();
         let names = Vec::from_iter(names.iter().map(String::as_str));
@@ -72,7 +110,7 @@ impl KindProfiles<'_> {
         let category =
             if self.is_cpu_time { ProfileCategory::Cpu } else { ProfileCategory::from_profile_types(&self.kind) };
         let measure = Measure { kind: self.kind.name.clone(), title: self.title(), category, unit: String::new() };
-        run_blocking(move || Grid::new(span, measure, &labels, &totals)).await
+        run_blocking(move || Record::new(span, measure, &labels, &totals)).await
     }
 
     /// Chooses the functions to watch, by their costs in the last `minutes` of a grid.
@@ -91,34 +129,52 @@ impl KindProfiles<'_> {
         Box::pin(self.api.in_budget(self.request, choose)).await
     }
 
-    /// Returns the grid with the costs of `functions`.
+    /// Returns a grid of [`Self::read_grid`] with the costs of `functions`.
     pub(super) async fn add_functions(
         &self,
+        moment: Moment<'_>,
         mut grid: Grid,
         functions: &BTreeSet<String>,
     ) -> Result<Grid, StatusError> {
         if functions.is_empty() || grid.count_pods() == 0 {
             return Ok(grid);
         }
-        let profiles = &self.during(grid.span);
+        let key = self.to_record_key(moment, grid.span);
+        let Some(mut record) = moment.records.take(&key) else { return Ok(grid) };
+        let mut reads = Vec::new();
+        for missing in record.list_missing(functions) {
+            reads.push((Box::pin(self.during(missing.0).read_functions(&missing.1)).await?, missing));
+        }
+        let (labels, functions) = (self.find_pod_labels(), functions.clone());
+        let update = move || {
+            for ((samples, _charge), missing) in reads {
+                record.add_shares(&labels, missing, samples);
+            }
+            record.add_functions_to(&mut grid, &functions);
+            (grid, record)
+        };
+        let (grid, record) = run_blocking(update).await?;
+        moment.records.put(key, Some(record));
+        Ok(grid)
+    }
+
+    /// Reads the samples of `functions` for each pod and minute.
+    async fn read_functions(
+        &self,
+        functions: &BTreeSet<String>,
+    ) -> Result<(FunctionSeriesResult, MemoryReservation), StatusError> {
         let read = |request| async move {
             let labels = self.find_pod_labels();
-            let steps = Some(TimeSteps::new(profiles.selection.range, Some(MINUTE_MS)));
+            let steps = Some(TimeSteps::new(self.selection.range, Some(MINUTE_MS)));
             let add = |all: &mut FunctionSeriesResult, part, _| {
                 all.merge(part);
                 all.count_points() * size_of::<FunctionSeriesPoint>()
             };
             let functions = FunctionSelector::Names(functions.clone());
-            let selection = profiles.select_samples(&request)?;
+            let selection = self.select_samples(&request)?;
             selection.fold_series(functions, &labels.list_names(), steps, FunctionSeriesResult::default(), add).await
         };
-        let (samples, _charge) = Box::pin(self.api.in_budget(self.request, read)).await?;
-        let labels = self.find_pod_labels();
-        run_blocking(move || {
-            grid.add_functions(&labels, samples);
-            grid
-        })
-        .await
+        Box::pin(self.api.in_budget(self.request, read)).await
     }
 
     /// Reads the stacks of a stretch. The caller must keep the memory reservation for as long as it keeps them.

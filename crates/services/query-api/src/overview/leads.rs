@@ -2,6 +2,7 @@
 
 use flamelake_analysis::incident::verdict::{Trouble, Verdict};
 use flamelake_analysis::overview::Lead;
+use flamelake_analysis::report::SourceFileLine;
 use flamelake_analysis::topic::ProfileCategory;
 use flamelake_model::StatusError;
 use flamelake_model::stack_filter::format_filter_term;
@@ -10,32 +11,64 @@ use super::sides::Sides;
 use super::source::KindProfiles;
 use super::spread::{list_labels_with_excess, list_other_services};
 
+/// The profiles that show a verdict.
+pub(super) struct Evidence<'a, 'b> {
+    /// The verdict itself, or the companion that says more.
+    pub(super) verdict: &'b Verdict,
+    pub(super) kind: &'b KindProfiles<'a>,
+    /// `None` for an outage.
+    pub(super) sides: Option<Sides<'a>>,
+}
+
+impl<'a, 'b> Evidence<'a, 'b> {
+    /// `kinds` are the service's kinds of measurement.
+    pub(super) fn find(kinds: &'b [KindProfiles<'a>], verdict: &'b Verdict) -> Result<Self, StatusError> {
+        // The user cannot change the garbage collector, so the link leads to the code that keeps it busy.
+        let is_allocator =
+            |it: &&Verdict| verdict.cause.is_collector && it.measure.category == ProfileCategory::Allocations;
+        let verdict = verdict.companions.iter().find(is_allocator).unwrap_or(verdict);
+        let kind = kinds.iter().find(|it| it.kind.name == verdict.measure.kind).unwrap_or(&kinds[0]);
+        Ok(Self { verdict, kind, sides: Sides::of_verdict(&choose_stacks(kind, verdict), verdict)? })
+    }
+
+    /// A baseline without any cost may have no profiles that could be compared.
+    pub(super) fn is_all_new(&self) -> bool {
+        self.verdict.compared.as_ref().is_some_and(|(_, [before, _])| before.total <= 0.0)
+    }
+
+    /// Reads the costliest line of the cause, if that is own code.
+    pub(super) async fn read_place(&self) -> Result<Option<SourceFileLine>, StatusError> {
+        let cause = &self.verdict.cause;
+        let Some(sides) = self.sides.as_ref().filter(|_| cause.is_own) else { return Ok(None) };
+        let functions = Box::pin(sides.candidate.measure(None)).await?.functions;
+        Ok(functions.into_iter().find(|it| it.function == cause.function).and_then(|it| it.place))
+    }
+}
+
 /// Reads the line of a verdict and how far it reaches, and returns its lead. `kinds` are the service's kinds of measurement.
-pub(super) async fn write_lead(kinds: &[KindProfiles<'_>], mut verdict: Verdict) -> Result<Lead, StatusError> {
-    // The user cannot change the garbage collector, so the link leads to the code that keeps it busy.
-    let is_allocator =
-        |it: &&Verdict| verdict.cause.is_collector && it.measure.category == ProfileCategory::Allocations;
-    let linked = verdict.companions.iter().find(is_allocator).unwrap_or(&verdict).clone();
-    let kind = kinds.iter().find(|it| it.kind.name == linked.measure.kind).unwrap_or(&kinds[0]);
-    let mut to = kind.within(kind.range().0, linked.span.until_ms).destination();
-    if let Some(sides) = Sides::of_verdict(&choose_stacks(kind, &linked), &linked)? {
-        // A baseline without any cost may have no profiles that could be compared.
-        let is_all_new = linked.compared.as_ref().is_some_and(|(_, [before, _])| before.total <= 0.0);
-        to = if is_all_new { sides.candidate.destination() } else { sides.destination() };
-        to.function.clone_from(&linked.cause.function);
-        if linked.cause.is_own {
-            let functions = Box::pin(sides.candidate.measure(None)).await?.functions;
-            verdict.place = functions.into_iter().find(|it| it.function == to.function).and_then(|it| it.place);
-        }
+pub(super) async fn write_lead(kinds: &[KindProfiles<'_>], verdict: &Verdict) -> Result<Lead, StatusError> {
+    let evidence = Evidence::find(kinds, verdict)?;
+    let mut verdict = verdict.clone();
+    let mut to = evidence.kind.within(evidence.kind.range().0, evidence.verdict.span.until_ms).destination();
+    if let Some(sides) = &evidence.sides {
+        to = if evidence.is_all_new() { sides.candidate.destination() } else { sides.destination() };
+        to.function.clone_from(&evidence.verdict.cause.function);
         if sides.are_times() && verdict.trouble != Trouble::WarmUp {
-            verdict.labels = Box::pin(list_labels_with_excess(&sides)).await?;
+            verdict.labels = Box::pin(list_labels_with_excess(sides)).await?;
         }
         if sides.are_times() && verdict.kind().is_fault() {
-            verdict.other_services = Box::pin(list_other_services(&sides, &to.function)).await?;
+            verdict.other_services = Box::pin(list_other_services(sides, &to.function)).await?;
         }
     }
-    let since_ms = verdict.is_onset_known.then_some(verdict.span.from_ms);
-    Ok(Lead { kind: verdict.kind(), text: verdict.describe(), since_ms, place: verdict.place, to })
+    Ok(Lead {
+        kind: verdict.kind(),
+        text: verdict.describe(),
+        change: verdict.describe_change(),
+        finding: String::new(),
+        since_ms: verdict.is_onset_known.then_some(verdict.span.from_ms),
+        place: Box::pin(evidence.read_place()).await?,
+        to,
+    })
 }
 
 /// Returns the profiles with the stack filter under which a comparison shows the cause.

@@ -9,6 +9,7 @@ use flamelake_model::{MINUTE_MS, StatusError};
 use super::Section;
 use super::detection::{Detection, Look};
 use super::history::choose_history;
+use super::records::Records;
 use super::source::KindProfiles;
 
 /// Adds to `found` what has ended within the range of `section`. `kinds` are all kinds of measurement of the service.
@@ -26,7 +27,8 @@ pub(super) async fn add_ended<'a>(
         if is_judged || found.verdicts.iter().any(is_known) {
             continue;
         }
-        let look = Look { kinds, until_ms: span.until_ms.min(source.find_end_ms()), lasting };
+        let records = &Records::default();
+        let look = Look { kinds, records, until_ms: span.until_ms.min(source.find_end_ms()), lasting };
         let then = Box::pin(look.detect(&|kind| kind.kind == source.kind)).await?;
         let ended = then.verdicts.into_iter().filter(|verdict| verdict.is_worth_recalling());
         found.verdicts.extend(ended.map(|verdict| Verdict { is_ongoing: false, ..verdict }));

@@ -19,6 +19,11 @@ const PRESENT_MS: u64 = MINUTE_MS.unsigned_abs();
 /// At most so many searches are kept. Further ones are not shared.
 const SEARCHES_MAX: usize = 256;
 
+/// Whether a range that ends at `end_ms` is about the present.
+pub(super) fn is_present(end_ms: i64, now_ms: i64) -> bool {
+    end_ms.abs_diff(now_ms) <= PRESENT_MS
+}
+
 /// The result of one search. The first request computes it while the others wait. If that request fails or is cancelled, the next one tries.
 pub(crate) type FirstLeadsCell = Arc<OnceCell<PossiblyIncompleteAnswer<FirstLeadList>>>;
 
@@ -50,7 +55,7 @@ impl SharedFirstLeads {
         (start, end): (i64, i64),
         now_ms: i64,
     ) -> FirstLeadsCell {
-        if end.abs_diff(now_ms) > PRESENT_MS {
+        if !is_present(end, now_ms) {
             return FirstLeadsCell::default();
         }
         let key = SearchKey {

@@ -53,6 +53,33 @@ pub(super) struct KindProfiles<'a> {
     pub(super) absent_labels: Vec<String>,
 }
 
+/// What is known of a kind of measurement of one service. Unlike [`KindProfiles`], it can be kept from one request to the next.
+#[derive(Debug)]
+pub(super) struct KnownKind {
+    kind: EquivalentProfileTypes,
+    typed: Vec<Selection>,
+    stacks: String,
+    is_cpu_time: bool,
+    label_names: BTreeSet<String>,
+}
+
+impl KnownKind {
+    /// Selects the profiles. `selection` must have no matcher but that of the service.
+    pub(super) fn open<'a>(&self, api: &'a QueryApi, request: &'a Request, selection: &Selection) -> KindProfiles<'a> {
+        KindProfiles {
+            api,
+            request,
+            kind: self.kind.clone(),
+            typed: self.typed.clone(),
+            selection: selection.clone(),
+            stacks: self.stacks.clone(),
+            is_cpu_time: self.is_cpu_time,
+            label_names: self.label_names.clone(),
+            absent_labels: Vec::new(),
+        }
+    }
+}
+
 /// The totals and the costliest functions of one kind of measurement.
 pub(super) struct Measurement {
     pub(super) totals: FilteredProfileAggregates,
@@ -182,6 +209,11 @@ impl QueryApi {
 impl<'a> KindProfiles<'a> {
     pub(super) fn range(&self) -> (i64, i64) {
         (self.selection.range.start().0, self.selection.range.end().0)
+    }
+
+    pub(super) fn into_known(self) -> KnownKind {
+        let Self { kind, typed, stacks, is_cpu_time, label_names, .. } = self;
+        KnownKind { kind, typed, stacks, is_cpu_time, label_names }
     }
 
     /// Turns a wall clock into its stand-in for CPU time.

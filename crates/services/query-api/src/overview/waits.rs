@@ -1,6 +1,6 @@
 //! Names the functions in which a service waits. A report on a trace lists them, because a request that waits has no samples of its own.
 
-use flamelake_analysis::amount::format_aggregated_value;
+use flamelake_analysis::amount::{format_aggregated_value, format_threads};
 use flamelake_analysis::incident::find_least_change;
 use flamelake_analysis::overview::lead::LeadKind;
 use flamelake_analysis::overview::{FunctionWithHottestLine, Lead, ProfileQueryDescription};
@@ -52,7 +52,8 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Wai
                 function: function.clone(),
                 ..source.with_stacks(&measured.stacks).destination()
             };
-            let hint = Lead { kind: LeadKind::Waiting, text, since_ms: None, place: place.clone(), to };
+            let change = format!("{} waiting", format_threads(waiting));
+            let hint = Lead { kind: LeadKind::Waiting, text, change, place: place.clone(), to, ..Lead::default() };
             waits.push(Wait { hint, is_for_lock, is_in_requests, seconds_per_second: waiting });
         }
     }

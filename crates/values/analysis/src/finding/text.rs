@@ -25,12 +25,29 @@ impl FindingScanProgress {
         if !self.enabled {
             return "Findings are switched off for this tenant.".to_owned();
         }
+        let incidents = self.describe_incidents();
         if self.until_ms.is_none() {
-            return "Nothing has been checked yet. The first check comes within 20 minutes of the first profile."
-                .to_owned();
+            return match incidents.is_empty() {
+                true => "Nothing has been checked yet. The first check comes within 20 minutes of the first profile."
+                    .to_owned(),
+                false => format!("Regressions and leaks have not been checked yet.{incidents}"),
+            };
         }
         let watched = format_count_with_noun(self.services, "service");
-        format!("Watching {watched}. Regressions: {}. Leaks: {}.", self.describe_releases(), self.describe_leaks())
+        format!(
+            "Watching {watched}. Regressions: {}. Leaks: {}.{incidents}",
+            self.describe_releases(),
+            self.describe_leaks()
+        )
+    }
+
+    fn describe_incidents(&self) -> String {
+        let services = format_count_with_noun(self.services_for_incidents, "service");
+        match (self.services_for_incidents, self.services_for_incidents_failed) {
+            (0, _) => String::new(),
+            (_, 0) => format!(" Incidents: checking {services} every minute."),
+            (_, failed) => format!(" Incidents: checking {services} every minute; the last check failed for {failed}."),
+        }
     }
 
     fn describe_releases(&self) -> String {

@@ -96,7 +96,11 @@ impl<'a> Round<'a> {
             None if risen.rise.reference == Reference::Climb => (Trouble::Climb, function, cause),
             None => (Trouble::Rise, function, cause),
         };
-        let verdict = self.trial.describe(trouble, risen);
+        let mut verdict = self.trial.describe(trouble, risen);
+        let grid = self.trial.grid;
+        if let Some(costs) = grid.list_highest_costs(&cause.function).or_else(|| grid.list_highest_costs(&risen.name)) {
+            verdict.chart = grid.draw(&costs, risen.rise.onset);
+        }
         Some((function, Some(Verdict { cause, before: self.before[function], now: self.now[function], ..verdict })))
     }
 

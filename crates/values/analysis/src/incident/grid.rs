@@ -3,14 +3,11 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use flamelake_model::function_series::FunctionSeriesResult;
-use flamelake_model::{MINUTE_MS, TimestampMs};
+use flamelake_model::MINUTE_MS;
 
 use super::minutes::{Minutes, list_known, mean, median};
-use super::{NOTABLE, RECENT, RISE, find_least_change};
-use crate::reading::AggregationMethod;
+use super::{NOTABLE, RECENT, find_least_change};
 use crate::topic::{ProfileCategory, is_lock_wait_measurement};
-use crate::totals::FilteredProfileAggregates;
 use crate::watch::TimeSpan;
 
 /// The names of the labels that tell the pods of a service apart.
@@ -44,7 +41,7 @@ impl PodLabels {
         names
     }
 
-    fn identify(&self, group: &[Option<String>]) -> PodId {
+    pub(super) fn identify(&self, group: &[Option<String>]) -> PodId {
         let values = BTreeMap::from_iter(self.list_names().into_iter().zip(group));
         let value = |label: &String| values.get(label).and_then(|value| (*value).clone()).unwrap_or_default();
         PodId {
@@ -86,6 +83,17 @@ impl Measure {
     }
 }
 
+/// How the profiles that began in one minute join those before them.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Seam {
+    /// The time before and between them that no profile has.
+    pub(super) unprofiled_ms: i64,
+    /// Whether the times at which they begin have shifted. Pushes that fail leave these times as they were.
+    pub(super) has_shifted: bool,
+    /// Whether a process with a new id has taken the place of all earlier ones.
+    pub(super) is_new_process: bool,
+}
+
 /// The costs of one pod.
 #[derive(Clone, Debug)]
 pub(super) struct Pod {
@@ -93,11 +101,22 @@ pub(super) struct Pod {
     pub(super) totals: Minutes,
     /// Whether the pod was profiled in each minute. If it sends seldom, that includes the minutes between two profiles.
     pub(super) is_profiled: Vec<bool>,
+    pub(super) seams: Vec<Seam>,
     /// The cost of each watched function that the pod has run, with its callees.
     pub(super) functions: BTreeMap<String, Minutes>,
 }
 
 impl Pod {
+    /// Creates a pod that has no profile in any of the `minutes`.
+    pub(super) fn without_profiles(minutes: usize) -> Self {
+        Self {
+            totals: vec![None; minutes],
+            is_profiled: vec![false; minutes],
+            seams: vec![Seam::default(); minutes],
+            functions: BTreeMap::new(),
+        }
+    }
+
     /// Returns the minutes from the first profile to the last.
     pub(super) fn life(&self) -> Range<usize> {
         let first = self.totals.iter().position(Option::is_some).unwrap_or_default();
@@ -129,33 +148,6 @@ pub struct Grid {
 }
 
 impl Grid {
-    /// Takes the totals of each pod from `read`, which is grouped by `labels`. Returns `None` if it has no levels by the minute, as
-    /// hourly sums and profiles without a duration do not.
-    pub fn new(span: TimeSpan, measure: Measure, labels: &PodLabels, read: &FilteredProfileAggregates) -> Option<Self> {
-        let total = read.total();
-        if read.readings.step_ms() != MINUTE_MS || total.profiles > 0 && total.measure == AggregationMethod::Sum {
-            return None;
-        }
-        let is_from_machines = read.readings.is_from_machines();
-        let mut pods = BTreeMap::new();
-        for (group, reading) in read.list_groups() {
-            let levels = read.unbroken_values_by_time_step(group.as_ref());
-            let sums = read.sample_sums_by_time_step(group.as_ref());
-            let totals: Minutes = levels.iter().zip(&sums).map(|(level, sum)| sum.and(*level)).collect();
-            let is_frequent =
-                reading.profiles as f64 >= RISE * reading.processes.max(1.0) * list_known(&totals).len() as f64;
-            let profiled = if is_frequent || is_from_machines { &totals } else { &levels };
-            let is_profiled = profiled.iter().map(Option::is_some).collect();
-            let mut pod = Pod { totals, is_profiled, functions: BTreeMap::new() };
-            if is_from_machines {
-                pod.life().for_each(|minute| _ = pod.totals[minute].get_or_insert(0.0));
-            }
-            pods.insert(labels.identify(&group.unwrap_or_default()), pod);
-        }
-        let is_state = total.measure == AggregationMethod::Average;
-        Some(Self { span, measure: Measure { unit: total.value_unit, ..measure }, is_state, is_from_machines, pods })
-    }
-
     /// Counts a minute in which a pod sent only its `main` kind as one without waits, because many agents leave out an empty profile. The
     /// time before the service's first wait counts only for locks. Another kind has more likely been switched on.
     pub fn add_minutes_without_waits(&mut self, main: &Self) {
@@ -165,35 +157,12 @@ impl Grid {
         let first = if is_lock_wait_measurement(&self.measure.kind) { 0 } else { self.find_first_minute() };
         for (id, running) in &main.pods {
             let minutes = running.totals.len();
-            let unseen =
-                || Pod { totals: vec![None; minutes], is_profiled: vec![false; minutes], functions: BTreeMap::new() };
-            let pod = self.pods.entry(id.clone()).or_insert_with(unseen);
+            let pod = self.pods.entry(id.clone()).or_insert_with(|| Pod::without_profiles(minutes));
             // The newest profiles may still be on their way.
             let end = if pod.is_running() { pod.life().end } else { minutes };
             for minute in (first..end).filter(|minute| running.totals[*minute].is_some() && !pod.is_profiled[*minute]) {
                 pod.totals[minute] = Some(0.0);
             }
-        }
-    }
-
-    /// Adds the costs of the watched functions. Each has the same share of its pod's total as it has of the `samples`.
-    pub fn add_functions(&mut self, labels: &PodLabels, samples: FunctionSeriesResult) {
-        let minute_of = |time: TimestampMs| (time.0 - self.span.from_ms).div_euclid(MINUTE_MS) as usize;
-        let all = BTreeMap::from_iter(samples.totals.iter().map(|all| {
-            let sums = BTreeMap::from_iter(all.points.iter().map(|point| (point.timestamp, point.value as f64)));
-            (&all.group, (labels.identify(&all.group), sums))
-        }));
-        for series in samples.functions {
-            let Some((id, sums)) = all.get(&series.group) else { continue };
-            let Some(pod) = self.pods.get_mut(id) else { continue };
-            let mut costs = pod.list_costs(&series.function);
-            for point in series.points {
-                let minute = minute_of(point.timestamp);
-                if let (Some(Some(total)), Some(sum)) = (pod.totals.get(minute), sums.get(&point.timestamp)) {
-                    costs[minute] = Some(total * point.total as f64 / sum);
-                }
-            }
-            pod.functions.insert(series.function, costs);
         }
     }
 
@@ -210,6 +179,15 @@ impl Grid {
     /// Returns the time since the first profile.
     pub fn find_profiled_time(&self) -> TimeSpan {
         self.to_span(self.find_first_minute()..self.count_minutes())
+    }
+
+    pub(super) fn is_profiled(&self, minute: usize) -> bool {
+        self.pods.values().any(|pod| pod.is_profiled[minute])
+    }
+
+    pub(super) fn to_stretch(&self, pod: &PodId, minutes: Range<usize>) -> Option<Stretch> {
+        let total = mean(self.pods.get(pod)?.totals.get(minutes.clone())?)?;
+        Some(Stretch { pod: pod.clone(), span: self.to_span(minutes), total })
     }
 
     pub(super) fn find_first_minute(&self) -> usize {

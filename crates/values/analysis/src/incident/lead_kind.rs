@@ -20,6 +20,8 @@ pub enum LeadKind {
     Release,
     /// The service sends nothing, or its profiles keep breaking off.
     Silence,
+    /// Processes keep restarting.
+    Restarts,
     /// The service does almost nothing.
     Fall,
     /// The cost is higher, and no function is to blame. This is not a fault.
@@ -38,6 +40,7 @@ impl LeadKind {
             Self::Waiting => "waiting",
             Self::Release => "release",
             Self::Silence => "silence",
+            Self::Restarts => "restarts",
             Self::Fall => "fall",
             Self::Work => "work",
             Self::WarmUp => "warm_up",

@@ -1,7 +1,7 @@
-//! Finds a service that has stopped: it sends nothing, does almost nothing, or its profiles keep breaking off.
+//! Finds a service that has stopped: it sends nothing, or does almost nothing.
 
-use super::grid::{Grid, PodId};
-use super::minutes::{find_longest_run, highest, is_daily, is_most, list_known, list_runs, median};
+use super::grid::{Grid, Pod};
+use super::minutes::{highest, is_daily, is_most, list_known, list_runs, median};
 use super::verdict::{Trouble, Verdict};
 use super::{HUGE, MOST, RECENT, REPEATS, YOUNG};
 use crate::judge::noise::quantile;
@@ -15,10 +15,6 @@ struct SteadyRun {
 }
 
 impl Grid {
-    fn is_profiled(&self, minute: usize) -> bool {
-        self.pods.values().any(|pod| pod.is_profiled[minute])
-    }
-
     /// Returns `None` for a service that is meant to pause, such as a job.
     fn find_steady_run(&self) -> Option<SteadyRun> {
         let totals = self.add_up_pods();
@@ -43,7 +39,17 @@ impl Grid {
     }
 
     fn has_stopped(&self, run: &SteadyRun) -> bool {
-        run.end + RECENT <= self.count_minutes()
+        self.is_overdue(run.end)
+    }
+
+    /// Whether profiles of the time since `minute` should have arrived by now. A profile of ten minutes arrives ten minutes after its start.
+    fn is_overdue(&self, minute: usize) -> bool {
+        let list_intervals = |pod: &Pod| {
+            let starts = Vec::from_iter((0..pod.totals.len()).filter(|minute| pod.totals[*minute].is_some()));
+            Vec::from_iter(starts.windows(2).map(|pair| (pair[1] - pair[0]) as f64))
+        };
+        let interval = median(self.pods.values().flat_map(list_intervals)).unwrap_or(1.0) as usize;
+        minute + RECENT + (interval - 1) <= self.count_minutes()
     }
 
     fn find_recent_cost(&self) -> f64 {
@@ -57,8 +63,8 @@ impl Grid {
         self.find_steady_run().is_some_and(|run| self.has_stopped(&run)) || days.iter().any(was_busier)
     }
 
-    /// Whether a pod lacks profiles in the last minutes. Only then must its other kinds of measurement be read to find an outage.
-    pub fn has_recent_gaps(&self) -> bool {
+    /// Whether a pod lacks profiles in the last minutes.
+    pub(super) fn has_recent_gaps(&self) -> bool {
         let first = self.count_minutes().saturating_sub(YOUNG);
         let has_gap = |flags: &[bool]| flags[first..].iter().rev().skip(1).any(|is_profiled| !is_profiled);
         !self.is_from_machines && self.pods.values().any(|pod| has_gap(&pod.is_profiled))
@@ -90,30 +96,5 @@ pub fn find_stop(today: &Grid, others: &[Grid], days: &[Grid]) -> Option<Verdict
     let measure = days.first()?.measure.clone();
     let verdict =
         Verdict { before, now, measure, is_onset_known: last_busy.is_some(), ..Verdict::new(trouble, today, onset) };
-    ((is_silent || has_fallen) && onset + RECENT <= today.count_minutes()).then_some(verdict)
-}
-
-/// Finds the pods whose profiles have begun to have gaps, as in a crash loop. `others` are the other kinds of measurement.
-pub fn find_breaks(main: &Grid, others: &[Grid]) -> Option<Verdict> {
-    if !main.has_recent_gaps() {
-        return None;
-    }
-    let minutes = main.count_minutes();
-    let age = minutes - main.find_first_minute();
-    let find_onset = |id: &PodId| {
-        let pods = Vec::from_iter(others.iter().chain([main]).filter_map(|kind| kind.pods.get(id)));
-        let is_profiled = |minute: usize| pods.iter().any(|pod| pod.is_profiled[minute]);
-        let born = (0..minutes).find(|minute| is_profiled(*minute))?;
-        let steady =
-            find_longest_run((0..minutes).map(|it| if it < born { main.is_profiled(it) } else { is_profiled(it) }));
-        let was_steady = steady.len() >= YOUNG && steady.len() as f64 >= (1.0 - MOST) * age as f64;
-        // The last minute may only be late.
-        let gaps = list_runs((0..minutes - 1).map(|minute| minute > born && !is_profiled(minute)));
-        let recent = gaps.iter().filter(|gap| gap.end + YOUNG > minutes);
-        (was_steady && recent.count() >= REPEATS).then_some(steady.end)
-    };
-    let broken = Vec::from_iter(main.pods.keys().filter_map(|id| Some((id, find_onset(id)?))));
-    let onset = broken.iter().map(|(_, onset)| *onset).min()?;
-    let pods = broken.iter().map(|(id, _)| id.name.clone()).filter(|name| !name.is_empty()).collect();
-    Some(Verdict { pods, ..Verdict::new(Trouble::Breaks, main, onset) })
+    ((is_silent || has_fallen) && today.is_overdue(onset)).then_some(verdict)
 }

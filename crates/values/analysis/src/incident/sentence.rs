@@ -6,8 +6,9 @@ use super::RECENT;
 use super::cause::Cause;
 use super::lead_kind::LeadKind;
 use super::suspicion::History;
-use super::verdict::{Baseline, Trouble, Verdict};
-use crate::amount::{format_aggregated_value, format_count_with_noun};
+use super::verdict::{Baseline, Restarts, Trouble, Verdict};
+use crate::amount::{format_aggregated_value, format_change, format_count_with_noun, format_threads};
+use crate::topic::ProfileCategory;
 
 /// A sentence lists this many pods, callers or services, and counts the rest.
 const NAMES_MAX: usize = 3;
@@ -31,9 +32,68 @@ impl Verdict {
         sentences.join(" ")
     }
 
+    /// Returns the column of a row that says what has changed, such as `CPU 0.580 → 1.60 cores`.
+    pub fn describe_change(&self) -> String {
+        let change = format_change(self.before, self.now, &self.measure.unit);
+        match self.trouble {
+            Trouble::Silence => "No profiles".to_owned(),
+            Trouble::Breaks(Restarts { count, are_certain: false, .. }) => {
+                format!("Profiles interrupted {count} times")
+            }
+            Trouble::Breaks(Restarts { count, is_out_of_memory, .. }) => {
+                let restarts = format_count_with_noun(count, "restart");
+                match (is_out_of_memory, self.compared.is_some()) {
+                    (true, true) => format!("{restarts}, out of memory, {change}"),
+                    (true, false) => format!("{restarts}, out of memory"),
+                    (false, true) => format!("{restarts}, memory {change}"),
+                    (false, false) => restarts,
+                }
+            }
+            Trouble::MoreWork { is_even: true } | Trouble::BusierHandler => "more traffic".to_owned(),
+            Trouble::MoreWork { is_even: false } => "probably more traffic".to_owned(),
+            Trouble::WarmUp => "warming up".to_owned(),
+            Trouble::Rise | Trouble::Climb | Trouble::Fall => match self.name_threads() {
+                Some(state) => format!("{change} {state}"),
+                None => format!("{} {change}", self.measure.title),
+            },
+        }
+    }
+
+    /// A time per second is a number of threads. Returns what these threads do, or `None` for any other unit.
+    fn name_threads(&self) -> Option<&'static str> {
+        let state = if self.measure.category == ProfileCategory::Waiting { "waiting" } else { "busy" };
+        (self.measure.unit == "seconds/s").then_some(state)
+    }
+
+    fn format_costs(&self) -> [String; 2] {
+        match self.name_threads() {
+            Some(state) => [format_threads(self.before), format!("{} {state}", format_threads(self.now))],
+            None => [self.before, self.now].map(|cost| format_aggregated_value(cost, &self.measure.unit)),
+        }
+    }
+
+    fn describe_restarts(&self, restarts: Restarts, pods: &str) -> String {
+        let times = if restarts.count == 1 { "once".to_owned() } else { format!("{} times", restarts.count) };
+        let time = self.describe_time();
+        if !restarts.are_certain {
+            return format!("The profiles{pods} keep breaking off: {times}, {time}.");
+        }
+        let mut sentences = vec![format!("The processes{pods} have restarted {times}, {time}.")];
+        sentences.extend(restarts.is_out_of_memory.then(|| "The profiler reports that memory ran out.".to_owned()));
+        if self.compared.is_some() {
+            let [healthy, last] = self.format_costs();
+            let place = self.cause.name();
+            let place =
+                if place.is_empty() { String::new() } else { format!(", and most of the growth is held by {place}") };
+            sentences.push(format!("The last heap had {last} where a healthy one has {healthy}{place}."));
+        }
+        sentences.extend((!restarts.is_out_of_memory).then(|| "Profiles do not show why a process ended.".to_owned()));
+        sentences.join(" ")
+    }
+
     fn describe_figures(&self) -> String {
         let title = &self.measure.title;
-        let [before, now] = [self.before, self.now].map(|cost| format_aggregated_value(cost, &self.measure.unit));
+        let [before, now] = self.format_costs();
         let now = if self.is_of_several { format!("{now} per pod") } else { now };
         let pods = if self.pods.is_empty() { String::new() } else { format!(" on {}", join_names(&self.pods)) };
         let place = if self.cause.function.is_empty() { String::new() } else { format!(" in {}", self.cause.name()) };
@@ -41,7 +101,7 @@ impl Verdict {
         let usual = if self.before > 0.0 { format!("where {before} is usual") } else { "which is new".to_owned() };
         match (self.trouble, &self.compared) {
             (Trouble::Silence, _) => format!("The service sent no profiles {time}. {title}: {before} is usual."),
-            (Trouble::Breaks, _) => format!("The profiles{pods} keep breaking off, {time}."),
+            (Trouble::Breaks(restarts), _) => self.describe_restarts(restarts, &pods),
             (Trouble::Climb, _) => format!("{title}{pods}: steady growth from {before} to {now}{place}, {time}."),
             (_, Some((_, [old, new]))) if self.kind() == LeadKind::Release => {
                 let [old, new] = [old, new]
@@ -67,7 +127,8 @@ impl Verdict {
     fn explain(&self) -> Option<&'static str> {
         Some(match self.trouble {
             Trouble::Rise | Trouble::Climb | Trouble::Silence => return None,
-            Trouble::Breaks => "The processes may keep restarting, or their pushes may fail.",
+            Trouble::Breaks(Restarts { are_certain: true, .. }) => return None,
+            Trouble::Breaks(_) => "The processes may keep restarting, or their pushes may fail.",
             Trouble::Fall => "It may hang, or get no requests.",
             Trouble::MoreWork { is_even: true } => "All code grew alike, which means more work or a slower machine.",
             Trouble::MoreWork { is_even: false } => "No function has clearly outgrown the rest.",
@@ -118,7 +179,8 @@ pub fn describe_what_was_compared(kinds: &[&History]) -> Option<String> {
     Some(format!("Compared {titles} with {}{pods}.", references.join(" and ")))
 }
 
-fn join_names(names: &[String]) -> String {
+/// Joins the first few `names`, and counts the rest.
+pub fn join_names(names: &[String]) -> String {
     match names {
         [] => String::new(),
         [only] => only.clone(),

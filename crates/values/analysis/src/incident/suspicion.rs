@@ -1,7 +1,6 @@
 //! Applies the test to all functions of all pods, and chooses the pods whose stacks are compared with a baseline.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 
 use super::grid::{Grid, PodId, Stretch};
 use super::minutes::{list_known, mean};
@@ -150,12 +149,5 @@ impl History {
             [&self.today].into_iter().chain(&self.days).find_map(|grid| grid.measure_cost(pod, *span, function))
         };
         Some(measure(&suspicion.now)? / measure(&suspicion.before).filter(|before| *before > 0.0)?)
-    }
-}
-
-impl Grid {
-    fn to_stretch(&self, pod: &PodId, minutes: Range<usize>) -> Option<Stretch> {
-        let total = mean(self.pods[pod].totals.get(minutes.clone())?)?;
-        Some(Stretch { pod: pod.clone(), span: self.to_span(minutes), total })
     }
 }

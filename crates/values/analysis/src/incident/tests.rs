@@ -17,7 +17,8 @@ use crate::watch::TimeSpan;
 /// Returns a grid with one function. `cost` takes the minute, which is -1 for the last one.
 fn draw_grid(category: ProfileCategory, cost: impl Fn(f64) -> f64) -> Grid {
     let totals = Vec::from_iter((0..HISTORY).map(|minute| Some(cost(minute as f64 - HISTORY as f64))));
-    let pod = Pod { functions: [("work".to_owned(), totals.clone())].into(), totals, is_profiled: vec![true; HISTORY] };
+    let functions = [("work".to_owned(), totals.clone())].into();
+    let pod = Pod { functions, totals, is_profiled: vec![true; HISTORY], ..Pod::without_profiles(HISTORY) };
     Grid {
         span: TimeSpan::new(0, HISTORY as i64 * MINUTE_MS),
         measure: Measure { kind: format!("{category:?}"), title: String::new(), category, unit: "count".to_owned() },
@@ -75,6 +76,22 @@ fn only_a_deep_and_lasting_drop_is_a_fall() {
 }
 
 #[test]
+fn a_service_with_long_profiles_is_silent_only_when_the_next_one_is_overdue() {
+    let find = |silent_minutes: usize| {
+        let mut grid = draw_grid(ProfileCategory::Cpu, |_| 1.0);
+        let pod = grid.pods.get_mut(&PodId::default()).unwrap();
+        let end = HISTORY - silent_minutes;
+        for minute in 0..HISTORY {
+            pod.is_profiled[minute] = minute < end;
+            pod.totals[minute] = (minute < end && (end - minute).is_multiple_of(10)).then_some(1.0);
+        }
+        find_stop(&grid, &[], &[]).map(|verdict| verdict.trouble)
+    };
+    assert_eq!(find(10), None);
+    assert_eq!(find(12), Some(Trouble::Silence));
+}
+
+#[test]
 fn only_a_steady_rise_is_a_climb() {
     assert!(find_climb(|minute| 500.0 + 2.0 * minute).is_some_and(|(minutes, size)| minutes > 160 && size == 498.0));
     assert_eq!(find_climb(|minute| if minute < -20.0 { 20.0 } else { 90.0 }), None);
@@ -111,7 +128,7 @@ fn a_mark_is_the_first_verdict_that_goes_on_and_faults_come_first() {
     };
     let mark = |verdicts: &[&Verdict], findings: &[Finding]| {
         let ranked = rank_verdicts(verdicts.iter().copied().cloned().collect(), &[]);
-        FirstLead::choose("shop", &ranked, findings).map(|mark| (mark.kind, mark.is_fault))
+        FirstLead::choose("shop", &ranked, findings).map(|(mark, _)| (mark.kind, mark.is_fault))
     };
     let work = verdict(Trouble::MoreWork { is_even: true }, ProfileCategory::Cpu, "");
     let rise = verdict(Trouble::Rise, ProfileCategory::Cpu, "loop");

@@ -6,8 +6,7 @@ use super::RECENT;
 use super::cause::Cause;
 use super::grid::{Grid, Measure, Stretch};
 use super::lead_kind::LeadKind;
-use crate::finding::{Finding, FindingKind, Release, ReleaseVerdict};
-use crate::report::SourceFileLine;
+use crate::finding::{Finding, FindingChart, Release, ReleaseVerdict};
 use crate::topic::ProfileCategory;
 use crate::watch::TimeSpan;
 
@@ -19,7 +18,7 @@ pub enum Trouble {
     /// A function's memory or goroutines keep climbing.
     Climb,
     /// The profiles of some pods keep breaking off.
-    Breaks,
+    Breaks(Restarts),
     /// The service sends nothing.
     Silence,
     /// The service does almost nothing.
@@ -33,6 +32,17 @@ pub enum Trouble {
     BusierHandler,
     /// A new pod costs more, and that is fading.
     WarmUp,
+}
+
+/// What is known of the breaks in the profiles of some pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Restarts {
+    /// The number of breaks in all these pods.
+    pub count: usize,
+    /// Whether most breaks are known to be restarts. Otherwise pushes may have failed.
+    pub are_certain: bool,
+    /// Whether a profiler has reported that its process ran out of memory.
+    pub is_out_of_memory: bool,
 }
 
 /// What a pod was compared with.
@@ -55,8 +65,6 @@ pub struct Verdict {
     pub measure: Measure,
     /// The code that it is in. Its function is empty if the verdict is about the total.
     pub cause: Cause,
-    /// The costliest line of the cause's function, if it has been read.
-    pub place: Option<SourceFileLine>,
     /// The pods that have the trouble. Empty if most have it.
     pub pods: Vec<String>,
     /// Whether several pods have it. The costs are then those of the worst.
@@ -77,6 +85,8 @@ pub struct Verdict {
     pub work: f64,
     /// The baseline and the last minutes of the pod that was judged. `None` for an outage.
     pub compared: Option<(Baseline, [Stretch; 2])>,
+    /// The cost of the function, or else the total, before and during the trouble.
+    pub chart: FindingChart,
     /// The functions that ran at the same time as they usually do, and were left out.
     pub usual_jobs: Vec<String>,
     /// The verdicts about the same trouble in other kinds of measurement.
@@ -94,7 +104,6 @@ impl Verdict {
             trouble,
             measure: grid.measure.clone(),
             cause: Cause::default(),
-            place: None,
             pods: Vec::new(),
             is_of_several: false,
             span: grid.to_span(onset..grid.count_minutes()),
@@ -105,6 +114,7 @@ impl Verdict {
             now: 0.0,
             work: 1.0,
             compared: None,
+            chart: grid.draw(&grid.add_up_pods(), onset),
             usual_jobs: Vec::new(),
             companions: Vec::new(),
             labels: Vec::new(),
@@ -120,7 +130,8 @@ impl Verdict {
             Trouble::Rise if matches!(self.compared, Some((Baseline::Version, _))) => LeadKind::Release,
             Trouble::Rise => LeadKind::Rise,
             Trouble::Climb => LeadKind::Growth,
-            Trouble::Breaks | Trouble::Silence => LeadKind::Silence,
+            Trouble::Breaks(Restarts { are_certain: true, .. }) => LeadKind::Restarts,
+            Trouble::Breaks(_) | Trouble::Silence => LeadKind::Silence,
             Trouble::Fall => LeadKind::Fall,
             Trouble::MoreWork { .. } | Trouble::BusierHandler => LeadKind::Work,
             Trouble::WarmUp => LeadKind::WarmUp,
@@ -148,18 +159,20 @@ impl Verdict {
 
     /// Whether one of the open `findings` tells of the same trouble.
     pub fn is_told_by(&self, findings: &[Finding]) -> bool {
-        findings.iter().any(|finding| match finding.kind {
-            FindingKind::Leak => {
-                let is_held = matches!(self.measure.category, ProfileCategory::Memory | ProfileCategory::Goroutines);
-                is_held && (self.names(&finding.function) || finding.function.is_empty())
-            }
-            FindingKind::Regression | FindingKind::Outlier => !self.is_spike && self.names(&finding.function),
-            FindingKind::Advice => false,
-        })
+        let is_held = matches!(self.measure.category, ProfileCategory::Memory | ProfileCategory::Goroutines);
+        let since_ms = self.is_onset_known.then_some(self.span.from_ms);
+        let functions = || [&self.cause.function].into_iter().chain(&self.cause.callees);
+        (is_held || !self.is_spike)
+            && findings.iter().any(|finding| finding.explains_cost(functions(), is_held, since_ms))
     }
 
-    fn names(&self, function: &String) -> bool {
-        !function.is_empty() && (self.cause.function == *function || self.cause.callees.contains(function))
+    /// Returns the open incident among a service's `findings` that is this verdict.
+    pub fn find_incident<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
+        let is_same = |it: &&Finding| {
+            let is_now = self.span.overlaps(TimeSpan::new(it.since_ms, it.seen_ms));
+            it.kind.is_incident() && it.function == self.cause.function && is_now
+        };
+        findings.iter().find(is_same).filter(|_| self.is_ongoing && self.kind().is_fault())
     }
 
     /// Whether `other` has nothing to add but its kind of measurement.

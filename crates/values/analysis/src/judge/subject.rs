@@ -2,6 +2,7 @@
 
 use flamelake_model::is_gauge_profile_type;
 
+use crate::amount::format_change;
 use crate::kind::{are_equivalent_profile_types, conventional_profile_type_id};
 
 const MIB: f64 = 1_048_576.0;
@@ -64,6 +65,17 @@ impl MeasuredResource {
             Self::Wall => RateWithUnit { value: nanoseconds_or_bytes_per_second / 1e9, unit: "seconds/s" },
             _ => RateWithUnit { value: nanoseconds_or_bytes_per_second, unit: "bytes/s" },
         }
+    }
+
+    /// Formats two costs per second as the column of a finding's row, such as `CPU 0.580 → 1.60 cores`.
+    pub fn describe_change(self, before: f64, now: f64) -> String {
+        let [before, now] = [before, now].map(|cost| self.to_display_rate(cost));
+        let title = match self {
+            Self::Cpu => "CPU",
+            Self::Wall => "Wall clock",
+            _ => "Memory allocated",
+        };
+        format!("{title} {}", format_change(before.value, now.value, now.unit))
     }
 
     /// Returns the value that most profilers record for one sample: 10 ms for time, or 512 KiB for allocations (Go's sampling interval).

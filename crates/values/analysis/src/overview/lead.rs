@@ -1,27 +1,40 @@
 //! The mark that the start page shows for a service (docs/design/overview.md#leads).
 
-use super::FirstLead;
+use super::{FirstLead, FirstLeadList};
 use crate::finding::Finding;
 pub use crate::incident::lead_kind::LeadKind;
 use crate::incident::verdict::Verdict;
 
 impl FirstLead {
-    /// Returns the mark for the first of the ranked `verdicts` that goes on. A fault that one of the `findings` tells of comes last among the
-    /// faults, because the start page also lists that finding.
-    pub fn choose(service: &str, verdicts: &[Verdict], findings: &[Finding]) -> Option<Self> {
+    /// Returns the mark for the first of the ranked `verdicts` that goes on, and that verdict. A fault that one of the `findings` tells
+    /// of comes last among the faults, because the start page also lists that finding.
+    pub fn choose<'a>(service: &str, verdicts: &'a [Verdict], findings: &[Finding]) -> Option<(Self, &'a Verdict)> {
         let mut current = Vec::from_iter(verdicts.iter().filter(|it| it.is_ongoing && !it.is_spike));
         current.sort_by_key(|verdict| (!verdict.kind().is_fault(), verdict.is_told_by(findings)));
         let (first, others) = current.split_first()?;
         // Profiles do not show which of two faults has caused the other.
         let second = others.first().filter(|verdict| verdict.kind().is_fault() && !verdict.is_told_by(findings));
         let kind = first.kind();
-        Some(Self {
+        let mark = Self {
             service: service.to_owned(),
             tenant: None,
             kind: if kind == LeadKind::Rise && !first.pods.is_empty() { "pod" } else { kind.name() }.to_owned(),
             is_fault: kind.is_fault(),
             text: Vec::from_iter([first].into_iter().chain(second).map(|verdict| verdict.describe())).join(" "),
+            change: first.describe_change(),
             function: if kind.is_fault() { first.cause.function.clone() } else { String::new() },
-        })
+        };
+        Some((mark, *first))
+    }
+}
+
+impl FirstLeadList {
+    /// Adds the marks of other tenants. Faults stay first, and each kind of note is kept once.
+    pub fn append(&mut self, other: Self) {
+        self.marks.extend(other.marks);
+        self.marks.sort_by_key(|mark| !mark.is_fault);
+        self.findings.extend(other.findings);
+        let known = Vec::from_iter(self.notes.iter().map(|note| note.kind.clone()));
+        self.notes.extend(other.notes.into_iter().filter(|note| !known.contains(&note.kind)));
     }
 }

@@ -57,7 +57,7 @@ pub struct ProfilingPeriod {
     /// represents a minute.
     pub(crate) weight: f64,
     /// The latest end time of any profile in this period, in Unix milliseconds.
-    end_ms: i64,
+    pub(crate) end_ms: i64,
     /// The time between two pushes of the process, in milliseconds. It is set only in the first period after the process started or resumed
     /// pushing, and is 0 in other periods.
     opening_ms: i64,
@@ -84,7 +84,7 @@ impl ProfilingPeriod {
     }
 
     /// Returns the mean duration of the profiles, or 0 if it is unknown.
-    pub(super) fn mean_duration_ms(&self) -> i64 {
+    pub(crate) fn mean_duration_ms(&self) -> i64 {
         self.duration_ns / 1_000_000 / self.pushes.max(1) as i64
     }
 

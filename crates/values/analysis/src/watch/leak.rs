@@ -152,6 +152,16 @@ pub struct ResourceLeak {
 }
 
 impl ResourceLeak {
+    /// Returns the column of a finding's row, such as `Memory in use +12.0 MiB an hour`.
+    pub fn describe_change(&self, resource: MeasuredResource) -> String {
+        match resource {
+            MeasuredResource::Goroutines => {
+                format!("Goroutines +{} an hour", format_aggregated_value(self.per_hour.max(1.0), "count"))
+            }
+            _ => format!("Memory in use +{} an hour", format_aggregated_value(self.per_hour, "bytes")),
+        }
+    }
+
     /// Describes the leak as a phrase that follows the service's name, such as "keeps 12MiB more each hour in cache.add".
     pub fn describe(&self, resource: MeasuredResource, function: &str) -> String {
         let amount = match resource {

@@ -1,0 +1,47 @@
+"""A wall clock that a test sets, for the servers that it starts. Timers and timeouts still run in real time."""
+import os
+import pathlib
+import re
+import sys
+import time
+
+import exercised
+from cluster.processes import TOOLS
+
+LIBRARIES = [TOOLS / "libfaketimeMT.so.1", pathlib.Path("/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1")]
+# The check for incidents judges a minute 20 seconds after its end.
+SETTLE_SECONDS = 20
+
+
+class FakeClock:
+    def __init__(self, folder: str | pathlib.Path, second: float) -> None:
+        self.file = pathlib.Path(folder, "clock")
+        self.set(second)
+
+    def set(self, second: float) -> None:
+        """Lets the clock run on from a Unix time."""
+        draft = self.file.with_suffix(".new")
+        draft.write_text(f"{second - time.time():+.3f}\n")
+        os.replace(draft, self.file)
+
+    def to_wrapper(self) -> list[str]:
+        """Returns the command under which a server must run."""
+        library = next((path for path in LIBRARIES if path.exists()), None)
+        if not library:
+            sys.exit("libfaketime is not installed: run scripts/lib/install-tools.sh test")
+        return ["env", f"LD_PRELOAD={library}", f"FAKETIME_TIMESTAMP_FILE={self.file}", "FAKETIME_NO_CACHE=1", "FAKETIME_DONT_FAKE_MONOTONIC=1",
+                "NO_FAKE_STAT=1"]
+
+    def judge_minute(self, end: int, urls: list[str]) -> None:
+        """Moves on to just after the minute that ends at `end`, and waits until the servers have checked it for incidents."""
+        for _ in exercised.attempts():
+            # On a busy machine, the clock would otherwise run into the next minute.
+            self.set(end + SETTLE_SECONDS + 1)
+            if all(read_judged_second(url) == end for url in urls):
+                return
+        sys.exit(f"the minute before {end} was not checked for incidents")
+
+
+def read_judged_second(url: str) -> int:
+    found = re.search(r"^flamelake_findings_incidents_checked_timestamp_seconds (\S+)", exercised.ask(url + "/metrics")[1], re.MULTILINE)
+    return int(float(found[1])) if found else 0
