@@ -65,7 +65,7 @@ async fn write_finding(
         since_ms: verdict.span.from_ms,
         is_onset_known: verdict.is_onset_known,
         seen_ms: verdict.span.until_ms,
-        found_ms: evidence.kind.api.now().0.0,
+        found_ms: verdict.span.until_ms,
         evidence: FindingEvidence {
             baseline: evidence
                 .sides
