@@ -30,6 +30,7 @@ const LEADS: Record<Lead['kind'], string> = {
   waiting: 'Waiting',
   release: 'Release',
   silence: 'Silent',
+  restarts: 'Restarts',
   fall: 'Fall',
   work: 'Note',
   warm_up: 'Note',
