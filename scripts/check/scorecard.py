@@ -105,7 +105,9 @@ def compare_with_background(url: str, clock: FakeClock, cases: list[Case]) -> di
     for end in sorted({end for case in cases for end in list_minutes(case)}):
         clock.judge_minute(end, [url])
         stored = json.loads(exercised.ask(url + "/api/v1/overview/marks")[1])
-        assert "findings" not in stored and not stored["notes"], stored
+        assert not stored["notes"], stored
+        # An idle tenant is not checked in the background, which happens if only a story without recent profiles is played.
+        assert "findings" not in stored or len(cases) == 1, stored
         for case in (case for case in cases if end in list_minutes(case) and case.looks[-1].service):
             look = Look(case.looks[-1].service, end, Truth())
             computed, known = (summarise(marks, look.service) for marks in (ask(url, "overview/marks", look, HOUR)["marks"], stored["marks"]))

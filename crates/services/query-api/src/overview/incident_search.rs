@@ -50,6 +50,8 @@ struct TenantMemory {
     services: BTreeMap<String, ServiceMemory>,
     /// The services that have sent anything since the day before. They are checked even if they send nothing now.
     names: BTreeSet<String>,
+    /// The end of the minute for which `names` were last listed in full.
+    listed_ms: i64,
 }
 
 /// Finds the incidents of all services. Only one task may call it at a time.
@@ -98,11 +100,12 @@ impl IncidentSearch {
     ) -> Result<TenantTrouble, StatusError> {
         let life = self.api.list_tenant_lives(&self.api.begin_own_request(tenant)).remove(0);
         let until_ms = choose_history(self.api.now().0.0).until_ms;
-        let is_full_round = self.tenants.lock().get(&life).is_none_or(|it| it.rounds % LOOKS_PER_FULL_READ == 0);
+        let listed_ms = self.tenants.lock().get(&life).map_or(0, |memory| memory.listed_ms);
+        let is_list_old = (until_ms - listed_ms).abs() >= LOOKS_PER_FULL_READ as i64 * MINUTE_MS;
         let round = Round { api: &self.api, tenant, until_ms, free_bytes: AtomicUsize::new(self.count_free_bytes()) };
         let mut services = round.list_services(until_ms - YOUNG as i64 * MINUTE_MS).await?;
         let is_mute = round.list_services(until_ms - (RECENT - 1) as i64 * MINUTE_MS).await?.is_empty();
-        let since_yesterday = match is_full_round {
+        let since_yesterday = match is_list_old {
             true => Some(round.list_services(choose_history(until_ms).from_ms - DAY_MS).await?),
             false => None,
         };
@@ -112,6 +115,7 @@ impl IncidentSearch {
             services.entry(service).or_default();
         }
         memory.names = services.keys().cloned().collect();
+        memory.listed_ms = if is_list_old { until_ms } else { listed_ms };
         let mut old = std::mem::take(&mut memory.services);
         let mut checks = Vec::new();
         for (place, (service, types)) in (0..).zip(services) {
