@@ -281,8 +281,13 @@ async fn blocks_wait_until_they_can_become_sums() -> anyhow::Result<()> {
 
 /// Starts a server whose size is far above its history, on a disk of 16 MiB with a reserve of 256 KiB.
 async fn start_on_small_disk() -> anyhow::Result<Option<Server>> {
-    let flags = ["compactor.retention-size=80%", "storage.filesystem.reserve-bytes=256KiB", "log.bytes-max=1MiB"];
-    let Some(server) = Server::start_on_tmpfs(options().flags(flags), "16m").await? else { return Ok(None) };
+    start_on_disk("16m", "256KiB").await
+}
+
+async fn start_on_disk(size: &str, reserve: &str) -> anyhow::Result<Option<Server>> {
+    let reserve = format!("storage.filesystem.reserve-bytes={reserve}");
+    let flags = ["compactor.retention-size=12MiB", &reserve, "log.bytes-max=1MiB"];
+    let Some(server) = Server::start_on_tmpfs(options().flags(flags), size).await? else { return Ok(None) };
     push_history(&server).await?;
     wait_for_cleanup(&server.client()).await?;
     Ok(Some(server))
@@ -290,8 +295,9 @@ async fn start_on_small_disk() -> anyhow::Result<Option<Server>> {
 
 #[tokio::test]
 async fn on_a_disk_that_other_files_fill_new_profiles_displace_old_ones() -> anyhow::Result<()> {
-    let Some(server) = start_on_small_disk().await? else { return Ok(()) };
-    fill_disk_except(&server, "other", 200 << 10)?;
+    // A flush leaves half of the reserve free. The other half must hold a push and its block, or the flush waits until more pushes arrive.
+    let Some(server) = start_on_disk("32m", "1MiB").await? else { return Ok(()) };
+    fill_disk_except(&server, "other", 970 << 10)?;
     ensure!(count_after_cleanup(&server).await? == 2 * DAYS, "history was destroyed without a push");
 
     for _ in 0..2 * DAYS {
