@@ -20,7 +20,7 @@ use super::{Params, Routes, json};
 use crate::QueryApi;
 use crate::notices::RequestHead;
 use crate::overview::{SharedFirstLeads, StoredFindings};
-use crate::service::Request;
+use crate::request::Request;
 
 impl QueryApi {
     /// Returns the routes of overviews and marks. They are separate from [`Self::http_routes`] because they need the findings service,
@@ -111,7 +111,7 @@ async fn marks(
         // Only the request that searches takes a turn in the queue.
         let search = Box::pin(api.list_first_leads(&request, &selector, range, &**findings));
         let computed = result.get_or_try_init(|| api.run(&request, "marks", search)).await?.clone();
-        marks.append(computed.value);
+        marks = FirstLeadList::join([marks, computed.value]);
         excluded = computed.excluded;
     }
     json(PossiblyIncompleteAnswer { value: move || Ok(marks), excluded }).await

@@ -4,7 +4,7 @@
 //! An incident must be found within minutes, so the queries do not wait for the querier to become idle.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
 
 use flamelake_analysis::incident::{RECENT, YOUNG};
 use flamelake_analysis::overview::trouble::{FindServiceFn, KnownService, ServiceTrouble, TenantTrouble};
@@ -17,6 +17,7 @@ use flamelake_model::{
 use flamelake_runtime::boxed;
 use futures::{StreamExt as _, stream};
 use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use super::detection::Look;
 use super::history::choose_history;
@@ -41,7 +42,8 @@ struct ServiceMemory {
     /// The types that the service was sending when `kinds` were listed. A new one can be the first sign of an incident.
     types: BTreeSet<String>,
     records: Records,
-    bytes: usize,
+    /// The share of the search's memory. `None` if the service has none, and is not kept.
+    bytes: Option<OwnedSemaphorePermit>,
 }
 
 #[derive(Debug, Default)]
@@ -59,7 +61,8 @@ struct TenantMemory {
 pub struct IncidentSearch {
     api: QueryApi,
     tenants: Mutex<BTreeMap<TenantLife, TenantMemory>>,
-    bytes_max: usize,
+    /// Has one permit for each byte that is left for records.
+    free_bytes: Arc<Semaphore>,
 }
 
 /// One search of one tenant.
@@ -67,8 +70,7 @@ struct Round<'a> {
     api: &'a QueryApi,
     tenant: &'a TenantId,
     until_ms: i64,
-    /// The memory that is left for the records of this tenant.
-    free_bytes: AtomicUsize,
+    free_bytes: &'a Arc<Semaphore>,
 }
 
 /// The check of one service in a round.
@@ -83,7 +85,11 @@ struct Check {
 impl IncidentSearch {
     /// Creates a search whose records may take `bytes_max`.
     pub fn new(api: QueryApi, bytes_max: usize) -> Self {
-        Self { api, tenants: Mutex::default(), bytes_max }
+        Self {
+            api,
+            tenants: Mutex::default(),
+            free_bytes: Arc::new(Semaphore::new(bytes_max.min(Semaphore::MAX_PERMITS))),
+        }
     }
 
     /// Frees the memory of the tenants that `keep` refuses.
@@ -102,7 +108,7 @@ impl IncidentSearch {
         let until_ms = choose_history(self.api.now().0.0).until_ms;
         let listed_ms = self.tenants.lock().get(&life).map_or(0, |memory| memory.listed_ms);
         let is_list_old = (until_ms - listed_ms).abs() >= LOOKS_PER_FULL_READ as i64 * MINUTE_MS;
-        let round = Round { api: &self.api, tenant, until_ms, free_bytes: AtomicUsize::new(self.count_free_bytes()) };
+        let round = Round { api: &self.api, tenant, until_ms, free_bytes: &self.free_bytes };
         let mut services = round.list_services(until_ms - YOUNG as i64 * MINUTE_MS).await?;
         let is_mute = round.list_services(until_ms - (RECENT - 1) as i64 * MINUTE_MS).await?.is_empty();
         let since_yesterday = match is_list_old {
@@ -140,19 +146,13 @@ impl IncidentSearch {
                 Ok(trouble) => found.troubles.extend(trouble),
                 Err(error) => _ = found.failures.insert(check.service.clone(), error.message),
             }
-            if check.memory.bytes > 0 {
+            if check.memory.bytes.is_some() {
                 memory.services.insert(check.service, check.memory);
             }
         }
         memory.rounds += 1;
         self.tenants.lock().insert(life, memory);
         Ok(found)
-    }
-
-    fn count_free_bytes(&self) -> usize {
-        let tenants = self.tenants.lock();
-        let services = tenants.values().flat_map(|tenant| tenant.services.values());
-        self.bytes_max.saturating_sub(services.map(|service| service.bytes).sum())
     }
 }
 
@@ -181,11 +181,11 @@ impl Round<'_> {
         let result = Box::pin(self.api.run_complete(request, QueryPriority::Interactive, judge)).await;
 
         let memory = &mut check.memory;
-        self.free_bytes.fetch_add(memory.bytes, Ordering::Relaxed);
-        memory.bytes = SERVICE_BYTES + memory.records.memory_bytes();
-        let reserve = |free: usize| free.checked_sub(memory.bytes);
+        memory.bytes = None;
+        let bytes = u32::try_from(SERVICE_BYTES + memory.records.memory_bytes()).ok();
+        memory.bytes = bytes.and_then(|bytes| Arc::clone(self.free_bytes).try_acquire_many_owned(bytes).ok());
         // Records that were read while some data was missing must not be used again.
-        if result.is_err() || self.free_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).is_err() {
+        if result.is_err() || memory.bytes.is_none() {
             *memory = ServiceMemory::default();
         }
         (check, result)

@@ -22,14 +22,14 @@ impl QueryApi {
         end_ms: i64,
         findings: &dyn StoredFindings,
     ) -> Result<(FirstLeadList, Option<Request>), StatusError> {
-        let mut list = FirstLeadList::default();
         // The check judges whole services, so its results do not apply to a part of their pods.
         let is_of_tenants = |it: &Selector| it.matchers().iter().all(|it| it.name() == label_name::TENANT_ID);
         let selector = Selector::parse(selector).ok().filter(is_of_tenants);
         let Some(selector) = selector.filter(|_| is_present(end_ms, self.now().0.0)) else {
-            return Ok((list, Some(request.clone())));
+            return Ok((FirstLeadList::default(), Some(request.clone())));
         };
 
+        let mut lists = Vec::new();
         let mut unjudged = BTreeSet::new();
         for some in request.list_allowances(&selector).chunks(TENANTS_AT_ONCE) {
             let reads = Vec::from_iter(some.iter().map(|own| findings.read_marks(&own.tenant)));
@@ -40,9 +40,12 @@ impl QueryApi {
                 };
                 let tenant = request.shows_tenant.then(|| own.tenant.to_string());
                 let marks = stored.marks.into_iter().map(|mark| FirstLead { tenant: tenant.clone(), ..mark });
-                list.append(FirstLeadList { marks: marks.collect(), ..stored });
+                lists.push(FirstLeadList { marks: marks.collect(), ..stored });
             }
         }
-        Ok((list, (!unjudged.is_empty()).then(|| request.keep_tenants(|own| unjudged.contains(&own.tenant)))))
+        Ok((
+            FirstLeadList::join(lists),
+            (!unjudged.is_empty()).then(|| request.keep_tenants(|own| unjudged.contains(&own.tenant))),
+        ))
     }
 }

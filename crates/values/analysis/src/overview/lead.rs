@@ -29,12 +29,16 @@ impl FirstLead {
 }
 
 impl FirstLeadList {
-    /// Adds the marks of other tenants. Faults stay first, and each kind of note is kept once.
-    pub fn append(&mut self, other: Self) {
-        self.marks.extend(other.marks);
-        self.marks.sort_by_key(|mark| !mark.is_fault);
-        self.findings.extend(other.findings);
-        let known = Vec::from_iter(self.notes.iter().map(|note| note.kind.clone()));
-        self.notes.extend(other.notes.into_iter().filter(|note| !known.contains(&note.kind)));
+    /// Joins the lists of several tenants. Faults stay first, and each kind of note is kept once.
+    pub fn join(lists: impl IntoIterator<Item = Self>) -> Self {
+        let mut all = Self::default();
+        for list in lists {
+            all.marks.extend(list.marks);
+            all.findings.extend(list.findings);
+            let known = Vec::from_iter(all.notes.iter().map(|note| note.kind.clone()));
+            all.notes.extend(list.notes.into_iter().filter(|note| !known.contains(&note.kind)));
+        }
+        all.marks.sort_by_key(|mark| !mark.is_fault);
+        all
     }
 }
