@@ -32,9 +32,9 @@ use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::budget::hold_until_sent;
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
+use crate::request::Request;
 use crate::selection::Detail;
 use crate::selection::missing_data_notes;
-use crate::service::Request;
 
 /// The estimated memory, in bytes, of one row of the result, including its JSON.
 const ROW_BYTES: usize = 1024;

@@ -14,7 +14,7 @@ use flamelake_model::{DAY_MS, ErrorCode, ProfileId, StatusError, TimeRange, Time
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::hourly_sums::reads_hourly_sums;
-use crate::service::Request;
+use crate::request::Request;
 
 /// The maximum number of rounds of coverage queries. Each round can discover more sample labels, which are labels that differ between the
 /// samples of one push. Two or three rounds usually find all of them.

@@ -12,8 +12,8 @@ pub(crate) use self::grid::{Grid, check_points, check_values};
 pub(crate) use self::top::TopFunctions;
 use crate::QueryApi;
 use crate::check::FunctionSeriesInput;
+use crate::request::Request;
 use crate::selection::SelfValueOwner;
-use crate::service::Request;
 
 impl QueryApi {
     /// Returns the exact time series of functions. Empty if the range is older than the look-back limit.

@@ -39,8 +39,9 @@ use crate::blocking::run_blocking;
 use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QueryApiError;
 use crate::notices::RequestHead;
+use crate::request::Request;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::{PossiblyIncompleteAnswer, Request};
+use crate::service::PossiblyIncompleteAnswer;
 use crate::{QueryApi, about};
 
 /// The maximum number of `groupBy` parameters that are read. Validation then rejects a query that groups by too many labels.

@@ -51,8 +51,8 @@ use self::sides::Sides;
 use self::source::{KindProfiles, Measurement, service_of};
 use self::waits::find_waits;
 use crate::QueryApi;
+use crate::request::Request;
 use crate::selection::{join_first_names, missing_data_notes};
-use crate::service::Request;
 
 /// The maximum number of kinds of measurement, such as CPU or memory, in an overview. `KINDS_AT_ONCE` of them are read concurrently.
 const KINDS_MAX: usize = 9;

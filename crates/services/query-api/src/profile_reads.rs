@@ -12,7 +12,8 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::QueryApi;
 use crate::coverage::CoverageInput;
-use crate::service::{PossiblyIncompleteAnswer, Request};
+use crate::request::Request;
+use crate::service::PossiblyIncompleteAnswer;
 
 /// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);

@@ -19,8 +19,8 @@ use crate::blocking::run_blocking;
 use crate::budget::hold_until_sent;
 use crate::check::{FunctionSeriesInput, FunctionsInput};
 use crate::functions::{check_points, check_values};
+use crate::request::Request;
 use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data_notes, presumed_type};
-use crate::service::Request;
 
 /// The estimated memory, in bytes, of one row of a report and of one value in a series, including their JSON.
 const ROW_BYTES: usize = 1024;

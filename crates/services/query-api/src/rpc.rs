@@ -16,7 +16,8 @@ use http::{HeaderName, HeaderValue};
 use crate::check::{HeatmapInput, SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::notices::Notices;
 use crate::render::ProfileConsumer;
-use crate::service::{PossiblyIncompleteAnswer, Request};
+use crate::request::Request;
+use crate::service::PossiblyIncompleteAnswer;
 use crate::{QueryApi, about};
 
 /// The response header that lists the data that an answer had to exclude.

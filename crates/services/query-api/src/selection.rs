@@ -35,13 +35,13 @@ pub(crate) use self::types::{ANY_TYPE, StoredSelections, join_first_names, missi
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::coverage::CoverageInput;
-use crate::service::Request;
+use crate::request::Request;
 
 /// How much detail a caller needs from a selection. With less detail, similar processes may be read as one *pool*, which is cheaper than
 /// reading each process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Detail {
-    /// Only the totals of profiles are read.
+    /// Only the totals of profiles are read, so the selection gets no weight groups.
     Totals,
     /// The samples are read too, for example to rank functions.
     Samples,
@@ -134,7 +134,10 @@ impl<'a> ResolvedSelection<'a> {
         };
         loop {
             let readings = Box::pin(api.read_coverage(request, &input)).await?;
-            let (weights, readings) = run_blocking(move || (readings.group_profiles_by_weight(), readings)).await?;
+            let (weights, readings) = match detail {
+                Detail::Totals => (Vec::new(), readings),
+                _ => run_blocking(move || (readings.group_profiles_by_weight(), readings)).await?,
+            };
             // To save work, the query may have summed similar processes instead of listing each one. If so, repeat it per process in two
             // cases:
             // - Processes have different weights, so their samples must be selected individually.

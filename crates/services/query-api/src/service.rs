@@ -37,7 +37,7 @@ use crate::limits::{QueryLimits, TenantLimits};
 use crate::metrics::Metrics;
 use crate::notices::Notices;
 use crate::range_cut;
-pub(crate) use crate::request::Request;
+use crate::request::Request;
 
 /// The dependencies of a [`QueryApi`].
 pub struct QueryApiDeps {

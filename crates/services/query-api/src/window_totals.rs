@@ -10,7 +10,8 @@ use flamelake_model::recording_rule::RecordingRuleAggregation;
 
 use crate::QueryApi;
 use crate::check::{FunctionSeriesInput, FunctionsInput, SeriesInput};
-use crate::service::{PossiblyIncompleteAnswer, Request};
+use crate::request::Request;
+use crate::service::PossiblyIncompleteAnswer;
 
 #[async_trait]
 impl ProfileTotalsReader for QueryApi {

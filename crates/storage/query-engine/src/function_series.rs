@@ -8,8 +8,6 @@
 mod slices;
 mod cells;
 
-use std::collections::HashMap;
-
 use flamelake_model::function_series::FunctionSeriesResult;
 use flamelake_model::query::{Query, QueryStats, kind};
 use flamelake_model::rows::SampleBatch;
@@ -21,6 +19,7 @@ use self::cells::FunctionSeriesBuilder;
 use self::slices::{Cell, Slice, Slices};
 use crate::call_site::CallSite;
 use crate::grid::TimeGrid;
+use crate::groups::NumberBySeries;
 use crate::leaves::LeafMap;
 use crate::partition_sum::{PartitionSumReader, starts_from_sums};
 use crate::sample_filter::RowFilter;
@@ -46,7 +45,7 @@ pub(crate) async fn query_function_series(
     let rows = RowFilter::new(&query.filter);
     let by_rollups = reads_rollups(query, kind);
     let has_functions = !kind.functions.is_empty_name_set();
-    let mut cells = FunctionSeriesBuilder::new(grid);
+    let mut cells = FunctionSeriesBuilder::new(grid, &kind.group_by);
     let mut charge = context.memory.reserve_nothing();
     for partition in select_series(source, &filter).await? {
         let symbols = function_tree(source, &partition, &query.filter, has_functions, context).await?;
@@ -55,7 +54,7 @@ pub(crate) async fn query_function_series(
         if site.rejects_all() {
             continue;
         }
-        let groups = Groups::of(&partition, &kind.group_by, &mut cells);
+        let groups = cells.resolve_groups(&partition);
         let slices = Slices::plan(source, &partition, &filter, &rows, grid, &groups, by_rollups).await?;
         let reader = SliceReader {
             source,
@@ -108,10 +107,10 @@ async fn from_partition_sums(
     context: &QueryContext,
     stats: &mut QueryStats,
 ) -> Result<FunctionSeriesResult, ProfileSourceError> {
-    let mut cells = FunctionSeriesBuilder::new(grid);
+    let mut cells = FunctionSeriesBuilder::new(grid, &kind.group_by);
     let mut charge = context.memory.reserve_nothing();
     for partition in sums.select_partitions().await? {
-        let groups = Groups::of(&partition, &kind.group_by, &mut cells);
+        let groups = cells.resolve_groups(&partition);
         let Some(group) = groups.get(partition.series[0]) else { continue };
         let cell = Cell { bucket: 0, group };
         for tree in sums.read_trees(&partition, stats).await? {
@@ -125,23 +124,6 @@ async fn from_partition_sums(
     cells.finish()
 }
 
-/// Maps each selected series of a partition to the index of its group, which is its combination of `group_by` label values.
-struct Groups(HashMap<u32, u32, foldhash::fast::RandomState>);
-
-impl Groups {
-    fn of(partition: &SelectedPartition, group_by: &[String], cells: &mut FunctionSeriesBuilder) -> Self {
-        let group = |&series: &u32| {
-            let labels = &partition.entries[series as usize].labels;
-            (series, cells.intern_group(group_by.iter().map(|name| labels.get(name).map(str::to_owned)).collect()))
-        };
-        Self(partition.series.iter().map(group).collect())
-    }
-
-    fn get(&self, series: u32) -> Option<u32> {
-        self.0.get(&series).copied()
-    }
-}
-
 /// Reads the samples of one partition, a few time buckets at a time. Such a batch of time buckets is called a slice.
 struct SliceReader<'a> {
     source: &'a dyn ProfileSource,
@@ -152,7 +134,7 @@ struct SliceReader<'a> {
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
     grid: TimeGrid,
-    groups: Groups,
+    groups: NumberBySeries,
     by_rollups: bool,
 }
 

@@ -2,16 +2,16 @@
 //! querier later sorts the dots into the heatmap's cells, because the range of the values is known only after all results are merged.
 
 use std::collections::{BTreeMap, HashMap};
-use std::sync::Arc;
 
 use flamelake_model::heatmap::{
     HEATMAP_DOTS_MAX, HeatmapDot, HeatmapDotGroup, HeatmapDotKind, HeatmapProfileOrSpanKey,
 };
 use flamelake_model::query::{Query, QueryStats, kind};
-use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
+use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch};
 use flamelake_model::{Labels, ProfileId, TimestampNs};
 
 use crate::bounds::check_dots;
+use crate::groups::Groups;
 use crate::labels::without_annotations;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::{ProfileSource, ProfileSourceError};
@@ -25,22 +25,22 @@ pub(crate) async fn query_heatmap(
     stats: &mut QueryStats,
 ) -> Result<Vec<HeatmapDotGroup>, ProfileSourceError> {
     let filter = SeriesFilter::for_values(query);
-    let mut groups = Groups::new(kind);
+    let mut dots = Dots::new(kind);
     for partition in select_series(source, &filter).await? {
-        groups.start_partition(&partition);
+        dots.start_partition(&partition);
         match kind.dots {
-            HeatmapDotKind::Profile => profiles(source, &partition, &filter, &mut groups, stats).await?,
-            HeatmapDotKind::Span => spans(source, &partition, &filter, &mut groups, stats).await?,
+            HeatmapDotKind::Profile => profiles(source, &partition, &filter, &mut dots, stats).await?,
+            HeatmapDotKind::Span => spans(source, &partition, &filter, &mut dots, stats).await?,
         }
     }
-    Ok(groups.finish())
+    Ok(dots.finish())
 }
 
 async fn profiles(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
     filter: &SeriesFilter<'_>,
-    groups: &mut Groups<'_>,
+    dots: &mut Dots<'_>,
     stats: &mut QueryStats,
 ) -> Result<(), ProfileSourceError> {
     for series in partition.series.chunks(SERIES_PER_CALL) {
@@ -53,11 +53,11 @@ async fn profiles(
                     span_id: 0,
                     trace_id: [0; 16],
                 };
-                groups.add(series, key, profile.total);
+                dots.add(series, key, profile.total);
             }
         };
         source.profiles(partition.part, series, filter.from, filter.to, &mut sink).await?;
-        check_dots(groups.count)?;
+        check_dots(dots.count)?;
         yield_to_other_tasks().await;
     }
     Ok(())
@@ -67,7 +67,7 @@ async fn spans(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
     filter: &SeriesFilter<'_>,
-    groups: &mut Groups<'_>,
+    dots: &mut Dots<'_>,
     stats: &mut QueryStats,
 ) -> Result<(), ProfileSourceError> {
     let columns = OptionalSampleColumns { spans: true, traces: true };
@@ -76,11 +76,11 @@ async fn spans(
             for profile in batch.profiles {
                 stats.profiles += 1;
                 stats.samples += u64::from(profile.samples_end.saturating_sub(profile.samples_start));
-                each_span(&batch, profile, |key, value| groups.add(batch.series, key, value));
+                each_span(&batch, profile, |key, value| dots.add(batch.series, key, value));
             }
         };
         source.samples(partition.part, series, filter.from, filter.to, columns, &mut sink).await?;
-        check_dots(groups.count)?;
+        check_dots(dots.count)?;
         yield_to_other_tasks().await;
     }
     Ok(())
@@ -100,38 +100,34 @@ fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut
 
 /// Collects the heatmap's dots for each combination of `group_by` label values. It also maps the series of the current partition to these
 /// groups.
-struct Groups<'a> {
+struct Dots<'a> {
     query: &'a kind::Heatmap,
-    groups: HashMap<Vec<Option<String>>, usize>,
+    groups: Groups<'a>,
     dots: Vec<BTreeMap<HeatmapProfileOrSpanKey, HeatmapDot>>,
     count: usize,
     /// For each series of the current partition: the index of its group, and the labels that its heatmap dots are reported with.
     series: HashMap<u32, (usize, Labels)>,
 }
 
-impl<'a> Groups<'a> {
+impl<'a> Dots<'a> {
     fn new(query: &'a kind::Heatmap) -> Self {
-        Self { query, groups: HashMap::new(), dots: Vec::new(), count: 0, series: HashMap::new() }
+        Self { query, groups: Groups::new(&query.group_by), dots: Vec::new(), count: 0, series: HashMap::new() }
     }
 
     /// Assigns the partition's series to groups.
     fn start_partition(&mut self, partition: &SelectedPartition) {
         self.series.clear();
-        let entries: &Arc<[SeriesLabelsAndTimeRange]> = &partition.entries;
+        let group_of = self.groups.resolve(partition);
+        self.dots.resize_with(self.groups.count(), BTreeMap::new);
         for &series in &partition.series {
-            let labels = &entries[series as usize].labels;
-            let key = self.query.group_by.iter().map(|name| labels.get(name).map(str::to_owned)).collect();
-            let next = self.groups.len();
-            let group = *self.groups.entry(key).or_insert(next);
-            if group == next {
-                self.dots.push(BTreeMap::new());
-            }
+            let Some(group) = group_of.get(series) else { continue };
+            let labels = &partition.entries[series as usize].labels;
             let of_dots = if self.query.labels {
                 without_annotations(&labels.without(&self.query.group_by))
             } else {
                 Labels::default()
             };
-            self.series.insert(series, (group, of_dots));
+            self.series.insert(series, (group as usize, of_dots));
         }
     }
 
@@ -149,16 +145,10 @@ impl<'a> Groups<'a> {
         }
     }
 
-    fn finish(mut self) -> Vec<HeatmapDotGroup> {
-        let mut groups: Vec<HeatmapDotGroup> = self
-            .groups
-            .into_iter()
-            .map(|(group, at)| HeatmapDotGroup {
-                group,
-                dots: std::mem::take(&mut self.dots[at]).into_values().collect(),
-            })
-            .filter(|group| !group.dots.is_empty())
-            .collect();
+    fn finish(self) -> Vec<HeatmapDotGroup> {
+        let all = self.groups.into_values().into_iter().zip(self.dots).filter(|(_, dots)| !dots.is_empty());
+        let mut groups =
+            Vec::from_iter(all.map(|(group, dots)| HeatmapDotGroup { group, dots: dots.into_values().collect() }));
         groups.sort_by(|left, right| left.group.cmp(&right.group));
         groups
     }

@@ -15,6 +15,7 @@ mod block_source;
 mod block_plan;
 mod execute;
 mod select;
+mod groups;
 mod labels;
 mod sample_filter;
 mod id_filter;

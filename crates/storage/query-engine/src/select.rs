@@ -10,7 +10,8 @@ use flamelake_model::query::{Query, Reads, Selection, SumDetail, kind};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
 use flamelake_model::sample_ids::{CorrelationIdMatcher, may_have_matching_samples};
 use flamelake_model::selector::Matcher;
-use flamelake_model::{Labels, TimestampNs, empty_profile, label_name};
+use flamelake_model::series_traits::ProfileTypeHash;
+use flamelake_model::{TimestampNs, empty_profile, label_name};
 use flamelake_runtime::yield_to_other_tasks;
 
 use crate::sample_filter::RowFilter;
@@ -33,6 +34,7 @@ pub(crate) struct SeriesFilter<'a> {
     selection: &'a Selection,
     /// The profile type as it appears in the label `__profile_type__`.
     type_id: Option<String>,
+    type_hash: Option<ProfileTypeHash>,
     /// Whether to include series with the label `__sampled__="true"`, whose stacks were removed at ingestion by a sampling rule. By
     /// default, only label queries include them.
     stripped: bool,
@@ -57,7 +59,18 @@ impl<'a> SeriesFilter<'a> {
             to = to.min(within.end_ns());
         }
         let type_id = selection.profile_type.as_ref().map(ToString::to_string);
-        Self { selection, type_id, stripped: true, sample_labels: None, processes: None, sums: None, from, to }
+        let type_hash = type_id.as_deref().map(ProfileTypeHash::new);
+        Self {
+            selection,
+            type_id,
+            type_hash,
+            stripped: true,
+            sample_labels: None,
+            processes: None,
+            sums: None,
+            from,
+            to,
+        }
     }
 
     /// Creates the filter for a query that reads profile values. It excludes series with `__sampled__="true"`, unless the selector has a
@@ -128,42 +141,40 @@ impl<'a> SeriesFilter<'a> {
             && self.selection.selector.may_match_series_with_label(label_name::SERVICE_NAME, &partition.service_name)
     }
 
-    /// Whether a series matches the query's time range, profile type, selector and process filter.
-    pub(crate) fn matches(&self, entry: &SeriesLabelsAndTimeRange) -> bool {
+    /// Whether a series of a matching partition matches the query's time range, profile type, selector and process filter.
+    fn matches(&self, entry: &SeriesLabelsAndTimeRange) -> bool {
         let is_of_samples = |matcher: &Matcher| {
             let service = || entry.labels.value_or_empty(label_name::SERVICE_NAME);
             self.sample_labels.is_some_and(|names| names.contains(service(), matcher.name()))
         };
         self.has_type_and_time(entry)
-            && self.matches_labels(&entry.labels, is_of_samples)
+            && self.matches_labels(entry, is_of_samples)
             && self.processes.is_none_or(|filter| !filter.time_ranges_to_include(&entry.labels).is_empty())
     }
 
     /// Whether a series matches the query's profile type and time range. The selector is not tested.
     pub(crate) fn has_type_and_time(&self, entry: &SeriesLabelsAndTimeRange) -> bool {
+        let traits = entry.traits;
         self.overlaps(entry.min_time, entry.max_time)
-            && match &self.type_id {
-                Some(id) if self.sample_labels.is_some() => {
-                    empty_profile::profile_type_from_labels(&entry.labels) == Some(id)
-                }
-                Some(id) => entry.labels.value_or_empty(label_name::PROFILE_TYPE) == id,
-                None => !empty_profile::has_empty_profile_marker(&entry.labels),
-            }
-            && (self.stripped || !is_stripped(&entry.labels))
+            && self.type_hash.is_none_or(|hash| hash == traits.profile_type)
+            && (!traits.is_empty || self.sample_labels.is_some() && self.type_hash.is_some())
+            && (!traits.is_totals_only || self.stripped)
     }
 
-    /// Whether the labels satisfy every matcher of the selector, except those for which `is_ignored` returns true.
-    pub(crate) fn matches_labels(&self, labels: &Labels, is_ignored: impl Fn(&Matcher) -> bool) -> bool {
-        let unmarked = self
-            .sample_labels
-            .filter(|_| empty_profile::has_empty_profile_marker(labels))
-            .map(|_| empty_profile::without_empty_profile_marker(labels));
-        let labels = unmarked.as_ref().unwrap_or(labels);
-        self.selection
-            .selector
-            .matchers()
-            .iter()
-            .all(|matcher| is_ignored(matcher) || may_have_matching_samples(matcher, labels))
+    /// Whether a series satisfies every matcher of the selector, except those for which `is_ignored` returns true. The service is not
+    /// tested again, because it is that of the partition.
+    pub(crate) fn matches_labels(
+        &self,
+        entry: &SeriesLabelsAndTimeRange,
+        is_ignored: impl Fn(&Matcher) -> bool,
+    ) -> bool {
+        let matchers = self.selection.selector.matchers().iter();
+        matchers.filter(|matcher| matcher.name() != label_name::SERVICE_NAME && !is_ignored(matcher)).all(|matcher| {
+            match entry.traits.is_empty {
+                true => may_have_matching_samples(matcher, &empty_profile::without_empty_profile_marker(&entry.labels)),
+                false => may_have_matching_samples(matcher, &entry.labels),
+            }
+        })
     }
 
     fn overlaps(&self, min: TimestampNs, max: TimestampNs) -> bool {
@@ -179,10 +190,6 @@ pub(crate) fn reads_rollups(query: &Query, series: &kind::FunctionSeries) -> boo
 
 fn holds(sorted: &[Arc<str>], id: &str) -> bool {
     sorted.binary_search_by(|known| known.as_ref().cmp(id)).is_ok()
-}
-
-fn is_stripped(labels: &Labels) -> bool {
-    labels.get(label_name::TOTALS_ONLY_LABEL) == Some("true")
 }
 
 /// The matching series of one partition.

@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use flamelake_model::query::{PartialAnswer, Query, QueryStats, SampleFilter, Selection, kind};
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
-use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, ProfileId, TimeRange, TimestampNs, label_name};
 use flamelake_runtime::{boxed, yield_to_other_tasks};
 use flamelake_symbols::{SymbolDetailLevel, SymbolSource, SymbolTable, SymbolTableSnapshot};
@@ -81,12 +81,10 @@ impl ServiceSumBuilder {
         if !is_one_sum_per_service(query) || !has_whole_profiles || is_one_process {
             return None;
         }
-        let names_service = |it: &&Matcher| it.name() == label_name::SERVICE_NAME && it.op() == MatchOp::Equal;
-        let service = selection.selector.matchers().iter().find(names_service)?.value();
+        let service = selection.selector.find_required_value(label_name::SERVICE_NAME)?;
         let id = selection.profile_type.as_ref()?.to_string();
         let labels = Labels::from_pairs([(label_name::PROFILE_TYPE, &*id), (label_name::SERVICE_NAME, service)]);
-        let series =
-            Arc::from([SeriesLabelsAndTimeRange { labels, min_time: range.start_ns(), max_time: range.start_ns() }]);
+        let series = Arc::from([SeriesLabelsAndTimeRange::new(labels, range.start_ns(), range.start_ns())]);
         let query = Arc::new(
             Query::new(Selection { range, ..selection.clone() }, kind::Pprof::default())
                 .with_filter(SampleFilter { processes: filter.processes.clone(), ..SampleFilter::default() }),
@@ -229,7 +227,7 @@ impl ProfileSource for ServiceSum {
     }
 
     fn partitions(&self) -> Vec<PartitionInfo> {
-        let SeriesLabelsAndTimeRange { labels, min_time, max_time } = &self.series[0];
+        let SeriesLabelsAndTimeRange { labels, min_time, max_time, .. } = &self.series[0];
         vec![PartitionInfo {
             part: 0,
             rows_id: None,

@@ -5,17 +5,18 @@
 
 mod points;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 use flamelake_model::query::{ExemplarKind, PartialTimeSeries, Query, QueryStats, SampleFilter, Selection, kind};
 use flamelake_model::rows::{ProfileRow, SeriesLabelsAndTimeRange};
-use flamelake_model::{Label, ProfileId, hourly, is_gauge_profile_type, is_gauge_series};
+use flamelake_model::{ProfileId, hourly};
 use foldhash::fast::RandomState;
 
 use self::points::GroupPoints;
 use crate::bounds::{check_exemplar_candidates, check_points};
 use crate::call_site::CallSite;
 use crate::grid::TimeGrid;
+use crate::groups::{Groups, NumberBySeries};
 use crate::labels::sampling_annotation;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
@@ -56,7 +57,7 @@ async fn sum_profiles(
     for series in partition.series.chunks(SERIES_PER_CALL) {
         let mut sink = |series: u32, profiles: &[ProfileRow]| {
             stats.profiles += profiles.len() as u64;
-            profiles.iter().for_each(|profile| buckets.add(series, profile, profile.total));
+            buckets.add(series, profiles.iter().map(|profile| (profile, profile.total)));
         };
         source.profiles(partition.part, series, filter.from, filter.to, &mut sink).await?;
         buckets.check()?;
@@ -98,7 +99,7 @@ async fn sum_samples(
                     }
                 });
                 if let Some(sum) = sum {
-                    buckets.add(batch.series, profile, sum);
+                    buckets.add(batch.series, [(profile, sum)]);
                 }
             }
         };
@@ -114,30 +115,18 @@ async fn sum_samples(
 struct Buckets<'a> {
     query: &'a kind::TimeSeries,
     grid: TimeGrid,
-    groups: HashMap<Vec<Option<String>>, usize>,
+    groups: Groups<'a>,
     points: Vec<GroupPoints>,
     /// The series of the current partition.
     entries: std::sync::Arc<[SeriesLabelsAndTimeRange]>,
-    /// For each selected series, the index of its combination of `group_by` label values.
-    group_of: HashMap<u32, usize, RandomState>,
-    /// For each selected series whose profiles were kept by a sampling rule at ingestion, the annotation that tells clients which rule it
-    /// was.
-    annotation_of: HashMap<u32, Label>,
-    /// Whether the query's profile type measures a state (a gauge, such as memory in use) rather than an amount per period.
-    all_states: bool,
-    /// The series of the current partition that measure a gauge, such as memory in use. A gauge is averaged, so its profiles must be
-    /// counted correctly. One profile can be split into several of these series by labels on its samples, but must be counted only once.
-    states: HashSet<u32, RandomState>,
+    group_of: NumberBySeries,
     /// Ensures that a gauge profile, such as memory in use, is counted once even if it is split into several stored series. The key is the
     /// index of a result series and a profile id. The value is the first stored series in which that profile was seen. Only rows of that
     /// series increase the number of profiles.
     ///
     /// If a retried push was stored twice, the profile occurs twice in that series. Both its value and its count are then doubled. One map
     /// per partition is enough, because all series of a profile are in the same partition.
-    counted: HashMap<(usize, ProfileId), u32, RandomState>,
-    /// Whether each row of the partition is the sum of an hour of profiles. Such a row counts as the number of profiles that it sums, and
-    /// is never returned as an exemplar (an example profile).
-    is_hourly: bool,
+    counted: HashMap<(u32, ProfileId), u32, RandomState>,
     /// Whether the query requests exemplars.
     exemplars: bool,
 }
@@ -147,60 +136,40 @@ impl<'a> Buckets<'a> {
         Self {
             query,
             grid: TimeGrid::new(selection.range, query.step_ms),
-            groups: HashMap::new(),
+            groups: Groups::new(&query.group_by),
             points: Vec::new(),
             entries: std::sync::Arc::new([]),
-            group_of: HashMap::default(),
-            annotation_of: HashMap::new(),
-            all_states: selection.profile_type.as_ref().is_some_and(|kind| is_gauge_profile_type(&kind.to_string())),
-            states: HashSet::default(),
+            group_of: NumberBySeries::default(),
             counted: HashMap::default(),
-            is_hourly: false,
             exemplars: query.exemplars == ExemplarKind::Individual,
         }
     }
 
-    /// Prepares for the next partition: clears the lookup tables, and assigns each selected series to a result series by its `group_by`
-    /// labels.
     fn start_partition(&mut self, partition: &SelectedPartition) {
         self.entries = partition.entries.clone();
-        self.is_hourly = hourly::is_series_of_hourly_sums(&self.entries[0].labels);
-        self.group_of.clear();
-        self.annotation_of.clear();
-        self.states.clear();
+        self.group_of = self.groups.resolve(partition);
+        self.points.resize_with(self.groups.count(), GroupPoints::default);
         self.counted.clear();
-        self.group_of.reserve(partition.series.len());
-        for &series in &partition.series {
-            let labels = &self.entries[series as usize].labels;
-            let key = self.query.group_by.iter().map(|name| labels.get(name).map(str::to_owned)).collect();
-            let next = self.groups.len();
-            let group = *self.groups.entry(key).or_insert(next);
-            if group == next {
-                self.points.push(GroupPoints::default());
-            }
-            self.group_of.insert(series, group);
-            if self.all_states || is_gauge_series(labels) {
-                self.states.insert(series);
-            }
-            if let Some(annotation) = sampling_annotation(labels) {
-                self.annotation_of.insert(series, annotation);
-            }
-        }
     }
 
-    fn add(&mut self, series: u32, profile: &ProfileRow, value: i64) {
-        let (Some(&group), Some(bucket)) = (self.group_of.get(&series), self.grid.bucket(profile.time_ns)) else {
-            return;
-        };
-        let points = &mut self.points[group];
-        let is_new =
-            !self.states.contains(&series) || *self.counted.entry((group, profile.id)).or_insert(series) == series;
-        points.add(bucket, value, u64::from(is_new) * hourly::summarise_pushes_in_row(profile, self.is_hourly).pushes);
-        if let Some(annotation) = self.annotation_of.get(&series) {
-            points.annotate(bucket, annotation);
-        }
-        if self.exemplars && !self.is_hourly {
-            points.add_exemplar_candidate(bucket, profile, value, &self.entries[series as usize].labels);
+    /// Adds profiles of one series, each with its value.
+    fn add<'r>(&mut self, series: u32, profiles: impl IntoIterator<Item = (&'r ProfileRow, i64)>) {
+        let Some(group) = self.group_of.get(series) else { return };
+        let SeriesLabelsAndTimeRange { labels, traits, .. } = &self.entries[series as usize];
+        let points = &mut self.points[group as usize];
+        let annotation = traits.has_sampling_rule.then(|| sampling_annotation(labels)).flatten();
+        for (profile, value) in profiles {
+            let Some(bucket) = self.grid.bucket(profile.time_ns) else { continue };
+            let is_new = !traits.is_gauge || *self.counted.entry((group, profile.id)).or_insert(series) == series;
+            let pushes = hourly::summarise_pushes_in_row(profile, traits.is_hourly).pushes;
+            points.add(bucket, value, u64::from(is_new) * pushes);
+            if let Some(annotation) = &annotation {
+                points.annotate(bucket, annotation);
+            }
+            // The sum of an hour is no example of a profile.
+            if self.exemplars && !traits.is_hourly {
+                points.add_exemplar_candidate(bucket, profile, value, labels);
+            }
         }
     }
 
@@ -209,16 +178,13 @@ impl<'a> Buckets<'a> {
         check_exemplar_candidates(self.points.iter().map(GroupPoints::candidate_count).sum())
     }
 
-    fn finish(mut self) -> Vec<PartialTimeSeries> {
-        let mut series: Vec<PartialTimeSeries> = self
-            .groups
-            .into_iter()
-            .map(|(group, at)| {
-                let points = std::mem::take(&mut self.points[at]).finish(&self.grid, &self.query.group_by);
-                PartialTimeSeries { group, points }
-            })
-            .filter(|series| !series.points.is_empty())
-            .collect();
+    fn finish(self) -> Vec<PartialTimeSeries> {
+        let finish = |(group, points): (_, GroupPoints)| PartialTimeSeries {
+            group,
+            points: points.finish(&self.grid, &self.query.group_by),
+        };
+        let mut series = Vec::from_iter(self.groups.into_values().into_iter().zip(self.points).map(finish));
+        series.retain(|series| !series.points.is_empty());
         series.sort_by(|left, right| left.group.cmp(&right.group));
         series
     }

@@ -12,6 +12,7 @@
 
 mod periods;
 mod machine;
+mod tally;
 mod steps;
 mod series;
 mod windows;
@@ -21,7 +22,7 @@ mod twins;
 mod hourly;
 mod cpu_caveats;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::coverage::{
@@ -42,6 +43,7 @@ pub use self::periods::ProfilingPeriod;
 use self::periods::{extend_to_edges, hold_hourly, hold_own_time, hold_pool, hold_summaries, length, unite};
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::TimeSteps;
+use self::tally::{GroupTally, ProcessTally};
 use self::twins::twins_note;
 pub use self::weight_groups::ProfileWeightGroup;
 use self::weight_groups::weigh_snapshots;
@@ -153,6 +155,8 @@ pub struct ProcessPushHistory {
     snapshot_weight: f64,
     /// The fraction of the process's profiles that was stored, from 0 to 1. Sampling rules dropped the rest during ingestion.
     kept_share: f64,
+    /// It is filled in when the periods are final.
+    tally: ProcessTally,
 }
 
 impl ProcessPushHistory {
@@ -163,11 +167,16 @@ impl ProcessPushHistory {
 
     /// Returns for how long the process ran, added up over all processes with its labels.
     fn running_ms(&self) -> f64 {
-        let pushing_ms = self.periods.iter().map(ProfilingPeriod::process_ms).sum::<f64>();
+        let pushing_ms = self.tally.process_ms;
         match (self.sender, self.lifetime()) {
             (SenderKind::Machine, Some((from_ms, until_ms))) => pushing_ms.max((until_ms - from_ms) as f64),
             _ => pushing_ms,
         }
+    }
+
+    /// Returns how many times the sum of one of the process's periods counts.
+    fn weigh(&self, period: &ProfilingPeriod, measure: AggregationMethod) -> f64 {
+        if measure == AggregationMethod::Average { self.snapshot_weight } else { period.weight }
     }
 }
 
@@ -190,22 +199,6 @@ struct Cohort {
     /// Whether a profiler of a machine has sampled any of the processes.
     has_machine_sender: bool,
     process_ms_by_step: OnceLock<Vec<f64>>,
-}
-
-/// The processes and sums that contribute to one group of a group-by query. A [`Cohort`] is a set of processes with equal group-by values,
-/// and `cohorts` has the indexes of those that contribute.
-#[derive(Debug, Default)]
-struct GroupTally {
-    /// Locates the sums that belong to this group. In each pair, the first index selects a process in `ProfileAggregator::profiled_processes`.
-    /// The second selects an entry in that process's `groups`.
-    members: Vec<(usize, usize)>,
-    cohorts: BTreeSet<usize>,
-}
-
-impl GroupTally {
-    const fn new() -> Self {
-        Self { members: Vec::new(), cohorts: BTreeSet::new() }
-    }
 }
 
 /// The query parameters that are needed to compute rates and averages.
@@ -287,6 +280,7 @@ impl ProfileAggregator {
                     groups: process.groups,
                     snapshot_weight: 1.0,
                     kept_share,
+                    tally: ProcessTally::default(),
                 }
             }));
         }
@@ -322,7 +316,9 @@ impl ProfileAggregator {
 
     fn form_groups(&mut self, group_by: &[String]) {
         let mut numbers = HashMap::new();
-        for (at, process) in self.processes.iter().enumerate() {
+        for (at, process) in self.processes.iter_mut().enumerate() {
+            process.tally = ProcessTally::new(&process.periods);
+            let process = &*process;
             let service = process.labels.value_or_empty(label_name::SERVICE_NAME);
             // Returns the process's value for one group-by label. If the label is internal and therefore missing from `process.labels`,
             // read it from the first entry of `process.groups`. All entries have the same value for an internal label.
@@ -338,11 +334,10 @@ impl ProfileAggregator {
                 self.cohorts.len() - 1
             });
             let cohort = &mut self.cohorts[number];
-            let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();
+            let pushes = process.tally.pushes;
             cohort.processes.push(at);
             cohort.pushes += pushes;
-            cohort.profiled_seconds +=
-                process.periods.iter().map(|period| period.duration_ns as f64 / 1e9).sum::<f64>();
+            cohort.profiled_seconds += process.tally.profiled_seconds;
             cohort.weighted_pushes += pushes as f64 * process.snapshot_weight;
             cohort.process_ms += process.running_ms();
             cohort.has_machine_sender |= process.sender == SenderKind::Machine;
@@ -352,13 +347,18 @@ impl ProfileAggregator {
             });
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
-                self.total.members.push((at, position));
                 // An empty profile has no samples, and so no per-sample labels such as `handler`. It counts as 0 in the average of each
                 // handler, but must not create an extra group without a handler.
-                if !group_by.is_empty() && (!cohort.is_split || sums.sums.iter().any(|(_, sum)| *sum != 0)) {
-                    let tally = self.groups.entry(sums.group.clone()).or_default();
+                let has_group =
+                    !group_by.is_empty() && (!cohort.is_split || sums.sums.iter().any(|(_, sum)| *sum != 0));
+                let of_group = has_group.then(|| self.groups.entry(sums.group.clone()).or_default());
+                for tally in [&mut self.total].into_iter().chain(of_group) {
                     tally.members.push((at, position));
                     tally.cohorts.insert(number);
+                    for &(period, sum) in &sums.sums {
+                        let period = &process.periods[period as usize];
+                        tally.add(period, sum, process.weigh(period, self.measure));
+                    }
                 }
             }
         }
@@ -413,11 +413,7 @@ impl ProfileAggregator {
         let range_ms = range.end().0.saturating_sub(range.start().0) as f64;
         let covered_ms = length(&self.spans) as f64;
         let mut notes: Vec<QueryResultCaveat> = coverage_note(self.measure, covered_ms, range_ms).into_iter().collect();
-        let periods = self.processes.iter().flat_map(|process| &process.periods);
-        let untimed: u64 = periods
-            .filter(|period| period.represented_duration_ms() == 0 && period.sum != 0)
-            .map(|period| period.pushes)
-            .sum();
+        let untimed: u64 = self.processes.iter().map(|process| process.tally.untimed_pushes).sum();
         let subject = if untimed == 1 { "1 profile has".to_owned() } else { format!("{untimed} profiles have") };
         match (untimed, self.measure) {
             (0, _) => {}
@@ -445,10 +441,8 @@ impl ProfileAggregator {
     /// load during them. That holds for a periodic profiler, but not for one that runs once per request. The data does not show which of
     /// the two was used.
     fn note_short_profiles(&self) -> Option<QueryResultCaveat> {
-        let periods = self.processes.iter().flat_map(|process| &process.periods);
-        let (sum, weighted) = periods.fold((0.0, 0.0), |(sum, weighted), period| {
-            (sum + period.sum as f64, weighted + period.sum_extrapolated_over_gaps())
-        });
+        let sum: f64 = self.processes.iter().map(|process| process.tally.sum).sum();
+        let weighted: f64 = self.processes.iter().map(|process| process.tally.extrapolated_sum).sum();
         let text = || {
             let part = format_percent(sum / weighted);
             let least = format_aggregated_value(sum * self.scale(), &self.rate_unit);
@@ -471,27 +465,14 @@ impl ProfileAggregator {
         })
     }
 
-    fn weight(&self, process: &ProcessPushHistory, period: &ProfilingPeriod) -> f64 {
-        if self.measure == AggregationMethod::Average { process.snapshot_weight } else { period.weight }
-    }
-
     /// Decides whether a group is shown as an average, a rate or a sum. Snapshot values, such as memory in use, are always averaged. Other
     /// values become a rate if at least half of their sum comes from profiles with a duration.
     fn measure_of(&self, tally: &GroupTally) -> AggregationMethod {
         if self.measure == AggregationMethod::Average {
             return AggregationMethod::Average;
         }
-        // Add the values of profiles that have a duration, and subtract those of the other profiles. The sign of the result shows which of
-        // the two make up most of the sum.
-        let balance = |(_, period, sum): (_, &ProfilingPeriod, i64)| {
-            i128::from(sum).abs() * if period.represented_duration_ms() > 0 { 1 } else { -1 }
-        };
         let has_time = tally.cohorts.iter().any(|cohort| !self.cohorts[*cohort].spans.is_empty());
-        if has_time && self.contributions(tally).map(balance).sum::<i128>() >= 0 {
-            AggregationMethod::Rate
-        } else {
-            AggregationMethod::Sum
-        }
+        if has_time && tally.timed_balance >= 0 { AggregationMethod::Rate } else { AggregationMethod::Sum }
     }
 
     /// Returns the factor that converts a weighted sum to the rate or average of the whole selection.
@@ -505,15 +486,7 @@ impl ProfileAggregator {
 
     fn read(&self, tally: &GroupTally) -> AggregatedProfileValue {
         let cohorts = || tally.cohorts.iter().map(|cohort| &self.cohorts[*cohort]);
-        let mut sum = 0_i64;
-        let mut weighted_sum = 0.0;
-        let mut times = None::<(i64, i64)>;
-        for (process, period, own) in self.contributions(tally) {
-            sum = sum.wrapping_add(own);
-            weighted_sum += own as f64 * self.weight(process, period);
-            let (first_ms, last_ms) = times.unwrap_or((period.first_ms, period.last_ms));
-            times = Some((first_ms.min(period.first_ms), last_ms.max(period.last_ms)));
-        }
+        let GroupTally { sum, weighted_sum, times, .. } = *tally;
         let own_ms = length(&unite(cohorts().flat_map(|cohort| cohort.spans.iter().copied()))) as f64;
         let all_ms = length(&self.spans) as f64;
         // An idle process is seen only now and then, but at least one process stands behind its samples all the time.

@@ -99,11 +99,20 @@ pub fn append_or_merge_push(summaries: &mut Vec<PushSummary>, single_push: PushS
     }
 }
 
-/// Returns the index of the summary that includes the push at `push_time_ms`. The summaries must already be sorted and merged.
-///
-/// The result is the last summary that begins at or before that time, or 0 if there is no such summary.
-pub fn index_of_summary_containing(sorted_summaries: &[PushSummary], push_time_ms: i64) -> usize {
-    sorted_summaries.partition_point(|summary| summary.first_ms <= push_time_ms).saturating_sub(1)
+/// Merges two sorted lists of summaries. Also returns, for each list, the new index of each of its summaries.
+fn join_summaries(lists: [&[PushSummary]; 2], cell_ms: i64) -> (Vec<PushSummary>, [Vec<u32>; 2]) {
+    let mut joined = Vec::with_capacity(lists[0].len() + lists[1].len());
+    let mut indexes = lists.map(|list| Vec::with_capacity(list.len()));
+    loop {
+        let (side, next) = match [0, 1].map(|side| lists[side].get(indexes[side].len())) {
+            [Some(left), Some(right)] if right.first_ms < left.first_ms => (1, right),
+            [Some(left), _] => (0, left),
+            [None, Some(right)] => (1, right),
+            [None, None] => return (joined, indexes),
+        };
+        append_or_merge_push(&mut joined, *next, cell_ms);
+        indexes[side].push(joined.len() as u32 - 1);
+    }
 }
 
 /// The sums of one process's sample values, for one combination of group-by label values. There is one sum for each run of consecutive
@@ -145,17 +154,19 @@ pub struct ProcessCoverage {
 }
 
 impl ProcessCoverage {
-    fn count_points(&self) -> usize {
+    /// Returns the number of push summaries or the number of sums, whichever is larger.
+    pub fn count_points(&self) -> usize {
         self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
     }
 
-    fn merge(&mut self, mut other: Self, cell_ms: i64) {
-        let mut summaries = [&self.summaries[..], &other.summaries[..]].concat();
-        merge_adjacent_summaries(&mut summaries, cell_ms);
-        self.renumber(&summaries);
-        other.renumber(&summaries);
+    /// Moves the pushes of `other` into `self`.
+    fn merge(&mut self, other: &mut Self, cell_ms: i64) {
+        let (summaries, [own_indexes, other_indexes]) = join_summaries([&self.summaries, &other.summaries], cell_ms);
+        self.renumber(&own_indexes);
+        other.renumber(&other_indexes);
         let by_group = |left: &GroupTotals, right: &GroupTotals| left.group.cmp(&right.group);
-        self.groups = merge_sorted(std::mem::take(&mut self.groups), other.groups, by_group, |group, other| {
+        let [left, right] = [&mut self.groups, &mut other.groups].map(std::mem::take);
+        self.groups = merge_sorted(left, right, by_group, |group, other| {
             group.sums.extend(other.sums);
             true
         });
@@ -164,11 +175,10 @@ impl ProcessCoverage {
         self.sender = self.sender.max(other.sender);
     }
 
-    /// Updates the indexes by which the sums refer to push summaries. `joined` is the new list of summaries, in which neighbours have been
-    /// merged.
-    fn renumber(&mut self, joined: &[PushSummary]) {
+    /// Replaces each index by which the sums refer to a push summary with its entry in `new_indexes`.
+    fn renumber(&mut self, new_indexes: &[u32]) {
         for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
-            *summary = index_of_summary_containing(joined, self.summaries[*summary as usize].first_ms) as u32;
+            *summary = new_indexes[*summary as usize];
         }
     }
 }
@@ -206,23 +216,46 @@ impl Coverage {
     /// Merges another partial result. The order of the parts does not matter.
     pub fn merge(&mut self, other: Self) {
         self.new_sample_labels.merge(other.new_sample_labels);
-        if !self.new_sample_labels.is_empty() {
-            self.has_states = false;
-            self.processes = Vec::new();
+        if self.drop_if_outdated() {
             return;
         }
         self.has_states |= other.has_states;
         let cell_ms = self.cell_ms;
         let processes = std::mem::take(&mut self.processes);
         let by_labels = |left: &ProcessCoverage, right: &ProcessCoverage| left.labels.cmp(&right.labels);
-        self.processes = merge_sorted(processes, other.processes, by_labels, |process, same_process| {
-            process.merge(same_process, cell_ms);
+        self.processes = merge_sorted(processes, other.processes, by_labels, |process, mut same_process| {
+            process.merge(&mut same_process, cell_ms);
             true
         });
     }
 
-    /// Counts the data points of the result, to compare them with the size limit of a query result. Each process contributes its number of
-    /// push summaries or its number of sums, whichever is larger.
+    /// Finishes a result whose processes were added in any order, and some of them more than once.
+    pub fn sort_processes(&mut self) {
+        if self.drop_if_outdated() {
+            return;
+        }
+        let cell_ms = self.cell_ms;
+        self.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
+        self.processes.dedup_by(|next, process| {
+            let is_same = next.labels == process.labels;
+            if is_same {
+                process.merge(next, cell_ms);
+            }
+            is_same
+        });
+    }
+
+    /// With new sample labels, the processes are wrong. Drops them, and returns whether it did.
+    fn drop_if_outdated(&mut self) -> bool {
+        let is_outdated = !self.new_sample_labels.is_empty();
+        if is_outdated {
+            self.has_states = false;
+            self.processes = Vec::new();
+        }
+        is_outdated
+    }
+
+    /// Counts the data points of the result, to compare them with the size limit of a query result.
     pub fn count_points(&self) -> usize {
         self.processes.iter().map(ProcessCoverage::count_points).sum()
     }

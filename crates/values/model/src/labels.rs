@@ -138,6 +138,11 @@ impl Labels {
         &self.0
     }
 
+    /// The memory of the list of labels. The strings can be shared with other sets.
+    pub fn memory_bytes_without_texts(&self) -> usize {
+        size_of_val(self.as_slice()) + 32
+    }
+
     /// Number of labels.
     pub fn len(&self) -> usize {
         self.0.len()
@@ -171,16 +176,33 @@ impl fmt::Display for Labels {
 /// Builds label sets whose names and values are interned. Such sets use less memory, and a search through many of them finds the shared
 /// names in the CPU cache.
 #[derive(Debug, Default)]
-pub struct LabelInterner(hashbrown::HashSet<Arc<str>, foldhash::fast::RandomState>);
+pub struct LabelInterner {
+    texts: hashbrown::HashSet<Arc<str>, foldhash::fast::RandomState>,
+    text_bytes: usize,
+}
 
 impl LabelInterner {
     /// Builds a label set like [`Labels::from_pairs`], but with interned strings.
     pub fn intern_labels<'a>(&mut self, pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Labels {
-        let mut builder = LabelsBuilder::default();
+        let pairs = pairs.into_iter();
+        let mut builder = LabelsBuilder(Vec::with_capacity(pairs.size_hint().0));
         for (name, value) in pairs {
-            builder.set_with(name, value, |text| Arc::clone(self.0.get_or_insert_with(text, |text| Arc::from(text))));
+            builder.set_with(name, value, |text| self.intern(text));
         }
         builder.build()
+    }
+
+    fn intern(&mut self, text: &str) -> Arc<str> {
+        let add = |text: &str| {
+            self.text_bytes += text.len();
+            Arc::from(text)
+        };
+        Arc::clone(self.texts.get_or_insert_with(text, add))
+    }
+
+    /// Estimates the memory of the strings, with their reference counts and their entries in the set.
+    pub fn memory_bytes(&self) -> usize {
+        self.text_bytes + self.texts.len() * 56
     }
 }
 
@@ -200,7 +222,10 @@ impl LabelsBuilder {
     }
 
     fn set_with(&mut self, name: &str, value: &str, mut keep: impl FnMut(&str) -> Arc<str>) -> &mut Self {
-        match self.0.binary_search_by(|label| label.name.as_ref().cmp(name)) {
+        // Labels are often set in the order of their names, and then need no search.
+        let is_last = self.0.last().is_none_or(|last| *last.name < *name);
+        let found = if is_last { Err(self.0.len()) } else { self.0.binary_search_by(|label| (*label.name).cmp(name)) };
+        match found {
             Ok(at) if value.is_empty() => drop(self.0.remove(at)),
             Ok(at) => self.0[at].value = keep(value),
             Err(_) if value.is_empty() => {}

@@ -31,6 +31,7 @@ pub mod flamegraph_diff;
 pub mod top_k;
 pub mod process;
 pub mod sender;
+pub mod series_traits;
 pub mod frame_kind;
 pub mod package;
 pub mod unnamed_frame;

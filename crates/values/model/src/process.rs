@@ -6,9 +6,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::xxh3_64;
 
-use crate::{Labels, label_name};
+use crate::{Label, Labels, label_name};
 
 /// For each service, the names of its *sample labels*: labels that can differ between the samples of one push, such as a thread name. They
 /// do not identify a process.
@@ -60,12 +60,17 @@ impl SampleLabelNamesByService {
     /// Returns those labels of a series that identify the process that sent it. Labels that vary between samples, such as a thread name,
     /// are omitted. So are all labels that begin with `__`, except `__session_id__` and `__hourly__`.
     pub fn process_labels(&self, series: &Labels) -> Labels {
-        let names = self.0.get(series.value_or_empty(label_name::SERVICE_NAME));
-        series.filtered(|label| {
+        series.filtered(self.identifies_process_of(series.value_or_empty(label_name::SERVICE_NAME)))
+    }
+
+    /// Returns a test of whether a label of this service is among the [labels of its process](Self::process_labels).
+    pub fn identifies_process_of(&self, service: &str) -> impl Fn(&Label) -> bool + Copy + use<'_> {
+        let names = self.0.get(service);
+        move |label| {
             let is_internal = label.name.starts_with("__")
                 && !matches!(&*label.name, label_name::SESSION_ID | label_name::HOURLY_SUM_WEIGHT_LABEL);
             !is_internal && !names.is_some_and(|names| names.contains(&*label.name))
-        })
+        }
     }
 }
 
@@ -88,7 +93,9 @@ pub struct ProcessFilter {
 impl ProcessFilter {
     /// Returns the time ranges, in milliseconds, in which the profiles of a series pass the filter.
     pub fn time_ranges_to_include(&self, series_labels: &Labels) -> &[InclusiveRangeMs] {
-        let fingerprint = fingerprint_process(&self.sample_labels.process_labels(series_labels));
+        let identifies_process =
+            self.sample_labels.identifies_process_of(series_labels.value_or_empty(label_name::SERVICE_NAME));
+        let fingerprint = fingerprint_labels(series_labels.iter().filter(|label| identifies_process(label)));
         self.ranges.get(&fingerprint).map_or(&[], Vec::as_slice)
     }
 
@@ -113,17 +120,18 @@ impl ProcessFilter {
 
 /// Hashes the labels that identify a process. All servers of a cluster must compute the same hash, so it must not change between releases.
 pub fn fingerprint_process(process_labels: &Labels) -> u64 {
-    let mut hash = Xxh3::new();
-    for text in process_labels
-        .iter()
-        .filter(|label| &*label.name != label_name::TENANT_ID)
-        .flat_map(|label| [&label.name, &label.value])
-    {
-        hash.update(text.as_bytes());
+    let own = process_labels.iter().filter(|label| &*label.name != label_name::TENANT_ID);
+    fingerprint_labels(own) ^ process_labels.get(label_name::TENANT_ID).map_or(0, tenant_fingerprint)
+}
+
+fn fingerprint_labels<'a>(labels: impl Iterator<Item = &'a Label>) -> u64 {
+    let mut bytes = Vec::with_capacity(1024);
+    for text in labels.flat_map(|label| [&label.name, &label.value]) {
+        bytes.extend_from_slice(text.as_bytes());
         // Terminate each string with 0xff, which never occurs in UTF-8, so that different label sets give different input.
-        hash.update(&[0xff]);
+        bytes.push(0xff);
     }
-    hash.digest() ^ process_labels.get(label_name::TENANT_ID).map_or(0, tenant_fingerprint)
+    xxh3_64(&bytes)
 }
 
 /// Hashes a tenant name, for use in process fingerprints. [`fingerprint_process`] XORs this hash into its result if the process has a
@@ -132,7 +140,7 @@ pub fn fingerprint_process(process_labels: &Labels) -> u64 {
 /// Only the querier adds tenant labels, so the fingerprints that ingesters and store-gateways compute lack this hash. Before a querier
 /// sends them a fingerprint, it removes the hash with a second XOR.
 pub fn tenant_fingerprint(tenant: &str) -> u64 {
-    xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
+    xxh3_64(tenant.as_bytes())
 }
 
 #[cfg(test)]

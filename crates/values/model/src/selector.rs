@@ -194,6 +194,14 @@ impl Selector {
     pub fn may_match_series_with_label(&self, name: &str, value: &str) -> bool {
         self.matchers.iter().filter(|matcher| matcher.name() == name).all(|matcher| matcher.matches_value(value))
     }
+
+    /// Returns the value that the selector requires of a label, if it has a matcher such as `name="value"`.
+    pub fn find_required_value(&self, name: &str) -> Option<&str> {
+        self.matchers
+            .iter()
+            .find(|matcher| matcher.name() == name && matcher.op() == MatchOp::Equal)
+            .map(Matcher::value)
+    }
 }
 
 impl fmt::Display for Selector {

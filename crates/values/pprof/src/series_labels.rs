@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use flamelake_model::{Labels, LabelsBuilder, label_name};
+use flamelake_model::{LabelInterner, Labels, label_name};
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::frame::{ProfileFrame, SameLabelSampleRange};
@@ -13,27 +13,38 @@ use crate::frame::{ProfileFrame, SameLabelSampleRange};
 /// # Panics
 /// If the group is not from this profile frame, or the column does not exist.
 pub fn series_labels(profile: &ProfileFrame, samples: &SameLabelSampleRange, sample_type_index: usize) -> Labels {
+    intern_series_labels(profile, samples, sample_type_index, &mut LabelInterner::default())
+}
+
+/// Like [`series_labels`], but takes the strings from `texts`.
+///
+/// # Panics
+/// In the same cases as [`series_labels`].
+pub fn intern_series_labels(
+    profile: &ProfileFrame,
+    samples: &SameLabelSampleRange,
+    sample_type_index: usize,
+    texts: &mut LabelInterner,
+) -> Labels {
     let text = |at| profile.strings.get(at);
-    let own = samples.labels.iter().map(|(name, value)| (text(*name), text(*value)));
-    let mut labels = LabelsBuilder::from_labels(&Labels::from_pairs(own));
     let column = profile.sample_types[sample_type_index];
     let kind = sanitise_profile_type_part(text(column.kind));
     let unit = sanitise_profile_type_part(text(column.unit));
     let period_kind = sanitise_profile_type_part(text(profile.period_type.kind));
     let period_unit = sanitise_profile_type_part(text(profile.period_type.unit));
     let name = sanitise_profile_type_part(group_name(profile, samples));
+    let id = format!("{name}:{kind}:{unit}:{period_kind}:{period_unit}");
     // The label `__states__` lists the sample types that measure a current state, such as memory in use: `inuse_space:inuse_objects`. This
     // series has only one sample type. If the label lists that type, reduce the label to it. Otherwise remove the label.
-    if labels
-        .remove(label_name::GAUGE_SAMPLE_TYPES_LABEL)
-        .is_some_and(|states| states.split(':').any(|state| state == kind))
-    {
-        labels.set(label_name::GAUGE_SAMPLE_TYPES_LABEL, &kind);
-    }
-    labels.set(label_name::SAMPLE_TYPE, &kind);
-    labels.set(label_name::SAMPLE_UNIT, &unit);
-    labels.set(label_name::PROFILE_TYPE, &format!("{name}:{kind}:{unit}:{period_kind}:{period_unit}"));
-    labels.build()
+    let own = samples.labels.iter().map(|(name, value)| match (text(*name), text(*value)) {
+        (name @ label_name::GAUGE_SAMPLE_TYPES_LABEL, states) => {
+            (name, states.split(':').find(|state| *state == kind).unwrap_or_default())
+        }
+        label => label,
+    });
+    let of_type =
+        [(label_name::SAMPLE_TYPE, &*kind), (label_name::SAMPLE_UNIT, &*unit), (label_name::PROFILE_TYPE, &*id)];
+    texts.intern_labels(own.chain(of_type))
 }
 
 /// A hash of everything that [`series_labels`] reads, so equal fingerprints mean equal labels. It is much cheaper than building the labels.

@@ -7,15 +7,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{Labels, empty_profile, label_name};
+use flamelake_model::selector::Selector;
+use flamelake_model::{LabelInterner, Labels, empty_profile, label_name};
 use flamelake_pprof::frame::{ProfileFrame, SameLabelSampleRange};
-use flamelake_pprof::{series_fingerprint, series_labels};
+use flamelake_pprof::{intern_series_labels, series_fingerprint};
 use flamelake_symbols::{ProfileFingerprints, SymbolTable, SymbolTableSnapshot};
 use hashbrown::HashMap;
 use parking_lot::Mutex;
 
 use super::memory::SymbolAccount;
-use super::rows::{Chunk, ProfileSamples, SeriesHead};
+use super::rows::{Chunk, ProfileSamples, SeriesHead, SeriesNumber};
 
 /// Estimated fixed memory for holding the rows of one service, in bytes, not counting series and symbols. Half is for the initial capacity
 /// of the maps and vectors. The other half is for the service's metadata in the block that a flush writes.
@@ -83,7 +84,9 @@ pub(crate) struct PartitionHead {
     /// Changes whenever a profile is added to these rows. It is part of the key of cached query results, so outdated results are never
     /// reused.
     pub(crate) revision: u64,
-    by_labels: HashMap<Labels, u32, foldhash::fast::RandomState>,
+    by_number: HashMap<SeriesNumber, u32, foldhash::fast::RandomState>,
+    /// The series of a service have most of their label names and values in common.
+    label_texts: LabelInterner,
     /// Maps fingerprints to series, so that a known series is found without building its labels.
     by_fingerprint: HashMap<u128, u32, foldhash::fast::RandomState>,
     /// Distinct values of `__profile_type__`.
@@ -114,7 +117,8 @@ impl PartitionHead {
             symbols,
             series: Arc::default(),
             revision: new_revision(),
-            by_labels: HashMap::default(),
+            by_number: HashMap::default(),
+            label_texts: LabelInterner::default(),
             by_fingerprint: HashMap::default(),
             profile_types: BTreeSet::new(),
             min_time_ns: i64::MAX,
@@ -150,8 +154,12 @@ impl PartitionHead {
                 if scratch.gather(frame, column) {
                     scratch.is_empty[column] = false;
                     let fingerprint = series_fingerprint(frame, group, column);
-                    let at = self.find_or_add_series(fingerprint, || series_labels(frame, group, column), &mut growth);
-                    growth += Arc::make_mut(&mut self.series)[at as usize].append(seq, &scratch.new) as u64;
+                    let at = self.find_or_add_series(
+                        fingerprint,
+                        |texts| intern_series_labels(frame, group, column, texts),
+                        &mut growth,
+                    );
+                    growth += Arc::make_mut(&mut self.series)[at as usize].append(seq, &mut scratch.new) as u64;
                 }
             }
         }
@@ -176,24 +184,31 @@ impl PartitionHead {
             let fingerprint = !series_fingerprint(frame, &shared, column);
             let at = self.find_or_add_series(
                 fingerprint,
-                || empty_profile::with_empty_profile_marker(&series_labels(frame, &shared, column)),
+                |texts| empty_profile::with_empty_profile_marker(&intern_series_labels(frame, &shared, column, texts)),
                 growth,
             );
-            *growth += Arc::make_mut(&mut self.series)[at as usize].append(seq, &scratch.new) as u64;
+            *growth += Arc::make_mut(&mut self.series)[at as usize].append(seq, &mut scratch.new) as u64;
         }
     }
 
     /// Returns the index of the series with this `fingerprint` (a hash of its labels), and adds the series if it is new. `labels` is called
     /// only for an unknown fingerprint. The memory of a new series is added to `growth`.
-    fn find_or_add_series(&mut self, fingerprint: u128, labels: impl FnOnce() -> Labels, growth: &mut u64) -> u32 {
+    fn find_or_add_series(
+        &mut self,
+        fingerprint: u128,
+        labels: impl FnOnce(&mut LabelInterner) -> Labels,
+        growth: &mut u64,
+    ) -> u32 {
         if let Some(at) = self.by_fingerprint.get(&fingerprint) {
             return *at;
         }
-        let at = *self.by_labels.entry(labels()).or_insert_with_key(|labels| {
-            if let Some(label) = labels.iter().find(|label| &*label.name == label_name::PROFILE_TYPE) {
+        let text_bytes = self.label_texts.memory_bytes();
+        let series = SeriesHead::new(labels(&mut self.label_texts));
+        *growth += (self.label_texts.memory_bytes() - text_bytes) as u64;
+        let at = *self.by_number.entry(series.number).or_insert_with(|| {
+            if let Some(label) = series.labels.iter().find(|label| &*label.name == label_name::PROFILE_TYPE) {
                 self.profile_types.insert(Arc::clone(&label.value));
             }
-            let series = SeriesHead::new(labels.clone());
             *growth += series.base_bytes() as u64;
             Arc::make_mut(&mut self.series).push(series);
             self.series.len() as u32 - 1
@@ -284,6 +299,15 @@ impl Generation {
             bytes: 0,
             partitions: BTreeMap::new(),
         }
+    }
+
+    /// Lists the partitions of the services that `selector` can match.
+    pub(crate) fn select<'a>(&'a self, selector: &'a Selector) -> impl Iterator<Item = &'a PartitionHead> {
+        // The check for incidents sends queries for each service, so these must not walk through all the others.
+        let only = selector.find_required_value(label_name::SERVICE_NAME);
+        let heads = self.partitions.range((Arc::from(only.unwrap_or_default()), 0)..).map(|(_, head)| head);
+        let heads = heads.take_while(move |head| only.is_none_or(|only| only == &*head.service_name));
+        heads.filter(|head| selector.may_match_series_with_label(label_name::SERVICE_NAME, &head.service_name))
     }
 
     pub(crate) fn count_rows(&self) -> u64 {

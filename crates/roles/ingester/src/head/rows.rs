@@ -2,11 +2,13 @@
 //!
 //! Invariant: all samples of a profile are in one chunk.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use flamelake_model::Labels;
 use flamelake_model::rows::ProfileRow;
+use flamelake_model::series_traits::SeriesTraits;
+use flamelake_query_engine::CacheKey;
 
 use super::packed::{pack, unpack};
 
@@ -14,8 +16,6 @@ use super::packed::{pack, unpack};
 /// snapshot copies at most this many samples.
 const CHUNK_SAMPLES: usize = 4096;
 const CHUNK_PROFILES: usize = 256;
-/// The bytes to reserve per sample before packing. Few samples need more.
-const PACKED_SAMPLE_BYTES: usize = 6;
 /// Memory of an empty chunk, including its reference counts and its entry in the series' list of chunks.
 const CHUNK_BYTES: usize = size_of::<Chunk>() + 48;
 
@@ -44,6 +44,8 @@ pub(crate) struct ProfileSamples {
     pub(crate) values: Vec<i64>,
     pub(crate) spans: Vec<u64>,
     pub(crate) traces: Vec<[u8; 16]>,
+    /// A buffer for the packed stacks and values.
+    packed: Vec<u8>,
 }
 
 impl ProfileSamples {
@@ -78,11 +80,12 @@ impl Chunk {
         row.samples_end = row.samples_start + new.stacks.len() as u32;
         pad(&mut self.spans, held, &new.spans, new.stacks.len());
         pad(&mut self.traces, held, &new.traces, new.stacks.len());
-        let mut packed = Vec::with_capacity(PACKED_SAMPLE_BYTES * (new.stacks.len() + 1));
-        pack(&new.stacks, &new.values, &mut packed);
-        // Grow the buffer exactly. A chunk is small, so reallocating for each profile is cheaper than the memory that doubling would waste.
-        self.packed.reserve_exact(packed.len());
-        self.packed.extend_from_slice(&packed);
+        // Grow the buffer by little, because doubling would waste much memory. It is only an eighth, so that tiny profiles do not each
+        // need an allocation.
+        if self.packed.capacity() - self.packed.len() < new.packed.len() {
+            self.packed.reserve_exact(new.packed.len().max(self.packed.len() / 8));
+        }
+        self.packed.extend_from_slice(&new.packed);
         self.packed_ends.push(self.packed.len());
         self.profiles.push(row);
         self.seqs.push(seq);
@@ -106,10 +109,22 @@ fn pad<T: Clone + Default>(column: &mut Vec<T>, rows_before: usize, new: &[T], n
     column.resize(rows_before + new_rows, T::default());
 }
 
+/// Stands for the labels of a series. It is their hash, so a series keeps its number from flush to flush, and no table has to remember it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct SeriesNumber(CacheKey);
+
+impl SeriesNumber {
+    pub(crate) fn new(labels: &Labels) -> Self {
+        Self(CacheKey::from_inputs(labels))
+    }
+}
+
 /// The in-memory rows of one series, within one batch of rows that is flushed together.
 #[derive(Clone, Debug)]
 pub(crate) struct SeriesHead {
+    pub(crate) number: SeriesNumber,
     pub(crate) labels: Labels,
+    pub(crate) traits: SeriesTraits,
     pub(crate) chunks: Vec<Arc<Chunk>>,
     pub(crate) min_time_ns: i64,
     pub(crate) max_time_ns: i64,
@@ -119,13 +134,24 @@ pub(crate) struct SeriesHead {
 
 impl SeriesHead {
     pub(crate) fn new(labels: Labels) -> Self {
-        Self { labels, chunks: Vec::new(), min_time_ns: i64::MAX, max_time_ns: i64::MIN, is_in_order: true }
+        Self {
+            number: SeriesNumber::new(&labels),
+            traits: SeriesTraits::from_labels(&labels),
+            labels,
+            chunks: Vec::new(),
+            min_time_ns: i64::MAX,
+            max_time_ns: i64::MIN,
+            is_in_order: true,
+        }
     }
 
     /// Returns the times of the first and the last profile within `times`. Without such profiles, the span overlaps no range.
     pub(crate) fn time_span_within(&self, times: &RangeInclusive<i64>) -> [i64; 2] {
         if times.contains(&self.min_time_ns) && times.contains(&self.max_time_ns) {
             return [self.min_time_ns, self.max_time_ns];
+        }
+        if self.max_time_ns < *times.start() || *times.end() < self.min_time_ns {
+            return [i64::MAX, i64::MIN];
         }
         let all = self.chunks.iter().flat_map(|chunk| &chunk.profiles).map(|row| row.time_ns);
         let mut within = all.filter(|time| times.contains(time));
@@ -137,9 +163,37 @@ impl SeriesHead {
         within.fold([i64::MAX, i64::MIN], widen)
     }
 
+    /// Calls `run` for each stretch of adjacent profiles that are within `times`, and come from a log segment after `above`.
+    pub(crate) fn for_each_run(
+        &self,
+        times: RangeInclusive<i64>,
+        above: u64,
+        mut run: impl FnMut(&Chunk, Range<usize>),
+    ) {
+        if self.max_time_ns < *times.start() || *times.end() < self.min_time_ns {
+            return;
+        }
+        let is_all_within = times.contains(&self.min_time_ns) && times.contains(&self.max_time_ns);
+        for chunk in &self.chunks {
+            let count = chunk.profiles.len();
+            // The profiles of a chunk are in the order of the log.
+            let mut at = if above == 0 { 0 } else { chunk.seqs.partition_point(|seq| *seq <= above) };
+            while at < count {
+                let within = chunk.profiles[at..].iter().take_while(|row| times.contains(&row.time_ns));
+                let end = if is_all_within { count } else { at + within.count() };
+                if at < end {
+                    run(chunk, at..end);
+                }
+                at = end + 1;
+            }
+        }
+    }
+
     /// Appends a profile. Returns the number of bytes by which the series grew.
-    pub(crate) fn append(&mut self, seq: u64, new: &ProfileSamples) -> usize {
+    pub(crate) fn append(&mut self, seq: u64, new: &mut ProfileSamples) -> usize {
         let Some(row) = new.row else { return 0 };
+        new.packed.clear();
+        pack(&new.stacks, &new.values, &mut new.packed);
         self.is_in_order &= self.max_time_ns <= row.time_ns;
         self.min_time_ns = self.min_time_ns.min(row.time_ns);
         self.max_time_ns = self.max_time_ns.max(row.time_ns);
@@ -153,9 +207,9 @@ impl SeriesHead {
         chunk.bytes() - before + if is_full { CHUNK_BYTES } else { 0 }
     }
 
-    /// Estimated memory of the series itself, excluding its rows.
+    /// Estimated memory of the series itself, excluding its rows and the strings of its labels.
     pub(crate) fn base_bytes(&self) -> usize {
-        size_of::<Self>() + 64 + self.labels.iter().map(|l| 64 + l.name.len() + l.value.len()).sum::<usize>()
+        size_of::<Self>() + 64 + self.labels.memory_bytes_without_texts()
     }
 }
 
@@ -180,7 +234,7 @@ mod tests {
                     samples_start: 0,
                     samples_end: 0,
                 });
-                series.append(1, &ProfileSamples { row, ..ProfileSamples::default() });
+                series.append(1, &mut ProfileSamples { row, ..ProfileSamples::default() });
             }
             let spans = [0..=50, 15..=40, 10..=35, 15..=25, 21..=29].map(|times| series.time_span_within(&times));
             assert_eq!(spans, [[10, 40], [20, 40], [10, 30], [20, 20], [i64::MAX, i64::MIN]], "{arrivals:?}");

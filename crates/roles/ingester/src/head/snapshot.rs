@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::IngesterQuery;
 use flamelake_model::query::Query;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, SampleBatch, SeriesLabelsAndTimeRange};
-use flamelake_model::{StatusError, TimestampNs, label_name};
+use flamelake_model::{StatusError, TimestampNs};
 use flamelake_query_engine::{CacheKey, PartitionContentId, PartitionInfo, ProfileSource, ProfileSourceError};
 use flamelake_runtime::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 use flamelake_symbols::SymbolDetailLevel;
@@ -48,8 +48,19 @@ struct SnapshotPartition {
 /// The series of a partition. Each has rows in one or more pieces.
 struct JoinedSeries {
     entries: Arc<[SeriesLabelsAndTimeRange]>,
-    /// The index of a series in `entries`, of a piece, and of the series within that piece. Sorted.
-    places: Vec<(u32, usize, usize)>,
+    /// The first and the last place of each series. The places between them are linked.
+    ends: Vec<[u32; 2]>,
+    places: Vec<Place>,
+}
+
+/// Where a series has rows.
+#[derive(Clone, Copy)]
+struct Place {
+    piece: u32,
+    /// The index of the series within the piece.
+    within: u32,
+    /// The index of the series' place in a later piece.
+    next: Option<u32>,
 }
 
 /// The rows of one service in one generation.
@@ -112,15 +123,9 @@ impl<'a> SnapshotBuilder<'a> {
         Self { query, joins_generations, by_symbols: HashMap::new(), snapshot: HeadSnapshot::empty() }
     }
 
-    fn select<'g>(&self, generation: &'g Generation) -> impl Iterator<Item = &'g PartitionHead> + use<'a, 'g> {
-        let selector = &self.query.selection.selector;
-        let partitions = generation.partitions.values();
-        partitions.filter(|head| selector.may_match_series_with_label(label_name::SERVICE_NAME, &head.service_name))
-    }
-
     /// Records that another query could get rows of this generation.
     fn lower_start(&mut self, generation: &Generation) {
-        let times = self.select(generation).map(|head| TimestampNs(head.min_time_ns));
+        let times = generation.select(&self.query.selection.selector).map(|head| TimestampNs(head.min_time_ns));
         self.snapshot.start = times.fold(self.snapshot.start, TimestampNs::min);
     }
 
@@ -131,7 +136,8 @@ impl<'a> SnapshotBuilder<'a> {
         }
         let above = if through <= generation.from { 0 } else { through };
         let (from, to) = self.query.scan_time_range();
-        for head in self.select(generation) {
+        let query = self.query;
+        for head in generation.select(&query.selection.selector) {
             self.snapshot.start = self.snapshot.start.min(TimestampNs(head.min_time_ns));
             let is_in_range = from.0 <= head.max_time_ns && head.min_time_ns <= to.0;
             if is_in_range && head.has_rows_above(above) {
@@ -236,29 +242,36 @@ impl ProfileSource for HeadSnapshot {
 
 impl JoinedSeries {
     fn new(pieces: &[Piece], times: &RangeInclusive<i64>) -> Self {
-        let mut entries: Vec<SeriesLabelsAndTimeRange> = Vec::new();
-        let mut places = Vec::new();
-        let mut by_labels = HashMap::new();
-        for (piece, Piece { series, .. }) in pieces.iter().enumerate() {
-            for (within, series) in series.iter().enumerate() {
+        let counts = || pieces.iter().map(|piece| piece.series.len());
+        let most = counts().max().unwrap_or_default();
+        let mut entries: Vec<SeriesLabelsAndTimeRange> = Vec::with_capacity(most);
+        let mut ends: Vec<[u32; 2]> = Vec::with_capacity(most);
+        let mut places: Vec<Place> = Vec::with_capacity(counts().sum());
+        let mut by_number = HashMap::with_capacity(most);
+        for (piece, Piece { series, .. }) in (0..).zip(pieces) {
+            for (within, series) in (0..).zip(series.iter()) {
                 let [min_time, max_time] = series.time_span_within(times).map(TimestampNs);
-                let new = entries.len();
-                let at = if pieces.len() == 1 { new } else { *by_labels.entry(&series.labels).or_insert(new) };
-                if at == new {
-                    entries.push(SeriesLabelsAndTimeRange { labels: series.labels.clone(), min_time, max_time });
+                let place = places.len() as u32;
+                places.push(Place { piece, within, next: None });
+                let at = *by_number.entry(series.number).or_insert(entries.len());
+                if let Some(entry) = entries.get_mut(at) {
+                    entry.min_time = entry.min_time.min(min_time);
+                    entry.max_time = entry.max_time.max(max_time);
+                    places[std::mem::replace(&mut ends[at][1], place) as usize].next = Some(place);
+                } else {
+                    let (labels, traits) = (series.labels.clone(), series.traits);
+                    entries.push(SeriesLabelsAndTimeRange { labels, traits, min_time, max_time });
+                    ends.push([place; 2]);
                 }
-                entries[at].min_time = entries[at].min_time.min(min_time);
-                entries[at].max_time = entries[at].max_time.max(max_time);
-                places.push((at as u32, piece, within));
             }
         }
-        places.sort_unstable();
-        Self { entries: entries.into(), places }
+        Self { entries: entries.into(), ends, places }
     }
 
-    fn places_of(&self, series: u32) -> impl Iterator<Item = &(u32, usize, usize)> {
-        let first = self.places.partition_point(|(other, ..)| *other < series);
-        self.places[first..].iter().take_while(move |(other, ..)| *other == series)
+    /// Lists the places of a series, oldest first.
+    fn places_of(&self, series: u32) -> impl Iterator<Item = Place> {
+        let first = self.ends.get(series as usize).map(|[first, _]| self.places[*first as usize]);
+        std::iter::successors(first, |place| Some(self.places[place.next? as usize]))
     }
 }
 
@@ -311,25 +324,12 @@ impl SnapshotPartition {
         to: TimestampNs,
         mut run: impl FnMut(u32, &Chunk, std::ops::Range<usize>),
     ) {
-        for (series, piece, within) in series.iter().flat_map(|series| self.series().places_of(*series)) {
-            let piece = &self.pieces[*piece];
-            let head = &piece.series[*within];
-            for chunk in &head.chunks {
-                let seen = |at: usize| {
-                    let time = chunk.profiles[at].time_ns;
-                    from.0 <= time && time <= to.0 && chunk.seqs[at] > piece.above
-                };
-                let mut at = 0;
-                while at < chunk.profiles.len() {
-                    let start = at;
-                    while at < chunk.profiles.len() && seen(at) {
-                        at += 1;
-                    }
-                    if start < at {
-                        run(*series, chunk, start..at);
-                    }
-                    at += 1;
-                }
+        let joined = self.series();
+        for &series in series {
+            for Place { piece, within, .. } in joined.places_of(series) {
+                let piece = &self.pieces[piece as usize];
+                let head = &piece.series[within as usize];
+                head.for_each_run(from.0..=to.0, piece.above, |chunk, rows| run(series, chunk, rows));
             }
         }
     }

@@ -27,8 +27,8 @@ use super::slices::cut_slices;
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::check::FunctionSeriesInput;
+use crate::request::Request;
 use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data_notes};
-use crate::service::Request;
 
 /// The number of time slices or processes that are read concurrently, so that their bucket requests overlap. A query that is short of
 /// memory reads one at a time.

@@ -6,7 +6,7 @@ use flamelake_model::query::Query;
 
 use crate::QueryApi;
 use crate::check::FunctionIndexInput;
-use crate::service::Request;
+use crate::request::Request;
 
 impl QueryApi {
     /// Searches for functions by name, and returns the services that run them. Empty if the range is older than the look-back limit.

@@ -16,8 +16,8 @@ use flamelake_model::query::FunctionSeriesQuery;
 use super::Grid;
 use crate::QueryApi;
 use crate::check::FunctionSeriesInput;
+use crate::request::Request;
 use crate::selection::SelfValueOwner;
-use crate::service::Request;
 
 /// The time series of the costliest functions, together with the total cost of all functions.
 #[derive(Clone, Debug)]

@@ -9,7 +9,7 @@ use flamelake_model::tree::Tree;
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::check::StacktracesInput;
-use crate::service::Request;
+use crate::request::Request;
 
 pub(super) async fn read_tree(
     api: &QueryApi,

@@ -19,8 +19,8 @@ use crate::QueryApi;
 use crate::check::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput, SampleFilterInput};
 use crate::functions::Grid;
 use crate::notices::RequestHead;
+use crate::request::Request;
 use crate::selection::SelfValueOwner;
-use crate::service::Request;
 
 /// The length of the range if the request gives no start.
 const LENGTH_MS: i64 = 24 * HOUR_MS;

@@ -20,7 +20,7 @@ use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::check::{SampleFilterInput, StacktracesInput};
 use crate::notices::RequestHead;
-use crate::service::Request;
+use crate::request::Request;
 
 pub(super) async fn export(
     State(routes): State<Arc<Routes>>,

@@ -17,7 +17,7 @@ use flamelake_model::{StatusError, label_name};
 use super::source::{KindProfiles, keep_matchers, service_of, widen_to_service, write_labels};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
-use crate::service::Request;
+use crate::request::Request;
 
 /// The maximum number of alternative queries to suggest for an empty result, such as queries for other kinds of measurement.
 const OFFERS_MAX: usize = 4;

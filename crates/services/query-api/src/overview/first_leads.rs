@@ -23,8 +23,8 @@ use super::tenant_service::{list_key_labels, split_service_key, to_service_key};
 use super::{KINDS_MAX, StoredFindings};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
+use crate::request::Request;
 use crate::selection::{join_first_names, missing_data_notes};
-use crate::service::Request;
 
 /// At most so many services are examined, `SERVICES_AT_ONCE` of them concurrently.
 const SERVICES_MAX: usize = 50;

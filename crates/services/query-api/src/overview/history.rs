@@ -18,8 +18,8 @@ use flamelake_runtime::query_memory::MemoryReservation;
 use super::records::{Plan, RecordKey, Records};
 use super::source::KindProfiles;
 use crate::blocking::run_blocking;
+use crate::request::Request;
 use crate::selection::ResolvedSelection;
-use crate::service::Request;
 
 /// Returns the whole minutes that are read to judge the moment `until_ms`.
 pub(super) fn choose_history(until_ms: i64) -> TimeSpan {

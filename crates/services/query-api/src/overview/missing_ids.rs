@@ -10,8 +10,8 @@ use flamelake_model::query::Selection;
 use super::source::service_of;
 use super::trace::can_have_ids;
 use crate::QueryApi;
+use crate::request::Request;
 use crate::selection::join_first_names;
-use crate::service::Request;
 
 /// Only Datadog's profilers send this label. What is stored as their trace id is the id of a request's first span.
 const DATADOG_LABEL: &str = "runtime_id";

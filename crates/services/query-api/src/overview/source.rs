@@ -25,8 +25,8 @@ use flamelake_runtime::query_memory::MemoryReservation;
 
 use crate::QueryApi;
 use crate::blocking::run_blocking;
+use crate::request::Request;
 use crate::selection::{Detail, ResolvedSelection};
-use crate::service::Request;
 
 /// The shortest step of a series. A step below the usual interval between pushes would only show the jitter of the pushes.
 const STEP_MIN_MS: i64 = 15 * SECOND_MS;
@@ -111,7 +111,7 @@ fn names_service(matcher: &Matcher) -> bool {
 }
 
 pub(super) fn service_of(selector: &Selector) -> Option<String> {
-    selector.matchers().iter().find(|matcher| names_service(matcher)).map(|matcher| matcher.value().to_owned())
+    selector.find_required_value(label_name::SERVICE_NAME).map(str::to_owned)
 }
 
 pub(super) fn keep_matchers(selection: &Selection, keep: impl Fn(&Matcher) -> bool) -> Selection {

@@ -3,7 +3,7 @@
 
 use flamelake_model::label_name::{SERVICE_NAME, TENANT_ID};
 
-use crate::service::Request;
+use crate::request::Request;
 
 /// The name of a tenant cannot contain this character.
 const SEPARATOR: char = '|';

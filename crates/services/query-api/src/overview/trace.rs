@@ -20,8 +20,8 @@ use super::source::{KindProfiles, widen_to_service};
 use super::waits::find_waits;
 use crate::QueryApi;
 use crate::coverage::CoverageInput;
+use crate::request::Request;
 use crate::selection::missing_data_notes;
-use crate::service::Request;
 
 /// The maximum number of sections in a trace report, which has one section per service and kind of measurement. `FUNCTIONS_MAX` limits the
 /// functions per section, and `SERVICES_MAX` the services whose waiting time is read.

@@ -15,7 +15,8 @@ use http::{StatusCode, header};
 use super::params::Params;
 use crate::QueryApi;
 use crate::notices::RequestHead;
-use crate::service::{PossiblyIncompleteAnswer, Request};
+use crate::request::Request;
+use crate::service::PossiblyIncompleteAnswer;
 
 /// The state that all routes of the Prometheus API share.
 #[derive(Clone, Debug)]

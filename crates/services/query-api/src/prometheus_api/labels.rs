@@ -12,7 +12,7 @@ use super::params::{Params, selectors};
 use super::source::{ProfileSource, selection_of};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
-use crate::service::Request;
+use crate::request::Request;
 
 /// The number of time buckets into which a metadata query divides its range when it looks for the functions that have samples.
 const BUCKETS: i64 = 8;

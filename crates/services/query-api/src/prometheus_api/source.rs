@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use super::metrics::{Metric, SelectedMetric, select};
 use crate::QueryApi;
 use crate::hourly_sums::without_hourly_sums;
-use crate::service::Request;
+use crate::request::Request;
 
 /// The maximum number of different label names among the series that one selector loads.
 const LABELS_MAX: usize = 256;

@@ -17,7 +17,7 @@ use flamelake_model::{Labels, ProfileType, StatusError, is_gauge_profile_type, l
 
 use crate::QueryApi;
 use crate::coverage::CoverageInput;
-use crate::service::Request;
+use crate::request::Request;
 
 /// A placeholder profile type ID with valid syntax. It lets a request be validated before a name such as `cpu` has been resolved to the
 /// stored profile types.

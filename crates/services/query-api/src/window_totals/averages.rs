@@ -12,8 +12,8 @@ use flamelake_model::query::{FunctionSeriesQuery, SampleFilter, Selection, kind}
 use flamelake_model::recording_rule::{RecordingRuleAggregation, RecordingRuleError};
 
 use crate::QueryApi;
+use crate::request::Request;
 use crate::selection::{Detail, ResolvedSelection};
-use crate::service::Request;
 
 impl QueryApi {
     /// Returns the rounded average of each group that has profiles in the window.

@@ -39,18 +39,14 @@ pub(super) struct SeriesIndex {
 impl SeriesIndex {
     /// Decodes and validates the rows of the table `series`. `profiles` is the number of profiles in the partition.
     pub(super) fn decode(series: &Columns<'_>, profiles: u64) -> Result<Self, ReadError> {
-        let labels = decode_labels(series)?;
-        let label_bytes =
-            labels.iter().flat_map(Labels::iter).map(|label| label.name.len() + label.value.len() + 64).sum();
+        let mut texts = LabelInterner::default();
+        let labels = decode_labels(series, &mut texts)?;
+        let label_bytes = texts.memory_bytes() + labels.iter().map(Labels::memory_bytes_without_texts).sum::<usize>();
         let min_times = series.numbers::<Int64Type>("min_time_ns")?;
         let max_times = series.numbers::<Int64Type>("max_time_ns")?;
         let runs = runs_of_types(&labels);
         let times = min_times.into_iter().zip(max_times);
-        let entry = |(labels, (min, max))| SeriesLabelsAndTimeRange {
-            labels,
-            min_time: TimestampNs(min),
-            max_time: TimestampNs(max),
-        };
+        let entry = |(labels, (min, max))| SeriesLabelsAndTimeRange::new(labels, TimestampNs(min), TimestampNs(max));
         Ok(Self {
             entries: labels.into_iter().zip(times).map(entry).collect(),
             scales: series.numbers::<Int64Type>("scale")?,
@@ -207,9 +203,8 @@ fn decode_ids(columns: &Columns<'_>) -> Result<Vec<ProfileId>, ReadError> {
     Ok(ids)
 }
 
-fn decode_labels(columns: &Columns<'_>) -> Result<Vec<Labels>, ReadError> {
+fn decode_labels(columns: &Columns<'_>, texts: &mut LabelInterner) -> Result<Vec<Labels>, ReadError> {
     let mut out = Vec::with_capacity(columns.rows());
-    let mut texts = LabelInterner::default();
     for part in columns.parts::<MapArray>("labels")? {
         for at in 0..part.len() {
             let entries = part.value(at);

@@ -14,6 +14,8 @@ use super::slices::Cell;
 use crate::ProfileSourceError;
 use crate::bounds::check_function_points;
 use crate::grid::TimeGrid;
+use crate::groups::{Groups, NumberBySeries};
+use crate::select::SelectedPartition;
 
 /// Placeholder in `function_of_name` for a name that has not been looked up yet in the current partition.
 const UNKNOWN: u32 = u32::MAX;
@@ -27,9 +29,9 @@ const POINT_BYTES: usize = 48;
 
 /// Collects the time series points of all partitions that have been read so far. It keeps one series per function and combination of
 /// `group_by` label values.
-pub(super) struct FunctionSeriesBuilder {
+pub(super) struct FunctionSeriesBuilder<'a> {
     grid: TimeGrid,
-    groups: HashMap<Vec<Option<String>>, u32>,
+    groups: Groups<'a>,
     functions: HashMap<String, u32>,
     /// Maps each function name id of the current partition to its index in `functions`.
     function_of_name: Vec<u32>,
@@ -46,11 +48,11 @@ pub(super) struct FunctionSeriesBuilder {
 /// Pairs of a time bucket and a value, in the order in which the partitions were read. A bucket may occur several times.
 type Points<T> = Vec<(u64, T)>;
 
-impl FunctionSeriesBuilder {
-    pub(super) fn new(grid: TimeGrid) -> Self {
+impl<'a> FunctionSeriesBuilder<'a> {
+    pub(super) fn new(grid: TimeGrid, group_by: &'a [String]) -> Self {
         Self {
             grid,
-            groups: HashMap::new(),
+            groups: Groups::new(group_by),
             functions: HashMap::new(),
             function_of_name: Vec::new(),
             points: HashMap::default(),
@@ -66,14 +68,11 @@ impl FunctionSeriesBuilder {
         self.name_bytes + self.points.len() * (SERIES_BYTES + name_mean) + self.count * POINT_BYTES
     }
 
-    /// Returns the index of this combination of `group_by` label values, and assigns a new index if the combination is new.
-    pub(super) fn intern_group(&mut self, values: Vec<Option<String>>) -> u32 {
-        let next = self.groups.len() as u32;
-        let group = *self.groups.entry(values).or_insert(next);
-        if group == next {
-            self.totals.push(Vec::new());
-        }
-        group
+    /// Returns the group of each selected series.
+    pub(super) fn resolve_groups(&mut self, partition: &SelectedPartition) -> NumberBySeries {
+        let group_of = self.groups.resolve(partition);
+        self.totals.resize_with(self.groups.count(), Vec::new);
+        group_of
     }
 
     /// Resets the mapping of name ids before the next partition is read, because each partition has its own name ids.
@@ -166,7 +165,7 @@ impl FunctionSeriesBuilder {
         self.merge_buckets();
         check_function_points(self.count)?;
         let Self { grid, groups, functions, points, totals, .. } = self;
-        let groups = by_number(groups);
+        let groups = groups.into_values();
         let names = by_number(functions);
         let of_function = |((group, function), points): ((u32, u32), Points<(i64, i64)>)| FunctionTimeSeries {
             group: groups[group as usize].clone(),

@@ -11,9 +11,9 @@ use flamelake_model::TimestampNs;
 use flamelake_model::rows::ProfileRow;
 use flamelake_runtime::yield_to_other_tasks;
 
-use super::Groups;
 use crate::bounds::check_function_points;
 use crate::grid::TimeGrid;
+use crate::groups::NumberBySeries;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, ProfileSourceError};
@@ -75,7 +75,7 @@ impl Slices {
         filter: &SeriesFilter<'_>,
         rows: &RowFilter,
         grid: TimeGrid,
-        groups: &Groups,
+        groups: &NumberBySeries,
         by_bucket: bool,
     ) -> Result<Self, ProfileSourceError> {
         // Shortcut if the block has precomputed sums for the whole service: make each time bucket its own batch, without counting samples

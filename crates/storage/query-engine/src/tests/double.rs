@@ -198,10 +198,9 @@ fn partition(part: u32, service: &str, profiles: &[&TestProfile]) -> Partition {
     let series: Vec<ProfilesOfOneSeries> =
         by_labels.into_iter().map(|(labels, list)| rows(labels, list, &mut symbols)).collect();
     let time = |row: &ProfileRow| TimestampNs(row.time_ns);
-    let entry = |rows: &ProfilesOfOneSeries| SeriesLabelsAndTimeRange {
-        labels: rows.labels.clone(),
-        min_time: rows.profiles.iter().map(time).min().unwrap(),
-        max_time: rows.profiles.iter().map(time).max().unwrap(),
+    let entry = |rows: &ProfilesOfOneSeries| {
+        let times = || rows.profiles.iter().map(time);
+        SeriesLabelsAndTimeRange::new(rows.labels.clone(), times().min().unwrap(), times().max().unwrap())
     };
     let entries: Arc<[SeriesLabelsAndTimeRange]> = series.iter().map(entry).collect();
     let mut types: Vec<Arc<str>> =

@@ -26,9 +26,9 @@ pub(super) fn find_sampled_time<'a>(
     let Some(MachineUptime { since_ms, now_ms }) = uptime else {
         return Some((first_ms, lifetimes().map(|(_, until_ms)| until_ms).max()?));
     };
-    let periods = || processes.clone().flat_map(|process| &process.periods);
-    let last_start_ms = periods().map(|period| period.last_ms).max()?;
-    let report_ms = periods().map(ProfilingPeriod::mean_duration_ms).max()?;
+    let last_start_ms = processes.clone().filter_map(|process| Some(process.periods.last()?.last_ms)).max()?;
+    let report_ms =
+        processes.clone().flat_map(|process| &process.periods).map(ProfilingPeriod::mean_duration_ms).max()?;
     let start_ms = range.start().0.max(since_ms).min(first_ms);
     let end_ms = range.end().0.min(now_ms - report_ms).max(last_start_ms);
 

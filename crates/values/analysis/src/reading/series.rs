@@ -2,7 +2,8 @@
 
 use flamelake_model::sender::SenderKind;
 
-use super::{AggregationMethod, GroupTally, ProcessPushHistory, ProfileAggregator, ProfilingPeriod, TimeSteps};
+use super::tally::{GroupTally, ProcessTally};
+use super::{AggregationMethod, ProcessPushHistory, ProfileAggregator, ProfilingPeriod, TimeSteps};
 
 impl ProfileAggregator {
     /// The time steps that the series of the total and of all groups share.
@@ -34,13 +35,10 @@ impl ProfileAggregator {
             return 1;
         }
         let interval_and_value = |process: &ProcessPushHistory| {
-            let (held_ms, pushes) = process
-                .periods
-                .iter()
-                .fold((0, 0), |(ms, pushes), it| (ms + it.represented_duration_ms(), pushes + it.pushes));
-            let value: f64 =
-                process.periods.iter().map(|period| (period.sum as f64 * self.weight(process, period)).abs()).sum();
-            (if pushes > 1 { held_ms as f64 / pushes as f64 } else { 0.0 }, value)
+            let ProcessTally { represented_ms, pushes, sum, extrapolated_sum, .. } = process.tally;
+            let is_average = self.measure == AggregationMethod::Average;
+            let value = if is_average { sum * process.snapshot_weight } else { extrapolated_sum };
+            (if pushes > 1 { represented_ms as f64 / pushes as f64 } else { 0.0 }, value.abs())
         };
         let mut processes: Vec<(f64, f64)> = self.processes.iter().map(interval_and_value).collect();
         processes.sort_by(|left, right| right.0.total_cmp(&left.0));

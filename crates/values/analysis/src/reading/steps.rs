@@ -16,12 +16,15 @@ const ROUND_STEPS: [i64; 18] =
 pub struct TimeSteps {
     range: TimeRange,
     step_ms: i64,
+    /// The number of steps from the epoch to the first one.
+    first_step: i64,
 }
 
 impl TimeSteps {
     /// Creates the steps for a range. If `step_ms` is `None`, a round length that suits the range is chosen.
     pub fn new(range: TimeRange, step_ms: Option<i64>) -> Self {
-        Self { range, step_ms: step_ms.unwrap_or_else(|| round_step_ms(range)).max(1) }
+        let step_ms = step_ms.unwrap_or_else(|| round_step_ms(range)).max(1);
+        Self { range, step_ms, first_step: range.start().0.div_euclid(step_ms) }
     }
 
     /// The range that the steps cover.
@@ -61,19 +64,22 @@ impl TimeSteps {
     pub(crate) fn index(self, time_ms: i64) -> usize {
         let start = self.range.start().0;
         let end = self.range.end().0;
-        time_ms.clamp(start, end).div_euclid(self.step_ms).abs_diff(start.div_euclid(self.step_ms)) as usize
+        time_ms.clamp(start, end).div_euclid(self.step_ms).abs_diff(self.first_step) as usize
     }
 
     fn start_ms(self, at: usize) -> i64 {
-        (self.range.start().0.div_euclid(self.step_ms) + at as i64).saturating_mul(self.step_ms)
+        (self.first_step + at as i64).saturating_mul(self.step_ms)
     }
 
     /// Distributes an amount over the time steps that a time span overlaps. `values` has one entry per step. Each entry grows by `per_ms`
     /// for every millisecond of its step that is within the span.
     pub(super) fn spread(self, values: &mut [f64], (from_ms, until_ms): (i64, i64), per_ms: f64) {
         let first = self.index(from_ms);
-        for (at, value) in values.iter_mut().enumerate().take(self.index(until_ms) + 1).skip(first) {
+        for (at, value) in values.iter_mut().enumerate().skip(first) {
             let start_ms = self.start_ms(at);
+            if start_ms >= until_ms {
+                break;
+            }
             let shared_ms = until_ms.min(start_ms.saturating_add(self.step_ms)) - from_ms.max(start_ms);
             *value += shared_ms.max(0) as f64 * per_ms;
         }

@@ -133,7 +133,7 @@ impl ProfileAggregator {
     /// changes. A single late push does not start a run, because a separate query for it is not worth the cost.
     fn split_into_runs(&self, process: &ProcessPushHistory) -> Vec<PushRun> {
         let weight = |period: &ProfilingPeriod| {
-            if self.measure == AggregationMethod::Sum { 1.0 } else { self.weight(process, period) }
+            if self.measure == AggregationMethod::Sum { 1.0 } else { process.weigh(period, self.measure) }
         };
         let mut runs: Vec<PushRun> =
             process.periods.iter().map(|period| PushRun::new(period, weight(period))).collect();

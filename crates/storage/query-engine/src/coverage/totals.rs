@@ -1,0 +1,121 @@
+//! Collects the pushes of each series with their totals, and adds them up for each process.
+
+use std::ops::Range;
+
+use flamelake_model::coverage::{GroupTotals, ProcessCoverage, PushSummary, append_or_merge_push};
+
+use super::processes::Processes;
+use crate::groups::Groups;
+
+/// Consecutive pushes of one series.
+#[derive(Clone, Copy)]
+pub(super) struct Piece {
+    /// It has no pushes if another series of the process counts them.
+    pub(super) summary: PushSummary,
+    pub(super) total: i64,
+    /// `None` if the selector does not match the series. Only the pushes count then, and not the total.
+    pub(super) group: Option<u32>,
+}
+
+/// The pieces of one partition.
+pub(super) struct Totals {
+    cell_ms: i64,
+    pieces: Vec<Piece>,
+    /// Each process, with a range of its `pieces`. A process can occur many times.
+    runs: Vec<(u32, Range<usize>)>,
+}
+
+impl Totals {
+    pub(super) fn new(cell_ms: i64) -> Self {
+        Self { cell_ms, pieces: Vec::new(), runs: Vec::new() }
+    }
+
+    pub(super) fn memory_bytes(&self) -> usize {
+        size_of_val(&self.pieces[..]) + size_of_val(&self.runs[..])
+    }
+
+    /// Adds a piece, or extends the last one. That keeps the list short while the pushes of a series arrive in order.
+    #[inline]
+    pub(super) fn add(&mut self, process: u32, piece: Piece) {
+        let count = self.pieces.len();
+        match (self.runs.last_mut(), self.pieces.last_mut()) {
+            (Some((known, run)), Some(last)) if *known == process => {
+                if last.try_merge_next(&piece, self.cell_ms) {
+                    return;
+                }
+                run.end += 1;
+            }
+            _ => self.runs.push((process, count..count + 1)),
+        }
+        self.pieces.push(piece);
+    }
+
+    /// Returns the processes that have pushed, in no particular order. Leaves `self` empty.
+    pub(super) fn drain(&mut self, processes: &Processes<'_>, groups: &Groups<'_>) -> Vec<ProcessCoverage> {
+        let mut found = Vec::new();
+        let mut pieces = Vec::new();
+        self.runs.sort_by_key(|(process, _)| *process);
+        for runs in self.runs.chunk_by(|one, next| one.0 == next.0) {
+            pieces.clear();
+            runs.iter().for_each(|(_, run)| pieces.extend_from_slice(&self.pieces[run.clone()]));
+            let (summaries, sums) = summarise(&pieces, self.cell_ms);
+            if !summaries.is_empty() {
+                let process = runs[0].0;
+                let (labels, sender) = (processes.labels_of(process), processes.sender_of(process));
+                found.push(ProcessCoverage { labels, sender, summaries, groups: split_by_group(sums, groups) });
+            }
+        }
+        self.pieces.clear();
+        self.runs.clear();
+        found
+    }
+}
+
+impl Piece {
+    #[inline]
+    fn try_merge_next(&mut self, next: &Self, cell_ms: i64) -> bool {
+        let is_alike = self.group == next.group && (self.summary.pushes == 0) == (next.summary.pushes == 0);
+        let is_merged = is_alike
+            && self.summary.first_ms <= next.summary.first_ms
+            && self.summary.try_merge_next(&next.summary, cell_ms);
+        if is_merged {
+            self.total = self.total.wrapping_add(next.total);
+        }
+        is_merged
+    }
+}
+
+/// A group, the index of a summary, and a total.
+type Sum = (u32, u32, i64);
+
+/// Returns the summaries of one process, and the total of each of its pieces.
+fn summarise(pieces: &[Piece], cell_ms: i64) -> (Vec<PushSummary>, Vec<Sum>) {
+    // Of two pieces that begin together, the one that counts the push comes first.
+    let mut order =
+        Vec::from_iter((0_u32..).zip(pieces).map(|(at, it)| (it.summary.first_ms, it.summary.pushes == 0, at)));
+    order.sort_by_key(|(first_ms, is_uncounted, _)| (*first_ms, *is_uncounted));
+    let mut summaries = Vec::with_capacity(pieces.iter().filter(|piece| piece.summary.pushes > 0).count());
+    let mut sums = Vec::with_capacity(pieces.len());
+    for (_, is_uncounted, at) in order {
+        let Piece { summary, total, group } = pieces[at as usize];
+        if !is_uncounted {
+            append_or_merge_push(&mut summaries, summary, cell_ms);
+        }
+        sums.extend(group.map(|group| (group, summaries.len().saturating_sub(1) as u32, total)));
+    }
+    summaries.shrink_to_fit();
+    (summaries, sums)
+}
+
+/// Adds up the totals of each group and summary. `sums` must be in the order of their summaries.
+fn split_by_group(mut sums: Vec<Sum>, groups: &Groups<'_>) -> Vec<GroupTotals> {
+    sums.sort_by_key(|(group, ..)| *group);
+    let add_up = |same: &[Sum]| (same[0].1, same.iter().fold(0_i64, |all, (.., total)| all.wrapping_add(*total)));
+    let to_totals = |own: &[Sum]| GroupTotals {
+        group: groups.values_of(own[0].0).clone(),
+        sums: own.chunk_by(|one, next| one.1 == next.1).map(add_up).collect(),
+    };
+    let mut totals = Vec::from_iter(sums.chunk_by(|one, next| one.0 == next.0).map(to_totals));
+    totals.sort_by(|left, right| left.group.cmp(&right.group));
+    totals
+}

@@ -1,0 +1,111 @@
+//! What follows from the labels of a series alone. It is worked out when the series is created, so that a query reads no label for it.
+
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::label_meaning::WellKnownLabelKind;
+use crate::sender::SenderKind;
+use crate::{Labels, empty_profile, hourly, is_gauge_series, label_name};
+
+/// Stands for the id of a profile type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProfileTypeHash(u64);
+
+impl ProfileTypeHash {
+    /// Hashes an id as it appears in the label `__profile_type__`.
+    pub fn new(id: &str) -> Self {
+        Self(xxh3_64(id.as_bytes()))
+    }
+}
+
+/// A set of the well-known labels that describe a thread or a CPU.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ThreadLabels(u32);
+
+impl ThreadLabels {
+    /// Yields each label with its bit in the set.
+    fn list_all() -> impl Iterator<Item = (u32, &'static str)> {
+        const KINDS: [WellKnownLabelKind; 2] = [WellKnownLabelKind::ThreadId, WellKnownLabelKind::Detail];
+        (0..u32::BITS).map(|bit| 1 << bit).zip(WellKnownLabelKind::list_label_names(&KINDS))
+    }
+
+    fn find_in(labels: &Labels) -> Self {
+        Self(Self::list_all().filter(|(_, name)| labels.get(name).is_some()).map(|(bit, _)| bit).sum())
+    }
+
+    /// Returns the labels that are in either set.
+    #[must_use]
+    pub fn union(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+
+    /// Lists the names of the labels.
+    pub fn list_names(self) -> impl Iterator<Item = &'static str> {
+        Self::list_all().filter(move |(bit, _)| self.0 & bit != 0).map(|(_, name)| name)
+    }
+}
+
+/// The properties of a series by which queries select it, and compute its rates.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SeriesTraits {
+    /// The profile type, also of a series of empty profiles.
+    pub profile_type: ProfileTypeHash,
+    /// Whether the series holds [empty profiles](empty_profile).
+    pub is_empty: bool,
+    /// Whether a sampling rule has removed the stacks.
+    pub is_totals_only: bool,
+    /// Whether a sampling rule has kept only some of the profiles.
+    pub has_sampling_rule: bool,
+    /// Whether the profiles are [snapshots](is_gauge_series).
+    pub is_gauge: bool,
+    /// Whether the rows are [hourly sums](hourly).
+    pub is_hourly: bool,
+    /// What kind of profiler has sent the series.
+    pub sender: SenderKind,
+    /// The labels of threads and CPUs that a profiler of a machine has set. They never tell its processes apart.
+    pub thread_labels: ThreadLabels,
+}
+
+impl SeriesTraits {
+    /// Works out the traits of the series with these labels.
+    pub fn from_labels(labels: &Labels) -> Self {
+        let sender = SenderKind::from_labels(labels);
+        Self {
+            profile_type: ProfileTypeHash::new(empty_profile::profile_type_from_labels(labels).unwrap_or_default()),
+            is_empty: empty_profile::has_empty_profile_marker(labels),
+            is_totals_only: labels.get(label_name::TOTALS_ONLY_LABEL) == Some("true"),
+            has_sampling_rule: labels.get(label_name::SAMPLING_RULE_LABEL).is_some(),
+            is_gauge: is_gauge_series(labels),
+            is_hourly: hourly::is_series_of_hourly_sums(labels),
+            sender,
+            thread_labels: match sender {
+                SenderKind::Machine => ThreadLabels::find_in(labels),
+                SenderKind::Process => ThreadLabels::default(),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
+
+    #[test]
+    fn only_a_profiler_of_a_machine_has_labels_of_threads() {
+        let list = |profiler: &str| {
+            let labels = [("pyroscope_spy", profiler), ("thread.id", "7"), ("thread.name", "gc"), ("pod", "a")];
+            Vec::from_iter(SeriesTraits::from_labels(&Labels::from_pairs(labels)).thread_labels.list_names())
+        };
+        assert_eq!(list("ebpf"), ["thread.id", "thread.name"]);
+        assert_eq!(list("javaspy"), [""; 0]);
+    }
+
+    #[test]
+    fn a_series_of_empty_profiles_keeps_its_type() {
+        let labels = Labels::from_pairs([(label_name::PROFILE_TYPE, CPU)]);
+        let empty = SeriesTraits::from_labels(&empty_profile::with_empty_profile_marker(&labels));
+        assert_eq!(empty, SeriesTraits { is_empty: true, ..SeriesTraits::from_labels(&labels) });
+        assert_eq!(empty.profile_type, ProfileTypeHash::new(CPU));
+    }
+}
