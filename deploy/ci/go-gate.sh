@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Runs the Go benchmarks of one package in a base commit and in the working tree, and prints the verdict as Markdown (docs/comparisons.md).
+# Runs the Go benchmarks of one package in a base commit and in the working tree, and prints the verdict as Markdown (docs/gate.md).
 # Usage: go-gate.sh BASE_COMMIT PACKAGE_FOLDER [flags of flamelake gate]
 #   BENCH       the benchmarks to run, as for go test -bench. Default: all
 #   BENCHTIME   about how much CPU time one run of one benchmark takes. Default: 500ms

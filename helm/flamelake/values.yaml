@@ -414,7 +414,7 @@ profiler:
   image: {registry: docker.io, repository: otel/opentelemetry-collector-ebpf-profiler, tag: 0.165.0}
   # With multi-tenancy, all profiles belong to this tenant. With tenantPerNamespace, only those of processes outside of pods do.
   tenant: pods
-  # The same as for tests. The token needs the right `push`.
+  # The same as for tests. The token needs the permission `push`.
   token: {existingSecret: {name: "", key: token}}
   clientCertificate: {existingSecret: {name: "", key: client.pem}}
   # If enabled, the profiler also records where threads wait. It picks one of `oneWaitIn` waits at random, so a smaller number costs more CPU time.
@@ -452,7 +452,7 @@ alloy:
   podAnnotations: {}
   podLabels: {}
 
-# If enabled, the profiles of both agents go to one tenant for each namespace, such as `ns-shop` (docs/operations/teams.md). It requires
+# If enabled, the profiles of both agents go to one tenant for each namespace, such as `ns-shop` (docs/operations/tenants.md#a-tenant-for-each-team). It requires
 # flamelake.multitenancyEnabled. The agents' token must allow their own tenant and the pattern of the prefix, as in `pods,~ns-*`.
 tenantPerNamespace:
   enabled: false

@@ -24,7 +24,7 @@ info:
     **Tenants.** With `auth.multitenancy-enabled`, add the header `X-Scope-OrgID`, for example `-H 'X-Scope-OrgID: shop'`. Reads can name several tenants, as in
     `a|b`.
 
-    **Tokens.** With `auth.tokens-file`, add `-H "Authorization: Bearer $TOKEN"`. [Security](security.md) lists the right that each route needs. Routes for
+    **Tokens.** With `auth.tokens-file`, add `-H "Authorization: Bearer $TOKEN"`. [Security](security.md) lists the permission that each route needs. Routes for
     *operators* work without a token only from the same machine, or on the [admin port](security.md#operators).
 
     **Clients** can be generated from the OpenAPI document, for example with `openapi-python-client generate --url $FLAMELAKE/api/v1/openapi.json`. Later releases add fields.
@@ -305,7 +305,7 @@ tags:
       curl "$FLAMELAKE/api/v1/releases?service=shop&version=2"
       ```
 
-      A list of [findings](findings.md) first checks the services that began in the last hour for advice, if it is for one service or there are at most 20. The `POST` routes require the right `write-settings`. They are for one tenant.
+      A list of [findings](findings.md) first checks the services that began in the last hour for advice, if it is for one service or there are at most 20. The `POST` routes require the permission `write-settings`. They are for one tenant.
   - name: PromQL
     routes:
       GET /prometheus/api/v1/query: {summary: Evaluates an expression at one time, returns: application/json, errors: application/json, form: true,
@@ -431,7 +431,7 @@ tags:
       GET /api/v1/delete: {id: list_deletes, summary: Lists deletes, returns: DeleteList}
       GET /api/v1/delete/{id}: {id: get_delete, summary: Returns a delete, returns: DeleteStatus}
     description: |
-      `POST /api/v1/delete` deletes rows of one tenant. It is for operators, and for tokens with the right `delete`. In a cluster, send it to a compactor.
+      `POST /api/v1/delete` deletes rows of one tenant. It is for operators, and for tokens with the permission `delete`. In a cluster, send it to a compactor.
 
       ```sh
       curl "$FLAMELAKE/api/v1/delete" --json "{\"selector\": \"{service_name=\\\"old\\\"}\", $range}"
@@ -461,7 +461,7 @@ tags:
       GET /api/v1/admin/changes: {id: list_changes, summary: Lists the last 50 changes, query: AdminParameters, only: [before], returns: ChangeList}
       POST /api/v1/admin/repair: {id: repair_directory, summary: "[Repairs](runbooks/storage.md#flamelakedirectoryunreadable) the list of tenants and tokens", returns: Repair}
     description: |
-      The routes below `/api/v1/admin` are for operators, but the right `admin` for some tenants is enough for their tokens. [Tenants and limits](operations/tenants.md) explains them.
+      The routes below `/api/v1/admin` are for operators, but the permission `admin` for some tenants is enough for their tokens. [Tenants and limits](operations/tenants.md) explains them.
 
       ```sh
       curl "$FLAMELAKE/api/v1/admin/tenants"

@@ -1,4 +1,4 @@
-"""Two teams and their pull requests behind one agent, by the commands of docs/operations/teams.md.
+"""Two teams and their pull requests behind one agent, by the commands of docs/operations/tenants.md#a-tenant-for-each-team.
 
 As in profiler.py, only the sampling is not real. The Collector also sends everything to the tenant `whole`, which is not split, for comparison.
 """
@@ -12,7 +12,7 @@ import urllib.request
 from helm_release import Object, Release, require, run, wait_until
 from manual_reader import Reader
 
-PAGE = "operations/teams.md"
+PAGE = "operations/tenants.md"
 RETENTIONS = {"shop": "90d", "bank": "14d", "previews": "2d"}
 # The namespaces of the shop have its label, the bank's has no label, and a rule joins those of the pull requests.
 TEAMS = {"shop": "shop", "jobs": "shop", "bank": "bank", "pr-1": "previews", "pr-2": "previews"}

@@ -93,7 +93,7 @@ for (const colorScheme of ['light', 'dark']) {
     await page.goto(`${server.ui}/admin`);
     for (const [said, token] of [
       ['These pages are for operators', server.token],
-      ['lacks the right admin', server.root],
+      ['lacks the permission admin', server.root],
     ]) {
       await page.getByText(said).waitFor();
       await page.getByLabel('Token').fill(token);

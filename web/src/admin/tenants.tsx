@@ -59,7 +59,7 @@ const TOKENS: Column<ListedToken>[] = [
   { title: 'Token', value: (token) => token.name || '(no name)' },
   { title: 'State', value: (token) => token.state },
   { title: 'Tenants', value: (token) => token.tenants.join(', ') },
-  { title: 'Rights', value: (token) => token.rights.join(', ') },
+  { title: 'Permissions', value: (token) => token.rights.join(', ') },
   { title: 'Set by', value: (token) => (token.source === 'api' ? 'admin API' : 'auth.tokens-file') },
   { title: 'Expires', unit: 'time', value: (token) => token.expires_at_ms ?? null },
   { title: 'Last used', unit: 'time', value: (token) => token.last_used_at_ms },

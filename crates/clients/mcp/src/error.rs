@@ -17,7 +17,7 @@ impl From<CallError> for ToolError {
             "unauthenticated" if message.contains("no org id") => {
                 ": the connection of this assistant must name a tenant (header X-Scope-OrgID, or flamelake mcp --tenant)"
             }
-            "unauthenticated" => ": the connection of this assistant needs a valid token that has the query right",
+            "unauthenticated" => ": the connection of this assistant needs a valid token that has the permission query",
             _ => "",
         };
         Self(format!("{message}{hint} ({code})"))

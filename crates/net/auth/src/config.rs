@@ -10,7 +10,7 @@ flamelake_config::section! {
     /// Single sign-on: users sign in to the web UI and the command line through an OpenID Connect provider (`docs/sign-on.md`).
     pub struct SignOnConfig {
         /// Issuer of the OpenID Connect provider, for example `https://sso.example.org/realms/main`. Requires `auth.tokens-file`, in which
-        /// lines of the form `group:NAME TENANTS RIGHTS` define the rights of each group. Empty: single sign-on is disabled.
+        /// lines of the form `group:NAME TENANTS PERMISSIONS` define what each group may do. Empty: single sign-on is disabled.
         "auth.oidc.issuer-url" => pub issuer_url: String = String::new(),
         /// Client ID of Flamelake at the provider.
         "auth.oidc.client-id" => pub client_id: String = String::new(),
@@ -43,7 +43,7 @@ impl SignOnConfig {
         }
         ensure!(
             has_tokens_file,
-            "auth.oidc.issuer-url needs auth.tokens-file to be set too, because that file defines the rights of each group of users"
+            "auth.oidc.issuer-url needs auth.tokens-file to be set too, because that file defines the permissions of each group of users"
         );
         ensure!(!self.client_id.is_empty(), "auth.oidc.issuer-url needs auth.oidc.client-id to be set too");
         for (key, text) in [("issuer-url", &self.issuer_url), ("external-url", &self.external_url)] {

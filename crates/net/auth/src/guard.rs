@@ -173,7 +173,7 @@ impl AccessGuard {
     ) -> Self {
         let refused = IntCounterVec::named(
             "flamelake_auth_refused_total",
-            "Requests refused because the token or the right was missing.",
+            "Requests refused because the token or the permission was missing.",
             &["reason"],
         )
         .exported_to(registry);
@@ -469,7 +469,10 @@ impl AccessGuard {
         if let RequiredAccess::Needs(right) = required
             && !identity.has(right)
         {
-            return Err(denied(format!("this token lacks the right {}, which this request requires", right.name())));
+            return Err(denied(format!(
+                "this token lacks the permission {}, which this request requires",
+                right.name()
+            )));
         }
         if tenancy == TenancyMode::Single {
             let tenants = check_single_tenant(&identity, required)?;
@@ -531,7 +534,7 @@ impl AccessGuard {
         };
         let none = || {
             denied(format!(
-                "none of the groups of {} has any rights on this server: ask the operator to add one to auth.tokens-file",
+                "none of the groups of {} has any permissions on this server: ask the operator to add one to auth.tokens-file",
                 user.name
             ))
         };
@@ -631,7 +634,8 @@ fn check_operator_scope(caller: CallerIdentity, tenancy: TenancyMode) -> Result<
         return Ok(caller);
     }
     Err(denied(
-        "this request requires the right admin for all tenants (*), and this token has it only for some".to_owned(),
+        "this request requires the permission admin for all tenants (*), and this token has it only for some"
+            .to_owned(),
     ))
 }
 

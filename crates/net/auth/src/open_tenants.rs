@@ -140,7 +140,7 @@ impl OpenTenants {
             return Err(ask_for_one_tenant(&TenantId::join_first_names(tenants)));
         };
         if !self.caller.allowed.allows(tenant) {
-            let why = format!("you lack the right {} for the tenant {tenant}", self.caller.right.name());
+            let why = format!("you lack the permission {} for the tenant {tenant}", self.caller.right.name());
             return Err(StatusError::new(ErrorCode::PermissionDenied, why));
         }
         Ok(())

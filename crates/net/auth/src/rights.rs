@@ -48,8 +48,9 @@ impl AccessRights {
     pub fn parse(text: &str) -> Result<Self, String> {
         text.split(',').try_fold(Self::default(), |Self(rights), name| {
             let right = AccessRight::ALL.into_iter().find(|right| right.name().eq_ignore_ascii_case(name));
-            let right = right
-                .ok_or_else(|| format!("right {name:?} is unknown: use push, query, admin, delete, write-settings"))?;
+            let right = right.ok_or_else(|| {
+                format!("permission {name:?} is unknown: use push, query, admin, delete, write-settings")
+            })?;
             Ok(Self(rights | 1 << right as u8))
         })
     }
@@ -155,7 +156,8 @@ impl TokenGrant {
         // An administrator of some tenants may store a number of tokens per tenant, and a pattern has no limit of tenants.
         if grant.tenants.has_patterns() && grant.rights.has(AccessRight::Admin) {
             return Err(
-                "the right admin cannot be given for a pattern: name the tenants, or use * for an operator".to_owned()
+                "the permission admin cannot be given for a pattern: name the tenants, or use * for an operator"
+                    .to_owned(),
             );
         }
         Ok(grant)

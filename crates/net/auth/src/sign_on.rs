@@ -261,7 +261,7 @@ impl SingleSignOnService {
         listed.dedup();
         let groups = claims.groups(claim, &listed);
         let groups = groups.with_context(|| {
-            format!("{name} is signed in at the provider, but has no rights on this Flamelake server")
+            format!("{name} is signed in at the provider, but has no permissions on this Flamelake server")
         })?;
         Ok(SignedInUser { name, groups })
     }

@@ -286,7 +286,7 @@ fn parse(text: &str) -> Result<HashMap<Holder, Identity>, TokensFileError> {
         let (holder, identity) = parse_line(line).map_err(wrong)?;
         if grants.insert(holder, identity).is_some() {
             return Err(wrong(
-                "an earlier line already defines this token or group: list all its tenants and rights on one line"
+                "an earlier line already defines this token or group: list all its tenants and permissions on one line"
                     .to_owned(),
             ));
         }
@@ -298,7 +298,7 @@ fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
     let mut words = line.split_ascii_whitespace();
     let (Some(digits), Some(tenants), Some(rights)) = (words.next(), words.next(), words.next()) else {
         return Err(
-            "expected the SHA-256 hash of a token (or group:NAME), tenants and rights, separated by spaces. `flamelake token` generates a token and its line for auth.tokens-file"
+            "expected the SHA-256 hash of a token (or group:NAME), tenants and permissions, separated by spaces. `flamelake token` generates a token and its line for auth.tokens-file"
                 .to_owned(),
         );
     };
@@ -499,7 +499,7 @@ mod tests {
         assert!(!told("flk_s3cret team-a push").contains("s3cret"));
         assert!(told(ABC).contains("expected the SHA-256 hash of a token"));
         assert!(told(&format!("{ABC} team/a push")).contains("tenants \"team/a\""));
-        assert!(told(&format!("{ABC} a read")).contains("right \"read\" is unknown: use push, query, admin"));
+        assert!(told(&format!("{ABC} a read")).contains("permission \"read\" is unknown: use push, query, admin"));
         assert!(
             told(&format!("{ABC} a push\n{ABC} b push")).contains("line 3: an earlier line already defines this token")
         );

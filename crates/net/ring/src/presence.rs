@@ -1,4 +1,4 @@
-//! Tracks whether this process's member list is guaranteed to include all ingesters (docs/design/tenants.md#which-ingesters-a-query-asks).
+//! Tracks whether this process's member list is guaranteed to include all ingesters (docs/design/pushes.md#which-ingesters-a-query-asks).
 //!
 //! A joining member waits until every healthy querier has seen it. So a process knows every ingester that accepts pushes if two conditions
 //! hold:

@@ -1,4 +1,4 @@
-//! Closes leftover marks in the catalog, which no ingester will ever close (docs/design/tenants.md#marks-that-are-lost-or-left-over).
+//! Closes leftover marks in the catalog, which no ingester will ever close (docs/design/pushes.md#marks-that-are-lost-or-left-over).
 //!
 //! An ingester opens a mark in a tenant's catalog while it holds rows that are not in blocks, so that queries are sent to it. A mark is
 //! left over if its ingester has left the ring. A repair of the catalog replaces all marks with a single mark that sends queries to every

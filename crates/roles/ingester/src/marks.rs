@@ -1,4 +1,4 @@
-//! Opens and closes this ingester's marks in a tenant's catalog (docs/design/tenants.md#open-marks).
+//! Opens and closes this ingester's marks in a tenant's catalog (docs/design/pushes.md#open-marks).
 //!
 //! A *mark* is an entry in the catalog that names a write-ahead log, and so directs the tenant's queries to that log's ingester. A log's
 //! *watermark* is its last segment that the tenant's blocks cover.

@@ -1,4 +1,4 @@
-//! Decides how long committed rows stay in memory (docs/design/last-hour.md#memory). They are a cache, so they leave before a push is refused
+//! Decides how long committed rows stay in memory (docs/design/queries.md#memory-for-the-last-hour). They are a cache, so they leave before a push is refused
 //! or a flush comes early.
 
 use std::time::Duration;

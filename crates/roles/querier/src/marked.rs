@@ -1,4 +1,4 @@
-//! Chooses the ingesters that may hold rows of a tenant (docs/design/tenants.md#which-ingesters-a-query-asks), and builds the request for
+//! Chooses the ingesters that may hold rows of a tenant (docs/design/pushes.md#which-ingesters-a-query-asks), and builds the request for
 //! each.
 //!
 //! A request carries the watermarks of the ingester's write-ahead logs. A watermark is the last log segment whose rows the query reads from

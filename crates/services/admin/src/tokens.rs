@@ -185,7 +185,7 @@ fn check_request(caller: Caller<'_>, name: &str, token: &TokenRecord) -> Result<
         return Err(refuse_creation(name, ErrorCode::InvalidArgument, why));
     }
     if !may_manage(caller.tenants, &token.tenants) {
-        let why = "your token has the `admin` right only for other tenants";
+        let why = "your token has the permission `admin` only for other tenants";
         return Err(refuse_creation(name, ErrorCode::PermissionDenied, why));
     }
     Ok(())

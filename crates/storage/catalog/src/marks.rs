@@ -1,5 +1,5 @@
 //! Catalog entries which say that a write-ahead log may hold rows of the tenant that are not in blocks yet. The design documents call these
-//! markers *open marks* (docs/design/tenants.md#open-marks).
+//! markers *open marks* (docs/design/pushes.md#open-marks).
 //!
 //! The catalog has a map from each log's name to its last flushed segment. A marker is stored in that map, under a key that names no real
 //! log. It has no field of its own, because earlier releases would drop an unknown field when they write a checkpoint.

@@ -1,4 +1,4 @@
-//! Adds up the selected samples of a partition, and caches the sum (docs/design/fleet.md#a-partition-is-summed-once). The sum is stored as
+//! Adds up the selected samples of a partition, and caches the sum (docs/design/queries.md#a-partition-is-summed-once). The sum is stored as
 //! values on the partition's *call trie*, the tree of all its call paths.
 //!
 //! Flame graphs, tables of functions and totals by service all start from this *partition sum*. Its cache key describes the selected rows,

@@ -1,4 +1,4 @@
-//! The result cache of an ingester or a store-gateway: values of many types in one [`Cache`] (docs/design/budgets.md#the-caches).
+//! The result cache of an ingester or a store-gateway: values of many types in one [`Cache`] (docs/design/queries.md#the-caches).
 //!
 //! A key has all inputs of its value, so nothing ever needs to be invalidated. An intermediate result evicts only what its own query has
 //! not used. A *final* result, such as the answer for four weeks, outlasts the intermediate ones. Otherwise the blocks at the ends of a

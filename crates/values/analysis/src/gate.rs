@@ -1,5 +1,5 @@
 //! A CI check (the *gate*) that decides from the benchmark runs of two builds whether the new build is slower
-//! (docs/comparisons.md#gate-a-build).
+//! (docs/gate.md).
 //!
 //! 1. `moved_packages` matches the names of Go packages that have moved. `benchmarks` sorts the runs into benchmarks, by the paths of their files and by Go's `Benchmark…` functions.
 //! 2. Each benchmark that both builds have is compared, assuming equal load. The accepted chance of a false alarm is divided among them.

@@ -14,7 +14,7 @@ use std::fmt;
 use flamelake_pprof::DecodeError;
 
 use self::file::{File, Samples, Thread};
-use self::stack_reader::ReadCallTreeFn;
+use self::stack_reader::StackReader;
 use crate::json::{self, Rounder};
 use crate::series::SeriesList;
 use crate::stacks::Stacks;
@@ -60,7 +60,7 @@ pub(crate) fn series(
         for suffix in KINDS {
             let mut stacks = Stacks::new(limits, 0);
             let mut rounder = Rounder::default();
-            let mut reader = ReadCallTreeFn::new(&file);
+            let mut reader = StackReader::new(&file);
             for thread in &threads {
                 reader.switch_to(thread, &mut stacks);
                 for Measurement { stacks: ids, values, factor } in measurements(&file, thread, suffix)? {

@@ -1,5 +1,5 @@
 //! Tests that a small tenant's pushes go to one ingester, and that its queries do not depend on the other ingesters
-//! (docs/design/tenants.md).
+//! (docs/design/pushes.md#a-tenant-lives-on-few-ingesters).
 
 use anyhow::ensure;
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};

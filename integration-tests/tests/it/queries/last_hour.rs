@@ -1,4 +1,4 @@
-//! Ingesters answer for the blocks that they have written, until the catalog replaces these blocks (docs/design/last-hour.md).
+//! Ingesters answer for the blocks that they have written, until the catalog replaces these blocks (docs/design/queries.md#the-last-hour).
 
 use anyhow::ensure;
 use flamelake_integration_tests::answers::{TimeRange, query_cpu_tree, tree_total};

@@ -367,7 +367,7 @@ async fn each_route_opens_only_to_its_right() -> anyhow::Result<()> {
             );
         }
     }
-    root.expect_refusal("top shop --tenant a", "lacks the right query")
+    root.expect_refusal("top shop --tenant a", "lacks the permission query")
 }
 
 #[tokio::test]

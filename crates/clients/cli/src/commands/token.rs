@@ -12,8 +12,8 @@ pub(crate) struct Token {
     /// Tenant that the token gives access to; a pattern such as `~ns-*` for many, or `*` for all. Can be repeated.
     #[arg(long = "for", required = true, value_name = "TENANT")]
     tenants: Vec<String>,
-    /// What the token allows: push, query, delete, write-settings, admin. Can be repeated.
-    #[arg(long = "right", required = true, value_name = "RIGHT")]
+    /// Permission of the token: push, query, delete, write-settings, admin. Can be repeated.
+    #[arg(long = "right", required = true, value_name = "PERMISSION")]
     rights: Vec<String>,
     /// Name of the token's user. It is written as a note at the end of the line for auth.tokens-file.
     #[arg(long, default_value = "")]

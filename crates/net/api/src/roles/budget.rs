@@ -1,4 +1,4 @@
-//! The cores and the memory that all roles of a process share (docs/design/budgets.md#the-budget).
+//! The cores and the memory that all roles of a process share (docs/design/queries.md#the-budget).
 
 use std::sync::Arc;
 

@@ -80,7 +80,7 @@ pub struct IngesterQuery {
     /// The list covers at least the logs that the query reads. A log without an entry has no rows in blocks.
     pub watermarks: Vec<WalFlushWatermark>,
     /// Blocks of the query that no member has read yet. The ingester adds the rows of those that it still has in memory, and names them
-    /// in its answer (docs/design/last-hour.md).
+    /// in its answer (docs/design/queries.md#the-last-hour).
     pub offered_blocks: Vec<FlushedBlock>,
     /// What to compute from the rows.
     pub query: Query,

@@ -43,12 +43,12 @@ pub(super) enum NoGroup {
     )]
     UnverifiedAddress { address: String },
     #[error(
-        "the user has no rights, because a group name is spelled in two ways. The OpenID Connect provider names the group {sent}, but auth.tokens-file names it {listed}; \
+        "the user has no permissions, because a group name is spelled in two ways. The OpenID Connect provider names the group {sent}, but auth.tokens-file names it {listed}; \
          if they are the same group, write group:{line} in that file"
     )]
     OtherSpelling { sent: String, listed: String, line: String },
     #[error(
-        "the user has no rights, because none of their groups has a line in auth.tokens-file; the claim {claim} contains {groups}. \
+        "the user has no permissions, because none of their groups has a line in auth.tokens-file; the claim {claim} contains {groups}. \
          Add a `group:NAME` line for one of these groups to that file, or add the user to a listed group at the OpenID Connect provider"
     )]
     Unlisted { claim: String, groups: String },

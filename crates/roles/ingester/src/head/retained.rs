@@ -1,4 +1,4 @@
-//! The rows that stay in memory after their commit (docs/design/last-hour.md). They answer the queries that were planned just before the
+//! The rows that stay in memory after their commit (docs/design/queries.md#the-last-hour). They answer the queries that were planned just before the
 //! commit, and later queries in place of their block.
 
 use std::collections::BTreeMap;

@@ -1,4 +1,4 @@
-//! Offers recently flushed blocks to the ingesters that wrote them, which may still have their rows in memory (docs/design/last-hour.md).
+//! Offers recently flushed blocks to the ingesters that wrote them, which may still have their rows in memory (docs/design/queries.md#the-last-hour).
 
 #![deny(clippy::wildcard_enum_match_arm)]
 

@@ -14,7 +14,7 @@ flamelake_config::section! {
         "self-profiling.push-interval" => pub push_interval: Duration = Duration::from_secs(15),
         /// Tenant of these profiles on that server. Empty: the request does not name a tenant.
         "self-profiling.push-tenant" => pub push_tenant: String = String::new(),
-        /// Request token for that server, if it requires one. The token needs the right `push`.
+        /// Request token for that server, if it requires one. The token needs the permission `push`.
         "self-profiling.push-token" => pub push_token: Secret = Secret::default(),
     }
 }

@@ -141,7 +141,7 @@ python() { sh "$@"; }
 fn the_recipes_for_py_spy_do_not_pass_a_build_that_fails_or_does_nothing() {
     const WHOLE: &str = "echo 'main;price 100'; echo 'main;tax 200'";
     let help = read(Command::new(BINARY).args(["gate", "--help"]).output().unwrap()).1;
-    let manual = std::fs::read_to_string(cargo_package_dir().join("../../../docs/comparisons.md")).unwrap();
+    let manual = std::fs::read_to_string(cargo_package_dir().join("../../../docs/gate.md")).unwrap();
     for text in [help, manual] {
         let text = Vec::from_iter(text.split_whitespace()).join(" ");
         let recipe = text.split("--record '").nth(1).unwrap().split('\'').next().unwrap();

@@ -8,7 +8,7 @@ use crate::FormatError;
 use crate::json::Text;
 use crate::stacks::{NO_STACK, ROOT, Stacks};
 
-pub(super) struct ReadCallTreeFn<'a> {
+pub(super) struct StackReader<'a> {
     file: &'a File<'a>,
     /// The tables in use: those of the current thread, or the file's shared tables.
     tables: &'a Thread<'a>,
@@ -24,7 +24,7 @@ fn missing(table: &str, at: usize) -> FormatError {
     FormatError::malformed(format!("invalid Firefox profile: row {at} of {table} is missing or invalid"))
 }
 
-impl<'a> ReadCallTreeFn<'a> {
+impl<'a> StackReader<'a> {
     pub(super) fn new(file: &'a File<'a>) -> Self {
         let texts = file.shared.string_array.as_deref().unwrap_or_default();
         Self { file, tables: &file.shared, texts, libraries: &file.libs, nodes: HashMap::new(), frames: HashMap::new() }

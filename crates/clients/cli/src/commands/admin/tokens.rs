@@ -56,8 +56,8 @@ struct Create {
     /// Tenant that the token gives access to; a pattern such as `~ns-*` for many, or `*` for all. Can be repeated.
     #[arg(long = "for", required = true, value_name = "TENANT")]
     tenants: Vec<String>,
-    /// What the token allows: push, query, delete, write-settings, admin. Can be repeated.
-    #[arg(long = "right", required = true, value_name = "RIGHT")]
+    /// Permission of the token: push, query, delete, write-settings, admin. Can be repeated.
+    #[arg(long = "right", required = true, value_name = "PERMISSION")]
     rights: Vec<String>,
     /// How long the token is valid, or until when: 90d, 2027-06-30. Default: until it is revoked.
     #[arg(long, value_name = "WHEN")]

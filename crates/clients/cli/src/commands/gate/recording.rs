@@ -1,4 +1,4 @@
-//! Records the runs of both builds with the user's command, and goes on until the gate can decide (docs/comparisons.md#record-until-it-is-decided).
+//! Records the runs of both builds with the user's command, and goes on until the gate can decide (docs/gate.md#record-until-it-is-decided).
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
