@@ -104,8 +104,8 @@ def valid(shipped, version, values):
 
 def page_keys():
     text = (ROOT / "docs/configuration.md").read_text()
-    return set(re.findall(r"^\| `([a-z0-9.-]+)`", text, re.M)) | set(re.findall(r"Or `([a-z0-9.-]+-file)`", text)) | {
-        "limits." + name.replace("_", "-") for name in re.findall(r"Also `limits\.(\w+)`", text)}
+    names = re.findall(r"^\| (?:<a [^>]+></a>)?`([\w.-]+)`", text, re.M) + re.findall(r"Or `([a-z0-9.-]+-file)`", text)
+    return {name.replace("_", "-") for name in names}
 
 
 def leaves(tree, prefix=""):

@@ -21,8 +21,8 @@ def prose(text: str) -> str:
 
 
 def anchors(path: pathlib.Path) -> set[str]:
-    """Returns the anchors that GitHub and mdBook generate for the headings of a page."""
-    found = set()
+    """Returns the anchors that GitHub and mdBook generate for the headings of a page, and those that it sets itself."""
+    found = set(re.findall(r'<a id="([^"]+)">', path.read_text()))
     for heading in re.findall(r"^#+ (.*)$", re.sub(r"^```.*?^```", "", path.read_text(), flags=re.S | re.M), re.M):
         text = re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading).strip().lower()
         found.add(re.sub(r"[^\w\- ]", "", text).replace(" ", "-"))

@@ -28,11 +28,12 @@ TYPES = {
 
 def keys() -> Iterator[tuple[str, str, str | None]]:
     """Yields the key, the type and the short name of the limit (or None) for every row of docs/configuration.md."""
-    for line in (ROOT / "docs/configuration.md").read_text().partition("\n## Server\n")[2].splitlines():
-        row = re.match(r"\| `([a-z0-9.-]+)` \| ([\w ]+) \|", line)
+    page = (ROOT / "docs/configuration.md").read_text()
+    other_names = {limit: other for other, limit in re.findall(r"^\| `([a-z0-9.-]+)` \| \[`(limits\.\w+)`\]", page, re.M)}
+    for line in page.splitlines():
+        row = re.match(r'\| <a id="([\w.-]+)"></a>\S+ \| ([\w ]+) \|', line)
         if row:
-            limit = re.search(r"Also `limits\.(\w+)`", line)
-            yield row[1], row[2], limit and limit[1]
+            yield other_names.get(row[1], row[1]), row[2], row[1].removeprefix("limits.") if row[1] in other_names else None
             secret = re.search(r"Or `([a-z0-9.-]+-file)`", line)
             if secret:
                 yield secret[1], "text", None

@@ -20,8 +20,8 @@ pub const SHORTEST_PLAUSIBLE_RETENTION_PERIOD: Duration = HOUR;
 const DAY: Duration = Duration::from_secs(24 * 3600);
 
 crate::section! {
-    /// Limits: these apply to each tenant separately. You can also set them under `limits:` by their short names
-    /// (`max_profile_size_bytes`), and for single tenants by the same names under `overrides: {tenant: …}` of `runtime-config.file`.
+    /// Limits: these apply to each tenant separately. Set the defaults under `limits:` by their short names
+    /// (`max_profile_size_bytes`), and the values of single tenants by the same names under `overrides: {tenant: …}` of `runtime-config.file`.
     pub struct Limits in "limits" {
         /// Maximum rate of uncompressed profile data, in MiB per second. Above it, pushes fail with `resource_exhausted`. 0 = no limit,
         /// which is the default without `auth.multitenancy-enabled`.

@@ -58,7 +58,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
             || flags.iter().any(|flag| matches!(flag.as_str(), "--help" | "-help" | "-h"));
         if asks_for_help {
             words.retain(|word| *word != "help");
-            return print_to_stdout(&offline::usage(&words));
+            return print_to_stdout(&help::admin_usage(&words));
         }
         return run_admin(&words, CommandLineFlags::parse(flags, &ServerSettings::keys())?);
     }

@@ -23,82 +23,9 @@ use prometheus::Registry;
 
 use crate::arbiter::{open_existing_bucket, version_id_implies_versioning};
 use crate::config::ServerSettings;
+use crate::help::admin_usage;
 use crate::single;
 use crate::wiring::log_url;
-
-/// Each command with its arguments and its description.
-const COMMANDS: [[&str; 3]; 22] = [
-    [
-        "tenants",
-        "…",
-        "Create, list, show, suspend, resume and remove tenants, and set limits. Uses a server, see its --help",
-    ],
-    ["tokens", "…", "Create, list and revoke tokens. Uses a server"],
-    ["usage", "[--month M]", "Show what each tenant has used. Uses a server"],
-    ["refused", "", "Show who was refused for their token or tenant. Uses a server"],
-    ["changes", "", "Show who has changed tenants, limits and tokens. Uses a server"],
-    ["repair", "", "Store the tenants and tokens again after a loss in the bucket. Uses a server"],
-    [
-        "backup",
-        "[TENANT…]",
-        "Add a snapshot to a backup, while servers run. --keep 7d keeps older ones, --verify reads every byte, --replace follows a storage that has lost data, \
-         --no-alerts makes the alerts expect no further run to this place",
-    ],
-    ["snapshots", "[TENANT…]", "List the snapshots of a backup. --output json is for programs"],
-    [
-        "restore",
-        "[TENANT…]",
-        "Restore a snapshot into an empty storage, or add what named tenants lack to a running one, and count the result. --at TIME chooses it, --as NAME renames the tenant, \
-         --undo DELETE, token:NAME or tenant:NAME leaves out a later delete, revocation, suspension or removal",
-    ],
-    ["blocks list", "TENANT", "List the live blocks: level, time range, services, profiles and bytes"],
-    ["blocks inspect", "TENANT BLOCK", "Print the block.json of a block"],
-    ["blocks verify", "TENANT [BLOCK]", "Read every byte of one block, or of all live blocks, and compare checksums"],
-    [
-        "blocks repair",
-        "TENANT [BLOCK]",
-        "Replace damaged blocks with what can still be read, while servers run. With --backup.… flags, the rest comes from that backup, and --at TIME chooses its snapshot",
-    ],
-    ["catalog show", "TENANT", "Print the version, the watermarks of logs, the floor and lost rows"],
-    ["catalog verify", "TENANT", "Compare the chain of commits with the blocks. Changes nothing"],
-    [
-        "catalog rebuild",
-        "TENANT",
-        "After a catalog was lost: make blocks live that no commit names. The server can keep running",
-    ],
-    ["delete create", "SERVICE", "Delete profiles permanently. This command uses a server, see its --help"],
-    ["delete list|show", "[ID]", "Show deletes. These commands use a server, see their --help"],
-    [
-        "storage probe",
-        "",
-        "Test whether the object store supports what a server requires, and print what to set if not",
-    ],
-    [
-        "log list",
-        "[INGESTER]",
-        "List the epochs of logs and their bytes. If a log is on a disk, stop its ingester first",
-    ],
-    [
-        "log inspect",
-        "INGESTER [EPOCH]",
-        "List the segments: tenants, frames and bytes, and whether the frames are in blocks",
-    ],
-    ["log abandon", "", "Let a single server start although the disk with the log of the last one is lost"],
-];
-
-/// Returns the help for the commands that start with these words, or for all commands if none matches.
-pub(crate) fn usage(words: &[&str]) -> String {
-    let begins = |command: &&[&str; 3]| command[0].split(' ').zip(words).all(|(own, given)| own == *given);
-    let found: Vec<&[&str; 3]> = COMMANDS.iter().filter(begins).collect();
-    let shown = if found.is_empty() { COMMANDS.iter().collect() } else { found };
-    let mut text = "Usage: flamelake admin COMMAND [FLAGS]\n\n".to_owned();
-    for [command, arguments, what] in shown {
-        let _ = writeln!(text, "  {:<34}{what}", format!("{command} {arguments}"));
-    }
-    text + "\nThese commands read the storage themselves, so no server has to run. Specify the storage with the flags of the server: --config.file\n\
-            or --storage.… (flamelake --help-all). For the place of a backup, write --backup.… instead of --storage.…, for example\n\
-            --backup.filesystem.dir=FOLDER, or use --backup.config.file.\n"
-}
 
 /// Splits the arguments into the words of an admin command and the flags after them.
 pub(crate) fn split(arguments: &[String]) -> (Vec<&str>, &[String]) {
@@ -136,7 +63,7 @@ pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Re
         ["log", "inspect", ingester] => offline.log_inspect(ingester, None).await,
         ["log", "inspect", ingester, epoch] => offline.log_inspect(ingester, Some(epoch)).await,
         ["log", "abandon"] => abandon_logs(&offline.bucket).await,
-        _ => bail!(ErrorWithExitCode::Usage(format!("no such command: {}\n\n{}", words.join(" "), usage(words)))),
+        _ => bail!(ErrorWithExitCode::Usage(format!("no such command: {}\n\n{}", words.join(" "), admin_usage(words)))),
     }
 }
 

@@ -19,10 +19,18 @@ fn stderr(arguments: &[&str]) -> String {
     String::from_utf8(output.stderr).unwrap()
 }
 
-const FIRST_KEYS: &str = "storage.filesystem.dir retention-period memory.limit server.http-listen-address server.http-listen-port \
+const FIRST_KEYS: &str = "storage.filesystem.dir limits.retention_period memory.limit server.http-listen-address server.http-listen-port \
     server.admin-listen-port storage.backend storage.s3.bucket-name storage.s3.endpoint storage.s3.region target ring.etcd.endpoints \
-    auth.multitenancy-enabled auth.tokens-file distributor.ingestion-rate-limit-mb validation.reject-older-than findings.webhook-url \
-    findings.link-url pricing.core-hour log.level";
+    auth.multitenancy-enabled auth.tokens-file limits.ingestion_rate_mb limits.reject_older_than findings.webhook-url \
+    findings.link-url limits.price_per_core_hour log.level";
+const OTHER_NAMES_HEAD: &str = "\
+## Other names of limits
+
+Each limit has a second name, which works too. `--help-all` and some messages of the server use it.
+
+| Other name | Limit |
+|---|---|
+";
 const PAGE_HEAD: &str = "\
 # Configuration
 
@@ -53,15 +61,36 @@ fn package_dir() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").map_or_else(|| ".".into(), PathBuf::from)
 }
 
+/// Shows each limit by its name under `limits:`, as the guides do. A table at the end leads from its other name to it.
+fn show_one_name_per_limit(keys: &str) -> String {
+    let (mut page, mut other_names) = (keys.to_owned(), Vec::new());
+    for row in keys.lines() {
+        let Some((_, rest)) = row.split_once(" Also `limits.") else { continue };
+        let key = row.split('`').nth(1).expect("a row begins with its key");
+        let shown = format!("limits.{}", rest.split('`').next().unwrap_or_default());
+        page = page.replace(&format!(" Also `{shown}`."), "").replace(&format!("`{key}`"), &format!("`{shown}`"));
+        other_names.push(format!("| `{key}` | [`{shown}`](#{shown}) |"));
+    }
+    format!("{}\n\n{OTHER_NAMES_HEAD}{}", page.trim_end(), other_names.join("\n"))
+}
+
+/// Gives the row of a key an anchor, which is the key itself.
+fn add_anchor(line: &str) -> String {
+    match line.strip_prefix("| `").and_then(|rest| rest.split_once("` | ")) {
+        Some((key, rest)) if !rest.starts_with('[') => format!("| <a id=\"{key}\"></a>`{key}` | {rest}"),
+        _ => line.to_owned(),
+    }
+}
+
 #[test]
 fn the_page_of_keys_is_up_to_date() {
     let page = package_dir().join("../../../docs/configuration.md");
-    let all = stdout(&["--config.docs"]);
+    let all = show_one_name_per_limit(&stdout(&["--config.docs"]));
     let row = |key: &str| all.lines().find(|line| line.starts_with(&format!("| `{key}` |"))).expect(key);
     let first = Vec::from_iter(FIRST_KEYS.split_whitespace().map(row)).join("\n");
+    let anchored = Vec::from_iter(all.lines().map(add_anchor)).join("\n");
     let expected = format!(
-        "{PAGE_HEAD}## The first twenty keys\n\n| Key | Type | Default | Meaning |\n|---|---|---|---|\n{first}\n\n{}\n",
-        all.trim_end()
+        "{PAGE_HEAD}## The first twenty keys\n\n| Key | Type | Default | Meaning |\n|---|---|---|---|\n{first}\n\n{anchored}\n"
     );
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::create_dir_all(page.parent().unwrap()).unwrap();
@@ -86,7 +115,7 @@ fn help_lists_every_key() {
         );
     }
     let short = stdout(&["--help"]);
-    assert!(help.starts_with(&short) && short.lines().count() < 24, "{short}");
+    assert!(help.starts_with(&short) && short.contains("docs/quick-start.md"), "{short}");
     assert_eq!(stdout(&["-h"]), short);
     assert_eq!(stdout(&["help"]), short);
     assert!(stdout(&["query", "--help"]).contains("flamegraph"));
@@ -119,6 +148,9 @@ fn every_admin_command_has_help() {
     let all = stdout(&["admin", "--help"]);
     assert!(all.contains("  blocks list TENANT ") && all.contains("  log inspect "), "{all}");
     assert_eq!(stdout(&["help", "admin"]), all);
+    let backup = stdout(&["admin", "backup", "--help"]);
+    assert!(backup.contains("  --keep DURATION ") && !all.contains("--keep"), "{backup}");
+    assert!(all.lines().chain(backup.lines()).all(|line| line.chars().count() <= 100), "{all}{backup}");
     let one = stdout(&["admin", "blocks", "verify", "--help"]);
     assert!(one.contains("  blocks verify TENANT [BLOCK]") && !one.contains("log inspect"), "{one}");
     assert!(stdout(&["admin", "delete", "create", "--help"]).contains("--until"));
