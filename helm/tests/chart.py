@@ -25,6 +25,7 @@ from relabelling import Container, Pod, scraped
 ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 sys.path.insert(0, str(ROOT / "scripts/lib"))
 import exercised  # noqa: E402
+import runbooks  # noqa: E402
 from ports import free_port  # noqa: E402
 
 CHART = ROOT / "helm/flamelake"
@@ -785,6 +786,38 @@ def examples_are_in_the_documentation():
         assert f"(../../{(CHART / path).resolve().relative_to(ROOT)})" in page, f"docs/operations/kubernetes.md does not link to {path}"
 
 
+def the_runbooks_forward_to_ports_that_exist(shipped: str, values: dict | None = None) -> None:
+    """Runs the runbooks' script for Kubernetes with a kubectl that knows only the rendered Services."""
+    services = {f"service/{each['metadata']['name']}": each for each in of(render(shipped, values), "Service")}
+    section = next(each for each in runbooks.sections() if (each.page, each.title) == ("README.md", "In Kubernetes"))
+    [script] = re.findall(r"^```sh,norun\n(.*?)^```", section.text, re.S | re.M)
+    kubectl = r"""kubectl() {
+      if [ "$1" = port-forward ]; then echo "$2 ${3#*:}"; return; fi
+      [[ "$*" =~ ^get\ service\ -o\ name\ -l\ app.kubernetes.io/instance=fl,app.kubernetes.io/component\ in\ \((.*)\)$ ]] || return
+      grep -E " (${BASH_REMATCH[1]//,/|})$" <<<"$SERVICES" | cut -d' ' -f1
+    }
+    """
+    listed = "\n".join(f"{name} {each['metadata']['labels'].get('app.kubernetes.io/component')}" for name, each in services.items()
+                       if each["metadata"]["labels"]["app.kubernetes.io/instance"] == "fl")
+    told = subprocess.run(["bash", "-c", f"{kubectl}{script}wait"], env=os.environ | {"RELEASE": "fl", "POD": "any", "SERVICES": listed},
+                          capture_output=True, text=True, check=True).stdout
+    forwards = [line.split(" ") for line in told.splitlines() if not line.startswith("pod/")]
+    assert len(forwards) == 3, told
+    for name, port in forwards:
+        assert name in services and port in [each["name"] for each in services[name]["spec"]["ports"]], told
+
+
+def the_runbooks_fit_every_example() -> None:
+    surroundings = {"storage": {"backend": "s3", "s3": {"bucketName": "b"}}, "externalEtcd": {"endpoints": ["e:2379"]}}
+    for shipped in SHIPPED + ENVIRONMENTS:
+        the_runbooks_forward_to_ports_that_exist(shipped)
+    for shipped in ("values-small.yaml", "values-large.yaml"):
+        the_runbooks_forward_to_ports_that_exist(shipped, surroundings)
+    groups = {name: {"enabled": name in ("write", "read", "backend")}
+              for name in ("write", "read", "backend", "distributor", "ingester", "querier", "store-gateway", "compactor")}
+    the_runbooks_forward_to_ports_that_exist("values-microservices.yaml", {"flamelake": {"components": groups}})
+
+
 def links_lead_to_published_runbooks():
     objects = render(values={"prometheusRule": {"enabled": True, "runbookUrl": "https://wiki.example/flamelake/"}})
     alerts = [rule for group in of(objects, "PrometheusRule")[0]["spec"]["groups"] for rule in group["rules"] if "alert" in rule]
@@ -1255,7 +1288,7 @@ def main():
                  zones_are_rolled_one_after_the_other, common_values_reach_every_pod, the_admin_port_stays_inside, both_spellings, the_bucket_of_structured_config_is_the_bucket,
                  roles_restart_for_their_own_keys, images_are_where_releases_are, a_network_policy_knows_what_is_configured, an_etcd_with_certificates,
                  values_of_pyroscope, ingesters_ask_for_what_they_may_use, examples_are_in_the_documentation,
-                 links_lead_to_published_runbooks, the_default_image_is_never_pulled,
+                 the_runbooks_fit_every_example, links_lead_to_published_runbooks, the_default_image_is_never_pulled,
                  the_backup_runs_with_the_configuration_of_the_servers,
                  the_backup_ends_and_is_missed, only_the_backup_reaches_its_place, agents_reach_a_closed_server, alloy_scrapes_each_address_once,
                  one_value_gives_each_namespace_a_tenant, a_label_of_the_namespace_chooses_the_tenant, one_value_records_waits,

@@ -49,8 +49,8 @@ def faults(rules: list[dict[str, Any]], cases: dict[str, Any]) -> Iterator[str]:
             yield f"{name}: no page of docs/runbooks has a section with this name"
         elif rule["annotations"]["runbook_url"] != (page := f"docs/runbooks/{section.page}#{name.lower()}"):
             yield f"{name}: runbook_url must be {page}"
-        elif not any(step == "How to tell" for step, _ in runbooks.commands(name)):
-            yield f"{name}: its runbook needs a command below **How to tell.**, which scripts/drill/alerts-drill.py runs"
+        elif not any(step == "How to tell" for find in (runbooks.blocks, runbooks.queries) for step, _ in runbooks.commands(name, find)):
+            yield f"{name}: its runbook needs a command or a query below **How to tell.**, which scripts/drill/alerts-drill.py runs"
         case = cases.get(name, {})
         if not case.get("fires") or not case.get("silent"):
             yield f"{name}: needs a case that fires it and one that does not in tests/cases.yaml"
@@ -79,6 +79,16 @@ def promtool_tests(rule: dict[str, Any], case: dict[str, Any], folder: pathlib.P
     return str(test)
 
 
+def runbook_query_faults(folder: pathlib.Path) -> Iterator[str]:
+    """Lets promtool parse the queries of the runbooks, as the expressions of recording rules."""
+    queries = [query for section in runbooks.sections() for query in runbooks.queries(section.text)]
+    file = folder / "runbooks.yaml"
+    file.write_text(json.dumps({"groups": [{"name": "runbooks", "rules": [{"record": f"query{n}", "expr": query} for n, query in enumerate(queries)]}]}))
+    done = subprocess.run(["promtool", "check", "rules", str(file)], capture_output=True, text=True)
+    if done.returncode:
+        yield f"a query of the runbooks is invalid: {done.stdout}{done.stderr}"
+
+
 def main() -> None:
     files = sorted(FOLDER.glob("*.yaml"))
     rules = [rule for file in files for group in yaml.safe_load(file.read_text())["groups"] for rule in group["rules"]]
@@ -90,6 +100,7 @@ def main() -> None:
     lint = subprocess.run(["promtool", "check", "metrics"], input=scrape, capture_output=True, text=True)
     found += [f"promtool check metrics: {line}" for line in (lint.stdout + lint.stderr).splitlines()]
     with tempfile.TemporaryDirectory() as scratch:
+        found += runbook_query_faults(pathlib.Path(scratch))
         tests = [promtool_tests(rule, cases[rule["alert"]], pathlib.Path(scratch)) for rule in rules if rule.get("alert") in cases]
         done = subprocess.run(["promtool", "test", "rules", *tests], capture_output=True, text=True)
         if done.returncode:

@@ -21,11 +21,8 @@ FOREIGN = {"flamelake_querier_replans_total"}
 
 
 def metric_faults(text: str, known: set[str]) -> Iterator[str]:
-    for group in re.findall(r"\^\(([^)]*(?:\([^)]*\)[^)]*)*)\)'", text):
-        for name in re.split(r"\|(?![^(]*\))", group):
-            if not any(re.match(name.split(".*")[0], each) for each in known):
-                yield f"no metric begins with {name}"
-    for name in re.findall(r"`(flamelake_[a-z_]+)`", text):
+    queried = [name for query in runbooks.queries(text) for name in runbooks.metric_names(query)]
+    for name in queried + re.findall(r"`(flamelake_[a-z_]+)`", text):
         if name not in known and name not in FOREIGN:
             yield f"the metric {name} does not exist"
 

@@ -3,7 +3,7 @@
 that pushes and a client that queries. For each fault in turn:
 
 1. The fault is injected, and its alerts must fire.
-2. The diagnostic commands of their runbooks run against the broken cluster, and must show the problem.
+2. The diagnostic queries and commands of their runbooks run against the broken cluster, and must show the problem.
 3. The fault is removed as the runbook describes, and the runbook's other commands run.
 4. The cluster must recover: the alerts resolve, no critical alert fires, and every front-end process returns a new push in full.
 
@@ -81,6 +81,17 @@ class Watch:
         else:
             sys.exit("Prometheus does not answer")
         return {each["labels"]["alertname"]: each["labels"]["severity"] for each in alerts if each["state"] == "firing"}
+
+    def show(self, query: str) -> str:
+        """Returns the result of a runbook's query in the format of /metrics. Each line has the name of the query's first metric, and lacks the labels of the target."""
+        status, text = exercised.ask(f"http://127.0.0.1:{self.port}/api/v1/query?{urllib.parse.urlencode({'query': query})}")
+        if status != 200:
+            sys.exit(f"Prometheus refuses {query}: {text}")
+        name, lines = "".join(runbooks.metric_names(query)[:1]), ""
+        for each in json.loads(text)["data"]["result"]:
+            labels = ",".join(f'{label}="{value}"' for label, value in sorted(each["metric"].items()) if label not in ("__name__", "instance", "job"))
+            lines += f"{name}{{{labels}}} {each['value'][1]}\n".replace("{}", "")
+        return lines
 
 
 class Runbook:
@@ -266,13 +277,13 @@ def etcd_sleeps(cluster: Cluster, _: drills.Users) -> Undo:
     return lambda: None
 
 
-@Cause({"FlamelakeBucketSlow": "request_seconds_sum", "FlamelakeLogSlow": "append_seconds_sum", "FlamelakePushSlow": "append_seconds_sum"}, where="ingester-0")
+@Cause({"FlamelakeBucketSlow": "request_seconds_bucket", "FlamelakeLogSlow": "append_seconds_bucket", "FlamelakePushSlow": "append_seconds_bucket"}, where="ingester-0")
 def bucket_is_slow(cluster: Cluster, _: drills.Users) -> Undo:
     all_again(cluster, INGESTERS, "--testing.storage-faults=write * delay:3s")
     return lambda: all_again(cluster, INGESTERS)
 
 
-@Cause({"FlamelakeQuerySlow": "query_seconds_sum"})
+@Cause({"FlamelakeQuerySlow": "query_seconds_bucket"})
 def blocks_are_slow_to_read(cluster: Cluster, users: drills.Users) -> Undo:
     all_again(cluster, GATEWAYS, "--testing.storage-faults=get /blocks/ delay:6s", "--store-gateway.cache-bytes-max=1", "--rpc.query-timeout=300s")
     all_again(cluster, FRONTS, "--rpc.query-timeout=300s", "--querier.timeout=300s")
@@ -297,7 +308,7 @@ def dead_ingester_cannot_be_recovered(cluster: Cluster, _: drills.Users) -> Undo
     return lambda: (cluster.s3(), cluster.role("ingester-2"), cluster.ready("ingester-2"))
 
 
-@Cause({"FlamelakeQueriesRefused": "resource_exhausted|none here"})
+@Cause({"FlamelakeQueriesRefused": "resource_exhausted"})
 def queriers_have_no_room(cluster: Cluster, users: drills.Users) -> Undo:
     all_again(cluster, FRONTS, "--querier.max-concurrent=1", "--querier.max-queued=1")
     probe = drills.Users(cluster)
@@ -719,7 +730,7 @@ class Drill:
         for alert, shows in cause.alerts.items():
             where = {"busiest": [users.busiest], "all ingesters": INGESTERS, "all fronts": FRONTS,
                      "all compactors": COMPACTORS}.get(cause.where, [cause.where])
-            told = ""
+            told = "".join(self.watch.show(query) for step, query in runbooks.commands(alert, runbooks.queries) if step in sections)
             for name in where:
                 # If the fault does not affect one specific process, it is enough that the output for any one of them shows it.
                 ran, said, failed = Runbook(alert, self.environment(name)).run(sections, may_fail=sick and (alert in cause.may_fail or len(where) > 1))

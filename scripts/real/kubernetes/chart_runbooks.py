@@ -65,10 +65,9 @@ def run_runbooks(release: Release, is_single: bool) -> str:
         role = "all" if is_single else ROLES.get(section.title, ROLES.get(section.page, "ingester"))
         blocks = groups.setdefault((section.page == LAST_PAGE, role), [])
         blocks += [block for block in runbooks.blocks(section.text) if block not in blocks]
-    services = {name.upper(): "flamelake" if is_single else f"flamelake-{name}" for name in ("querier", "distributor")}
     faults = []
     for (_, role), blocks in sorted(groups.items()):
         pod = next(pod for pod in release.pods(role) if is_ready(pod))["metadata"]["name"]
-        faults += [f"{pod}: {fault}" for fault in run_in_one_shell(blocks, environment(release) | services | {"POD": pod})]
+        faults += [f"{pod}: {fault}" for fault in run_in_one_shell(blocks, environment(release) | {"POD": pod})]
     require(not faults, "commands of the runbooks failed:\n" + "\n".join(faults))
     return f"{sum(map(len, groups.values()))} blocks of the runbooks ran"
