@@ -172,9 +172,9 @@ docs: local ## Rewrite what is generated: the reference pages, the chart's schem
 	scripts/generate/chart-schema.py
 	scripts/generate/dashboards.py
 
-book: ## Build the documentation as a site in ./book.
+book: ## Build the documentation as a site in ./book: the manual, and the internals.
 	scripts/lib/install-tools.sh docs
-	$(HOME)/.cache/flamelake/helm-venv/bin/mdbook build
+	scripts/generate/build-books.py $(HOME)/.cache/flamelake/helm-venv/bin/mdbook
 
 # The folder of the optimised build, unless only the local one exists.
 print-bin:

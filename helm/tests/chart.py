@@ -818,6 +818,21 @@ def the_runbooks_fit_every_example() -> None:
     the_runbooks_forward_to_ports_that_exist("values-microservices.yaml", {"flamelake": {"components": groups}})
 
 
+def the_addresses_of_the_manual_exist() -> None:
+    def addresses(shipped: str, values: dict | None = None) -> set[str]:
+        text = helm("template", "flamelake", str(CHART), "--namespace=profiling", f"--values={CHART / shipped}", values=values)
+        return {f"http://{each['metadata']['name']}.profiling:{port['port']}"
+                for each in yaml.load_all(text, LOADER) if each and each["kind"] == "Service" for port in each["spec"]["ports"]}
+
+    def named(page: str) -> set[str]:
+        return set(re.findall(r"http://flamelake[\w.-]*:\d+", (ROOT / "docs" / page).read_text()))
+
+    [values] = re.findall(r"^cat > my-values.yaml <<END\n(.*?)^END", (ROOT / "docs/operations/eks.md").read_text(), re.S | re.M)
+    on_eks = addresses("values-small.yaml", yaml.safe_load(re.sub(r"\$[A-Z]+", "example", values)))
+    assert named("operations/eks.md") <= on_eks
+    assert named("grafana.md") <= on_eks | addresses("values.yaml")
+
+
 def links_lead_to_published_runbooks():
     objects = render(values={"prometheusRule": {"enabled": True, "runbookUrl": "https://wiki.example/flamelake/"}})
     alerts = [rule for group in of(objects, "PrometheusRule")[0]["spec"]["groups"] for rule in group["rules"] if "alert" in rule]
@@ -1288,7 +1303,7 @@ def main():
                  zones_are_rolled_one_after_the_other, common_values_reach_every_pod, the_admin_port_stays_inside, both_spellings, the_bucket_of_structured_config_is_the_bucket,
                  roles_restart_for_their_own_keys, images_are_where_releases_are, a_network_policy_knows_what_is_configured, an_etcd_with_certificates,
                  values_of_pyroscope, ingesters_ask_for_what_they_may_use, examples_are_in_the_documentation,
-                 the_runbooks_fit_every_example, links_lead_to_published_runbooks, the_default_image_is_never_pulled,
+                 the_runbooks_fit_every_example, the_addresses_of_the_manual_exist, links_lead_to_published_runbooks, the_default_image_is_never_pulled,
                  the_backup_runs_with_the_configuration_of_the_servers,
                  the_backup_ends_and_is_missed, only_the_backup_reaches_its_place, agents_reach_a_closed_server, alloy_scrapes_each_address_once,
                  one_value_gives_each_namespace_a_tenant, a_label_of_the_namespace_chooses_the_tenant, one_value_records_waits,

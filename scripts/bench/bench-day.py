@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Counts the GETs of one day of one process on an S3 server, for docs/operations/sizing.md#cost-of-the-object-store. The day is played quickly, one kind of work after the other.
+"""Counts the GETs of one day of one process on an S3 server, for docs/design/sizing.md#cost-of-the-object-store. The day is played quickly, one kind of work after the other.
 It takes about an hour, which includes watching the idle server for one whole cleanup interval.
 Usage: scripts/bench/bench-day.py. FLAMELAKE_BIN and FLAMELAKE_LOADGEN name the programs."""
 import collections

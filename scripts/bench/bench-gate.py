@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Makes ten changes to github.com/google/uuid, and prints the outcomes of `flamelake gate` beside those of benchstat (docs/gate.md).
+"""Makes ten changes to github.com/google/uuid, and prints the outcomes of `flamelake gate` beside those of benchstat (docs/component-benchmarks.md).
 
 Usage: scripts/bench/bench-gate.py FOLDER [--record]
 FOLDER keeps the profiles, and changes that have profiles already are only judged. With --record, nothing is judged.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a fleet as it runs, in real time, for docs/operations/sizing.md: one process with the watch, beside one without it.
+"""Measures a fleet as it runs, in real time, for docs/design/sizing.md: one process with the watch, beside one without it.
 Both first get a day of history with a deploy. Then each pod pushes every 15 seconds, in a request of its own, and all services are deployed again.
 Nobody sends a query. The figures cover only the part in real time."""
 import argparse

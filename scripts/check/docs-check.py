@@ -2,10 +2,12 @@
 """Tests the documentation by running every `sh` block of every page, in order, against a real server. Blocks marked `sh,norun` depend on the reader's
 environment and are skipped. The README's quick start runs in a clean clone. Every configuration key that a page mentions must exist.
 
+A block marked `text,output` shows the output of the `sh` block before it, and must match that output except for times and ids. `--write` fills these blocks in.
+
 Each page runs in its own network namespace, in which port 4040 is free and the host names of the examples resolve to loopback. If `unshare` is not
 available, the script reports that and runs no blocks. runbooks-check.py tests the runbooks.
 
-Usage: docs-check.py [PAGE…]
+Usage: docs-check.py [--write] [PAGE…]
 FLAMELAKE_BIN: the server binary.
 DOCS_BUILD=1: build the server in the clean clone, which takes minutes. Otherwise the clone uses FLAMELAKE_BIN."""
 import base64
@@ -53,13 +55,16 @@ done
 """
 # Waits for the server that was last started in the background, and fails if it has ended.
 READY = "until command curl -sf http://127.0.0.1:{port}/ready >/dev/null; do kill -0 $! || {{ cat ./*.log; exit 1; }}; sleep 0.2; done\n"
+OUTPUT = re.compile(r"^```text,output\n(.*?)^```", re.S | re.M)
+# What differs between two runs: times, the ids of findings, and the spaces that place a profile in a chart.
+VARYING = re.compile(r"(?:\d{4}-\d\d-\d\d )?\d\d:\d\d(?::\d\d)?|\b[0-9a-f]{16}\b|\s+")
 PAGE_SECONDS_MAX = 4 * exercised.PATIENCE_SECONDS
 IN_A_NETWORK = ["unshare", "--net", "--mount", "sh", "-c", 'ip link set lo up && mount --bind "$0" /etc/hosts && exec "$@"']
 
 
 def pages() -> list[pathlib.Path]:
     listed = subprocess.run(["git", "ls-files", "*.md"], cwd=ROOT, capture_output=True, text=True, check=True).stdout.split()
-    wanted = sys.argv[1:]
+    wanted = set(sys.argv[1:]) - {"--write"}
     return [ROOT / path for path in listed if not wanted or path in wanted]
 
 
@@ -134,14 +139,14 @@ def page_script(path: pathlib.Path) -> str:
     return script
 
 
-def with_server(script: str) -> str:
+def with_server(script: str, is_empty: bool = False) -> str:
     """Prepends the setup that most pages assume: a server with some profiles, and a program `shop` that serves pprof on port 6060. A second, busy
-    Flamelake server plays the part of `shop`."""
+    Flamelake server plays the part of `shop`. A page that shows outputs starts with an empty server, as its reader does."""
     push = f"flamelake push --now --label service_name=shop {exercised.PROFILE}"
     return ("flamelake --storage.filesystem.dir=data --log.level=error >server.log 2>&1 &\n" + READY.format(port=4040) +
-            f"{push} --label version=1 >/dev/null\n{push} --label version=2 >/dev/null\n"
+            ("" if is_empty else f"{push} --label version=1 >/dev/null\n{push} --label version=2 >/dev/null\n") +
             "mkdir build && cp $(command -v bash) build/shop\n"
-            f"printf 'main;a 1\\nmain;b 2\\n' > stacks.folded\n"
+            "printf 'main;a 1\\nmain;b 2\\n' > stacks.folded\n"
             "flamelake --storage.filesystem.dir=shop-data --server.http-listen-port=6060 --server.grpc-listen-port=0 --auth.open-admin=true --log.level=error >shop.log 2>&1 &\n"
             + READY.format(port=6060) +
             f"(while {push} --url http://127.0.0.1:6060; do :; done) >/dev/null 2>&1 &\n" + script)
@@ -234,7 +239,30 @@ def run(path: pathlib.Path) -> tuple[str | int, str]:
         script = page_script(path)
         if path == ROOT / "docs/agents.md":
             return run_recipes(script, env, work)
+        if OUTPUT.search(path.read_text()):
+            for name in ("docs", "scripts"):
+                (work / name).symlink_to(ROOT / name)
+            return bash(with_server(script, is_empty=True), env | {"TZ": "UTC", "LC_ALL": "C.UTF-8"}, work)
         return bash((with_operator if path.name == "tenants.md" else with_server)(script), env, work)
+
+
+def output_faults(path: pathlib.Path, output: str) -> list[str]:
+    """Compares the outputs that a page shows with those of its commands. With --write, it replaces those that differ."""
+    text, printed = path.read_text(), re.split(r"^--- block \d+\n", output, flags=re.M)
+    faults: list[str] = []
+
+    def renew(shown: re.Match[str]) -> str:
+        actual = re.sub(r" +\n", "\n", printed[len(blocks(text[:shown.start()]))])
+        if VARYING.sub("", actual) == VARYING.sub("", shown[1]):
+            return shown[0]
+        faults.append(f"a command prints this, which the page does not show (run docs-check.py --write):\n{actual}")
+        return f"```text,output\n{actual}```"
+
+    renewed = OUTPUT.sub(renew, text)
+    if faults and "--write" in sys.argv:
+        path.write_text(renewed)
+        return []
+    return faults
 
 
 def main() -> None:
@@ -252,6 +280,8 @@ def main() -> None:
             ran += len(blocks(text))
             if code:
                 faults.append(f"its code blocks failed with status {code}:\n{output[-1500:]}")
+            else:
+                faults += output_faults(path, output)
         failed += bool(faults)
         for fault in faults:
             print(f"docs: {name}: {fault}")

@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
-"""Checks the Markdown of the repository: every relative link leads to a file, every #heading exists, every page of docs/ is in SUMMARY.md.
+"""Checks the Markdown of the repository: every relative link leads to a file, every #heading exists, every page of docs/ is in one of the two books.
 Links to other hosts are not followed."""
 import pathlib
 import re
 import sys
 from collections.abc import Iterator
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import books
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
@@ -45,9 +48,9 @@ def faults(path: pathlib.Path) -> Iterator[str]:
 
 def main() -> None:
     found = [f"{path.relative_to(ROOT)}: {fault}" for path in pages() for fault in faults(path)]
-    summary = DOCS / "SUMMARY.md"
-    listed = {(DOCS / link).resolve() for link in re.findall(r"\]\(([^)]+)\)", summary.read_text())}
-    found += [f"{path.relative_to(ROOT)} is not in docs/SUMMARY.md" for path in pages() if DOCS in path.parents and path not in {summary, *listed}]
+    listed = [DOCS / page for page in ["SUMMARY.md", *books.manual_pages(), *books.internals_pages()]]
+    found += [f"{path.relative_to(ROOT)} must be listed once, in docs/SUMMARY.md or in docs/internals.md"
+              for path in pages() if DOCS in path.parents and listed.count(path) != 1]
     for each in found:
         print(f"links: {each}")
     print(f"links: {len(pages())} pages, {len(found)} faults")

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Timed failure drills. Each drill runs a cluster of processes with production defaults, keeps pushing and querying, and injects one failure. It
-reports which errors the clients saw, for how long, and how much data was lost, as rows for docs/operations/drills.md.
+reports which errors the clients saw, for how long, and how much data was lost (docs/component-benchmarks.md#drills).
 
 Usage: scripts/drill/drills.py [DRILL…]
 PUSHED_BEFORE: seconds of pushes before the failure (default: 60).

@@ -33,7 +33,8 @@ def keys() -> Iterator[tuple[str, str, str | None]]:
     for line in page.splitlines():
         row = re.match(r'\| <a id="([\w.-]+)"></a>\S+ \| ([\w ]+) \|', line)
         if row:
-            yield other_names.get(row[1], row[1]), row[2], row[1].removeprefix("limits.") if row[1] in other_names else None
+            name: str = row[1]
+            yield (other_names[name], row[2], name.removeprefix("limits.")) if name in other_names else (name, row[2], None)
             secret = re.search(r"Or `([a-z0-9.-]+-file)`", line)
             if secret:
                 yield secret[1], "text", None

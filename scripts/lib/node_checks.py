@@ -98,7 +98,7 @@ def check_waits(url: str, period: Period) -> Iterator[str]:
         if not 0.5 < seconds / BLOCKED_SECONDS < 1.5:
             yield f"{service} is shown to wait for {seconds:.3f} s per second in {function}, but its requests wait for {BLOCKED_SECONDS}"
     if read_waits("shop", "reserveStock") > 0.5 * BLOCKED_SECONDS:
-        yield "the waits of goroutines now show: correct docs/operations/kubernetes.md"
+        yield "the waits of goroutines now show: correct docs/collectors.md"
 
 
 def replay_and_check_cpu(url: str, recording: NodeRecording) -> list[str]:

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the real OpenTelemetry Collector with the example of docs/agents.md. Only the addresses are replaced.
+"""Runs the real OpenTelemetry Collector with the example of docs/collectors.md. Only the addresses are replaced.
 
 Over gRPC and over HTTP, it must lose nothing and count nothing twice under a rate limit, and log the cause of each refusal.
 Every compression that the page lists must arrive. FLAMELAKE_BIN names the server."""
@@ -22,7 +22,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 from cluster import TOOLS, Processes
 
-PAGE = (exercised.ROOT / "docs/agents.md").read_text().split("\n## OpenTelemetry\n")[1].split("\n## ")[0]
+PAGE = (exercised.ROOT / "docs/collectors.md").read_text().split("\n## OpenTelemetry\n")[1].split("\n## ")[0]
 EXAMPLE = PAGE.split("```yaml\n")[1].split("```")[0]
 FLAGS = re.findall(r"`(--feature-gates=[^`]+)`", PAGE)
 # The compression algorithms that the page's table lists for each exporter.

@@ -1,4 +1,4 @@
-// The OpenTelemetry Collector with only the components that the example in docs/agents.md and the chart use.
+// The OpenTelemetry Collector with only the components that the example in docs/collectors.md and the chart use.
 package main
 
 import (
