@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
-"""Checks the Markdown of the repository: every relative link leads to a file, every #heading exists, every page of docs/ is in SUMMARY.md.
+"""Checks the Markdown of the repository: every relative link leads to a file, every #heading exists, every page of docs/ is in one of the two books.
 Links to other hosts are not followed."""
 import pathlib
 import re
 import sys
 from collections.abc import Iterator
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
+import books
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 DOCS = ROOT / "docs"
@@ -21,8 +24,8 @@ def prose(text: str) -> str:
 
 
 def anchors(path: pathlib.Path) -> set[str]:
-    """Returns the anchors that GitHub and mdBook generate for the headings of a page."""
-    found = set()
+    """Returns the anchors that GitHub and mdBook generate for the headings of a page, and those that it sets itself."""
+    found = set(re.findall(r'<a id="([^"]+)">', path.read_text()))
     for heading in re.findall(r"^#+ (.*)$", re.sub(r"^```.*?^```", "", path.read_text(), flags=re.S | re.M), re.M):
         text = re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading).strip().lower()
         found.add(re.sub(r"[^\w\- ]", "", text).replace(" ", "-"))
@@ -45,9 +48,9 @@ def faults(path: pathlib.Path) -> Iterator[str]:
 
 def main() -> None:
     found = [f"{path.relative_to(ROOT)}: {fault}" for path in pages() for fault in faults(path)]
-    summary = DOCS / "SUMMARY.md"
-    listed = {(DOCS / link).resolve() for link in re.findall(r"\]\(([^)]+)\)", summary.read_text())}
-    found += [f"{path.relative_to(ROOT)} is not in docs/SUMMARY.md" for path in pages() if DOCS in path.parents and path not in {summary, *listed}]
+    listed = [DOCS / page for page in ["SUMMARY.md", *books.manual_pages(), *books.internals_pages()]]
+    found += [f"{path.relative_to(ROOT)} must be listed once, in docs/SUMMARY.md or in docs/internals.md"
+              for path in pages() if DOCS in path.parents and listed.count(path) != 1]
     for each in found:
         print(f"links: {each}")
     print(f"links: {len(pages())} pages, {len(found)} faults")
