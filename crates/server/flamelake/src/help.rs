@@ -184,6 +184,15 @@ mod tests {
     }
 
     #[test]
+    fn the_admin_help_is_about_the_words() {
+        let count_commands = |words: &[&str]| admin_usage(words).lines().filter(|line| line.starts_with("  ")).count();
+        let all = ADMIN_COMMANDS_WITH_SERVER.len() + ADMIN_COMMANDS_ON_STORAGE.len();
+        assert_eq!([&[][..], &["nonsense"]].map(count_commands), [all; 2]);
+        assert_eq!(count_commands(&["catalog"]), 3);
+        assert_eq!(count_commands(&["blocks", "verify", "tenant"]), 1);
+    }
+
+    #[test]
     fn help_has_a_line_for_every_command() {
         let words: Vec<&str> = USAGE.lines().filter_map(|line| line.strip_prefix("  ")?.split(' ').next()).collect();
         let hidden = ["complete"];

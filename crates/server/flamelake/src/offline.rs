@@ -359,19 +359,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn usage_is_about_the_words() {
-        let commands = |words: &[&str]| usage(words).lines().filter(|line| line.starts_with("  ")).count();
-        for (words, expected) in [
-            (&[][..], COMMANDS.len()),
-            (&["blocks"], 4),
-            (&["blocks", "verify", "tenant"], 1),
-            (&["nonsense"], COMMANDS.len()),
-        ] {
-            assert_eq!(commands(words), expected, "{words:?}");
-        }
-    }
-
-    #[test]
     fn words_come_before_flags() {
         let given: Vec<String> = ["blocks", "list", "t", "--storage.backend=s3", "x"].map(str::to_owned).to_vec();
         let (words, flags) = split(&given);
