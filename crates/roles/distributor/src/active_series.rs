@@ -58,9 +58,11 @@ impl<'a> ProfileSeries<'a> {
         let mut threads = Vec::new();
         let mut services = Vec::new();
         for group in groups {
-            series.push((labels::hash_each(group.iter().filter(|(name, _)| !thread_labels.contains(name))), group));
-            if group.iter().any(|(name, _)| thread_labels.contains(name)) {
-                threads.push((labels::hash(group), group));
+            let all = labels::hash(group);
+            let own = labels::hash_each(group.iter().filter(|(name, _)| !thread_labels.contains(name)));
+            series.push((own, group));
+            if all != own {
+                threads.push((all, group));
             }
             services.push(xxh3_64(labels::get(group, label_name::SERVICE_NAME).as_bytes()));
         }

@@ -86,14 +86,13 @@ pub(crate) fn hash(labels: &[(String, String)]) -> u64 {
 
 /// Hashes the labels that an iterator yields, in the same way as [`hash`].
 pub(crate) fn hash_each<'a>(labels: impl Iterator<Item = &'a (String, String)>) -> u64 {
-    let mut hasher = xxhash_rust::xxh3::Xxh3::new();
-    for (name, value) in labels {
-        for text in [name, value] {
-            hasher.update(text.as_bytes());
-            hasher.update(&[0xFF]);
-        }
+    // One call hashes many short strings quicker than a stream does.
+    let mut bytes = Vec::with_capacity(1024);
+    for text in labels.flat_map(|(name, value)| [name, value]) {
+        bytes.extend_from_slice(text.as_bytes());
+        bytes.push(0xFF);
     }
-    hasher.digest()
+    xxhash_rust::xxh3::xxh3_64(&bytes)
 }
 
 /// Replaces `.` with `_` in names, and merges labels that become equal. Returns the number of changed names.

@@ -318,7 +318,8 @@ struct RepeatCounter(HashMap<u128, u64>);
 impl RepeatCounter {
     /// Records a profile and returns the number of equal ones before it.
     fn count(&mut self, labels: &[(String, String)], id: &str, content: u128) -> u64 {
-        let mut key = content.to_le_bytes().to_vec();
+        let mut key = Vec::with_capacity(1024);
+        key.extend_from_slice(&content.to_le_bytes());
         for text in labels.iter().flat_map(|(name, value)| [name.as_str(), value.as_str()]).chain([id]) {
             key.extend_from_slice(&(text.len() as u64).to_le_bytes());
             key.extend_from_slice(text.as_bytes());

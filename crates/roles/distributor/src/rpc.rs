@@ -59,8 +59,7 @@ pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, b
     })
 }
 
-/// Handles an OTLP export. The conversion runs on a blocking thread, for the whole request at once, because all its profiles share the same
-/// tables.
+/// Handles an OTLP export. The whole request is converted at once, because all its profiles share the same tables.
 async fn export(
     distributor: Arc<Distributor>,
     context: RequestContext,
@@ -70,15 +69,10 @@ async fn export(
     let now_ns = distributor.clock.unix_nanos();
     let bytes = request.encoded_len() as u64;
     let is_newest = otlp::has_version_header(&context.headers);
-    // Pass the account that tracks this request's memory use to the blocking thread, which does not inherit it.
+    // Pass on the account that tracks this request's memory use, because a blocking thread does not inherit it.
     let memory = RequestMemoryAccount::current();
-    let batch = flamelake_runtime::spawn_blocking(move || {
-        memory.run_as_current_account(|| otlp::decode_batch(&request, is_newest, now_ns))
-    })
-    .await;
-    let batch = batch.map_err(|_| {
-        StatusError::internal("internal error: the task that converts OTLP profiles panicked or was cancelled")
-    })?;
+    let decode = move || memory.run_as_current_account(|| otlp::decode_batch(&request, is_newest, now_ns));
+    let batch = distributor.workers.decode_plain(tenant, bytes, decode).await?;
     // Running out of request memory surfaces as a decoding error. Check for it first, so that the profiles are not counted as malformed.
     if let Some(error) =
         RequestMemoryAccount::current().first_reservation_error().filter(|error| error.code == ErrorCode::Unavailable)

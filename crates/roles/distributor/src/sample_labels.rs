@@ -36,7 +36,8 @@ impl<'a> SampleLabelFilter<'a> {
     /// Whether the label is selected. A label that is set on the whole push is never selected, whatever its name, because such a label may
     /// be needed to tell processes apart.
     pub(crate) fn contains(&self, name: &str) -> bool {
-        let is_of_push = || self.push_labels.iter().any(|(own, _)| own == name || own.replace('.', "_") == name);
+        let is_sanitised = |own: &str| own.bytes().map(|byte| if byte == b'.' { b'_' } else { byte }).eq(name.bytes());
+        let is_of_push = || self.push_labels.iter().any(|(own, _)| own == name || is_sanitised(own));
         self.meanings.iter().any(|meaning| meaning.includes_label_name(name)) && !is_of_push()
     }
 

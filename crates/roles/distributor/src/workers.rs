@@ -86,6 +86,17 @@ impl Workers {
         let turn = self.budget.take_core_for_push(tenant).await;
         run(turn, bytes <= INLINE_BODY_BYTES_MAX, work).await
     }
+
+    /// Like [`Self::decode`], for a body that has been decompressed.
+    pub(crate) async fn decode_plain<T: Send + 'static>(
+        &self,
+        tenant: &TenantId,
+        bytes: u64,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, StatusError> {
+        let turn = self.budget.take_core_for_push(tenant).await;
+        run(turn, bytes <= INLINE_BYTES_MAX, work).await
+    }
 }
 
 /// Runs small work inline and other work on a blocking thread. The thread slot (`turn`) is held until the work ends, even if the caller is

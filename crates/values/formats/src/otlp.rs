@@ -8,6 +8,7 @@ mod budget;
 mod wire;
 mod layout;
 mod index;
+mod dictionary;
 mod check;
 mod assemble;
 mod older;
@@ -15,6 +16,7 @@ mod json;
 mod json_request;
 mod attributes;
 mod kind;
+mod copies;
 mod convert;
 
 use std::cmp::Ordering;
@@ -24,6 +26,7 @@ use flamelake_model::StatusError;
 use self::assemble::{Export, assemble};
 pub use self::budget::MemoryBudget;
 use self::check::check;
+use self::dictionary::Dictionary;
 use self::layout::{Evidence, Layout};
 use self::wire::Profile;
 pub use self::wire::{OtlpExportResponse, OtlpPartialSuccess, UndecodedExportRequest};
@@ -111,9 +114,9 @@ fn are_attributes_used_elsewhere(export: &Export<'_>) -> bool {
     let tables = &export.dictionary;
     let mut referenced = vec![false; tables.attribute_table.len()];
     let profiles = export.resources.iter().flat_map(|resource| resource.scopes.iter().flatten());
-    let lists = (tables.mapping_table.iter().map(|mapping| &mapping.attribute_indices))
-        .chain(tables.location_table.iter().map(|location| &location.attribute_indices))
-        .chain(profiles.flat_map(|scope| &scope.profiles).map(|profile| &profile.attribute_indices));
+    let lists = (tables.mapping_table.iter().map(|mapping| &mapping.attribute_indices[..]))
+        .chain(tables.locations().map(|location| location.attribute_indices))
+        .chain(profiles.flat_map(|scope| &scope.profiles).map(|profile| &profile.attribute_indices[..]));
     for index in lists.flatten() {
         if let Some(referenced) = usize::try_from(*index).ok().and_then(|index| referenced.get_mut(index)) {
             *referenced = true;
@@ -124,7 +127,7 @@ fn are_attributes_used_elsewhere(export: &Export<'_>) -> bool {
 }
 
 fn decode_newest<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
-    let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
+    let dictionary = Dictionary::scan(raw.dictionary_bytes(), budget)?;
     check(assemble(raw, dictionary, |_, bytes| Ok(vec![budget.decode::<Profile>(bytes)?])), budget)
 }
 

@@ -1,6 +1,7 @@
 //! Rules that change the labels of a series or drop it (docs/compatibility/ingest.md#relabelling). They follow `relabel_config` in the
 //! Prometheus documentation.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use md5::{Digest as _, Md5};
@@ -178,18 +179,25 @@ impl Rule {
     /// Applies the rule to the labels. Returns false if the rule drops the series.
     fn apply(&self, labels: &mut Vec<(String, String)>) -> bool {
         let config = &self.config;
-        let joined = || -> String {
-            let values: Vec<&str> = config.source_labels.iter().map(|name| value(labels, name)).collect();
-            values.join(&config.separator)
+        let joined = || match &config.source_labels[..] {
+            [name] => Cow::Borrowed(value(labels, name)),
+            names => Cow::Owned(Vec::from_iter(names.iter().map(|name| value(labels, name))).join(&config.separator)),
         };
         match config.action {
-            RelabelAction::Keep => return self.regex.is_match(&joined()),
-            RelabelAction::Drop => return !self.regex.is_match(&joined()),
+            RelabelAction::Keep => return self.regex.is_match(&*joined()),
+            RelabelAction::Drop => return !self.regex.is_match(&*joined()),
             RelabelAction::KeepEqual => return joined() == value(labels, &config.target_label),
             RelabelAction::DropEqual => return joined() != value(labels, &config.target_label),
-            RelabelAction::Replace => self.replace(&joined(), labels),
-            RelabelAction::Lowercase => set(labels, &config.target_label, joined().to_lowercase()),
-            RelabelAction::Uppercase => set(labels, &config.target_label, joined().to_uppercase()),
+            RelabelAction::Replace => {
+                if let Some((target, text)) = self.find_replacement(&joined()) {
+                    set(labels, &target, text);
+                }
+            }
+            RelabelAction::Lowercase | RelabelAction::Uppercase => {
+                let is_lower = config.action == RelabelAction::Lowercase;
+                let text = if is_lower { joined().to_lowercase() } else { joined().to_uppercase() };
+                set(labels, &config.target_label, text);
+            }
             RelabelAction::HashMod => {
                 let hash = hash(&joined()) % config.modulus.max(1);
                 set(labels, &config.target_label, hash.to_string());
@@ -208,12 +216,10 @@ impl Rule {
         names.any(|name| value(labels, name).is_empty())
     }
 
-    fn replace(&self, joined: &str, labels: &mut Vec<(String, String)>) {
-        let Some(target) = self.expand(joined, &self.config.target_label) else { return };
-        let text = self.expand(joined, &self.config.replacement).unwrap_or_default();
-        if !target.is_empty() {
-            set(labels, &target, text);
-        }
+    /// Returns the name and the value of the label to set.
+    fn find_replacement(&self, joined: &str) -> Option<(String, String)> {
+        let target = self.expand(joined, &self.config.target_label).filter(|target| !target.is_empty())?;
+        Some((target, self.expand(joined, &self.config.replacement).unwrap_or_default()))
     }
 
     fn map(&self, labels: &mut Vec<(String, String)>) {

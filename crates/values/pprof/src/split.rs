@@ -167,7 +167,9 @@ fn merged_labels<'a>(
     series: &[(String, String)],
     sample: impl Iterator<Item = (&'a [u8], &'a [u8])>,
 ) -> Vec<(String, String)> {
-    let mut labels = series.to_vec();
+    // The caller may add a few more.
+    let mut labels = Vec::with_capacity(series.len() + sample.size_hint().0 + 2);
+    labels.extend_from_slice(series);
     let own = |text: &[u8]| String::from_utf8_lossy(text).into_owned();
     let is_new = |key: &str| !series.iter().any(|(name, _)| name == key);
     let mut of_sample: Vec<(String, String)> =

@@ -3,13 +3,14 @@
 
 use bytes::Bytes;
 
-use super::wire::{Dictionary, KeyValue, Profile, RawResourceProfiles, Scope, UndecodedExportRequest};
+use super::dictionary::Dictionary;
+use super::wire::{KeyValue, Profile, RawResourceProfiles, Scope, UndecodedExportRequest};
 
 /// A request in the newest OTLP schema.
 pub(super) struct Export<'a> {
     pub(super) resources: Vec<ResourceProfiles<'a>>,
     /// The request's shared tables of strings and stacks.
-    pub(super) dictionary: Dictionary,
+    pub(super) dictionary: Dictionary<'a>,
 }
 
 /// The profiles of one resource, which is usually a process.
@@ -44,11 +45,11 @@ impl<'a> ScopeProfiles<'a> {
 }
 
 /// Converts `raw` to a request in the newest OTLP schema. `read` decodes the bytes of each profile, and may add entries to `dictionary`.
-pub(super) fn assemble(
-    raw: &UndecodedExportRequest,
-    mut dictionary: Dictionary,
-    mut read: impl FnMut(&mut Dictionary, Bytes) -> Result<Vec<Profile>, String>,
-) -> Export<'_> {
+pub(super) fn assemble<'a>(
+    raw: &'a UndecodedExportRequest,
+    mut dictionary: Dictionary<'a>,
+    mut read: impl FnMut(&mut Dictionary<'a>, Bytes) -> Result<Vec<Profile>, String>,
+) -> Export<'a> {
     let mut resources = Vec::new();
     for resource in &raw.resource_profiles {
         let scopes = resource.scope_profiles.iter().map(|scope| {

@@ -10,8 +10,9 @@ use std::fmt::Write as _;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
+use super::dictionary::Dictionary;
 use super::index::{at, check_index};
-use super::wire::{AnyValue, Dictionary, KeyValue};
+use super::wire::{AnyValue, KeyValue};
 
 /// Lists, maps and byte strings above this size do not become labels.
 const COMPOSED_BYTES_MAX: usize = 1024;
@@ -28,10 +29,10 @@ pub(super) type Label<'a> = (&'a str, Cow<'a, str>);
 pub(super) struct Attributes<'a>(Vec<Option<Label<'a>>>);
 
 impl<'a> Attributes<'a> {
-    pub(super) fn new(tables: &'a Dictionary) -> Result<Self, String> {
+    pub(super) fn new(tables: &'a Dictionary<'a>) -> Result<Self, String> {
         let mut written = 0_usize;
         let mut label = |(key, value): (i32, Option<&'a AnyValue>)| {
-            let key = at(&tables.string_table, key).map(String::as_str).filter(|key| !key.is_empty());
+            let key = Some(tables.text(key)).filter(|key| !key.is_empty());
             let label = key.zip(text(tables, value));
             if let Some((_, Cow::Owned(text))) = &label {
                 written += text.len();
@@ -55,7 +56,7 @@ impl<'a> Attributes<'a> {
 }
 
 /// Converts the inline attributes of a resource or a scope to labels.
-pub(super) fn labels<'a>(tables: &'a Dictionary, attributes: &'a [KeyValue]) -> Vec<Label<'a>> {
+pub(super) fn labels<'a>(tables: &'a Dictionary<'a>, attributes: &'a [KeyValue]) -> Vec<Label<'a>> {
     let label = |attribute: &'a KeyValue| {
         let key = key(tables, attribute);
         Some((key, text(tables, attribute.value.as_ref())?)).filter(|(key, _)| !key.is_empty())
@@ -63,15 +64,15 @@ pub(super) fn labels<'a>(tables: &'a Dictionary, attributes: &'a [KeyValue]) -> 
     attributes.iter().filter_map(label).collect()
 }
 
-fn key<'a>(tables: &'a Dictionary, attribute: &'a KeyValue) -> &'a str {
+fn key<'a>(tables: &'a Dictionary<'a>, attribute: &'a KeyValue) -> &'a str {
     match attribute.key.as_str() {
-        "" => at(&tables.string_table, attribute.key_strindex).map_or("", String::as_str),
+        "" => tables.text(attribute.key_strindex),
         key => key,
     }
 }
 
 /// Formats a value for a label. Returns `None` if it is empty or too long.
-fn text<'a>(tables: &'a Dictionary, value: Option<&'a AnyValue>) -> Option<Cow<'a, str>> {
+fn text<'a>(tables: &'a Dictionary<'a>, value: Option<&'a AnyValue>) -> Option<Cow<'a, str>> {
     let value = value?;
     if let Some(text) = plain(tables, value) {
         return Some(Cow::Borrowed(text)).filter(|text| !text.is_empty());
@@ -94,12 +95,12 @@ fn text<'a>(tables: &'a Dictionary, value: Option<&'a AnyValue>) -> Option<Cow<'
 }
 
 /// The value as a string, whether it is inline or a reference into the string table.
-fn plain<'a>(tables: &'a Dictionary, value: &'a AnyValue) -> Option<&'a str> {
-    let referred = || at(&tables.string_table, value.string_value_strindex?).map(String::as_str);
+fn plain<'a>(tables: &'a Dictionary<'a>, value: &'a AnyValue) -> Option<&'a str> {
+    let referred = || at(&tables.string_table, value.string_value_strindex?).map(AsRef::as_ref);
     value.string_value.as_deref().or_else(referred)
 }
 
-fn write_json(tables: &Dictionary, value: &AnyValue, out: &mut String) {
+fn write_json(tables: &Dictionary<'_>, value: &AnyValue, out: &mut String) {
     let mut quoted = |text: &str| out.push_str(&serde_json::Value::from(text).to_string());
     if let Some(text) = plain(tables, value) {
         quoted(text);
@@ -142,11 +143,11 @@ fn write_json(tables: &Dictionary, value: &AnyValue, out: &mut String) {
 }
 
 /// Estimates the formatted size of an entry of the attribute table.
-pub(super) fn bytes(tables: &Dictionary, key_strindex: i32, value: Option<&AnyValue>) -> usize {
-    at(&tables.string_table, key_strindex).map_or(0, String::len) + value.map_or(0, |value| value_bytes(tables, value))
+pub(super) fn bytes(tables: &Dictionary<'_>, key_strindex: i32, value: Option<&AnyValue>) -> usize {
+    tables.text(key_strindex).len() + value.map_or(0, |value| value_bytes(tables, value))
 }
 
-fn value_bytes(tables: &Dictionary, value: &AnyValue) -> usize {
+fn value_bytes(tables: &Dictionary<'_>, value: &AnyValue) -> usize {
     let array = value.array_value.iter().flat_map(|array| &array.values);
     let array = array.map(|value| ELEMENT_BYTES + value_bytes(tables, value));
     let map = value.kvlist_value.iter().flat_map(|map| &map.values);
@@ -158,7 +159,10 @@ fn value_bytes(tables: &Dictionary, value: &AnyValue) -> usize {
 }
 
 /// Checks that all string references in these attributes are in range.
-pub(super) fn check<'a>(tables: &Dictionary, attributes: impl IntoIterator<Item = &'a KeyValue>) -> Result<(), String> {
+pub(super) fn check<'a>(
+    tables: &Dictionary<'_>,
+    attributes: impl IntoIterator<Item = &'a KeyValue>,
+) -> Result<(), String> {
     attributes.into_iter().try_for_each(|attribute| {
         check_index("key_strindex", attribute.key_strindex, tables.string_table.len())?;
         check_value(tables, attribute.value.as_ref())
@@ -166,7 +170,7 @@ pub(super) fn check<'a>(tables: &Dictionary, attributes: impl IntoIterator<Item 
 }
 
 /// Checks that all string references in a value are in range.
-pub(super) fn check_value(tables: &Dictionary, value: Option<&AnyValue>) -> Result<(), String> {
+pub(super) fn check_value(tables: &Dictionary<'_>, value: Option<&AnyValue>) -> Result<(), String> {
     let Some(value) = value else { return Ok(()) };
     let index = value.string_value_strindex.unwrap_or_default();
     check_index("string_value_strindex", index, tables.string_table.len())?;

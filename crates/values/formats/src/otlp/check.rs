@@ -5,8 +5,9 @@ use std::rc::Rc;
 use super::assemble::{Export, ResourceProfiles};
 use super::attributes;
 use super::budget::MemoryBudget;
+use super::dictionary::{Dictionary, Location};
 use super::index::{at, check_index, check_indexes};
-use super::wire::{Attribute, Dictionary, Function, Location, Mapping, Profile, Stack};
+use super::wire::{Attribute, Function, Mapping, Profile};
 
 /// Maximum number of locations, source lines and attributes that all samples of a request may refer to, counting every reference. Samples
 /// share stacks and attributes, so a small request could otherwise expand to a huge profile.
@@ -42,13 +43,13 @@ type Weight = Result<usize, Rc<str>>;
 /// The weight of each stack and attribute. A stack counts 1 per location and 1 per source line. The weights are computed once, because many
 /// samples may refer to the same entry.
 struct Entries<'a> {
-    tables: &'a Dictionary,
+    tables: &'a Dictionary<'a>,
     stacks: Vec<Weight>,
     attributes: Vec<Weight>,
 }
 
 impl<'a> Entries<'a> {
-    fn check(tables: &'a Dictionary) -> Self {
+    fn check(tables: &'a Dictionary<'a>) -> Self {
         let strings = tables.string_table.len();
         let attribute = |attribute: &Attribute| -> Weight {
             check_index("key_strindex", attribute.key_strindex, strings)?;
@@ -70,20 +71,20 @@ impl<'a> Entries<'a> {
         };
         let functions = Vec::from_iter(tables.function_table.iter().map(function));
 
-        let location = |location: &Location| -> Weight {
+        let location = |location: Location<'_>| -> Weight {
             weigh_all("mapping_index", &[location.mapping_index], &mappings)?;
-            for line in &location.lines {
+            for line in location.lines {
                 weigh_all("function_index", &[line.function_index], &functions)?;
             }
             Ok(1 + location.lines.len())
         };
-        let locations = Vec::from_iter(tables.location_table.iter().map(location));
+        let locations = Vec::from_iter(tables.locations().map(location));
 
-        let stack = |stack: &Stack| -> Weight {
-            let weight = weigh_all("location_indices", &stack.location_indices, &locations)?;
-            Ok(weight.max(stack.location_indices.len()))
+        let stack = |stack: &[i32]| -> Weight {
+            let weight = weigh_all("location_indices", stack, &locations)?;
+            Ok(weight.max(stack.len()))
         };
-        Self { tables, stacks: tables.stack_table.iter().map(stack).collect(), attributes }
+        Self { tables, stacks: tables.stacks().map(stack).collect(), attributes }
     }
 
     /// Checks all indexes of a resource, and returns the weight of its samples. That must not exceed `room`.
@@ -137,6 +138,7 @@ impl<'a> Entries<'a> {
 fn weigh_all(what: &str, indexes: &[i32], weights: &[Weight]) -> Weight {
     indexes.iter().try_fold(0_usize, |sum, index| {
         check_index(what, *index, weights.len())?;
-        Ok(sum.saturating_add(at(weights, *index).cloned().unwrap_or(Ok(0))?))
+        let weight = at(weights, *index).map_or(Ok(0), |weight| weight.as_ref().copied().map_err(Rc::clone))?;
+        Ok(sum.saturating_add(weight))
     })
 }

@@ -15,9 +15,11 @@ use hashbrown::HashMap;
 
 use super::assemble::{Export, ResourceProfiles};
 use super::attributes::{self, Attributes, Label};
+use super::copies::Copies;
+use super::dictionary::{Dictionary, Location};
 use super::index::at;
 use super::kind::{CpuProfileTimes, ProfileKind};
-use super::wire::{CUMULATIVE, Dictionary, Line, Location, Profile, Sample};
+use super::wire::{CUMULATIVE, Line, Profile, Sample};
 use crate::{DecodedRequestBody, IncomingSeries, ProfileContent, RefusedProfiles, UnvalidatedProfile};
 
 const SERVICE: &str = "service.name";
@@ -44,14 +46,15 @@ const NAME_BYTES_MAX: usize = 256;
 /// Maximum total size of the profiles that are converted from one request. The result can be far larger than the request: in OTLP all
 /// profiles share one dictionary, whereas each converted profile copies the entries that it uses.
 const BYTES_MAX: usize = 256 << 20;
-
-type Copies<Id> = HashMap<i32, Id, foldhash::fast::RandomState>;
+/// The usual length of the names of a location, for which room is made in advance.
+const TEXT_BYTES_PER_LOCATION: usize = 48;
 
 /// Converts the profiles of all valid resources, in request order, and lists the other resources.
 pub(super) fn series(export: &Export<'_>, now_ns: i64) -> Result<DecodedRequestBody, String> {
     let tables = &export.dictionary;
     let known = Attributes::new(tables)?;
     let mut decoded = DecodedRequestBody::default();
+    let mut copies = Copies::new(tables);
     let mut bytes = 0_usize;
     let mut take = |more: usize| {
         bytes = bytes.saturating_add(more);
@@ -85,7 +88,8 @@ pub(super) fn series(export: &Export<'_>, now_ns: i64) -> Result<DecodedRequestB
                     && !is_gauge_profile_type(&format!("{}:{}", kind.name, kind.sample.0));
                 for (service, samples) in by_service(&known, profile, &default) {
                     take(attributes::label_bytes(&more) + service.len())?;
-                    let profile = ProfileConverter::new(tables, &known, &kind).build(profile, &samples, now_ns)?;
+                    let profile =
+                        ProfileConverter::new(tables, &known, &kind, &mut copies).build(profile, &samples, now_ns)?;
                     take(profile.estimated_pprof_bytes())?;
                     let content = ProfileContent::Tables(Box::new(profile));
                     let profiles = vec![UnvalidatedProfile { content, id: String::new() }];
@@ -98,7 +102,7 @@ pub(super) fn series(export: &Export<'_>, now_ns: i64) -> Result<DecodedRequestB
     Ok(decoded)
 }
 
-fn describe_refusal(tables: &Dictionary, resource: &ResourceProfiles<'_>, message: &str) -> RefusedProfiles {
+fn describe_refusal(tables: &Dictionary<'_>, resource: &ResourceProfiles<'_>, message: &str) -> RefusedProfiles {
     let profiles = || resource.raw.scope_profiles.iter().flat_map(|scope| &scope.profiles);
     let mut labels = attributes::labels(tables, resource.attributes());
     // Many resources can refer to one long string, which must not be copied for each of them.
@@ -139,11 +143,10 @@ fn service_name(resource: &[Label<'_>]) -> String {
 /// Builds the series labels. If a key occurs more than once, the first value wins.
 fn labels(name: &str, more: &[Label<'_>], service: &str, is_cumulative: bool) -> Vec<(String, String)> {
     let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-    let mut labels = vec![
-        pair(label_name::CONVERT_TO_DELTAS_LABEL, &is_cumulative.to_string()),
-        pair(label_name::LABEL_MARKING_OTLP_ORIGIN, "true"),
-        pair(label_name::NAME, name),
-    ];
+    let mut labels = Vec::with_capacity(more.len() + 4);
+    labels.push(pair(label_name::CONVERT_TO_DELTAS_LABEL, if is_cumulative { "true" } else { "false" }));
+    labels.push(pair(label_name::LABEL_MARKING_OTLP_ORIGIN, "true"));
+    labels.push(pair(label_name::NAME, name));
     for (key, value) in more {
         if *key != label_name::SERVICE_NAME && labels.iter().all(|(name, _)| name.as_str() != *key) {
             labels.push(pair(key, value));
@@ -153,35 +156,39 @@ fn labels(name: &str, more: &[Label<'_>], service: &str, is_cumulative: bool) ->
     labels
 }
 
-/// Builds one profile by copying the entries that it uses from the request's dictionary. Each map leads from an index in the dictionary to
-/// the id of its copy. Vectors would make each profile as expensive as the whole dictionary, and a node's agent sends hundreds of profiles.
+/// Builds one profile by copying the entries that it uses from the request's dictionary.
 struct ProfileConverter<'a> {
-    tables: &'a Dictionary,
+    tables: &'a Dictionary<'a>,
     attributes: &'a Attributes<'a>,
     kind: &'a ProfileKind,
     out: ProfileTablesBuilder,
-    strings: Copies<u32>,
-    functions: Copies<FunctionId>,
-    mappings: Copies<MappingId>,
+    copies: &'a mut Copies,
     /// The mappings for the frames that each interpreter adds by itself.
     interpreters: HashMap<&'a str, MappingId, foldhash::fast::RandomState>,
-    locations: Copies<LocationId>,
     unknown: FunctionId,
+    /// Buffers for the lines of one location.
+    named: Vec<&'a Line>,
+    lines: Vec<(FunctionId, i64)>,
 }
 
 impl<'a> ProfileConverter<'a> {
-    fn new(tables: &'a Dictionary, attributes: &'a Attributes<'a>, kind: &'a ProfileKind) -> Self {
+    fn new(
+        tables: &'a Dictionary<'a>,
+        attributes: &'a Attributes<'a>,
+        kind: &'a ProfileKind,
+        copies: &'a mut Copies,
+    ) -> Self {
+        copies.clear();
         Self {
             tables,
             attributes,
             kind,
             out: ProfileTablesBuilder::new(BYTES_MAX),
-            strings: Copies::default(),
-            functions: Copies::default(),
-            mappings: Copies::default(),
+            copies,
             interpreters: HashMap::default(),
-            locations: Copies::default(),
             unknown: FunctionId::NONE,
+            named: Vec::new(),
+            lines: Vec::new(),
         }
     }
 
@@ -189,14 +196,18 @@ impl<'a> ProfileConverter<'a> {
         let tables = self.tables;
         self.reserve(samples);
         let mut locations = Vec::new();
+        let mut labels = Vec::new();
         for sample in samples {
             let value = self.kind.value(sample);
-            let labels = self.labels(sample).map_err(text_of)?;
-            locations.clear();
-            for index in stack(tables, sample.stack_index) {
-                locations.extend(self.location(*index).map_err(text_of)?);
+            self.add_labels(sample, &mut labels).map_err(text_of)?;
+            locations.reserve(tables.stack(sample.stack_index).len());
+            for &index in tables.stack(sample.stack_index) {
+                match self.copies.locations.get(index) {
+                    Some(known) => locations.push(known),
+                    None => locations.extend(self.copy_location(index).map_err(text_of)?),
+                }
             }
-            self.out.add_sample(locations.iter().copied(), &[value], labels.into_iter()).map_err(text_of)?;
+            self.out.add_sample(locations.drain(..), &[value], labels.drain(..)).map_err(text_of)?;
         }
         let positive = |number: u64| i64::try_from(number).ok().filter(|number| *number > 0);
         let (kind, unit, period) = self.kind.period.clone();
@@ -211,28 +222,28 @@ impl<'a> ProfileConverter<'a> {
         self.out.finish(&head).map_err(text_of)
     }
 
-    /// Makes room in the maps, because growing step by step costs as much as filling them.
+    /// Makes room in the tables, because growing step by step costs as much as filling them.
     fn reserve(&mut self, samples: &[&Sample]) {
-        let depths = samples.iter().map(|sample| stack(self.tables, sample.stack_index).len());
-        let frames = depths.sum::<usize>().min(self.tables.location_table.len());
-        self.strings.reserve(frames);
-        self.functions.reserve(frames);
-        self.locations.reserve(frames);
+        let stacks = || samples.iter().map(|sample| self.tables.stack(sample.stack_index));
+        let used = &mut self.copies.locations;
+        stacks().flatten().for_each(|index| used.insert(*index, LocationId::NONE));
+        self.out.reserve(used.count(), used.count() * TEXT_BYTES_PER_LOCATION);
+        self.out.reserve_samples(samples.len(), stacks().map(<[i32]>::len).sum());
+        used.clear();
     }
 
     fn text(&mut self, index: i32) -> Result<u32, DecodeError> {
-        let Some(text) = at(&self.tables.string_table, index) else { return Ok(0) };
-        let known = self.strings.entry(index).or_default();
-        if *known == 0 {
-            *known = self.out.intern_string(text.as_bytes())?;
+        if let Some(known) = self.copies.strings.get(index) {
+            return Ok(known);
         }
-        Ok(*known)
+        let id = self.out.intern_string(self.tables.text(index).as_bytes())?;
+        self.copies.strings.insert(index, id);
+        Ok(id)
     }
 
-    fn labels(&mut self, sample: &Sample) -> Result<Vec<(u32, u32)>, DecodeError> {
+    fn add_labels(&mut self, sample: &Sample, labels: &mut Vec<(u32, u32)>) -> Result<(), DecodeError> {
         let tables = self.tables;
         let attributes = self.attributes;
-        let mut labels = Vec::new();
         let mut add = |key: &str, value: &str| -> Result<(), DecodeError> {
             labels.push((self.out.intern_string(key.as_bytes())?, self.out.intern_string(value.as_bytes())?));
             Ok(())
@@ -251,20 +262,17 @@ impl<'a> ProfileConverter<'a> {
                 add("trace_id", &hex::encode(&link.trace_id))?;
             }
         }
-        Ok(labels)
+        Ok(())
     }
 
-    /// Copies a location from the request's dictionary into the new profile, unless it is there already. Returns `None` if the location
-    /// does not exist.
-    fn location(&mut self, index: i32) -> Result<Option<LocationId>, DecodeError> {
-        if let Some(known) = self.locations.get(&index) {
-            return Ok(Some(*known));
-        }
-        let Some(location) = at(&self.tables.location_table, index) else { return Ok(None) };
-        let is_named = |line: &&Line| line.function_index != 0 && self.name(line.function_index) != 0;
-        let named: Vec<&Line> = location.lines.iter().filter(is_named).collect();
+    /// Copies a location from the request's dictionary into the new profile. Returns `None` if the location does not exist.
+    fn copy_location(&mut self, index: i32) -> Result<Option<LocationId>, DecodeError> {
+        let Some(location) = self.tables.location(index) else { return Ok(None) };
+        let (mut named, mut lines) = (std::mem::take(&mut self.named), std::mem::take(&mut self.lines));
+        named.extend(
+            location.lines.iter().filter(|line| line.function_index != 0 && self.name(line.function_index) != 0),
+        );
         let mut mapping = MappingId::NONE;
-        let mut lines = Vec::with_capacity(named.len().max(1));
         if named.is_empty() && location.address == 0 {
             lines.push((self.unknown()?, 0));
         } else if let Some(interpreter) = self.find_interpreter_of_stub(location, &named) {
@@ -272,26 +280,27 @@ impl<'a> ProfileConverter<'a> {
         } else {
             mapping = self.mapping(location, &named)?;
         }
-        for line in named {
+        for line in named.drain(..) {
             if let Some(function) = self.function(line.function_index)? {
                 lines.push((function, line.line));
             }
         }
-        let id = self.out.add_location(mapping, location.address, lines.into_iter())?;
-        self.locations.insert(index, id);
+        let id = self.out.add_location(mapping, location.address, lines.drain(..))?;
+        self.copies.locations.insert(index, id);
+        (self.named, self.lines) = (named, lines);
         Ok(Some(id))
     }
 
-    fn frame_type(&self, location: &'a Location) -> Option<&'a str> {
-        let mut attributes = self.attributes.labels_at(&location.attribute_indices);
+    fn frame_type(&self, location: Location<'a>) -> Option<&'a str> {
+        let mut attributes = self.attributes.labels_at(location.attribute_indices);
         attributes.find(|(key, _)| *key == FRAME_TYPE).map(|(_, value)| &**value)
     }
 
     /// Returns the type of a frame that an interpreter has added by itself, such as `V8::EntryFrame`. Unlike the program's functions, it has
     /// no source file.
-    fn find_interpreter_of_stub(&self, location: &'a Location, lines: &[&Line]) -> Option<&'a str> {
+    fn find_interpreter_of_stub(&self, location: Location<'a>, lines: &[&Line]) -> Option<&'a str> {
         let tables = self.tables;
-        let has_text = |index: i32| at(&tables.string_table, index).is_some_and(|text| !text.is_empty());
+        let has_text = |index: i32| !tables.text(index).is_empty();
         let has_file = |line: &&Line| {
             at(&tables.function_table, line.function_index).is_some_and(|it| has_text(it.filename_strindex))
         };
@@ -323,14 +332,14 @@ impl<'a> ProfileConverter<'a> {
     /// Returns the string index of the function's name, or of its system name if the name is missing. Returns 0 if both are missing.
     fn name(&self, function: i32) -> i32 {
         let Some(function) = at(&self.tables.function_table, function) else { return 0 };
-        let has_text = |index: &i32| at(&self.tables.string_table, *index).is_some_and(|text| !text.is_empty());
+        let has_text = |index: &i32| !self.tables.text(*index).is_empty();
         [function.name_strindex, function.system_name_strindex].into_iter().find(has_text).unwrap_or_default()
     }
 
     fn function(&mut self, index: i32) -> Result<Option<FunctionId>, DecodeError> {
         let Some(function) = at(&self.tables.function_table, index) else { return Ok(None) };
-        if let Some(known) = self.functions.get(&index) {
-            return Ok(Some(*known));
+        if let Some(known) = self.copies.functions.get(index) {
+            return Ok(Some(known));
         }
         let row = FunctionRow {
             name: self.text(self.name(index))?,
@@ -339,7 +348,7 @@ impl<'a> ProfileConverter<'a> {
             start_line: function.start_line,
         };
         let id = self.out.add_function(row)?;
-        self.functions.insert(index, id);
+        self.copies.functions.insert(index, id);
         Ok(Some(id))
     }
 
@@ -356,7 +365,7 @@ impl<'a> ProfileConverter<'a> {
 
     /// Returns the id of the location's mapping in the new profile, or `NONE` if the location has no mapping. A mapping flag such as
     /// `has_functions` stays set only if it is true for every location in that mapping.
-    fn mapping(&mut self, location: &'a Location, lines: &[&Line]) -> Result<MappingId, DecodeError> {
+    fn mapping(&mut self, location: Location<'a>, lines: &[&Line]) -> Result<MappingId, DecodeError> {
         let tables = self.tables;
         let Some(source) = at(&tables.mapping_table, location.mapping_index) else { return Ok(MappingId::NONE) };
         let functions = !lines.is_empty() && lines.len() == location.lines.len();
@@ -367,14 +376,14 @@ impl<'a> ProfileConverter<'a> {
             line_numbers: functions && lines.iter().all(|line| line.line > 0),
             inline_frames: lines.len() > 1,
         };
-        if let Some(&id) = self.mappings.get(&location.mapping_index) {
+        if let Some(id) = self.copies.mappings.get(location.mapping_index) {
             self.out.update_mapping_flags(id, known);
             return Ok(id);
         }
         let of_mapping = |id: &str| self.attributes.labels_at(&source.attribute_indices).find(|label| label.0 == id);
         let build_id = BUILD_IDS.into_iter().find_map(of_mapping);
         // The name of a kernel module, such as `9pnet`, looks like that of a program.
-        let binary = at(&tables.string_table, source.filename_strindex).map_or("", String::as_str);
+        let binary = tables.text(source.filename_strindex);
         let filename = match self.frame_type(location) {
             Some("kernel") if !FrameKind::Kernel.includes_binary(binary) => {
                 self.out.intern_string(format!("{KERNEL_FOLDER}{binary}").as_bytes())?
@@ -389,14 +398,9 @@ impl<'a> ProfileConverter<'a> {
             build_id: build_id.map_or(Ok(0), |(_, value)| self.out.intern_string(value.as_bytes()))?,
         };
         let id = self.out.add_mapping(row, known)?;
-        self.mappings.insert(location.mapping_index, id);
+        self.copies.mappings.insert(location.mapping_index, id);
         Ok(id)
     }
-}
-
-/// Locations of a stack, leaf first.
-fn stack(tables: &Dictionary, index: i32) -> &[i32] {
-    at(&tables.stack_table, index).map_or(&[], |stack| &stack.location_indices)
 }
 
 /// The earliest timestamp of the samples, for a profile that does not declare a start time.

@@ -2,8 +2,8 @@
 
 use std::collections::HashSet;
 
-use super::index::at;
-use super::wire::{Dictionary, Profile, Sample, ValueType};
+use super::dictionary::Dictionary;
+use super::wire::{Profile, Sample, ValueType};
 use crate::jfr;
 
 const NANOSECONDS: &str = "nanoseconds";
@@ -27,7 +27,7 @@ pub(super) struct ProfileKind {
 pub(super) struct CpuProfileTimes(HashSet<u64>);
 
 impl CpuProfileTimes {
-    pub(super) fn from_profiles(tables: &Dictionary, profiles: &[Profile]) -> Self {
+    pub(super) fn from_profiles(tables: &Dictionary<'_>, profiles: &[Profile]) -> Self {
         let is_time = |profile: &&Profile| {
             let (kind, unit) = profile.sample_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
             kind == "cpu" && nanoseconds_of(&unit).is_some()
@@ -36,13 +36,13 @@ impl CpuProfileTimes {
     }
 }
 
-fn texts(tables: &Dictionary, of: &ValueType) -> (String, String) {
-    let text = |index| at(&tables.string_table, index).cloned().unwrap_or_default();
+fn texts(tables: &Dictionary<'_>, of: &ValueType) -> (String, String) {
+    let text = |index| tables.text(index).to_owned();
     (text(of.type_strindex), text(of.unit_strindex))
 }
 
 impl ProfileKind {
-    pub(super) fn from_profile(tables: &Dictionary, profile: &Profile, cpu_times: &CpuProfileTimes) -> Self {
+    pub(super) fn from_profile(tables: &Dictionary<'_>, profile: &Profile, cpu_times: &CpuProfileTimes) -> Self {
         let sample = profile.sample_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = profile.period_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = (period.0, period.1, profile.period.max(0));

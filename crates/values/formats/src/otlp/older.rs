@@ -13,9 +13,9 @@ use prost::Message;
 use super::assemble::{Export, assemble};
 use super::budget::MemoryBudget;
 use super::check::{LOCATIONS_MAX, check};
+use super::dictionary::Dictionary;
 use super::wire::{
-    Attribute, Dictionary, Function, KeyValue, Line, Link, Location, Mapping, Profile, Sample, Stack,
-    UndecodedExportRequest, ValueType,
+    Attribute, Function, KeyValue, Line, Link, Mapping, Profile, Sample, UndecodedExportRequest, ValueType,
 };
 
 /// Maximum number of sample types in one profile.
@@ -53,7 +53,7 @@ pub(super) struct Sample9 {
 
 /// Decodes and validates a request that uses the field numbers of OTLP 1.8 or 1.9.
 pub(super) fn v1_9<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
-    let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
+    let dictionary = Dictionary::scan(raw.dictionary_bytes(), budget)?;
     let export = assemble(raw, dictionary, |_, bytes| Ok(vec![profile9(budget.decode(bytes)?)]));
     check(export, budget)
 }
@@ -140,7 +140,7 @@ pub(super) struct Sample7 {
 
 /// Decodes and validates a request that uses the field numbers of OTLP 1.7.
 pub(super) fn v1_7<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
-    let dictionary = budget.decode(raw.dictionary.clone().unwrap_or_default())?;
+    let dictionary = budget.decode(raw.dictionary_bytes().clone())?;
     let mut locations = 0_usize;
     let export =
         assemble(raw, dictionary7(dictionary), |tables, bytes| profiles7(tables, bytes, &mut locations, budget));
@@ -149,7 +149,7 @@ pub(super) fn v1_7<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudg
 
 /// Converts the dictionary of an OTLP 1.7 request to the newest form. The indexes of functions, links and mappings grow by one, because
 /// later versions reserve index 0 for "not set".
-fn dictionary7(tables: Dictionary7) -> Dictionary {
+fn dictionary7(tables: Dictionary7) -> Dictionary<'static> {
     let Dictionary7 { mapping_table, location_table, function_table, link_table, mut string_table, attribute_table } =
         tables;
     let mut attribute = |attribute: KeyValue| {
@@ -165,27 +165,23 @@ fn dictionary7(tables: Dictionary7) -> Dictionary {
         function_index: if nameless(line.function_index) { 0 } else { line.function_index.saturating_add(1) },
         ..line
     };
-    let location = |location: Location7| Location {
-        mapping_index: location.mapping_index.map_or(0, |index| index.saturating_add(1)),
-        address: location.address,
-        lines: location.lines.into_iter().map(line).collect(),
-        attribute_indices: Vec::new(),
-    };
-    let location_table = location_table.into_iter().map(location).collect();
-    Dictionary {
-        mapping_table: std::iter::once(Mapping::default()).chain(mapping_table).collect(),
-        location_table,
-        function_table: std::iter::once(Function::default()).chain(function_table).collect(),
-        link_table: std::iter::once(Link::default()).chain(link_table).collect(),
-        string_table,
-        attribute_table,
-        stack_table: vec![Stack::default()],
+    let mut tables = Dictionary::default();
+    for Location7 { mapping_index, address, lines } in location_table {
+        let mapping_index = mapping_index.map_or(0, |index| index.saturating_add(1));
+        tables.add_location(mapping_index, address, lines.into_iter().map(line));
     }
+    tables.add_stack(&[]);
+    tables.mapping_table = std::iter::once(Mapping::default()).chain(mapping_table).collect();
+    tables.function_table = std::iter::once(Function::default()).chain(function_table).collect();
+    tables.link_table = std::iter::once(Link::default()).chain(link_table).collect();
+    tables.string_table = string_table.into_iter().map(Into::into).collect();
+    tables.attribute_table = attribute_table;
+    tables
 }
 
 /// Converts a 1.7 profile into one profile per sample type.
 fn profiles7(
-    tables: &mut Dictionary,
+    tables: &mut Dictionary<'_>,
     bytes: Bytes,
     locations: &mut usize,
     budget: &impl MemoryBudget,
@@ -220,7 +216,7 @@ fn profiles7(
 }
 
 fn sample7(
-    tables: &mut Dictionary,
+    tables: &mut Dictionary<'_>,
     profile: &Profile7,
     sample: &Sample7,
     locations: &mut usize,
@@ -235,9 +231,8 @@ fn sample7(
             "the samples of the OTLP request have more than {LOCATIONS_MAX} locations in total: send smaller requests"
         ));
     }
-    tables.stack_table.push(Stack { location_indices: range.to_vec() });
     Ok(Sample {
-        stack_index: index(tables.stack_table.len() - 1),
+        stack_index: index(tables.add_stack(range)),
         attribute_indices: sample.attribute_indices.clone(),
         link_index: sample.link_index.map_or(0, |index| index.saturating_add(1)),
         values: sample.values.clone(),

@@ -17,7 +17,7 @@ use flamelake_api::google::v1 as pprof;
 
 const NOW: i64 = 77;
 
-struct Unlimited;
+pub(super) struct Unlimited;
 
 impl MemoryBudget for Unlimited {
     fn decode<M: prost::Message + Default>(&self, bytes: bytes::Bytes) -> Result<M, String> {

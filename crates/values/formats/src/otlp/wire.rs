@@ -72,6 +72,7 @@ messages! {
         #[prost(message, repeated, tag = "1")]
         values: Vec<KeyValue>,
     }
+    /// A request in JSON is encoded with this. [`super::dictionary`] reads it.
     Dictionary {
         #[prost(message, repeated, tag = "1")]
         mapping_table: Vec<Mapping>,
@@ -241,6 +242,13 @@ pub struct UndecodedExportRequest {
     /// the protobuf wire types. This field is not in the specification.
     #[prost(uint32, tag = "1000")]
     pub(crate) json_layout: u32,
+}
+
+impl UndecodedExportRequest {
+    pub(super) fn dictionary_bytes(&self) -> &Bytes {
+        static NONE: Bytes = Bytes::new();
+        self.dictionary.as_ref().unwrap_or(&NONE)
+    }
 }
 
 /// The OTLP message `ResourceProfiles`, with its profiles still as undecoded bytes.
