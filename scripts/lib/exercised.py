@@ -103,11 +103,12 @@ def varint(number: int) -> bytes:
 
 
 @contextlib.contextmanager
-def server(*flags: str, data: str | None = None, before: Sequence[str] = ()) -> Iterator[str]:
-    """A process of `all` on free ports; yields its URL. Without `data`, its folder is a temporary one. `before` is a wrapper command."""
+def server(*flags: str, data: str | None = None, before: Sequence[str] = (), program: str | None = None) -> Iterator[str]:
+    """A process of `all` on free ports; yields its URL. Without `data`, its folder is a temporary one. `before` is a wrapper command, and `program` is
+    another build."""
     with tempfile.TemporaryDirectory() as scratch:
         port = free_port()
-        args = [*before, binary(), "--target=all", f"--storage.filesystem.dir={data or scratch + '/data'}", "--server.http-listen-address=127.0.0.1",
+        args = [*before, program or binary(), "--target=all", f"--storage.filesystem.dir={data or scratch + '/data'}", "--server.http-listen-address=127.0.0.1",
                 f"--server.http-listen-port={port}", "--server.grpc-listen-port=0", "--log.level=error", *rules_flags(port), *flags]
         process = subprocess.Popen(args, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
         url = f"http://127.0.0.1:{port}"
