@@ -5,6 +5,8 @@ use std::sync::OnceLock;
 
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::kinship::Kinship;
+
 /// The function names of a tree, which its nodes refer to by id.
 #[derive(Debug)]
 pub(super) struct NameList {
@@ -17,11 +19,19 @@ pub(super) struct NameList {
     order: OnceLock<Vec<u32>>,
     /// A short hash of each name. They are computed when many names are first searched.
     tags: OnceLock<Box<[u16]>>,
+    pub(super) kinship: Kinship,
 }
 
 impl NameList {
     pub(super) fn new(text: String, ends: Vec<usize>) -> Self {
-        let names = Self { text, ends, is_sorted: false, order: OnceLock::new(), tags: OnceLock::new() };
+        let names = Self {
+            text,
+            ends,
+            is_sorted: false,
+            order: OnceLock::new(),
+            tags: OnceLock::new(),
+            kinship: Kinship::default(),
+        };
         let is_sorted = (1..names.len() as u32).all(|name| names.text(name - 1) < names.text(name));
         Self { is_sorted, ..names }
     }
@@ -42,7 +52,7 @@ impl NameList {
         self.text.len()
             + size_of_val(&self.ends[..])
             + self.len() * size_of::<u16>()
-            + usize::from(!self.is_sorted) * self.len() * size_of::<u32>()
+            + (1 + usize::from(!self.is_sorted)) * self.len() * size_of::<u32>()
     }
 
     #[inline]
@@ -69,7 +79,7 @@ impl NameList {
 
     /// Returns the id of the name that is at position `place` in sort order.
     #[inline]
-    fn id_at(&self, place: u32) -> u32 {
+    pub(super) fn id_at(&self, place: u32) -> u32 {
         let sort = || {
             let mut ids: Vec<u32> = (0..self.len() as u32).collect();
             ids.sort_unstable_by_key(|name| self.bytes(*name));

@@ -1,0 +1,143 @@
+//! Matches the function names of a service's blocks with each other once, and not in every query.
+//!
+//! The tries of one service have mostly the same names. The first such list of names is the *kin* of the others, which remember its id for
+//! each of their names. A merge then looks up the text of each name only once. A wrong guess at the kin costs time, and changes no result.
+
+use std::cmp::Ordering;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+use super::name_list::NameList;
+use crate::tree::NameId;
+
+/// A query of more lists shows little of each, so it would not pay to match all their names.
+const LISTS_MAX: usize = 64;
+/// Two lists are alike if one has most of this many names of the other.
+const PROBES: usize = 16;
+const MISSING: NameId = NameId::MAX;
+
+/// What a list of names remembers about its kin.
+#[derive(Debug, Default)]
+pub(super) struct Kinship(Mutex<Role>);
+
+#[derive(Debug, Default)]
+enum Role {
+    #[default]
+    Unknown,
+    /// The list was like no other, so later ones can be matched with it.
+    First,
+    Matched(Weak<NameList>, Arc<[NameId]>),
+}
+
+impl Kinship {
+    fn lock(&self) -> MutexGuard<'_, Role> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The kin of one of the lists of a merge.
+#[derive(Clone, Debug)]
+pub(super) struct Kin {
+    position: u32,
+    /// `None` if both are the same list.
+    ids: Option<Arc<[NameId]>>,
+}
+
+impl Kin {
+    /// Returns the position of the kin among the lists, and its id for a name. `None` if it lacks that name.
+    #[inline]
+    pub(super) fn find(&self, name: NameId) -> Option<(u32, NameId)> {
+        let id = self.ids.as_ref().map_or(name, |ids| ids[name as usize]);
+        (id != MISSING).then_some((self.position, id))
+    }
+}
+
+/// Finds the kin of each list. A list is `None` if no later query will have it, so that matching it would not pay.
+pub(super) fn find_kin(lists: &[Option<&Arc<NameList>>]) -> Vec<Option<Kin>> {
+    let mut found = vec![None; lists.len()];
+    let mut lasting = Vec::from_iter((0_u32..).zip(lists).filter_map(|(position, list)| Some((position, (*list)?))));
+    if !(2..=LISTS_MAX).contains(&lasting.len()) {
+        return found;
+    }
+    lasting.sort_by_cached_key(|(_, list)| !matches!(*list.kinship.lock(), Role::First));
+    let mut firsts = Vec::new();
+    for (position, list) in lasting {
+        found[position as usize] = choose_kin(list, &firsts);
+        if found[position as usize].is_none() {
+            firsts.push((position, list));
+        }
+    }
+    found
+}
+
+fn choose_kin(list: &Arc<NameList>, firsts: &[(u32, &Arc<NameList>)]) -> Option<Kin> {
+    let find = |address| firsts.iter().find(|(_, first)| Arc::as_ptr(first) == address).map(|(position, _)| *position);
+    // The sides of a diff, and the groups of one weight, can have the same partition.
+    if let Some(position) = find(Arc::as_ptr(list)) {
+        return Some(Kin { position, ids: None });
+    }
+    let mut role = list.kinship.lock();
+    match &*role {
+        Role::First => return None,
+        Role::Matched(kin, ids) => {
+            if let Some(position) = find(kin.as_ptr()) {
+                return Some(Kin { position, ids: Some(Arc::clone(ids)) });
+            }
+        }
+        Role::Unknown => {}
+    }
+    let Some((position, first)) = firsts.iter().find(|(_, first)| are_alike(list, first)) else {
+        *role = Role::First;
+        return None;
+    };
+    let ids = match_names(list, first);
+    *role = Role::Matched(Arc::downgrade(first), Arc::clone(&ids));
+    Some(Kin { position: *position, ids: Some(ids) })
+}
+
+fn are_alike(list: &NameList, other: &NameList) -> bool {
+    let is_in_other = |name: &[u8]| {
+        let mut places = 0..other.len() as u32;
+        while !places.is_empty() {
+            let middle = places.start.midpoint(places.end);
+            places = match other.bytes(other.id_at(middle)).cmp(name) {
+                Ordering::Less => middle + 1..places.end,
+                Ordering::Equal => return true,
+                Ordering::Greater => places.start..middle,
+            };
+        }
+        false
+    };
+    let probes = (0..list.len() as u32).step_by(list.len().div_ceil(PROBES).max(1));
+    2 * probes.clone().filter(|name| is_in_other(list.bytes(*name))).count() > probes.len()
+}
+
+/// Returns the id in `other` of each name of `list`. Names are compared in full, so the result is exact.
+fn match_names(list: &NameList, other: &NameList) -> Arc<[NameId]> {
+    let mut ids = vec![MISSING; list.len()];
+    let mut others = other.in_order().peekable();
+    for name in list.in_order() {
+        while others.next_if(|id| other.bytes(*id) < list.bytes(name)).is_some() {}
+        ids[name as usize] = others.next_if(|id| other.bytes(*id) == list.bytes(name)).unwrap_or(MISSING);
+    }
+    ids.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_list_is_matched_with_one_that_is_alike_and_present() {
+        let [other, first, later] = [&["x", "y"][..], &["c", "a", "b", "e"], &["b", "d", "a", "e"]]
+            .map(|names| Arc::new(NameList::from_names(names)));
+        let describe = |lists: &[Option<&Arc<NameList>>]| {
+            let names_of = |kin: Kin| [0, 1, 2, 3].map(|name| kin.find(name));
+            Vec::from_iter(find_kin(lists).into_iter().map(|kin| kin.map(names_of)))
+        };
+        let in_first = |position| Some([Some((position, 2)), None, Some((position, 1)), Some((position, 3))]);
+        assert_eq!(describe(&[Some(&other), Some(&first), Some(&later)]), [None, None, in_first(1)]);
+        assert_eq!(describe(&[Some(&later), None, Some(&first)]), [in_first(2), None, None]);
+        assert_eq!(describe(&[Some(&first), Some(&first)]), [None, Some([0, 1, 2, 3].map(|name| Some((0, name))))]);
+        assert_eq!(describe(&[Some(&other), Some(&later)]), [None, None]);
+    }
+}
