@@ -113,7 +113,14 @@ impl CostColumn {
     /// Returns the shortest prefix of the range `nodes` that costs at least `cost`. If the whole range costs less, it is returned whole.
     /// The result always has at least one node.
     pub(crate) fn take(&self, nodes: &Range<usize>, cost: f64) -> Range<usize> {
-        let short = self.0[nodes.start + 1..nodes.end].partition_point(|sum| sum - self.0[nodes.start] < cost);
+        let sums = &self.0[nodes.start + 1..nodes.end];
+        let is_short = |sum: &f64| sum - self.0[nodes.start] < cost;
+        // The prefix is usually a tiny part of the range, so the search begins with growing steps.
+        let mut end = 16;
+        while sums.get(end).is_some_and(is_short) {
+            end *= 2;
+        }
+        let short = sums[..end.min(sums.len())].partition_point(is_short);
         nodes.start..nodes.start + short + 1
     }
 
