@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures a fleet as it runs, in real time, for docs/design/sizing.md: one process with the watch, beside one without it.
+"""Measures a fleet as it runs, in real time, for docs/design/sizing.md: one process that checks for findings, beside one that does not.
 Both first get a day of history with a deploy. Then each pod pushes every 15 seconds, in a request of its own, and all services are deployed again.
 Nobody sends a query. The figures cover only the part in real time."""
 import argparse
@@ -78,14 +78,14 @@ def read_peak_mb(server: measuring.Server) -> float:
 
 
 def measure(program: pathlib.Path, fleet: Fleet, minutes: int, memory: str) -> None:
-    flags = {"with the watch": "--findings.enabled=true", "without": "--findings.enabled=false"}
+    flags = {"with findings": "--findings.enabled=true", "without": "--findings.enabled=false"}
     with measuring.folder() as data, contextlib.ExitStack() as running:
         servers = [running.enter_context(measuring.started(data / str(number), flag, f"--memory.limit={memory}", program=program))
                    for number, flag in enumerate(flags.values())]
         now = int(time.time())
         fleet.last_deploy = now + 10 * 60
         fleet.send_history(servers, now - DAY - 2 * HOUR, now)
-        # Merges and the watch catch up with the history in this time, which a running system does not have to do.
+        # Merges and the background check catch up with the history in this time, which a running system does not have to do.
         start = int(time.time())
         fleet.run(servers, start, start + 7 * 60)
         for server in servers:
