@@ -7,16 +7,14 @@
 //! query's time range and time buckets. For the remaining times, individual profiles are read.
 
 mod processes;
+mod machine_pool;
 mod totals;
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
-use flamelake_block::sums::{
-    BucketedTimeRange, PrecomputedSumsKind, ProcessPooling, ProfileTotalsReadPlan, ProfileTotalsRow,
-    ProfileTotalsSectionId,
-};
+use flamelake_block::sums::{BucketedTimeRange, ProfileTotalsReadPlan, ProfileTotalsRow, ProfileTotalsSectionId};
 use flamelake_model::coverage::{Coverage, ProcessCoverage, PushSummary};
 use flamelake_model::hourly;
 use flamelake_model::process::SampleLabelNamesByService;
@@ -52,7 +50,7 @@ pub(crate) async fn query_coverage(
     let filter = SeriesFilter::for_values(query);
     let partitions = select_series(source, &filter).await?;
     let mut new_labels = SampleLabelNamesByService::default();
-    partitions.iter().for_each(|partition| add_thread_labels(&mut new_labels, &kind.sample_labels, partition));
+    partitions.iter().for_each(|partition| add_thread_labels(&mut new_labels, &kind.sample_labels, partition, &filter));
     let mut sample_labels = kind.sample_labels.clone();
     sample_labels.merge(new_labels.clone());
 
@@ -63,7 +61,8 @@ pub(crate) async fn query_coverage(
         filter: &filter,
         rows: RowFilter::new(&SampleFilter { profile_ids, ..SampleFilter::default() }),
         groups: Groups::new(&kind.group_by),
-        totals: Totals::new(kind.cell_ms),
+        totals: Totals::new(filter.from.to_ms().0, kind.cell_ms),
+        first_series: FirstSeries::default(),
         found: Coverage { new_sample_labels: new_labels, ..Coverage::new(kind.cell_ms) },
         points: 0,
         charge: memory.reserve_nothing(),
@@ -85,6 +84,7 @@ struct Scan<'a> {
     rows: RowFilter,
     groups: Groups<'a>,
     totals: Totals,
+    first_series: FirstSeries,
     /// The processes are in no order yet, and one can occur several times.
     found: Coverage,
     points: usize,
@@ -117,9 +117,8 @@ impl Scan<'_> {
         let mut of_pools = None;
         let mut members = &[][..];
         if let Some(block) = self.filter.sums.and(self.source.sums()) {
-            let pooling = self.filter.sums.map_or(ProcessPooling::Forbidden, PrecomputedSumsKind::process_pooling);
-            let plans =
-                self.cells.plan_profile_totals_reads(&block.meta().partitions[partition.part as usize], pooling);
+            let meta = &block.meta().partitions[partition.part as usize];
+            let plans = self.cells.plan_profile_totals_reads(meta, self.filter.pooling());
             (of_others, of_pools) = (plans.other_series, plans.pools);
             if of_pools.is_some() {
                 let section = ProfileTotalsSectionId::POOL_MEMBERS;
@@ -185,13 +184,14 @@ impl Scan<'_> {
                     continue;
                 }
                 let group = pass.group_of.get(series);
+                let member = processes.find_member(series);
                 for row in list_rows_between_gaps(run, self.cells, &plan.gaps) {
                     self.stats.profiles += 1;
                     if of_owner != process {
                         pass.shared_pushes.insert((of_owner, process));
                     } else if self.needs_totals() {
                         let summary = if series == owner { row.summary } else { without_pushes(row.summary) };
-                        self.totals.add(process, Piece { summary, total: row.total, group });
+                        self.totals.add(process, member, Piece { summary, total: row.total, group });
                         self.found.has_states |= group.is_some() && partition.entries[series as usize].traits.is_gauge;
                     }
                 }
@@ -209,17 +209,15 @@ impl Scan<'_> {
             // every query would fetch that table again.
             source.profiles(partition.part, &[], self.filter.from, self.filter.to, &mut |_, _| {}).await?;
         }
-        let mut first_series = FirstSeries::default();
+        self.first_series.clear();
         for (is_selected, all) in [(true, &processes.selected), (false, &processes.others)] {
             for some in all.chunks(SERIES_PER_CALL) {
                 for &(first_ms, last_ms) in &plan.gaps {
                     let (from, to) = cells.intersect_with(first_ms..=last_ms).into_inner();
-                    let mut sink = |series: u32, rows: &[ProfileRow]| {
-                        self.add_rows(pass, &mut first_series, (series, is_selected), rows);
-                    };
+                    let mut sink = |series: u32, rows: &[ProfileRow]| self.add_rows(pass, series, is_selected, rows);
                     source.profiles(partition.part, some, from, to, &mut sink).await?;
                 }
-                let own_bytes = first_series.0.len() * PUSH_BYTES + self.totals.memory_bytes();
+                let own_bytes = self.first_series.0.len() * PUSH_BYTES + self.totals.memory_bytes();
                 self.charge.resize_to_bytes(self.points * Coverage::BYTES_PER_DATA_POINT + own_bytes).await;
                 yield_to_other_tasks().await;
             }
@@ -227,21 +225,16 @@ impl Scan<'_> {
         Ok(())
     }
 
-    fn add_rows(
-        &mut self,
-        pass: &mut Pass<'_>,
-        first_series: &mut FirstSeries,
-        (series, is_selected): (u32, bool),
-        rows: &[ProfileRow],
-    ) {
+    fn add_rows(&mut self, pass: &mut Pass<'_>, series: u32, is_selected: bool, rows: &[ProfileRow]) {
         let Some(process) = pass.processes.find(series) else { return };
         let traits = pass.partition.entries[series as usize].traits;
         let group = pass.group_of.get(series);
+        let member = pass.processes.find_member(series);
         let needs_totals = is_selected && self.needs_totals();
         let mut last_partner = process;
         self.stats.profiles += rows.len() as u64;
         for row in rows.iter().filter(|row| self.rows.accepts_profile(row)) {
-            let Some(first) = first_series.find(row, is_selected.then_some(series)) else { continue };
+            let Some(first) = self.first_series.find(row, is_selected.then_some(series)) else { continue };
             if let Some(partner) = pass.processes.find(first).filter(|it| ![process, last_partner].contains(it)) {
                 pass.shared_pushes.insert((partner, process));
                 last_partner = partner;
@@ -251,7 +244,7 @@ impl Scan<'_> {
                 // also add up its values twice.
                 let summary = hourly::summarise_pushes_in_row(row, traits.is_hourly);
                 let summary = if first == series { summary } else { without_pushes(summary) };
-                self.totals.add(process, Piece { summary, total: row.total, group });
+                self.totals.add(process, member, Piece { summary, total: row.total, group });
                 self.found.has_states |= traits.is_gauge && group.is_some();
             }
         }
@@ -263,6 +256,13 @@ impl Scan<'_> {
 struct FirstSeries(HashMap<u64, u32, RandomState>);
 
 impl FirstSeries {
+    /// Keeps about as much room as the last partition needed, because the next one is usually alike.
+    fn clear(&mut self) {
+        let used = self.0.len();
+        self.0.clear();
+        self.0.shrink_to(2 * used);
+    }
+
     /// Returns the first series of the row's push. A new push gets `series`, unless that is `None`.
     fn find(&mut self, row: &ProfileRow, series: Option<u32>) -> Option<u32> {
         let id = u128::from_le_bytes(row.id.0);

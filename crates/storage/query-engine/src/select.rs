@@ -4,7 +4,7 @@
 
 use std::sync::Arc;
 
-use flamelake_block::sums::{BucketedTimeRange, PrecomputedSumsKind};
+use flamelake_block::sums::{BucketedTimeRange, PrecomputedSumsKind, ProcessPooling};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::{Query, Reads, Selection, SumDetail, kind};
 use flamelake_model::rows::SeriesLabelsAndTimeRange;
@@ -115,6 +115,11 @@ impl<'a> SeriesFilter<'a> {
             Reads::Metadata | Reads::Labels { .. } | Reads::FunctionNames => None,
             Reads::Totals | Reads::SpanIds | Reads::StacksOfEachProfile => None,
         }
+    }
+
+    /// Whether a pool may stand for its processes.
+    pub(crate) fn pooling(&self) -> ProcessPooling {
+        self.sums.map_or(ProcessPooling::Forbidden, PrecomputedSumsKind::process_pooling)
     }
 
     /// Whether the query selects only by service name, and not even by profile type. A partition holds one service, so it then matches

@@ -6,12 +6,14 @@
 //!
 //! - `periods` decides how much time each push represents, and derives a weight from that.
 //! - `machine` decides by which time the sums from a profiler of a whole machine are divided. They need no weights.
+//! - `pools` finds out how long the processes ran that such a profiler has sampled, if they are added up already.
 //! - `series` spreads the values over the time steps of a chart.
 //! - `windows` spreads them over the sliding windows of PromQL's `rate`.
 //! - `weight_groups` applies the same weights to tables of functions.
 
 mod periods;
 mod machine;
+mod pools;
 mod tally;
 mod steps;
 mod series;
@@ -26,7 +28,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::OnceLock;
 
 use flamelake_model::coverage::{
-    Coverage, GroupByValues, GroupTotals, POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL,
+    Coverage, GroupByValues, GroupTotals, POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL, PoolMember,
 };
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::sender::SenderKind;
@@ -41,6 +43,7 @@ pub use self::machine::MachineUptime;
 use self::machine::find_sampled_time;
 pub use self::periods::ProfilingPeriod;
 use self::periods::{extend_to_edges, hold_hourly, hold_own_time, hold_pool, hold_summaries, length, unite};
+use self::pools::{hold_member, sum_running_ms_of_members};
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::TimeSteps;
 use self::tally::{GroupTally, ProcessTally};
@@ -150,6 +153,8 @@ pub struct ProcessPushHistory {
     /// The index of the process's profile type in the list of types that the query read.
     pub part: usize,
     groups: Vec<GroupTotals>,
+    /// The processes for which this entry stands, if it is a pool of machines.
+    members: Vec<PoolMember>,
     /// The weight of each profile of this process in the average of a snapshot value, such as memory in use. A process that pushes less
     /// often gets a higher weight.
     snapshot_weight: f64,
@@ -163,6 +168,12 @@ impl ProcessPushHistory {
     /// Returns the time from the start of the first period to the end of the last one.
     fn lifetime(&self) -> Option<(i64, i64)> {
         Some((self.periods.first()?.from_ms, self.periods.last()?.until_ms))
+    }
+
+    /// Lists the lifetime of each member of a pool, or else that of the process itself.
+    fn list_lifetimes(&self) -> impl Iterator<Item = (i64, i64)> {
+        let of_members = self.members.iter().map(hold_member).map(|period| (period.from_ms, period.until_ms));
+        of_members.chain(self.lifetime().filter(|_| self.members.is_empty()))
     }
 
     /// Returns for how long the process ran, added up over all processes with its labels.
@@ -261,7 +272,9 @@ impl ProfileAggregator {
                     .map(|name| process.labels.get(name)?.parse::<f64>().ok());
                 let sender = if are_states { SenderKind::Process } else { process.sender };
                 let mut periods = match weights {
-                    [_, None] if sender == SenderKind::Machine => hold_own_time(&process.summaries, kept_share),
+                    [_, None] if sender == SenderKind::Machine => {
+                        process.summaries.iter().map(|summary| hold_own_time(summary, kept_share)).collect()
+                    }
                     [Some(weight), _] => hold_pool(&process.summaries, weight / POOL_WEIGHT_LABEL_MULTIPLIER),
                     [_, Some(percent)] => hold_hourly(
                         &process.summaries,
@@ -278,6 +291,7 @@ impl ProfileAggregator {
                     periods,
                     part,
                     groups: process.groups,
+                    members: process.members,
                     snapshot_weight: 1.0,
                     kept_share,
                     tally: ProcessTally::default(),
@@ -316,6 +330,7 @@ impl ProfileAggregator {
 
     fn form_groups(&mut self, group_by: &[String]) {
         let mut numbers = HashMap::new();
+        let pooled_ms = sum_running_ms_of_members(&self.processes);
         for (at, process) in self.processes.iter_mut().enumerate() {
             process.tally = ProcessTally::new(&process.periods);
             let process = &*process;
@@ -339,7 +354,7 @@ impl ProfileAggregator {
             cohort.pushes += pushes;
             cohort.profiled_seconds += process.tally.profiled_seconds;
             cohort.weighted_pushes += pushes as f64 * process.snapshot_weight;
-            cohort.process_ms += process.running_ms();
+            cohort.process_ms += pooled_ms[at].unwrap_or_else(|| process.running_ms());
             cohort.has_machine_sender |= process.sender == SenderKind::Machine;
             cohort.spans.extend(match process.sender {
                 SenderKind::Process => unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))),

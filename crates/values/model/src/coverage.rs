@@ -15,7 +15,8 @@ use crate::sorted::merge_sorted;
 /// pause.
 pub const CONTINUOUS_PROFILING_GAP_MAX_MS: i64 = 120_000;
 
-/// The label that marks a *pool*: several continuously profiled processes of one service that are reported as a single process.
+/// The label that marks a *pool*: several processes of one service that are reported as a single process. They are profiled without pauses,
+/// or by a profiler of machines.
 ///
 /// The label's value is the pool's weight times 1,000,000. The weight compensates for gaps between profiles. For example, if each process
 /// is profiled for 10 of every 60 seconds, the weight is 6. Without gaps it is 1.
@@ -70,13 +71,44 @@ impl PushSummary {
             < (time_bucket_ms - self.first_ms.rem_euclid(time_bucket_ms)) as u64
             && next.first_ms <= self.end_ms.saturating_add(CONTINUOUS_PROFILING_GAP_MAX_MS);
         if belongs {
-            self.last_ms = self.last_ms.max(next.last_ms);
-            self.end_ms = self.end_ms.max(next.end_ms);
-            self.pushes += next.pushes;
-            self.timed_pushes += next.timed_pushes;
-            self.duration_ns = self.duration_ns.saturating_add(next.duration_ns);
+            self.absorb(next);
         }
         belongs
+    }
+
+    /// Adds other pushes to this summary, whatever their times.
+    #[inline]
+    pub fn absorb(&mut self, other: &Self) {
+        self.first_ms = self.first_ms.min(other.first_ms);
+        self.last_ms = self.last_ms.max(other.last_ms);
+        self.end_ms = self.end_ms.max(other.end_ms);
+        self.pushes += other.pushes;
+        self.timed_pushes += other.timed_pushes;
+        self.duration_ns = self.duration_ns.saturating_add(other.duration_ns);
+    }
+}
+
+/// One of the processes in a pool that a profiler of machines has sampled. An idle process has few pushes, so the summaries of the pool do
+/// not tell how long it ran.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PoolMember {
+    /// The [number of the process](crate::series_traits::MachineProcess::number).
+    pub process: u64,
+    /// All its pushes.
+    pub summary: PushSummary,
+}
+
+impl PoolMember {
+    /// Sorts the members by their processes, and joins those of the same process.
+    pub fn sort_and_join(members: &mut Vec<Self>) {
+        members.sort_by_key(|member| member.process);
+        members.dedup_by(|next, member| {
+            let is_same = next.process == member.process;
+            if is_same {
+                member.summary.absorb(&next.summary);
+            }
+            is_same
+        });
     }
 }
 
@@ -151,12 +183,14 @@ pub struct ProcessCoverage {
     pub summaries: Vec<PushSummary>,
     /// The sums of the process's sample values for each combination of group-by label values, sorted by those label values.
     pub groups: Vec<GroupTotals>,
+    /// If this is a pool of all processes that a profiler of machines has sampled, these processes, sorted by their numbers.
+    pub members: Vec<PoolMember>,
 }
 
 impl ProcessCoverage {
-    /// Returns the number of push summaries or the number of sums, whichever is larger.
+    /// Returns the number of push summaries or the number of sums, whichever is larger, plus the number of members.
     pub fn count_points(&self) -> usize {
-        self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
+        self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum()) + self.members.len()
     }
 
     /// Moves the pushes of `other` into `self`.
@@ -173,6 +207,8 @@ impl ProcessCoverage {
         self.groups.iter_mut().for_each(|group| GroupTotals::sort_and_sum_duplicates(&mut group.sums));
         self.summaries = summaries;
         self.sender = self.sender.max(other.sender);
+        self.members.append(&mut other.members);
+        PoolMember::sort_and_join(&mut self.members);
     }
 
     /// Replaces each index by which the sums refer to a push summary with its entry in `new_indexes`.
@@ -278,6 +314,7 @@ mod tests {
                 sender: SenderKind::Process,
                 summaries: vec![PushSummary::from_single_profile(time * 1000, duration * 1_000_000_000)],
                 groups: vec![GroupTotals { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
+                members: Vec::new(),
             };
             all.merge(Coverage { processes: vec![process], ..Coverage::new(CELL_MS) });
         }

@@ -1,6 +1,6 @@
 //! What follows from the labels of a series alone. It is worked out when the series is created, so that a query reads no label for it.
 
-use xxhash_rust::xxh3::xxh3_64;
+use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::label_meaning::WellKnownLabelKind;
 use crate::sender::SenderKind;
@@ -44,6 +44,27 @@ impl ThreadLabels {
     }
 }
 
+/// Tells apart the processes that profilers of machines have sampled, and these profilers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct MachineProcess {
+    /// A hash of the service, and of the labels that say where the process runs. It is the same in every member of a cluster.
+    pub number: u64,
+    /// A hash of the labels that name the profiler.
+    pub profiler: u64,
+}
+
+impl MachineProcess {
+    fn from_labels(labels: &Labels) -> Self {
+        use WellKnownLabelKind::{Cluster, Container, Host, Instance, Namespace, Pod, ProcessId, Profiler};
+        let hash = |kinds: &[WellKnownLabelKind], seed: u64| {
+            let chosen = labels.iter().filter(|label| kinds.iter().any(|kind| kind.includes_label_name(&label.name)));
+            chosen.fold(seed, |hash, label| xxh3_64_with_seed(label.value.as_bytes(), hash))
+        };
+        let profiler = hash(&[Profiler], xxh3_64(labels.value_or_empty(label_name::SERVICE_NAME).as_bytes()));
+        Self { number: hash(&[Cluster, Namespace, Host, Pod, Container, Instance, ProcessId], profiler), profiler }
+    }
+}
+
 /// The properties of a series by which queries select it, and compute its rates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SeriesTraits {
@@ -63,20 +84,27 @@ pub struct SeriesTraits {
     pub sender: SenderKind,
     /// The labels of threads and CPUs that a profiler of a machine has set. They never tell its processes apart.
     pub thread_labels: ThreadLabels,
+    /// It is set if the profiles need no weights, because a profiler of machines has sent them, and no rule has dropped any.
+    pub unweighted_process: Option<MachineProcess>,
 }
 
 impl SeriesTraits {
     /// Works out the traits of the series with these labels.
     pub fn from_labels(labels: &Labels) -> Self {
         let sender = SenderKind::from_labels(labels);
+        let has_sampling_rule = labels.get(label_name::SAMPLING_RULE_LABEL).is_some();
+        let is_gauge = is_gauge_series(labels);
+        let is_hourly = hourly::is_series_of_hourly_sums(labels);
+        let needs_weights = sender == SenderKind::Process || has_sampling_rule || is_gauge || is_hourly;
         Self {
             profile_type: ProfileTypeHash::new(empty_profile::profile_type_from_labels(labels).unwrap_or_default()),
             is_empty: empty_profile::has_empty_profile_marker(labels),
             is_totals_only: labels.get(label_name::TOTALS_ONLY_LABEL) == Some("true"),
-            has_sampling_rule: labels.get(label_name::SAMPLING_RULE_LABEL).is_some(),
-            is_gauge: is_gauge_series(labels),
-            is_hourly: hourly::is_series_of_hourly_sums(labels),
+            has_sampling_rule,
+            is_gauge,
+            is_hourly,
             sender,
+            unweighted_process: (!needs_weights).then(|| MachineProcess::from_labels(labels)),
             thread_labels: match sender {
                 SenderKind::Machine => ThreadLabels::find_in(labels),
                 SenderKind::Process => ThreadLabels::default(),
@@ -99,6 +127,21 @@ mod tests {
         };
         assert_eq!(list("ebpf"), ["thread.id", "thread.name"]);
         assert_eq!(list("javaspy"), [""; 0]);
+    }
+
+    #[test]
+    fn the_labels_of_samples_do_not_tell_the_processes_of_a_machine_apart() {
+        let find = |more: &[(&'static str, &'static str)]| {
+            let labels =
+                [("pyroscope_spy", "ebpf"), ("pod", "a"), ("process.pid", "7")].into_iter().chain(more.to_vec());
+            SeriesTraits::from_labels(&Labels::from_pairs(labels)).unweighted_process
+        };
+        assert_eq!(find(&[("thread.id", "8"), ("span_name", "GET /")]), find(&[]));
+        for other in [("pod", "b"), ("process.pid", "8"), ("service_name", "shop")] {
+            assert_ne!(find(&[other]).unwrap().number, find(&[]).unwrap().number, "{other:?}");
+        }
+        assert_eq!(find(&[("pyroscope_spy", "javaspy")]), None);
+        assert_eq!(find(&[(label_name::SAMPLING_RULE_LABEL, "{}")]), None);
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Converts the records of which processes pushed profiles and when ("coverage") to and from the protobuf messages of `flamelake.query.v1`.
 //! It also converts the filters that select profiled processes.
 
-use flamelake_model::coverage::{Coverage, GroupTotals, ProcessCoverage, PushSummary};
+use flamelake_model::coverage::{Coverage, GroupTotals, PoolMember, ProcessCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{Labels, StatusError};
@@ -86,11 +86,16 @@ impl From<ProcessCoverage> for v1::ProcessCoverage {
             let (bursts, sums) = sums.into_iter().unzip();
             process_coverage::Sums { group: group.into_iter().map(|value| Value { value }).collect(), bursts, sums }
         };
+        let member = |member: PoolMember| process_coverage::Member {
+            process: member.process,
+            burst: Some(summary(member.summary)),
+        };
         Self {
             labels: Some(v1::LabelSet::from(&process.labels)),
             is_from_machine: process.sender == SenderKind::Machine,
             bursts: process.summaries.into_iter().map(summary).collect(),
             groups: process.groups.into_iter().map(group).collect(),
+            members: process.members.into_iter().map(member).collect(),
         }
     }
 }
@@ -120,7 +125,13 @@ impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
             group: sums.group.into_iter().map(|value| value.value).collect(),
             sums: sums.bursts.into_iter().zip(sums.sums).collect(),
         };
+        let member = |member: process_coverage::Member| {
+            Some(PoolMember { process: member.process, summary: summary(member.burst?) })
+        };
+        let mut members = Vec::from_iter(process.members.into_iter().filter_map(member));
+        PoolMember::sort_and_join(&mut members);
         Ok(Self {
+            members,
             labels: process.labels.as_ref().map(Labels::from).unwrap_or_default(),
             sender: if process.is_from_machine { SenderKind::Machine } else { SenderKind::Process },
             summaries: process.bursts.into_iter().map(summary).collect(),

@@ -72,6 +72,7 @@ fn coverage() -> Coverage {
         sender: SenderKind::Machine,
         summaries: vec![summary],
         groups,
+        members: vec![flamelake_model::coverage::PoolMember { process: u64::MAX, summary }],
     }];
     Coverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }

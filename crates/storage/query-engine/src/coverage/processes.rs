@@ -2,11 +2,11 @@
 
 use std::collections::HashMap;
 
-use flamelake_block::sums::ProfileTotalsRow;
-use flamelake_model::coverage::POOLED_PROCESSES_WEIGHT_LABEL;
+use flamelake_block::sums::{ProcessPooling, ProfileTotalsRow};
+use flamelake_model::coverage::{POOL_WEIGHT_LABEL_MULTIPLIER, POOLED_PROCESSES_WEIGHT_LABEL};
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::sender::SenderKind;
-use flamelake_model::series_traits::ThreadLabels;
+use flamelake_model::series_traits::{MachineProcess, SeriesTraits, ThreadLabels};
 use flamelake_model::{Label, Labels, LabelsBuilder, label_name};
 use foldhash::fast::RandomState;
 
@@ -31,6 +31,8 @@ struct Process {
     sender: SenderKind,
     /// Set if this is a pool.
     pool_weight: Option<i64>,
+    /// Whether it is the pool of all processes that one profiler of machines has sampled.
+    is_machine_pool: bool,
 }
 
 impl<'a> Processes<'a> {
@@ -68,17 +70,23 @@ impl<'a> Processes<'a> {
         pools
     }
 
-    /// Resolves the series that are in none of the `pools`.
+    /// Resolves the series that are in none of the block's `pools`.
     pub(super) fn outside(pools: &Self, filter: &SeriesFilter<'_>) -> Self {
         let Self { partition, sample_labels, .. } = *pools;
         let mut processes = Self::new(partition, sample_labels);
         let identifies_process = sample_labels.identifies_process_of(&partition.service);
         let mut numbers = HashMap::<Vec<&Label>, u32, RandomState>::default();
+        let mut machine_pools = HashMap::<u64, u32, RandomState>::default();
         let mut labels = Vec::new();
         let mut selected = partition.series.iter().copied().peekable();
         for (series, entry) in (0_u32..).zip(partition.entries.iter()) {
             let is_selected = selected.next_if_eq(&series).is_some();
             if pools.of_series.get(series).is_some() || !filter.has_type_and_time(entry) {
+                continue;
+            }
+            if let Some(member) = find_poolable(&entry.traits, filter).filter(|_| is_selected) {
+                let pool = *machine_pools.entry(member.profiler).or_insert_with(|| processes.add_machine_pool(series));
+                processes.join_machine_pool(series, pool);
                 continue;
             }
             labels.clear();
@@ -98,8 +106,27 @@ impl<'a> Processes<'a> {
     }
 
     fn add(&mut self, series: u32, pool_weight: Option<i64>) -> u32 {
-        self.list.push(Process { series, sender: SenderKind::Process, pool_weight });
+        self.list.push(Process { series, sender: SenderKind::Process, pool_weight, is_machine_pool: false });
         self.list.len() as u32 - 1
+    }
+
+    fn add_machine_pool(&mut self, series: u32) -> u32 {
+        let pool = self.add(series, Some(POOL_WEIGHT_LABEL_MULTIPLIER as i64));
+        self.list[pool as usize].is_machine_pool = true;
+        pool
+    }
+
+    /// The pool gets the labels of its longest series, which is more likely the service's program than a short helper.
+    fn join_machine_pool(&mut self, series: u32, pool: u32) {
+        self.select(series, pool);
+        let length = |series: u32| {
+            let entry = &self.partition.entries[series as usize];
+            entry.max_time.0.saturating_sub(entry.min_time.0)
+        };
+        let longest = &mut self.list[pool as usize].series;
+        if length(series) > length(*longest) {
+            *longest = series;
+        }
     }
 
     fn select(&mut self, series: u32, process: u32) {
@@ -111,6 +138,12 @@ impl<'a> Processes<'a> {
 
     pub(super) fn find(&self, series: u32) -> Option<u32> {
         self.of_series.get(series)
+    }
+
+    /// Returns the number that the process of a series has within a pool of machines. `None` if it is in no such pool.
+    pub(super) fn find_member(&self, series: u32) -> Option<u64> {
+        let member = self.partition.entries[series as usize].traits.unweighted_process?;
+        self.list[self.find(series)? as usize].is_machine_pool.then_some(member.number)
     }
 
     pub(super) fn sender_of(&self, process: u32) -> SenderKind {
@@ -131,6 +164,10 @@ impl<'a> Processes<'a> {
     }
 }
 
+fn find_poolable(traits: &SeriesTraits, filter: &SeriesFilter<'_>) -> Option<MachineProcess> {
+    traits.unweighted_process.filter(|_| filter.pooling() != ProcessPooling::Forbidden)
+}
+
 /// Adds the labels of threads that profilers of machines have set to `new_labels`, unless they are `known`.
 ///
 /// A nearly idle process has one sample in a push. Its thread and CPU then never differ within a push, and would look like processes.
@@ -138,8 +175,10 @@ pub(super) fn add_thread_labels(
     new_labels: &mut SampleLabelNamesByService,
     known: &SampleLabelNamesByService,
     partition: &SelectedPartition,
+    filter: &SeriesFilter<'_>,
 ) {
-    let of_series = partition.series.iter().map(|series| partition.entries[*series as usize].traits.thread_labels);
+    let traits = partition.series.iter().map(|series| &partition.entries[*series as usize].traits);
+    let of_series = traits.filter(|traits| find_poolable(traits, filter).is_none()).map(|traits| traits.thread_labels);
     let names = of_series.fold(ThreadLabels::default(), ThreadLabels::union).list_names();
     for name in names.filter(|name| !known.contains(&partition.service, name)) {
         new_labels.insert(&partition.service, name);

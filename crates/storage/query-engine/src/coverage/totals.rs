@@ -1,9 +1,11 @@
 //! Collects the pushes of each series with their totals, and adds them up for each process.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use flamelake_model::coverage::{GroupTotals, ProcessCoverage, PushSummary, append_or_merge_push};
+use flamelake_model::coverage::{GroupTotals, PoolMember, ProcessCoverage, PushSummary, append_or_merge_push};
 
+use super::machine_pool::MachinePool;
 use super::processes::Processes;
 use crate::groups::Groups;
 
@@ -19,24 +21,38 @@ pub(super) struct Piece {
 
 /// The pieces of one partition.
 pub(super) struct Totals {
+    /// The start of the query's range.
+    from_ms: i64,
     cell_ms: i64,
     pieces: Vec<Piece>,
     /// Each process, with a range of its `pieces`. A process can occur many times.
     runs: Vec<(u32, Range<usize>)>,
+    /// The pools, by the processes that stand for them. Each has one group, that of its service.
+    pools: BTreeMap<u32, (Option<u32>, MachinePool)>,
 }
 
 impl Totals {
-    pub(super) fn new(cell_ms: i64) -> Self {
-        Self { cell_ms, pieces: Vec::new(), runs: Vec::new() }
+    pub(super) fn new(from_ms: i64, cell_ms: i64) -> Self {
+        Self { from_ms, cell_ms, pieces: Vec::new(), runs: Vec::new(), pools: BTreeMap::new() }
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        size_of_val(&self.pieces[..]) + size_of_val(&self.runs[..])
+        let of_pools: usize = self.pools.values().map(|(_, pool)| pool.memory_bytes()).sum();
+        size_of_val(&self.pieces[..]) + size_of_val(&self.runs[..]) + of_pools
     }
 
-    /// Adds a piece, or extends the last one. That keeps the list short while the pushes of a series arrive in order.
+    /// Adds a piece of a process, or of a `member` of the pool that it stands for.
     #[inline]
-    pub(super) fn add(&mut self, process: u32, piece: Piece) {
+    pub(super) fn add(&mut self, process: u32, member: Option<u64>, piece: Piece) {
+        let Some(member) = member else { return self.add_to_process(process, piece) };
+        let (_, pool) =
+            self.pools.entry(process).or_insert_with(|| (piece.group, MachinePool::new(self.from_ms, self.cell_ms)));
+        pool.add(member, &piece);
+    }
+
+    /// Extends the last piece if possible. That keeps the list short while the pushes of a series arrive in order.
+    #[inline]
+    fn add_to_process(&mut self, process: u32, piece: Piece) {
         let count = self.pieces.len();
         match (self.runs.last_mut(), self.pieces.last_mut()) {
             (Some((known, run)), Some(last)) if *known == process => {
@@ -53,17 +69,30 @@ impl Totals {
     /// Returns the processes that have pushed, in no particular order. Leaves `self` empty.
     pub(super) fn drain(&mut self, processes: &Processes<'_>, groups: &Groups<'_>) -> Vec<ProcessCoverage> {
         let mut found = Vec::new();
+        let mut finish = |process: u32, summaries: Vec<PushSummary>, sums: Vec<Sum>, members: Vec<PoolMember>| {
+            if !summaries.is_empty() {
+                let (labels, sender) = (processes.labels_of(process), processes.sender_of(process));
+                found.push(ProcessCoverage {
+                    labels,
+                    sender,
+                    summaries,
+                    groups: split_by_group(sums, groups),
+                    members,
+                });
+            }
+        };
+        for (process, (group, pool)) in std::mem::take(&mut self.pools) {
+            let (cells, members) = pool.finish();
+            let sums = (0..).zip(&cells).filter_map(|(at, (_, total))| Some((group?, at, *total)));
+            finish(process, cells.iter().map(|(summary, _)| *summary).collect(), sums.collect(), members);
+        }
         let mut pieces = Vec::new();
         self.runs.sort_by_key(|(process, _)| *process);
         for runs in self.runs.chunk_by(|one, next| one.0 == next.0) {
             pieces.clear();
             runs.iter().for_each(|(_, run)| pieces.extend_from_slice(&self.pieces[run.clone()]));
             let (summaries, sums) = summarise(&pieces, self.cell_ms);
-            if !summaries.is_empty() {
-                let process = runs[0].0;
-                let (labels, sender) = (processes.labels_of(process), processes.sender_of(process));
-                found.push(ProcessCoverage { labels, sender, summaries, groups: split_by_group(sums, groups) });
-            }
+            finish(runs[0].0, summaries, sums, Vec::new());
         }
         self.pieces.clear();
         self.runs.clear();

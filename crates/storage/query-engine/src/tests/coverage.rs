@@ -82,3 +82,30 @@ fn a_filter_by_process_selects_pushes_by_time() {
     assert_eq!(tree(&[("a", i64::MIN, 19)]), ["main;cart 1", "main;export 2"]);
     assert_eq!(tree(&[("a", 20, i64::MAX), ("b", 10, 10)]), ["main;cart 12"]);
 }
+
+#[test]
+fn a_query_by_service_pools_the_processes_of_a_machine_in_one_round() {
+    let sampled = |pod, span| {
+        labels("shop", CPU, &[("pyroscope_spy", "ebpf"), ("pod", pod), ("thread.id", "1"), ("span_name", span)])
+    };
+    let profiles = [
+        profile(1, 10, sampled("a", "cart"), &[("main;cart", 1)]),
+        profile(1, 10, sampled("a", "export"), &[("main;export", 2)]),
+        profile(2, 70, sampled("a", "export"), &[("main;export", 4)]),
+        profile(3, 20, sampled("b", "cart"), &[("main;cart", 8)]),
+        profile(4, 20, labels("shop", CPU, &[("pod", "sdk")]), &[("main", 16)]),
+    ];
+    let group_by = vec!["service_name".to_owned()];
+    let kind = kind::Coverage { may_pool: true, group_by, cell_ms: 50, sample_labels: Default::default() };
+    let PartialResult::Coverage(found) = ask(&profiles, &Query::new(selection("{}", 0, 100), kind)).result else {
+        panic!("no coverage")
+    };
+    let [pool, sdk] = &found.processes[..] else { panic!("{found:?}") };
+    assert_eq!((sdk.labels.get("pod"), sdk.members.len(), &sdk.groups[0].sums[..]), (Some("sdk"), 0, &[(0, 16)][..]));
+    assert_eq!(Vec::from_iter(pool.summaries.iter().map(|summary| summary.pushes)), [2, 1]);
+    assert_eq!(pool.groups[0].sums, [(0, 11), (1, 4)]);
+    let mut members =
+        Vec::from_iter(pool.members.iter().map(|it| (it.summary.first_ms, it.summary.last_ms, it.summary.pushes)));
+    members.sort_unstable();
+    assert_eq!(members, [(10, 70, 2), (20, 20, 1)]);
+}

@@ -21,7 +21,7 @@ pub(super) fn find_sampled_time<'a>(
     range: TimeRange,
     uptime: Option<MachineUptime>,
 ) -> Option<(i64, i64)> {
-    let lifetimes = || processes.clone().filter_map(ProcessPushHistory::lifetime);
+    let lifetimes = || processes.clone().flat_map(ProcessPushHistory::list_lifetimes);
     let first_ms = lifetimes().map(|(from_ms, _)| from_ms).min()?;
     let Some(MachineUptime { since_ms, now_ms }) = uptime else {
         return Some((first_ms, lifetimes().map(|(_, until_ms)| until_ms).max()?));

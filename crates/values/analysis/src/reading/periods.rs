@@ -241,31 +241,29 @@ pub(super) fn hold_summaries(
     summaries.iter().enumerate().map(period).collect()
 }
 
-/// Returns the periods of a process that a profiler of a machine has sampled. Each profile represents only its own time, because the process
+/// Returns the period of pushes of a process that a profiler of a machine has sampled. Each profile represents only its own time, because the process
 /// was idle in the gaps. A sampling rule may have kept only the fraction `kept_share` of the profiles.
-pub(super) fn hold_own_time(summaries: &[PushSummary], kept_share: f64) -> Vec<ProfilingPeriod> {
-    let period = |&PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| {
-        // Alloy does not state a duration. It only decides over which steps of a chart the value is spread.
-        let usual_ms = USUAL_INTERVAL_MS as i64;
-        let (end_ms, duration_ns) = match timed_pushes {
-            0 => (last_ms.saturating_add(usual_ms), (pushes as i64).saturating_mul(usual_ms * 1_000_000)),
-            _ => (end_ms.max(first_ms + 1), duration_ns),
-        };
-        ProfilingPeriod {
-            first_ms,
-            last_ms,
-            from_ms: first_ms,
-            until_ms: end_ms,
-            pushes,
-            sum: 0,
-            duration_ns,
-            weight: 1.0 / kept_share,
-            end_ms,
-            opening_ms: 0,
-            closing_ms: 0,
-        }
+pub(super) fn hold_own_time(summary: &PushSummary, kept_share: f64) -> ProfilingPeriod {
+    let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
+    // Alloy does not state a duration. It only decides over which steps of a chart the value is spread.
+    let usual_ms = USUAL_INTERVAL_MS as i64;
+    let (end_ms, duration_ns) = match timed_pushes {
+        0 => (last_ms.saturating_add(usual_ms), (pushes as i64).saturating_mul(usual_ms * 1_000_000)),
+        _ => (end_ms.max(first_ms + 1), duration_ns),
     };
-    summaries.iter().map(period).collect()
+    ProfilingPeriod {
+        first_ms,
+        last_ms,
+        from_ms: first_ms,
+        until_ms: end_ms,
+        pushes,
+        sum: 0,
+        duration_ns,
+        weight: 1.0 / kept_share,
+        end_ms,
+        opening_ms: 0,
+        closing_ms: 0,
+    }
 }
 
 /// Computes how much time the pushes of a pool represent, as [`hold_summaries`] does for one process. A pool is a precomputed sum over many

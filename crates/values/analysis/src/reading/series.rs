@@ -31,14 +31,16 @@ impl ProfileAggregator {
         // If the push interval exceeds a whole number of steps by at most this fraction, the excess is timing jitter and does not add a
         // step.
         const JITTER_PART: f64 = 0.1;
-        if self.processes.len() < 2 {
+        if self.processes.iter().map(|process| process.members.len().max(1)).sum::<usize>() < 2 {
             return 1;
         }
         let interval_and_value = |process: &ProcessPushHistory| {
-            let ProcessTally { represented_ms, pushes, sum, extrapolated_sum, .. } = process.tally;
+            let ProcessTally { represented_ms, process_ms, pushes, sum, extrapolated_sum, .. } = process.tally;
+            // The members of a pool push at the same time.
+            let pushing_ms = if process.members.is_empty() { represented_ms as f64 } else { process_ms };
             let is_average = self.measure == AggregationMethod::Average;
             let value = if is_average { sum * process.snapshot_weight } else { extrapolated_sum };
-            (if pushes > 1 { represented_ms as f64 / pushes as f64 } else { 0.0 }, value.abs())
+            (if pushes > 1 { pushing_ms / pushes as f64 } else { 0.0 }, value.abs())
         };
         let mut processes: Vec<(f64, f64)> = self.processes.iter().map(interval_and_value).collect();
         processes.sort_by(|left, right| right.0.total_cmp(&left.0));

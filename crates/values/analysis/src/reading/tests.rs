@@ -61,6 +61,7 @@ fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms
                 sender: SenderKind::Process,
                 summaries: vec![summary],
                 groups,
+                members: Vec::new(),
             }];
             coverage.merge(Coverage { processes, ..Coverage::new(steps.push_summary_resolution_ms()) });
         }

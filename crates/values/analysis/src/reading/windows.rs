@@ -356,6 +356,7 @@ mod tests {
             sender: Default::default(),
             summaries,
             groups: vec![GroupTotals { group: Vec::new(), sums }],
+            members: Vec::new(),
         }
     }
 

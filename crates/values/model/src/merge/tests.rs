@@ -146,7 +146,8 @@ fn row(query: &Query, rng: &mut StdRng) -> PartialAnswer {
         Kind::Coverage(asked) => {
             let summaries = vec![PushSummary::from_single_profile(timestamp.0, value)];
             let groups = vec![GroupTotals { group, sums: vec![(0, value)] }];
-            let processes = vec![ProcessCoverage { labels, sender: Default::default(), summaries, groups }];
+            let processes =
+                vec![ProcessCoverage { labels, sender: Default::default(), summaries, groups, members: Vec::new() }];
             PartialResult::Coverage(Coverage { processes, ..Coverage::new(asked.cell_ms) })
         }
         Kind::TimeSpan(_) => {

@@ -1,5 +1,7 @@
 //! Tests the rates of processes that a profiler of a whole machine has sampled.
 
+use flamelake_model::coverage::PoolMember;
+
 use super::*;
 use crate::watch::{ServiceUsageHistory, TimeSpan};
 
@@ -10,7 +12,7 @@ fn sampled(pod: &str, cores: f64, duration: i64, seconds: impl Iterator<Item = i
     let summaries = Vec::from_iter(seconds.map(summary));
     let sums = Vec::from_iter((0..summaries.len() as u32).map(|at| (at, (cores * 15e9) as i64)));
     let groups = vec![GroupTotals { group: vec![Some(pod.to_owned())], sums }];
-    ProcessCoverage { labels: process(pod), sender: SenderKind::Machine, summaries, groups }
+    ProcessCoverage { labels: process(pod), sender: SenderKind::Machine, summaries, groups, members: Vec::new() }
 }
 
 /// Reads the first `seconds`, by pod. `uptime` has the seconds at which the profilers started, and at which the query runs.
@@ -94,4 +96,21 @@ fn the_profiles_of_an_hour_make_one_sum_without_a_weight() {
     worker.groups[0].group.clear();
     let plan = HourlyProfileSumPlan::new(Coverage { processes: vec![worker], ..Coverage::new(3_600_000) }, &[]);
     assert_eq!(Vec::from_iter(plan.sums.iter().map(|sum| (sum.percent, sum.summary.pushes))), [(100, 3)]);
+}
+
+#[test]
+fn pools_count_a_process_once_and_also_between_their_sources() {
+    let pool = |name: &str, process: u64, seconds: &[i64]| {
+        let mut pool = sampled(name, 1.0, 15, seconds.iter().copied());
+        let mut summary = pool.summaries[0];
+        pool.summaries[1..].iter().for_each(|next| summary.absorb(next));
+        pool.members.push(PoolMember { process, summary });
+        pool
+    };
+    let pools = [pool("block", 1, &[5, 600]), pool("head", 1, &[3000, 3590]), pool("other", 2, &[10, 1795])];
+    let processes =
+        [sampled("a", 1.0, 15, [5, 600, 3000, 3590].into_iter()), sampled("b", 1.0, 15, [10, 1795].into_iter())];
+    let [pooled, single] = [&pools[..], &processes[..]].map(|entries| read_machines(entries, 3600, ALWAYS).total());
+    assert_near(pooled.processes, 1.5);
+    assert_eq!(pooled, single);
 }

@@ -35,6 +35,7 @@ fn one_core(labels: &str, duration: i64, seconds: impl Iterator<Item = i64>, sha
         sender: SenderKind::Process,
         summaries,
         groups: vec![GroupTotals { group: vec![annotation], sums }],
+        members: Vec::new(),
     }
 }
 
