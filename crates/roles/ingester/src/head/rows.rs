@@ -2,6 +2,7 @@
 //!
 //! Invariant: all samples of a profile are in one chunk.
 
+use std::hint::black_box;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
@@ -18,6 +19,11 @@ const CHUNK_SAMPLES: usize = 4096;
 const CHUNK_PROFILES: usize = 256;
 /// Memory of an empty chunk, including its reference counts and its entry in the series' list of chunks.
 const CHUNK_BYTES: usize = size_of::<Chunk>() + 48;
+
+/// How much of a chunk is prefetched. The CPU foresees by itself that the rest of a longer list will be read.
+const PREFETCHED_PROFILES: usize = 64;
+const PREFETCHED_BYTES: usize = 1024;
+const CACHE_LINE_BYTES: usize = 64;
 
 /// Consecutive profiles of a series, in order of arrival.
 #[derive(Clone, Debug, Default)]
@@ -109,6 +115,26 @@ fn pad<T: Clone + Default>(column: &mut Vec<T>, rows_before: usize, new: &[T], n
     column.resize(rows_before + new_rows, T::default());
 }
 
+/// Loads the first rows of several series into the CPU's cache, and their samples if these will be read too.
+///
+/// The rows of a small series are three pointers away, and waiting for each takes longer than adding them up. These loops do nothing else,
+/// so the CPU waits for many series at once.
+pub(crate) fn prefetch<'a>(series: impl Iterator<Item = &'a SeriesHead> + Clone, reads_samples: bool) {
+    let chunks = series.filter_map(|series| series.chunks.first());
+    black_box(chunks.clone().map(|chunk| chunk.profiles.len() + chunk.packed_ends.len()).sum::<usize>());
+    for chunk in chunks {
+        black_box(chunk.profiles.iter().take(PREFETCHED_PROFILES).fold(0, |all, row| all ^ row.time_ns));
+        if reads_samples {
+            let lines = chunk.packed.iter().take(PREFETCHED_BYTES).step_by(CACHE_LINE_BYTES);
+            black_box((
+                lines.fold(0, |all, byte| all ^ byte),
+                chunk.packed_ends.first().copied(),
+                chunk.packed_ends.last().copied(),
+            ));
+        }
+    }
+}
+
 /// Stands for the labels of a series. It is their hash, so a series keeps its number from flush to flush, and no table has to remember it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct SeriesNumber(CacheKey);
@@ -145,12 +171,22 @@ impl SeriesHead {
         }
     }
 
+    /// Whether the time from the first to the last profile overlaps `times`.
+    pub(crate) fn overlaps(&self, times: &RangeInclusive<i64>) -> bool {
+        *times.start() <= self.max_time_ns && self.min_time_ns <= *times.end()
+    }
+
+    /// Whether all profiles are within `times`.
+    pub(crate) fn is_within(&self, times: &RangeInclusive<i64>) -> bool {
+        times.contains(&self.min_time_ns) && times.contains(&self.max_time_ns)
+    }
+
     /// Returns the times of the first and the last profile within `times`. Without such profiles, the span overlaps no range.
     pub(crate) fn time_span_within(&self, times: &RangeInclusive<i64>) -> [i64; 2] {
-        if times.contains(&self.min_time_ns) && times.contains(&self.max_time_ns) {
+        if self.is_within(times) {
             return [self.min_time_ns, self.max_time_ns];
         }
-        if self.max_time_ns < *times.start() || *times.end() < self.min_time_ns {
+        if !self.overlaps(times) {
             return [i64::MAX, i64::MIN];
         }
         let all = self.chunks.iter().flat_map(|chunk| &chunk.profiles).map(|row| row.time_ns);
@@ -170,10 +206,10 @@ impl SeriesHead {
         above: u64,
         mut run: impl FnMut(&Chunk, Range<usize>),
     ) {
-        if self.max_time_ns < *times.start() || *times.end() < self.min_time_ns {
+        if !self.overlaps(&times) {
             return;
         }
-        let is_all_within = times.contains(&self.min_time_ns) && times.contains(&self.max_time_ns);
+        let is_all_within = self.is_within(&times);
         for chunk in &self.chunks {
             let count = chunk.profiles.len();
             // The profiles of a chunk are in the order of the log.

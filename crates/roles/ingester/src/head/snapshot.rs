@@ -18,7 +18,10 @@ use hashbrown::{HashMap, HashSet};
 
 use super::TenantHead;
 use super::generation::{Generation, PartitionHead, PartitionSymbols};
-use super::rows::{Chunk, SeriesHead};
+use super::rows::{Chunk, SeriesHead, prefetch};
+
+/// The rows of this many series are prefetched together. They fit into the cache of a core.
+const PREFETCHED_SERIES: usize = 32;
 
 /// The rows of one tenant that a query reads. It shares its chunks with the ingester's live data, and is scanned outside the tenant's lock.
 pub(crate) struct HeadSnapshot {
@@ -201,7 +204,11 @@ impl ProfileSource for HeadSnapshot {
         to: TimestampNs,
         sink: &mut (dyn for<'r> FnMut(u32, &'r [ProfileRow]) + Send),
     ) -> Result<(), ProfileSourceError> {
-        self.partition(part)?.runs(series, from, to, |series, chunk, run| sink(series, &chunk.profiles[run]));
+        let partition = self.partition(part)?;
+        for some in series.chunks(PREFETCHED_SERIES) {
+            partition.prefetch(some, &(from.0..=to.0), false);
+            partition.runs(some, from, to, |series, chunk, run| sink(series, &chunk.profiles[run]));
+        }
         Ok(())
     }
 
@@ -217,7 +224,10 @@ impl ProfileSource for HeadSnapshot {
         let partition = self.partition(part)?;
         let mut unpacked = UnpackBuffers::default();
         let mut since_pause = 0;
-        for one in series.chunks(1) {
+        for (at, one) in series.chunks(1).enumerate() {
+            if at % PREFETCHED_SERIES == 0 {
+                partition.prefetch(&series[at..series.len().min(at + PREFETCHED_SERIES)], &(from.0..=to.0), true);
+            }
             partition.runs(one, from, to, |series, chunk, run| {
                 let batch = batch(series, chunk, run, columns, &mut unpacked);
                 since_pause += batch.stacks.len();
@@ -249,6 +259,7 @@ impl JoinedSeries {
         let mut places: Vec<Place> = Vec::with_capacity(counts().sum());
         let mut by_number = HashMap::with_capacity(most);
         for (piece, Piece { series, .. }) in (0..).zip(pieces) {
+            prefetch(series.iter().filter(|series| series.overlaps(times) && !series.is_within(times)), false);
             for (within, series) in (0..).zip(series.iter()) {
                 let [min_time, max_time] = series.time_span_within(times).map(TimestampNs);
                 let place = places.len() as u32;
@@ -313,6 +324,14 @@ impl SnapshotPartition {
             min_time: TimestampNs(self.min_time_ns),
             max_time: TimestampNs(self.max_time_ns),
         }
+    }
+
+    fn prefetch(&self, series: &[u32], times: &RangeInclusive<i64>, reads_samples: bool) {
+        let joined = self.series();
+        let places = series.iter().flat_map(|series| joined.places_of(*series));
+        let heads =
+            Vec::from_iter(places.map(|place| &self.pieces[place.piece as usize].series[place.within as usize]));
+        prefetch(heads.iter().copied().filter(|head| head.overlaps(times)), reads_samples);
     }
 
     /// Finds the profiles that the query needs: those in the time range that it does not already read from blocks. Calls `run` once for
