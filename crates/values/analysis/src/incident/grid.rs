@@ -1,5 +1,6 @@
 //! The costs of one service in one kind of measurement, for each pod, function and minute.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
@@ -127,9 +128,9 @@ impl Pod {
         self.is_profiled.iter().rev().take(RECENT).any(|is_profiled| *is_profiled)
     }
 
-    pub(super) fn list_costs(&self, function: &str) -> Minutes {
+    pub(super) fn list_costs(&self, function: &str) -> Cow<'_, [Option<f64>]> {
         let zeros = || self.totals.iter().map(|total| total.and(Some(0.0))).collect();
-        self.functions.get(function).cloned().unwrap_or_else(zeros)
+        self.functions.get(function).map_or_else(zeros, Cow::from)
     }
 }
 

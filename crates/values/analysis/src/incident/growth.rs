@@ -3,20 +3,20 @@
 use flamelake_model::MINUTE_MS;
 
 use super::grid::Pod;
-use super::minutes::{Minutes, highest, list_known, median};
+use super::minutes::{highest, list_known, median};
 use super::rise::{FunctionHistory, Reference, Rise};
 use super::{CLIMB_WINDOWS, FILLING, HUGE, NOTABLE, RECENT, RISE, YOUNG};
 use crate::climb::{Climb, PARTS, levels_off, measure_jitter};
 
 impl FunctionHistory<'_> {
     /// Tests the snapshots of one pod: for a climb, or else for a rise.
-    pub(super) fn find_growth(&self, pod: &Pod, costs: &Minutes) -> Option<Rise> {
+    pub(super) fn find_growth(&self, pod: &Pod, costs: &[Option<f64>]) -> Option<Rise> {
         let climb = self.find_climb(pod, costs).filter(|climb| !self.is_usual_climb(pod, climb));
         climb.or_else(|| self.find_rise(pod, costs).filter(|rise| !has_filled(pod, costs, rise)))
     }
 
     /// Finds a climb that goes on at the end of the pod's life.
-    fn find_climb(&self, pod: &Pod, costs: &Minutes) -> Option<Rise> {
+    fn find_climb(&self, pod: &Pod, costs: &[Option<f64>]) -> Option<Rise> {
         let life = pod.life();
         CLIMB_WINDOWS.into_iter().find_map(|length| {
             let window = life.end.saturating_sub(length).max(life.start)..life.end;
@@ -57,7 +57,7 @@ impl FunctionHistory<'_> {
 }
 
 /// Whether the pod was still filling up in the minutes that a rise takes as its baseline.
-fn has_filled(pod: &Pod, costs: &Minutes, rise: &Rise) -> bool {
+fn has_filled(pod: &Pod, costs: &[Option<f64>], rise: &Rise) -> bool {
     let first = costs.iter().flatten().next().copied().unwrap_or_default();
     let age = rise.onset.saturating_sub(pod.life().start);
     (RECENT..FILLING).contains(&age) && rise.calm.start == pod.life().start && RISE * first < rise.usual

@@ -3,7 +3,6 @@
 use std::ops::Range;
 
 use super::{MOST, REPEATS};
-use crate::judge::noise::quantile;
 
 /// A cost in each minute of a grid. It is `None` in a minute without a profile.
 pub(super) type Minutes = Vec<Option<f64>>;
@@ -14,8 +13,15 @@ pub(super) fn list_known(minutes: &[Option<f64>]) -> Vec<f64> {
 
 /// Returns the median, or of two middle values the lower one.
 pub(crate) fn median(values: impl IntoIterator<Item = f64>) -> Option<f64> {
-    let negated = Vec::from_iter(values.into_iter().map(|value| -value));
-    (!negated.is_empty()).then(|| -quantile(negated, 0.5))
+    median_with(&mut Vec::new(), values)
+}
+
+/// Like [`median`], with a buffer that many calls can share.
+pub(super) fn median_with(buffer: &mut Vec<f64>, values: impl IntoIterator<Item = f64>) -> Option<f64> {
+    buffer.clear();
+    buffer.extend(values);
+    let middle = buffer.len().checked_sub(1)? / 2;
+    Some(*buffer.select_nth_unstable_by(middle, f64::total_cmp).1)
 }
 
 pub(super) fn mean(minutes: &[Option<f64>]) -> Option<f64> {
@@ -37,7 +43,8 @@ pub(super) fn smooth(values: &[f64], width: usize) -> Vec<f64> {
         let first = at.saturating_sub(width / 2).min(values.len().saturating_sub(width));
         values[first..].iter().take(width).copied()
     };
-    (0..values.len()).filter_map(|at| median(around(at))).collect()
+    let mut buffer = Vec::with_capacity(width);
+    (0..values.len()).filter_map(|at| median_with(&mut buffer, around(at))).collect()
 }
 
 /// Lists the stretches in which `flags` are true.

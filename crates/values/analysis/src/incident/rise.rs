@@ -1,9 +1,10 @@
 //! The test: do the recent minutes of a function lie well above the earlier ones, above the pod's peers, or above earlier days?
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use super::grid::{Grid, Pod, PodId};
-use super::minutes::{Minutes, highest, is_daily, is_most, list_known, list_runs, lowest, median, smooth};
+use super::minutes::{Minutes, is_daily, is_most, list_known, list_runs, lowest, median, median_with, smooth};
 use super::{CLEAR, HISTORY, MOST, RECENT, REPEATS, RISE, YOUNG};
 use crate::judge::noise::quantile;
 use crate::peers::{find_odd_cost, find_usual_cost};
@@ -37,11 +38,13 @@ impl Rise {
     }
 }
 
+/// A pod with the costs of one function.
+type PodCosts<'a> = (&'a PodId, &'a Pod, Cow<'a, [Option<f64>]>);
+
 /// One function in all pods of one location.
 pub(super) struct FunctionHistory<'a> {
-    pub(super) pods: Vec<(&'a PodId, &'a Pod, Minutes)>,
-    /// For each minute, the costs of the pods that ran.
-    by_minute: Vec<Vec<f64>>,
+    pub(super) pods: Vec<PodCosts<'a>>,
+    /// For each minute, the median of the pods that ran.
     typical: Minutes,
     /// The highest cost of any pod at about this time, for each earlier day that has profiles. It comes with the day's index.
     peaks: Vec<(usize, f64)>,
@@ -61,15 +64,15 @@ impl<'a> FunctionHistory<'a> {
             Some((index, costs.reduce(f64::max)?))
         };
         let pods = list_pods(today);
-        let list_costs = |minute: usize| Vec::from_iter(pods.iter().filter_map(|(.., costs)| costs[minute]));
-        let by_minute = Vec::from_iter((0..today.count_minutes()).map(list_costs));
-        let typical = by_minute.iter().map(|costs| median(costs.iter().copied())).collect();
+        let mut buffer = Vec::new();
+        let find_typical = |minute: usize| median_with(&mut buffer, list_costs_in(&pods, minute));
+        let typical = (0..today.count_minutes()).map(find_typical).collect();
         let peaks = days.iter().enumerate().filter_map(find_peak).collect();
-        Self { pods, by_minute, typical, peaks, lasting, least: today.find_least_change() }
+        Self { pods, typical, peaks, lasting, least: today.find_least_change() }
     }
 
     /// Tests the `costs` of one pod.
-    pub(super) fn find_rise(&self, pod: &Pod, costs: &Minutes) -> Option<Rise> {
+    pub(super) fn find_rise(&self, pod: &Pod, costs: &[Option<f64>]) -> Option<Rise> {
         let known = list_known(costs);
         let level = lowest(&known[known.len().checked_sub(self.lasting)?..]);
         if level < self.least {
@@ -93,7 +96,7 @@ impl<'a> FunctionHistory<'a> {
         }
     }
 
-    fn compare_with_past(&self, costs: &Minutes, level: f64) -> Option<Rise> {
+    fn compare_with_past(&self, costs: &[Option<f64>], level: f64) -> Option<Rise> {
         let minutes = Vec::from_iter((0..costs.len()).filter(|minute| costs[*minute].is_some()));
         let values = smooth(&list_known(costs), self.lasting);
         let high = f64::midpoint(lowest(&values), level);
@@ -114,8 +117,8 @@ impl<'a> FunctionHistory<'a> {
 
     /// Whether episodes like this one come again and again, in any pod. Or some pod has always paid this much, as a leader does.
     fn recurs(&self, rise: &Rise) -> bool {
-        let earlier = self.by_minute[..rise.onset].iter().filter(|costs| !costs.is_empty());
-        let peaks = smooth(&Vec::from_iter(earlier.map(|costs| highest(costs))), self.lasting);
+        let highest = (0..rise.onset).filter_map(|minute| list_costs_in(&self.pods, minute).reduce(f64::max));
+        let peaks = smooth(&Vec::from_iter(highest), self.lasting);
         let is_high = Vec::from_iter(peaks.iter().map(|peak| *peak >= f64::midpoint(rise.usual, rise.level)));
         let episodes = list_runs(is_high.iter().copied());
         if is_most(episodes.iter().map(Range::len).sum(), peaks.len()) {
@@ -129,7 +132,7 @@ impl<'a> FunctionHistory<'a> {
     }
 
     /// Finds a pod that has been odd since it started. Without earlier days, one that has been so for most of the history has a role of its own.
-    fn compare_with_peers(&self, costs: &Minutes, life: Range<usize>, level: f64) -> Option<Rise> {
+    fn compare_with_peers(&self, costs: &[Option<f64>], life: Range<usize>, level: f64) -> Option<Rise> {
         // Pods that send seldom do so in different minutes.
         let find_newest = |costs: &[Option<f64>]| costs.iter().rev().take(RECENT).find_map(|cost| *cost);
         let find_usual =
@@ -144,7 +147,7 @@ impl<'a> FunctionHistory<'a> {
     }
 
     /// Finds an incident that is older than the history.
-    fn compare_with_days(&self, costs: &Minutes, level: f64) -> Option<Rise> {
+    fn compare_with_days(&self, costs: &[Option<f64>], level: f64) -> Option<Rise> {
         let calm_days = self.peaks.iter().filter(|(_, peak)| level >= CLEAR * peak);
         let (day, usual) = *calm_days.min_by(|left, right| right.1.total_cmp(&left.1))?;
         let is_high = |cost: &Option<f64>| cost.is_some_and(|cost| cost >= f64::midpoint(usual, level));
@@ -156,4 +159,9 @@ impl<'a> FunctionHistory<'a> {
         let alike = self.peaks.iter().filter(|(_, peak)| *peak >= f64::midpoint(rise.usual, rise.level));
         is_daily(alike.count(), self.peaks.len())
     }
+}
+
+/// Lists the costs of the pods that ran in a minute.
+fn list_costs_in(pods: &[PodCosts<'_>], minute: usize) -> impl Iterator<Item = f64> {
+    pods.iter().filter_map(move |(.., costs)| costs[minute])
 }
