@@ -166,7 +166,7 @@ impl<'a> Buckets<'a> {
             if let Some(annotation) = &annotation {
                 points.annotate(bucket, annotation);
             }
-            // The sum of an hour is no example of a profile.
+            // The sum of an hour is not an example of a profile.
             if self.exemplars && !traits.is_hourly {
                 points.add_exemplar_candidate(bucket, profile, value, labels);
             }

@@ -119,7 +119,7 @@ type Sum = (u32, u32, i64);
 
 /// Returns the summaries of one process, and the total of each of its pieces.
 fn summarise(pieces: &[Piece], cell_ms: i64) -> (Vec<PushSummary>, Vec<Sum>) {
-    // Of two pieces that begin together, the one that counts the push comes first.
+    // If two pieces begin together, the one that counts the push comes first.
     let mut order =
         Vec::from_iter((0_u32..).zip(pieces).map(|(at, it)| (it.summary.first_ms, it.summary.pushes == 0, at)));
     order.sort_by_key(|(first_ms, is_uncounted, _)| (*first_ms, *is_uncounted));

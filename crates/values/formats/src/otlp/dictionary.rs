@@ -144,7 +144,7 @@ impl<'a> Dictionary<'a> {
         self.stack_table.len() - 1
     }
 
-    /// Returns the string at `index`, or an empty one if there is none.
+    /// Returns the string at `index`, or an empty one if the table lacks it.
     pub(super) fn text(&self, index: i32) -> &str {
         at(&self.string_table, index).map_or("", |text| text)
     }
