@@ -112,9 +112,8 @@ function Processes({ finding, theme }: { finding: Finding; theme: Theme }) {
   const facts = [
     describeRange(fixedRange(query), now),
     chart && chart.found > LINES_MAX && `top ${LINES_MAX} of ${formatCount(chart.found)}`,
-    restarts.length
-      ? `▲ ${formatCount(restarts.length)} ${restarts.length === 1 ? 'restart' : 'restarts'}`
-      : 'no restarts',
+    // Not every kind of finding lists the restarts, so an empty list proves nothing.
+    restarts.length > 0 && `▲ ${formatCount(restarts.length)} ${restarts.length === 1 ? 'restart' : 'restarts'}`,
   ];
   return (
     <section className={answer.stale && !answer.error ? 'card series stale' : 'card series'} aria-label="Processes">
