@@ -1,0 +1,159 @@
+#!/usr/bin/env python3
+"""Measures a cluster whose nodes all run the chart's profiler. After an hour of history, each node reports every 15 seconds in real time, with findings
+on. After a quarter of that time, one node gets a fault. The benchmark fails if a report is refused, or if the fault does not become a finding."""
+import argparse
+import collections
+import concurrent.futures
+import http.client
+import json
+import pathlib
+import resource
+import statistics
+import sys
+import time
+
+import measuring
+from compared.setups import SETUPS, Installation, installed
+from node_reports import NODES_PER_SERVICE, NodeReports
+
+import exercised
+
+REPORT_SECONDS, FLUSH_SECONDS, DAY_SECONDS = 15, 900, 86_400
+MEMORY = {"all": "4GiB", "distributor": "1GiB", "ingester": "2GiB", "store-gateway": "2GiB", "querier": "4GiB"}
+START_PAGE = ["readings?query=cpu%7B%7D&groupBy=service_name&include=series&from=now-1h", "overview/marks?from=now-1h", "findings"]
+FAULTY_NODE = 7
+
+
+class Nodes:
+    """Each node keeps a connection of its own."""
+
+    def __init__(self, count: int, server: measuring.Server) -> None:
+        self.reports = NodeReports()
+        self.connections = [http.client.HTTPConnection("127.0.0.1", server.port, timeout=120) for _ in range(count)]
+        self.fault_from = float("inf")
+
+    def send(self, node: int, step: int) -> str:
+        """Sends the report that ends in the 15 seconds after the Unix time `step`. Returns why it was refused, or an empty text."""
+        at = self.find_due_time(node, step) - REPORT_SECONDS
+        body = self.reports.make(node, at, node == FAULTY_NODE and at >= self.fault_from)
+        for is_last_try in (False, True):
+            try:
+                self.connections[node].request("POST", self.reports.path, body, self.reports.headers | measuring.HEADERS)
+                answer = self.connections[node].getresponse()
+                text = answer.read()
+                # The answer has a content only if it is a partial success.
+                return "" if (answer.status, text) == (200, b"") else f"{answer.status} {text[:120]!r}"
+            except (OSError, http.client.HTTPException) as error:
+                # The server closes a connection when it is old, and a client then opens a new one.
+                self.connections[node].close()
+                if is_last_try:
+                    return repr(error)
+        raise AssertionError("the last try returns")
+
+    def find_due_time(self, node: int, step: int) -> float:
+        return step + REPORT_SECONDS * node / len(self.connections)
+
+    def send_history(self, installation: Installation, start: int) -> int:
+        """Sends as fast as the server accepts, until it has caught up with the clock. Returns the next step."""
+        def insist(node: int) -> None:
+            for _ in range(120):
+                if not (refusal := self.send(node, step)):
+                    return
+                time.sleep(0.5)
+            sys.exit(f"the history was refused: {refusal}")
+
+        step = start
+        with concurrent.futures.ThreadPoolExecutor(64) as pool:
+            while step < time.time():
+                list(pool.map(insist, range(len(self.connections))))
+                step += REPORT_SECONDS
+                if (step - start) % FLUSH_SECONDS == 0:
+                    installation.flush()
+        return step
+
+    def run(self, start: int, end: int) -> collections.Counter[str]:
+        """Sends in real time, and counts the answers."""
+        def run_node(node: int) -> list[str]:
+            answers = []
+            for step in range(start, end, REPORT_SECONDS):
+                time.sleep(max(0, self.find_due_time(node, step) - time.time()))
+                answers.append(self.send(node, step))
+            return answers
+
+        with concurrent.futures.ThreadPoolExecutor(len(self.connections)) as pool:
+            return collections.Counter(answer for answers in pool.map(run_node, range(len(self.connections))) for answer in answers)
+
+
+def ask(server: measuring.Server, route: str) -> str:
+    status, text = exercised.ask(f"{server.url}/api/v1/{route}", headers=measuring.HEADERS, timeout_seconds=measuring.TIMEOUT_SECONDS)
+    assert status == 200, f"{route}: {status} {text[:300]}"
+    return text
+
+
+def measure_request_ms(server: measuring.Server, route: str) -> float:
+    began = measuring.cpu_ms(server)
+    ask(server, route)
+    return measuring.cpu_ms(server) - began
+
+
+def count_live_bytes(state: pathlib.Path) -> int:
+    """The sources of a merge stay in the folder for a while."""
+    blocks = [json.loads(file.read_text()) for file in state.glob("tenants/*/blocks/*/block.json")]
+    merged = {source for block in blocks for source in block["sources"]}
+    return sum(block["bytes"] for block in blocks if block["ulid"] not in merged)
+
+
+def measure(installation: Installation, options: argparse.Namespace, overrides: pathlib.Path) -> None:
+    querier, nodes = installation.querier, Nodes(options.nodes, installation.distributor)
+    start = nodes.send_history(installation, int(time.time()) - 60 * options.history)
+    # While the history arrived, every service would have seemed silent.
+    overrides.write_text("overrides: {}\n")
+    seconds = 60 * options.minutes
+    nodes.fault_from = start + seconds / 4
+    time.sleep(max(0, start - time.time()))
+    began = measuring.cpu_ms(querier)
+    answers = nodes.run(start, start + seconds)
+    millicores = (measuring.cpu_ms(querier) - began) / (time.time() - start)
+    peak_mb = measuring.peak_megabytes(querier)
+
+    findings = json.loads(ask(querier, "findings?limit=1000"))["findings"]
+    faulty = {f"{service}-{FAULTY_NODE // NODES_PER_SERVICE:04}": function for service, function in nodes.reports.faults.items()}
+    incidents = [finding for finding in findings if finding["kind"] in ("incident", "restarts")]
+    found = [finding for finding in incidents if faulty.get(finding["service"]) == finding["function"]]
+    rows: list[tuple[str, str | float]] = [
+        ("reports in real time, and refused", f"{answers.total()}, {answers.total() - answers['']}"), ("millicores", millicores), ("peak memory, MB", peak_mb),
+        ("incidents that name the fault, and others", f"{len(found)}, {len(incidents) - len(found)}"),
+        *((f"seconds until the finding in {it['service']}", it["found_ms"] / 1000 - nodes.fault_from) for it in found),
+        *((f"start page, CPU ms: {route.partition('?')[0]}", statistics.median(measure_request_ms(querier, route) for _ in range(3))) for route in START_PAGE),
+        ("peak memory with the start page, MB", measuring.peak_megabytes(querier))]
+    if querier.state:
+        installation.flush()
+        stored = count_live_bytes(querier.state)
+        rows.append(("MB of blocks per node and day", stored / options.nodes / (time.time() - start + 60 * options.history) * DAY_SECONDS / 1e6))
+    measuring.print_table([f"{options.nodes} nodes", options.only], rows)
+    for other in [finding for finding in incidents if finding not in found][:5]:
+        print(f"another incident, in {other['service']}: {other['summary']}")
+    if refusals := [answer for answer in answers if answer]:
+        sys.exit(f"reports were refused: {refusals[:3]}")
+    if not found:
+        sys.exit("the fault has no finding")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program", nargs="?", type=pathlib.Path, default=measuring.SERVER)
+    parser.add_argument("--nodes", type=int, default=1000, help=f"at least {FAULTY_NODE + 3}")
+    parser.add_argument("--history", type=int, default=60, help="in minutes")
+    parser.add_argument("--minutes", type=int, default=20, help="in real time")
+    parser.add_argument("--only", choices=SETUPS, default=SETUPS[0])
+    options = parser.parse_args()
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
+    with measuring.folder() as scratch:
+        overrides = scratch / "overrides.yaml"
+        overrides.write_text(f"overrides: {{{measuring.TENANT}: {{findings_enabled: false}}}}\n")
+        with installed(options.program, options.only, [f"--runtime-config.file={overrides}"], MEMORY) as installation:
+            measure(installation, options, overrides)
+
+
+if __name__ == "__main__":
+    main()
