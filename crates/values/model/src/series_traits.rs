@@ -4,7 +4,7 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use crate::label_meaning::WellKnownLabelKind;
 use crate::sender::SenderKind;
-use crate::{Labels, empty_profile, hourly, is_gauge_series, label_name};
+use crate::{Labels, empty_profile, is_gauge_series, label_name};
 
 /// Stands for the id of a profile type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub struct SeriesTraits {
     pub has_sampling_rule: bool,
     /// Whether the profiles are [snapshots](is_gauge_series).
     pub is_gauge: bool,
-    /// Whether the rows are [hourly sums](hourly).
+    /// Whether the rows are [hourly sums](crate::hourly).
     pub is_hourly: bool,
     /// What kind of profiler has sent the series.
     pub sender: SenderKind,
@@ -94,7 +94,7 @@ impl SeriesTraits {
         let sender = SenderKind::from_labels(labels);
         let has_sampling_rule = labels.get(label_name::SAMPLING_RULE_LABEL).is_some();
         let is_gauge = is_gauge_series(labels);
-        let is_hourly = hourly::is_series_of_hourly_sums(labels);
+        let is_hourly = is_series_of_hourly_sums(labels);
         let needs_weights = sender == SenderKind::Process || has_sampling_rule || is_gauge || is_hourly;
         Self {
             profile_type: ProfileTypeHash::new(empty_profile::profile_type_from_labels(labels).unwrap_or_default()),
@@ -111,6 +111,11 @@ impl SeriesTraits {
             },
         }
     }
+}
+
+/// Whether the labels belong to a series of *hourly sums*, each of which merges the profiles of many processes within one hour.
+pub fn is_series_of_hourly_sums(labels: &Labels) -> bool {
+    labels.get(label_name::HOURLY_SUM_WEIGHT_LABEL).is_some()
 }
 
 #[cfg(test)]

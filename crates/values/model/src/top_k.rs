@@ -20,7 +20,6 @@
 //! only the children of the nodes that it has selected.
 
 mod name_list;
-mod kinship;
 mod call_trie;
 mod node_set;
 mod trie_sum;

@@ -8,8 +8,6 @@ use std::collections::HashMap;
 use flamelake_model::coverage::{PoolMember, PushSummary};
 use foldhash::fast::RandomState;
 
-use super::totals::Piece;
-
 /// The pushes of one pool.
 pub(super) struct MachinePool {
     cell_ms: i64,
@@ -33,13 +31,13 @@ impl MachinePool {
 
     /// Adds pushes of the process with this number.
     #[inline]
-    pub(super) fn add(&mut self, process: u64, Piece { summary, total, .. }: &Piece) {
+    pub(super) fn add(&mut self, process: u64, summary: &PushSummary, total: i64) {
         let add = |(known, sum): &mut (PushSummary, i64)| {
             known.absorb(summary);
-            *sum = sum.wrapping_add(*total);
+            *sum = sum.wrapping_add(total);
         };
         let cell = summary.first_ms.saturating_sub(self.origin_ms).div_euclid(self.cell_ms);
-        self.cells.entry(cell).and_modify(add).or_insert((*summary, *total));
+        self.cells.entry(cell).and_modify(add).or_insert((*summary, total));
         match self.members.last_mut() {
             _ if summary.pushes == 0 => {}
             Some(last) if last.process == process => last.summary.absorb(summary),

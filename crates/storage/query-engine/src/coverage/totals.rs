@@ -47,7 +47,7 @@ impl Totals {
         let Some(member) = member else { return self.add_to_process(process, piece) };
         let (_, pool) =
             self.pools.entry(process).or_insert_with(|| (piece.group, MachinePool::new(self.from_ms, self.cell_ms)));
-        pool.add(member, &piece);
+        pool.add(member, &piece.summary, piece.total);
     }
 
     /// Extends the last piece if possible. That keeps the list short while the pushes of a series arrive in order.

@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use super::TrieSum;
-use super::kinship::{Kin, find_kin};
+use super::name_list::kinship::{Kin, find_kin};
 use super::queue::Queue;
 use super::trie_sum::Branch;
 

@@ -1,11 +1,13 @@
 //! A list of function names, indexed by id and stored in one string.
 
+pub(super) mod kinship;
+
 use std::ops::Range;
 use std::sync::OnceLock;
 
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::kinship::Kinship;
+use self::kinship::Kinship;
 
 /// The function names of a tree, which its nodes refer to by id.
 #[derive(Debug)]
@@ -19,7 +21,7 @@ pub(super) struct NameList {
     order: OnceLock<Vec<u32>>,
     /// A short hash of each name. They are computed when many names are first searched.
     tags: OnceLock<Box<[u16]>>,
-    pub(super) kinship: Kinship,
+    kinship: Kinship,
 }
 
 impl NameList {

@@ -6,7 +6,7 @@
 use std::cmp::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
-use super::name_list::NameList;
+use super::NameList;
 use crate::tree::NameId;
 
 /// A query of more lists shows little of each, so it would not pay to match all their names.
@@ -36,7 +36,7 @@ impl Kinship {
 
 /// The kin of one of the lists of a merge.
 #[derive(Clone, Debug)]
-pub(super) struct Kin {
+pub(in crate::top_k) struct Kin {
     position: u32,
     /// `None` if both are the same list.
     ids: Option<Arc<[NameId]>>,
@@ -45,14 +45,14 @@ pub(super) struct Kin {
 impl Kin {
     /// Returns the position of the kin among the lists, and its id for a name. `None` if it lacks that name.
     #[inline]
-    pub(super) fn find(&self, name: NameId) -> Option<(u32, NameId)> {
+    pub(in crate::top_k) fn find(&self, name: NameId) -> Option<(u32, NameId)> {
         let id = self.ids.as_ref().map_or(name, |ids| ids[name as usize]);
         (id != MISSING).then_some((self.position, id))
     }
 }
 
 /// Finds the kin of each list. A list is `None` if no later query will have it, so that matching it would not pay.
-pub(super) fn find_kin(lists: &[Option<&Arc<NameList>>]) -> Vec<Option<Kin>> {
+pub(in crate::top_k) fn find_kin(lists: &[Option<&Arc<NameList>>]) -> Vec<Option<Kin>> {
     let mut found = vec![None; lists.len()];
     let mut lasting = Vec::from_iter((0_u32..).zip(lists).filter_map(|(position, list)| Some((position, (*list)?))));
     if !(2..=LISTS_MAX).contains(&lasting.len()) {
