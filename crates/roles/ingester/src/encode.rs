@@ -101,7 +101,7 @@ fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> StreamingPartition<'a> {
             }
             stacks.clear();
             values.clear();
-            (first..chunk.profiles.len()).for_each(|profile| chunk.unpack(profile, &mut stacks, &mut values));
+            chunk.unpack(first..chunk.profiles.len(), &mut stacks, &mut values);
             stacks.iter().for_each(|stack| used_stacks[*stack as usize] = true);
             samples += stacks.len() as u64;
             by_labels.entry(&series.labels).or_default().push((chunk, first));
@@ -145,7 +145,7 @@ fn copy_profile(rows: &mut ProfilesOfOneSeries, chunk: &Chunk, at: usize, has_sp
     row.samples_start = rows.stacks.len() as u32;
     row.samples_end = row.samples_start + samples.len() as u32;
     rows.profiles.push(row);
-    chunk.unpack(at, &mut rows.stacks, &mut rows.values);
+    chunk.unpack(at..at + 1, &mut rows.stacks, &mut rows.values);
     if has_spans {
         rows.spans.extend_from_slice(chunk.spans.get(samples.clone()).unwrap_or_default());
         // A chunk without span ids has an empty column, so pad with zeros to keep the columns aligned.

@@ -90,7 +90,7 @@ impl<'a> ProtobufReader<'a> {
 
     /// Reads a varint. Faster than [`varint`](Self::varint) when it has one or two bytes in no predictable pattern, as line numbers do.
     #[inline(always)]
-    pub(crate) fn short_varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
+    pub fn short_varint(&mut self) -> Result<u64, ProtobufErrorMessage> {
         let first = *self.rest.first().ok_or(CUT_SHORT)?;
         let is_long = first >> 7;
         match self.rest.get(usize::from(is_long)) {

@@ -7,6 +7,9 @@ use flamelake_model::greatest_common_divisor;
 use flamelake_model::varint::VarintWriter;
 use flamelake_pprof::reader::ProtobufReader;
 
+/// Samples are read in pairs while this many remain. In a small profile, the change to single samples would cost more than pairs save.
+const PAIRED_SAMPLES_MIN: usize = 32;
+
 /// Encodes the samples and appends them to `out`. The encoding is smallest if the stack ids are sorted.
 pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
     let unit = greatest_common_divisor(values.iter().copied());
@@ -27,25 +30,29 @@ pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
     });
 }
 
-/// Decodes the bytes that one call of [`pack`] has written, and appends the samples to `stacks` and `values`.
-pub(super) fn unpack(bytes: &[u8], stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
-    let mut bytes = ProtobufReader::new(bytes);
+/// Reads the samples that one call of [`pack`] has written. `stacks` and `values` have one place for each.
+#[inline]
+pub(super) fn unpack(bytes: &mut ProtobufReader<'_>, stacks: &mut [u32], values: &mut [i64]) {
     let unit = bytes.varint().unwrap_or(1) as i64;
     let mut stack = 0_u32;
-    let mut add = |distance: u64, value: u64| {
+    let mut decode = |distance: u64, value: u64| {
         stack = stack.wrapping_add(distance as u32);
-        stacks.push(stack);
-        values.push(value as i64 * unit);
+        (stack, value as i64 * unit)
     };
-    loop {
-        // Most varints have one or two bytes, in no pattern that the CPU could predict.
-        if let Some([distance, value, next_distance, next_value]) = bytes.try_read_four_short_varints() {
-            add(distance, value);
-            add(next_distance, next_value);
-        } else if let (Ok(distance), Ok(value)) = (bytes.varint(), bytes.varint()) {
-            add(distance, value);
+    let values = &mut values[..stacks.len()];
+    let mut at = 0;
+    // Most varints have one or two bytes, in no pattern that the CPU could predict.
+    while at < stacks.len() {
+        if at + PAIRED_SAMPLES_MIN <= stacks.len()
+            && let Some([distance, value, next_distance, next_value]) = bytes.try_read_four_short_varints()
+        {
+            (stacks[at], values[at]) = decode(distance, value);
+            (stacks[at + 1], values[at + 1]) = decode(next_distance, next_value);
+            at += 2;
         } else {
-            return;
+            let distance = bytes.short_varint().unwrap_or_default();
+            (stacks[at], values[at]) = decode(distance, bytes.varint().unwrap_or_default());
+            at += 1;
         }
     }
 }
@@ -56,9 +63,9 @@ mod tests {
 
     fn round_trip(stacks: &[u32], values: &[i64]) -> usize {
         let mut bytes = Vec::new();
-        let mut found = (Vec::new(), Vec::new());
+        let mut found = (vec![0; stacks.len()], vec![0; values.len()]);
         pack(stacks, values, &mut bytes);
-        unpack(&bytes, &mut found.0, &mut found.1);
+        unpack(&mut ProtobufReader::new(&bytes), &mut found.0, &mut found.1);
         assert_eq!((&found.0[..], &found.1[..]), (stacks, values));
         bytes.len()
     }
@@ -70,8 +77,8 @@ mod tests {
             round_trip(&[u32::MAX, 0, 0], &[first, second, first]);
         }
         round_trip(&[], &[]);
-        let stacks = Vec::from_iter((0..40).map(|number: u32| number.pow(4)));
-        round_trip(&stacks, &Vec::from_iter((0..40).map(|number: i64| (number % 7).pow(6) + 1)));
+        let stacks = Vec::from_iter((0..100).map(|number: u32| number.pow(4)));
+        round_trip(&stacks, &Vec::from_iter((0..100).map(|number: i64| (number % 7).pow(6) + 1)));
     }
 
     #[test]

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use flamelake_model::Labels;
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::series_traits::SeriesTraits;
+use flamelake_pprof::reader::ProtobufReader;
 use flamelake_query_engine::CacheKey;
 
 use super::packed::{pack, unpack};
@@ -65,10 +66,24 @@ impl ProfileSamples {
 }
 
 impl Chunk {
-    /// Decodes the samples of one profile, and appends them to `stacks` and `values`.
-    pub(crate) fn unpack(&self, profile: usize, stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
-        let start = profile.checked_sub(1).map_or(0, |before| self.packed_ends[before]);
-        unpack(&self.packed[start..self.packed_ends[profile]], stacks, values);
+    /// Decodes the samples of adjacent profiles, and appends them to `stacks` and `values`.
+    pub(crate) fn unpack(&self, profiles: Range<usize>, stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
+        let mut at = stacks.len();
+        stacks.resize(at + self.samples_of(profiles.clone()).len(), 0);
+        values.resize(stacks.len(), 0);
+        let start = profiles.start.checked_sub(1).map_or(0, |before| self.packed_ends[before]);
+        let mut bytes = ProtobufReader::new(&self.packed[start..]);
+        for row in &self.profiles[profiles] {
+            let next = at + (row.samples_end - row.samples_start) as usize;
+            unpack(&mut bytes, &mut stacks[at..next], &mut values[at..next]);
+            at = next;
+        }
+    }
+
+    /// Returns the indexes of the samples of adjacent profiles.
+    pub(crate) fn samples_of(&self, profiles: Range<usize>) -> Range<usize> {
+        let rows = &self.profiles[profiles];
+        rows.first().map_or(0, |row| row.samples_start as usize)..rows.last().map_or(0, |row| row.samples_end as usize)
     }
 
     fn sample_count(&self) -> usize {
@@ -121,16 +136,12 @@ fn pad<T: Clone + Default>(column: &mut Vec<T>, rows_before: usize, new: &[T], n
 /// so the CPU waits for many series at once.
 pub(crate) fn prefetch<'a>(series: impl Iterator<Item = &'a SeriesHead> + Clone, reads_samples: bool) {
     let chunks = series.filter_map(|series| series.chunks.first());
-    black_box(chunks.clone().map(|chunk| chunk.profiles.len() + chunk.packed_ends.len()).sum::<usize>());
+    black_box(chunks.clone().map(|chunk| chunk.profiles.len() + chunk.packed.len()).sum::<usize>());
     for chunk in chunks {
         black_box(chunk.profiles.iter().take(PREFETCHED_PROFILES).fold(0, |all, row| all ^ row.time_ns));
         if reads_samples {
             let lines = chunk.packed.iter().take(PREFETCHED_BYTES).step_by(CACHE_LINE_BYTES);
-            black_box((
-                lines.fold(0, |all, byte| all ^ byte),
-                chunk.packed_ends.first().copied(),
-                chunk.packed_ends.last().copied(),
-            ));
+            black_box(lines.fold(0, |all, byte| all ^ byte));
         }
     }
 }

@@ -373,19 +373,22 @@ fn batch<'a>(
 ) -> SampleBatch<'a> {
     stacks.clear();
     values.clear();
-    run.clone().for_each(|profile| chunk.unpack(profile, stacks, values));
-    let profiles = &chunk.profiles[run];
-    let first = profiles.first().map_or(0, |row| row.samples_start);
-    let samples = first as usize..profiles.last().map_or(0, |row| row.samples_end) as usize;
-    rows.clear();
-    rows.extend(profiles.iter().map(|row| ProfileRow {
-        samples_start: row.samples_start - first,
-        samples_end: row.samples_end - first,
-        ..*row
-    }));
+    chunk.unpack(run.clone(), stacks, values);
+    let samples = chunk.samples_of(run.clone());
+    let first = samples.start as u32;
+    let mut profiles = &chunk.profiles[run];
+    if first > 0 {
+        rows.clear();
+        rows.extend(profiles.iter().map(|row| ProfileRow {
+            samples_start: row.samples_start - first,
+            samples_end: row.samples_end - first,
+            ..*row
+        }));
+        profiles = &rows[..];
+    }
     SampleBatch {
         series,
-        profiles: rows,
+        profiles,
         stacks,
         values,
         spans: if columns.spans && !chunk.spans.is_empty() { &chunk.spans[samples.clone()] } else { &[] },
