@@ -9,6 +9,7 @@ mod wire;
 mod layout;
 mod index;
 mod dictionary;
+mod profile;
 mod check;
 mod assemble;
 mod older;
@@ -16,6 +17,7 @@ mod json;
 mod json_request;
 mod attributes;
 mod kind;
+mod named_lines;
 mod copies;
 mod convert;
 
@@ -28,7 +30,7 @@ pub use self::budget::MemoryBudget;
 use self::check::check;
 use self::dictionary::Dictionary;
 use self::layout::{Evidence, Layout};
-use self::wire::Profile;
+use self::profile::{FieldNumbers, Profile};
 pub use self::wire::{OtlpExportResponse, OtlpPartialSuccess, UndecodedExportRequest};
 use crate::DecodedRequestBody;
 
@@ -82,8 +84,8 @@ fn read<'a>(
     };
     match evidence {
         Evidence::Certain(Layout::V1_7) => older::v1_7(raw, budget),
-        Evidence::Certain(Layout::V1_9) => older::v1_9(raw, budget),
-        Evidence::Certain(Layout::V1_10) => decode_newest(raw, budget),
+        Evidence::Certain(Layout::V1_9) => scan(raw, FieldNumbers::V1_9, budget),
+        Evidence::Certain(Layout::V1_10) => scan(raw, FieldNumbers::V1_10, budget),
         Evidence::None => decode_ambiguous(raw, budget),
     }
 }
@@ -94,7 +96,7 @@ fn read<'a>(
 /// A request's dictionary contains only attributes that are used. If some attribute is not used by any mapping, location or profile, a
 /// sample must refer to it, so the request is 1.10.
 fn decode_ambiguous<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
-    let newest = decode_newest(raw, budget)?;
+    let newest = scan(raw, FieldNumbers::V1_10, budget)?;
     let may_be_older = are_attributes_used_elsewhere(&newest);
     if newest.count_refused() == 0 && !may_be_older {
         return Ok(newest);
@@ -105,7 +107,7 @@ fn decode_ambiguous<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBud
         Ordering::Equal => may_be_older && older.count_refused() < older.resources.len(),
         Ordering::Greater => false,
     };
-    Ok(older::v1_9(raw, budget).ok().filter(is_better).unwrap_or(newest))
+    Ok(scan(raw, FieldNumbers::V1_9, budget).ok().filter(is_better).unwrap_or(newest))
 }
 
 /// Whether every entry of the attribute table is referenced by a mapping, a location or a profile. If not, the samples must be what refers
@@ -126,9 +128,14 @@ fn are_attributes_used_elsewhere(export: &Export<'_>) -> bool {
     referenced.iter().skip(1).all(|referenced| *referenced)
 }
 
-fn decode_newest<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
+/// Decodes and validates a request of opentelemetry-proto 1.8 or later.
+fn scan<'a>(
+    raw: &'a UndecodedExportRequest,
+    numbers: FieldNumbers,
+    budget: &impl MemoryBudget,
+) -> Result<Export<'a>, String> {
     let dictionary = Dictionary::scan(raw.dictionary_bytes(), budget)?;
-    check(assemble(raw, dictionary, |_, bytes| Ok(vec![budget.decode::<Profile>(bytes)?])), budget)
+    check(assemble(raw, dictionary, |_, bytes| Ok(vec![Profile::scan(&bytes, numbers, budget)?])), budget)
 }
 
 #[cfg(test)]

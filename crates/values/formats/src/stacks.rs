@@ -180,7 +180,7 @@ impl Stacks {
             let text = "the sum of the scaled counts overflows 64 bits: if the counts are already nanoseconds, set the sample rate to 1000000000";
             return Err(FormatError::malformed(text));
         }
-        self.frames.tables.reserve_samples(self.stacks, self.locations);
+        self.frames.tables.reserve_samples(self.stacks, self.locations, 0);
         let mut stack = Vec::new();
         let mut left_over = 0;
         for node in self.nodes.iter().filter(|node| node.value > 0) {

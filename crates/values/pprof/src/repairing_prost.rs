@@ -13,24 +13,7 @@ pub mod encoding {
         use prost::DecodeError;
         use prost::bytes::Buf;
         pub use prost::encoding::string::{encode, encode_repeated, encoded_len, encoded_len_repeated};
-        use prost::encoding::{DecodeContext, WireType, bytes};
-
-        /// Reads only by advancing its input. An input that limits the memory of a request then counts the copied strings.
-        struct Consuming<B>(B);
-
-        impl<B: Buf> Buf for Consuming<B> {
-            fn remaining(&self) -> usize {
-                self.0.remaining()
-            }
-
-            fn chunk(&self) -> &[u8] {
-                self.0.chunk()
-            }
-
-            fn advance(&mut self, bytes: usize) {
-                self.0.advance(bytes);
-            }
-        }
+        use prost::encoding::{DecodeContext, WireType, bytes, decode_varint};
 
         /// Decodes one string.
         ///
@@ -43,10 +26,24 @@ pub mod encoding {
             context: DecodeContext,
         ) -> Result<(), DecodeError> {
             let mut raw = Vec::new();
-            bytes::merge(wire_type, &mut raw, &mut Consuming(input), context)?;
+            match peek_string(input.chunk()).filter(|_| wire_type == WireType::LengthDelimited) {
+                // An input that limits the memory of a request counts a string only if it is advanced over it. At the limit, it ends early.
+                Some(text) => {
+                    raw = text.to_vec();
+                    decode_varint(input)?;
+                    input.advance(raw.len().min(input.remaining()));
+                }
+                None => bytes::merge(wire_type, &mut raw, input, context)?,
+            }
             *value =
                 String::from_utf8(raw).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
             Ok(())
+        }
+
+        /// Returns the string at the start of `bytes`, if all of it is there.
+        fn peek_string(mut bytes: &[u8]) -> Option<&[u8]> {
+            let length = usize::try_from(decode_varint(&mut bytes).ok()?).ok()?;
+            bytes.get(..length)
         }
 
         /// Decodes one string of a list.

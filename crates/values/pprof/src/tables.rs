@@ -10,7 +10,7 @@ use std::hash::{BuildHasher as _, Hasher as _};
 
 use hashbrown::hash_table::Entry;
 use hashbrown::{HashMap, HashTable};
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::Xxh3Default;
 
 use crate::error::DecodeError;
 use crate::scan::{
@@ -130,6 +130,7 @@ impl ProfileTables {
         self.content_hash
     }
 
+    #[inline]
     fn count_bytes(&mut self, bytes: usize, limit: usize) -> Result<(), DecodeError> {
         self.bytes += bytes;
         if self.bytes > limit { Err(DecodeError::TooLarge { limit }) } else { Ok(()) }
@@ -149,7 +150,7 @@ impl ProfileTables {
             ..
         } = &self.profile;
         let ScannedProfile { sample_types, period_type, period, duration_nanos, .. } = &self.profile;
-        let mut hasher = TableHasher { hasher: Xxh3::new(), rows: Vec::with_capacity(stack_locations.len()) };
+        let mut hasher = TableHasher { hasher: Xxh3Default::new(), words: Vec::with_capacity(2 * HASHED_WORDS) };
         hasher.table(strings, |span| [span.len]);
         hasher.table(mappings, |m| {
             let [start, start_high] = halves(m.memory_start);
@@ -178,6 +179,7 @@ impl ProfileTables {
         hasher.table(sample_types, |own| [own.kind as u32, own.unit as u32]);
         hasher.table(&[period_type], |own| [own.kind as u32, own.unit as u32]);
         hasher.table(&[period, duration_nanos], |value| halves(**value as u64));
+        hasher.flush();
         hasher.hasher.update(&self.texts);
         hasher.hasher.digest128()
     }
@@ -189,26 +191,38 @@ fn halves(number: u64) -> [u32; 2] {
     [number as u32, (number >> 32) as u32]
 }
 
+/// The tables are hashed in pieces of about this many words. Each piece has a fixed cost, and a larger one would not stay in the CPU's cache.
+const HASHED_WORDS: usize = 1024;
+
 struct TableHasher {
-    hasher: Xxh3,
-    /// Scratch buffer, reused for each table.
-    rows: Vec<[u8; 4]>,
+    hasher: Xxh3Default,
+    /// The words that have not been hashed yet.
+    words: Vec<[u8; 4]>,
 }
 
 impl TableHasher {
     /// Hashes a table, prefixed with its length so that different profiles never produce the same input.
     fn table<T, const FIELDS: usize>(&mut self, rows: &[T], fields: impl Fn(&T) -> [u32; FIELDS]) {
-        self.rows.clear();
-        self.rows.resize(rows.len() * FIELDS, [0; 4]);
-        // The buffer was resized above, so this loop needs no capacity check per field. Speed matters, because the loop hashes every
-        // profile that is converted from another format.
-        for (row, out) in rows.iter().zip(self.rows.as_chunks_mut::<FIELDS>().0) {
-            for (field, out) in fields(row).into_iter().zip(out) {
-                *out = field.to_le_bytes();
+        self.words.extend(halves(rows.len() as u64).map(u32::to_le_bytes));
+        for rows in rows.chunks(HASHED_WORDS / FIELDS) {
+            let start = self.words.len();
+            self.words.resize(start + rows.len() * FIELDS, [0; 4]);
+            // The buffer was resized above, so this loop needs no capacity check per field. Speed matters, because the loop hashes every
+            // profile that is converted from another format.
+            for (row, out) in rows.iter().zip(self.words[start..].as_chunks_mut::<FIELDS>().0) {
+                for (field, out) in fields(row).into_iter().zip(out) {
+                    *out = field.to_le_bytes();
+                }
+            }
+            if self.words.len() >= HASHED_WORDS {
+                self.flush();
             }
         }
-        self.hasher.update(&(rows.len() as u64).to_le_bytes());
-        self.hasher.update(self.rows.as_flattened());
+    }
+
+    fn flush(&mut self) {
+        self.hasher.update(self.words.as_flattened());
+        self.words.clear();
     }
 }
 
@@ -284,16 +298,23 @@ struct NameIds {
 impl ProfileTablesBuilder {
     /// Creates empty tables for a profile of at most `bytes_max` bytes, capped at 1 GiB.
     pub fn new(bytes_max: usize) -> Self {
+        Self::with_capacity(bytes_max, 0, 0)
+    }
+
+    /// Like [`Self::new`] followed by [`Self::reserve`], but allocates each table only once.
+    pub fn with_capacity(bytes_max: usize, stack_frame_count: usize, text_bytes: usize) -> Self {
         let mut builder = Self {
             tables: ProfileTables::default(),
             bytes_max: bytes_max.min(BYTES_MAX),
             hash: Hash::default(),
             known: HashTable::new(),
-            frames: vec![NameIds::default()],
+            frames: Vec::new(),
             locations: HashMap::default(),
         };
+        builder.reserve(stack_frame_count, text_bytes);
         // String 0 is always the empty string.
         builder.tables.profile.strings.push(Span::default());
+        builder.frames.push(NameIds::default());
         builder
     }
 
@@ -312,12 +333,14 @@ impl ProfileTablesBuilder {
         profile.lines.reserve(stack_frame_count);
     }
 
-    /// Reserves capacity for `samples` samples whose stacks have `locations` entries in total.
-    pub fn reserve_samples(&mut self, samples: usize, locations: usize) {
+    /// Reserves capacity for `samples` samples of one value, which have `locations` entries of stacks and `labels` labels in total.
+    pub fn reserve_samples(&mut self, samples: usize, locations: usize, labels: usize) {
         let samples = samples.min(self.bytes_max / 4);
         let locations = locations.min(self.bytes_max);
         self.tables.profile.samples.reserve(samples);
+        self.tables.profile.values.reserve(samples);
         self.tables.profile.stack_locations.reserve(locations);
+        self.tables.profile.labels.reserve(labels.min(self.bytes_max / ROW_BYTES));
     }
 
     /// Number of samples added so far.
@@ -396,6 +419,7 @@ impl ProfileTablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
+    #[inline]
     pub fn add_function(&mut self, row: FunctionRow) -> Result<FunctionId, DecodeError> {
         self.count_bytes(ROW_BYTES)?;
         let id = self.tables.profile.functions.len() as u64 + 1;
@@ -433,6 +457,7 @@ impl ProfileTablesBuilder {
 
     /// Combines the symbol flags of a new location into the flags of its mapping. The mapping keeps a flag only if all its locations have
     /// it. The exception is `inline_frames`, which is set if any location has it.
+    #[inline]
     pub fn update_mapping_flags(&mut self, mapping: MappingId, symbol_flags: SymbolFlags) {
         let at = usize::try_from(mapping.0).ok().and_then(|id| id.checked_sub(1));
         if let Some(mapping) = at.and_then(|at| self.tables.profile.mappings.get_mut(at)) {
@@ -548,6 +573,7 @@ impl ProfileTablesBuilder {
         hasher.finish()
     }
 
+    #[inline]
     fn count_bytes(&mut self, bytes: usize) -> Result<(), DecodeError> {
         self.tables.count_bytes(bytes, self.bytes_max)
     }

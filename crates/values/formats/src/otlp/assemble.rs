@@ -4,7 +4,8 @@
 use bytes::Bytes;
 
 use super::dictionary::Dictionary;
-use super::wire::{KeyValue, Profile, RawResourceProfiles, Scope, UndecodedExportRequest};
+use super::profile::Profile;
+use super::wire::{KeyValue, RawResourceProfiles, Scope, UndecodedExportRequest};
 
 /// A request in the newest OTLP schema.
 pub(super) struct Export<'a> {

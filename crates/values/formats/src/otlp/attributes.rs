@@ -51,7 +51,11 @@ impl<'a> Attributes<'a> {
 
     /// The labels for the attribute indexes of a sample or a mapping.
     pub(super) fn labels_at<'b>(&'b self, indexes: &'b [i32]) -> impl Iterator<Item = &'b Label<'a>> {
-        indexes.iter().filter_map(|index| at(&self.0, *index)?.as_ref())
+        indexes.iter().filter_map(|index| self.label_at(*index))
+    }
+
+    pub(super) fn label_at(&self, index: i32) -> Option<&Label<'a>> {
+        at(&self.0, index)?.as_ref()
     }
 }
 
@@ -61,7 +65,9 @@ pub(super) fn labels<'a>(tables: &'a Dictionary<'a>, attributes: &'a [KeyValue])
         let key = key(tables, attribute);
         Some((key, text(tables, attribute.value.as_ref())?)).filter(|(key, _)| !key.is_empty())
     };
-    attributes.iter().filter_map(label).collect()
+    let mut labels = Vec::with_capacity(attributes.len());
+    labels.extend(attributes.iter().filter_map(label));
+    labels
 }
 
 fn key<'a>(tables: &'a Dictionary<'a>, attribute: &'a KeyValue) -> &'a str {

@@ -7,7 +7,8 @@ use super::attributes;
 use super::budget::MemoryBudget;
 use super::dictionary::{Dictionary, Location};
 use super::index::{at, check_index, check_indexes};
-use super::wire::{Attribute, Function, Mapping, Profile};
+use super::profile::Profile;
+use super::wire::{Attribute, Function, Mapping};
 
 /// Maximum number of locations, source lines and attributes that all samples of a request may refer to, counting every reference. Samples
 /// share stacks and attributes, so a small request could otherwise expand to a huge profile.
@@ -113,10 +114,10 @@ impl<'a> Entries<'a> {
 
     fn weigh_profile(&self, profile: &Profile) -> Weight {
         let tables = self.tables;
-        if profile.sample_type.is_none() {
+        if profile.header.sample_type.is_none() {
             return Err("sample type is missing: each OTLP profile must set `sample_type`".into());
         }
-        for value_type in profile.sample_type.iter().chain(&profile.period_type) {
+        for value_type in profile.header.sample_type.iter().chain(&profile.header.period_type) {
             check_index("type_strindex", value_type.type_strindex, tables.string_table.len())?;
             check_index("unit_strindex", value_type.unit_strindex, tables.string_table.len())?;
         }
@@ -124,8 +125,8 @@ impl<'a> Entries<'a> {
         for sample in &profile.samples {
             let of_stack = weigh_all("stack_index", &[sample.stack_index], &self.stacks)?;
             check_index("link_index", sample.link_index, tables.link_table.len())?;
-            let of_attributes = weigh_all("attribute_indices", &sample.attribute_indices, &self.attributes)?;
-            if sample.values.is_empty() && sample.timestamps_unix_nano.is_empty() {
+            let of_attributes = weigh_all("attribute_indices", profile.attributes_of(sample), &self.attributes)?;
+            if sample.events.total().is_none() {
                 return Err("an OTLP sample has neither values nor timestamps, but needs at least one of them".into());
             }
             weight = weight.saturating_add(of_stack).saturating_add(of_attributes);
@@ -135,6 +136,7 @@ impl<'a> Entries<'a> {
 }
 
 /// Adds up the weights of the entries at `indexes`. `what` names the field that has them.
+#[inline]
 fn weigh_all(what: &str, indexes: &[i32], weights: &[Weight]) -> Weight {
     indexes.iter().try_fold(0_usize, |sum, index| {
         check_index(what, *index, weights.len())?;

@@ -19,7 +19,9 @@ use super::copies::Copies;
 use super::dictionary::{Dictionary, Location};
 use super::index::at;
 use super::kind::{CpuProfileTimes, ProfileKind};
-use super::wire::{CUMULATIVE, Line, Profile, Sample};
+use super::named_lines::{NamedLines, find_name};
+use super::profile::{Profile, Sample};
+use super::wire::CUMULATIVE;
 use crate::{DecodedRequestBody, IncomingSeries, ProfileContent, RefusedProfiles, UnvalidatedProfile};
 
 const SERVICE: &str = "service.name";
@@ -48,6 +50,8 @@ const NAME_BYTES_MAX: usize = 256;
 const BYTES_MAX: usize = 256 << 20;
 /// The usual length of the names of a location, for which room is made in advance.
 const TEXT_BYTES_PER_LOCATION: usize = 48;
+/// Even a tiny profile has strings for its types, its labels and its binaries.
+const SPARE_ROWS: usize = 16;
 
 /// Converts the profiles of all valid resources, in request order, and lists the other resources.
 pub(super) fn series(export: &Export<'_>, now_ns: i64) -> Result<DecodedRequestBody, String> {
@@ -82,14 +86,14 @@ pub(super) fn series(export: &Export<'_>, now_ns: i64) -> Result<DecodedRequestB
             }
             let cpu_times = CpuProfileTimes::from_profiles(tables, &scope.profiles);
             for profile in &scope.profiles {
-                let kind = ProfileKind::from_profile(tables, profile, &cpu_times);
-                let temporality = profile.sample_type.as_ref().map(|of| of.aggregation_temporality);
+                let kind = ProfileKind::from_profile(tables, &profile.header, &cpu_times);
+                let temporality = profile.header.sample_type.as_ref().map(|of| of.aggregation_temporality);
                 let is_cumulative = temporality == Some(CUMULATIVE)
                     && !is_gauge_profile_type(&format!("{}:{}", kind.name, kind.sample.0));
                 for (service, samples) in by_service(&known, profile, &default) {
                     take(attributes::label_bytes(&more) + service.len())?;
-                    let profile =
-                        ProfileConverter::new(tables, &known, &kind, &mut copies).build(profile, &samples, now_ns)?;
+                    let profile = ProfileConverter::new(tables, &known, &kind, &mut copies, &samples)
+                        .build(profile, &samples, now_ns)?;
                     take(profile.estimated_pprof_bytes())?;
                     let content = ProfileContent::Tables(Box::new(profile));
                     let profiles = vec![UnvalidatedProfile { content, id: String::new() }];
@@ -121,12 +125,15 @@ fn by_service<'a>(
     default: &'a str,
 ) -> BTreeMap<&'a str, Vec<&'a Sample>> {
     let mut groups: BTreeMap<&str, Vec<&Sample>> = BTreeMap::new();
+    let mut of_default = Vec::with_capacity(profile.samples.len());
     for sample in &profile.samples {
-        let own = known.labels_at(&sample.attribute_indices).find(|(key, _)| *key == SERVICE);
-        groups.entry(own.map_or(default, |(_, value)| &**value)).or_default().push(sample);
+        match known.labels_at(profile.attributes_of(sample)).find(|(key, _)| *key == SERVICE) {
+            Some((_, own)) if own != default => groups.entry(own).or_default().push(sample),
+            _ => of_default.push(sample),
+        }
     }
-    if groups.is_empty() {
-        groups.insert(default, Vec::new());
+    if groups.is_empty() || !of_default.is_empty() {
+        groups.insert(default, of_default);
     }
     groups
 }
@@ -166,9 +173,6 @@ struct ProfileConverter<'a> {
     /// The mappings for the frames that each interpreter adds by itself.
     interpreters: HashMap<&'a str, MappingId, foldhash::fast::RandomState>,
     unknown: FunctionId,
-    /// Buffers for the lines of one location.
-    named: Vec<&'a Line>,
-    lines: Vec<(FunctionId, i64)>,
 }
 
 impl<'a> ProfileConverter<'a> {
@@ -177,30 +181,36 @@ impl<'a> ProfileConverter<'a> {
         attributes: &'a Attributes<'a>,
         kind: &'a ProfileKind,
         copies: &'a mut Copies,
+        samples: &[&Sample],
     ) -> Self {
         copies.clear();
+        // Growing the tables step by step costs as much as filling them.
+        let rows = copies.count_locations(samples.iter().map(|sample| tables.stack(sample.stack_index))) + SPARE_ROWS;
         Self {
             tables,
             attributes,
             kind,
-            out: ProfileTablesBuilder::new(BYTES_MAX),
+            out: ProfileTablesBuilder::with_capacity(BYTES_MAX, rows, rows * TEXT_BYTES_PER_LOCATION),
             copies,
             interpreters: HashMap::default(),
             unknown: FunctionId::NONE,
-            named: Vec::new(),
-            lines: Vec::new(),
         }
     }
 
+    #[inline(never)]
     fn build(mut self, profile: &Profile, samples: &[&Sample], now_ns: i64) -> Result<ProfileTables, String> {
         let tables = self.tables;
-        self.reserve(samples);
-        let mut locations = Vec::new();
+        let depths = || samples.iter().map(|sample| tables.stack(sample.stack_index).len());
+        let attributes = samples.iter().map(|sample| profile.attributes_of(sample).len()).sum();
+        self.out.reserve_samples(samples.len(), depths().sum(), attributes);
+        let mut locations = Vec::with_capacity(depths().max().unwrap_or_default());
         let mut labels = Vec::new();
         for sample in samples {
             let value = self.kind.value(sample);
-            self.add_labels(sample, &mut labels).map_err(text_of)?;
-            locations.reserve(tables.stack(sample.stack_index).len());
+            for &index in profile.attributes_of(sample) {
+                labels.extend(self.label(index).map_err(text_of)?);
+            }
+            self.add_link(sample, &mut labels).map_err(text_of)?;
             for &index in tables.stack(sample.stack_index) {
                 match self.copies.locations.get(index) {
                     Some(known) => locations.push(known),
@@ -215,23 +225,14 @@ impl<'a> ProfileConverter<'a> {
             sample_types: vec![self.kind.sample.clone()],
             period_type: (kind, unit),
             period,
-            time_nanos: positive(profile.time_unix_nano).or_else(|| first_timestamp(samples)).unwrap_or(now_ns),
-            duration_nanos: positive(profile.duration_nano).unwrap_or_default(),
+            time_nanos: positive(profile.header.time_unix_nano).or_else(|| first_timestamp(samples)).unwrap_or(now_ns),
+            duration_nanos: positive(profile.header.duration_nano).unwrap_or_default(),
             has_mapping: false,
         };
         self.out.finish(&head).map_err(text_of)
     }
 
-    /// Makes room in the tables, because growing step by step costs as much as filling them.
-    fn reserve(&mut self, samples: &[&Sample]) {
-        let stacks = || samples.iter().map(|sample| self.tables.stack(sample.stack_index));
-        let used = &mut self.copies.locations;
-        stacks().flatten().for_each(|index| used.insert(*index, LocationId::NONE));
-        self.out.reserve(used.count(), used.count() * TEXT_BYTES_PER_LOCATION);
-        self.out.reserve_samples(samples.len(), stacks().map(<[i32]>::len).sum());
-        used.clear();
-    }
-
+    #[inline]
     fn text(&mut self, index: i32) -> Result<u32, DecodeError> {
         if let Some(known) = self.copies.strings.get(index) {
             return Ok(known);
@@ -241,19 +242,29 @@ impl<'a> ProfileConverter<'a> {
         Ok(id)
     }
 
-    fn add_labels(&mut self, sample: &Sample, labels: &mut Vec<(u32, u32)>) -> Result<(), DecodeError> {
+    /// Returns the strings of the label that an attribute of a sample becomes, or `None` if it is left out.
+    fn label(&mut self, index: i32) -> Result<Option<(u32, u32)>, DecodeError> {
+        if let Some(known) = self.copies.attributes.get(index) {
+            return Ok(known);
+        }
+        let Some((key, value)) = self.attributes.label_at(index) else { return Ok(None) };
+        let key = key.strip_prefix(PROGRAM_LABEL_PREFIX).unwrap_or(key);
+        let is_size = key == ALLOCATION && value.bytes().all(|byte| byte.is_ascii_digit());
+        let label = match key == SERVICE || is_size {
+            true => None,
+            false => Some((self.out.intern_string(key.as_bytes())?, self.out.intern_string(value.as_bytes())?)),
+        };
+        self.copies.attributes.insert(index, label);
+        Ok(label)
+    }
+
+    /// Adds the labels for the span and the trace of a sample.
+    fn add_link(&mut self, sample: &Sample, labels: &mut Vec<(u32, u32)>) -> Result<(), DecodeError> {
         let tables = self.tables;
-        let attributes = self.attributes;
         let mut add = |key: &str, value: &str| -> Result<(), DecodeError> {
             labels.push((self.out.intern_string(key.as_bytes())?, self.out.intern_string(value.as_bytes())?));
             Ok(())
         };
-        let is_size = |key: &str, value: &str| key == ALLOCATION && value.bytes().all(|byte| byte.is_ascii_digit());
-        let own = attributes.labels_at(&sample.attribute_indices);
-        let own = own.map(|(key, value)| (key.strip_prefix(PROGRAM_LABEL_PREFIX).unwrap_or(key), value));
-        for (key, value) in own.filter(|(key, value)| *key != SERVICE && !is_size(key, value)) {
-            add(key, value)?;
-        }
         if let Some(link) = at(&tables.link_table, sample.link_index).filter(|_| sample.link_index != 0) {
             if link.span_id.len() == 8 {
                 add("span_id", &hex::encode(&link.span_id))?;
@@ -268,45 +279,37 @@ impl<'a> ProfileConverter<'a> {
     /// Copies a location from the request's dictionary into the new profile. Returns `None` if the location does not exist.
     fn copy_location(&mut self, index: i32) -> Result<Option<LocationId>, DecodeError> {
         let Some(location) = self.tables.location(index) else { return Ok(None) };
-        let (mut named, mut lines) = (std::mem::take(&mut self.named), std::mem::take(&mut self.lines));
-        named.extend(
-            location.lines.iter().filter(|line| line.function_index != 0 && self.name(line.function_index) != 0),
-        );
-        let mut mapping = MappingId::NONE;
-        if named.is_empty() && location.address == 0 {
-            lines.push((self.unknown()?, 0));
-        } else if let Some(interpreter) = self.find_interpreter_of_stub(location, &named) {
-            mapping = self.interpreter_mapping(interpreter, !named.is_empty())?;
+        let named = NamedLines::from_location(self.tables, &location);
+        let id = if named.count == 0 && location.address == 0 {
+            let unknown = self.unknown()?;
+            self.out.add_location(MappingId::NONE, 0, std::iter::once((unknown, 0)))?
         } else {
-            mapping = self.mapping(location, &named)?;
-        }
-        for line in named.drain(..) {
-            if let Some(function) = self.function(line.function_index)? {
-                lines.push((function, line.line));
-            }
-        }
-        let id = self.out.add_location(mapping, location.address, lines.drain(..))?;
+            let mapping = match self.find_interpreter_of_stub(&location, named) {
+                Some(interpreter) => self.interpreter_mapping(interpreter, named.count > 0)?,
+                None => self.mapping(&location, named.flags)?,
+            };
+            location.lines.iter().try_for_each(|line| self.copy_function(line.function_index))?;
+            let functions = &self.copies.functions;
+            let lines = location.lines.iter().filter_map(|line| Some((functions.get(line.function_index)?, line.line)));
+            self.out.add_location(mapping, location.address, lines)?
+        };
         self.copies.locations.insert(index, id);
-        (self.named, self.lines) = (named, lines);
         Ok(Some(id))
     }
 
-    fn frame_type(&self, location: Location<'a>) -> Option<&'a str> {
+    fn frame_type(&self, location: &Location<'a>) -> Option<&'a str> {
         let mut attributes = self.attributes.labels_at(location.attribute_indices);
         attributes.find(|(key, _)| *key == FRAME_TYPE).map(|(_, value)| &**value)
     }
 
     /// Returns the type of a frame that an interpreter has added by itself, such as `V8::EntryFrame`. Unlike the program's functions, it has
     /// no source file.
-    fn find_interpreter_of_stub(&self, location: Location<'a>, lines: &[&Line]) -> Option<&'a str> {
+    fn find_interpreter_of_stub(&self, location: &Location<'a>, lines: NamedLines) -> Option<&'a str> {
         let tables = self.tables;
         let has_text = |index: i32| !tables.text(index).is_empty();
-        let has_file = |line: &&Line| {
-            at(&tables.function_table, line.function_index).is_some_and(|it| has_text(it.filename_strindex))
-        };
         let has_binary =
             at(&tables.mapping_table, location.mapping_index).is_some_and(|it| has_text(it.filename_strindex));
-        if has_binary || lines.iter().any(has_file) {
+        if lines.has_any_file || has_binary {
             return None;
         }
         // The profilers of these runtimes may not know the file of any method.
@@ -329,27 +332,21 @@ impl<'a> ProfileConverter<'a> {
         Ok(id)
     }
 
-    /// Returns the string index of the function's name, or of its system name if the name is missing. Returns 0 if both are missing.
-    fn name(&self, function: i32) -> i32 {
-        let Some(function) = at(&self.tables.function_table, function) else { return 0 };
-        let has_text = |index: &i32| !self.tables.text(*index).is_empty();
-        [function.name_strindex, function.system_name_strindex].into_iter().find(has_text).unwrap_or_default()
-    }
-
-    fn function(&mut self, index: i32) -> Result<Option<FunctionId>, DecodeError> {
-        let Some(function) = at(&self.tables.function_table, index) else { return Ok(None) };
-        if let Some(known) = self.copies.functions.get(index) {
-            return Ok(Some(known));
+    /// Copies a function, unless it has no name, or has been copied before.
+    fn copy_function(&mut self, index: i32) -> Result<(), DecodeError> {
+        if self.copies.functions.get(index).is_some() {
+            return Ok(());
         }
+        let Some((function, name)) = find_name(self.tables, index) else { return Ok(()) };
         let row = FunctionRow {
-            name: self.text(self.name(index))?,
+            name: self.text(name)?,
             system_name: self.text(function.system_name_strindex)?,
             filename: self.text(function.filename_strindex)?,
             start_line: function.start_line,
         };
         let id = self.out.add_function(row)?;
         self.copies.functions.insert(index, id);
-        Ok(Some(id))
+        Ok(())
     }
 
     /// Returns the placeholder function for unknown stack frames. Such frames are kept, so that the
@@ -365,17 +362,9 @@ impl<'a> ProfileConverter<'a> {
 
     /// Returns the id of the location's mapping in the new profile, or `NONE` if the location has no mapping. A mapping flag such as
     /// `has_functions` stays set only if it is true for every location in that mapping.
-    fn mapping(&mut self, location: Location<'a>, lines: &[&Line]) -> Result<MappingId, DecodeError> {
+    fn mapping(&mut self, location: &Location<'a>, known: SymbolFlags) -> Result<MappingId, DecodeError> {
         let tables = self.tables;
         let Some(source) = at(&tables.mapping_table, location.mapping_index) else { return Ok(MappingId::NONE) };
-        let functions = !lines.is_empty() && lines.len() == location.lines.len();
-        let has_file = |index| at(&tables.function_table, index).is_some_and(|function| function.filename_strindex > 0);
-        let known = SymbolFlags {
-            functions,
-            filenames: functions && lines.iter().all(|line| has_file(line.function_index)),
-            line_numbers: functions && lines.iter().all(|line| line.line > 0),
-            inline_frames: lines.len() > 1,
-        };
         if let Some(id) = self.copies.mappings.get(location.mapping_index) {
             self.out.update_mapping_flags(id, known);
             return Ok(id);
@@ -408,8 +397,8 @@ fn first_timestamp(samples: &[&Sample]) -> Option<i64> {
     /// The start of the year 2000, in Unix nanoseconds. An earlier timestamp is assumed to count from the moment that the sender started,
     /// not from the Unix epoch.
     const CLOCK_MIN: i64 = 946_684_800_000_000_000;
-    let timestamps = samples.iter().flat_map(|sample| &sample.timestamps_unix_nano);
-    timestamps.filter_map(|timestamp| i64::try_from(*timestamp).ok()).min().filter(|timestamp| *timestamp >= CLOCK_MIN)
+    let timestamps = samples.iter().filter_map(|sample| sample.events.first_unix_nano);
+    timestamps.filter_map(|timestamp| i64::try_from(timestamp).ok()).min().filter(|timestamp| *timestamp >= CLOCK_MIN)
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "for map_err")]

@@ -22,6 +22,8 @@ const STACK_TABLE: u32 = 7;
 
 /// The most memory that one byte of a location or a stack can need. An empty line has two bytes, and lists grow by doubling.
 const BYTES_PER_LIST_BYTE: usize = size_of::<Line>();
+/// The most memory that an entry needs besides its lists. It includes what the check and the conversion keep for each.
+const BYTES_PER_ENTRY: usize = 128;
 
 /// The tables that have few entries.
 #[derive(Clone, PartialEq, Message)]
@@ -69,33 +71,40 @@ pub(super) struct Location<'a> {
 impl<'a> Dictionary<'a> {
     /// Reads the field `dictionary` of a request. A string that is not UTF-8 is repaired.
     pub(super) fn scan(bytes: &'a Bytes, budget: &impl MemoryBudget) -> Result<Self, String> {
-        // This also charges the budget for each entry that it skips, which covers the rows of the other tables.
-        let ShortTables { mapping_table, link_table, attribute_table } = budget.decode(bytes.clone())?;
-        let mut tables = Self { mapping_table, link_table, attribute_table, ..Self::default() };
         let mut counts = [0; STACK_TABLE as usize + 1];
         let mut list_bytes = 0;
-        for_each_entry(bytes, |table, entry| {
+        let mut short_tables = Vec::new();
+        // This covers the copies of the short tables and of repaired strings.
+        budget.take(bytes.len())?;
+        for_each_entry(bytes, |table, entry, encoded| {
             counts[table as usize] += 1;
-            list_bytes += if matches!(table, LOCATION_TABLE | STACK_TABLE) { entry.rest.len() } else { 0 };
+            match table {
+                LOCATION_TABLE | STACK_TABLE => list_bytes += entry.rest.len(),
+                FUNCTION_TABLE | STRING_TABLE => {}
+                _ => short_tables.extend_from_slice(encoded),
+            }
             Ok(())
         })?;
-        budget.take(list_bytes * BYTES_PER_LIST_BYTE)?;
+        budget.take(counts.iter().sum::<usize>() * BYTES_PER_ENTRY + list_bytes * BYTES_PER_LIST_BYTE)?;
+        let ShortTables { mapping_table, link_table, attribute_table } = budget.decode(short_tables.into())?;
+        let mut tables = Self { mapping_table, link_table, attribute_table, ..Self::default() };
         tables.location_table.reserve_exact(counts[LOCATION_TABLE as usize]);
         tables.lines.reserve_exact(counts[LOCATION_TABLE as usize]);
         tables.function_table.reserve_exact(counts[FUNCTION_TABLE as usize]);
         tables.string_table.reserve_exact(counts[STRING_TABLE as usize]);
         tables.stack_table.reserve_exact(counts[STACK_TABLE as usize]);
         tables.indexes.reserve_exact(list_bytes / 4);
-        for_each_entry(bytes, |table, entry| match table {
+        for_each_entry(bytes, |table, entry, _| match table {
             LOCATION_TABLE => tables.scan_location(entry),
             FUNCTION_TABLE => scan_function(entry).map(|function| tables.function_table.push(function)),
             STACK_TABLE => tables.scan_stack(entry),
-            _ => {
+            STRING_TABLE => {
                 let text =
                     str::from_utf8(entry.rest).map_or_else(|_| String::from_utf8_lossy(entry.rest), Cow::Borrowed);
                 tables.string_table.push(text);
                 Ok(())
             }
+            _ => Ok(()),
         })?;
         Ok(tables)
     }
@@ -176,17 +185,19 @@ impl<'a> Dictionary<'a> {
     }
 }
 
-/// Calls `visit` with each entry of the tables that are scanned, and the number of its table.
+/// Calls `visit` for each entry, with the number of its table, its content, and the whole field.
 fn for_each_entry<'a>(
     bytes: &'a [u8],
-    mut visit: impl FnMut(u32, ProtobufReader<'a>) -> Result<(), ProtobufErrorMessage>,
+    mut visit: impl FnMut(u32, ProtobufReader<'a>, &'a [u8]) -> Result<(), ProtobufErrorMessage>,
 ) -> Result<(), String> {
     let mut reader = ProtobufReader::new(bytes);
     let mut visit_all = || {
         while !reader.is_empty() {
+            let start = reader.rest;
             match reader.read_tag()? {
-                (table @ (LOCATION_TABLE | FUNCTION_TABLE | STRING_TABLE | STACK_TABLE), wire_type) => {
-                    visit(table, reader.nested_message(wire_type)?)?
+                (table @ 1..=STACK_TABLE, wire_type) => {
+                    let entry = reader.nested_message(wire_type)?;
+                    visit(table, entry, &start[..start.len() - reader.rest.len()])?;
                 }
                 (field, wire_type) => reader.skip(field, wire_type)?,
             }

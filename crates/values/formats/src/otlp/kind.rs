@@ -3,7 +3,8 @@
 use std::collections::HashSet;
 
 use super::dictionary::Dictionary;
-use super::wire::{Profile, Sample, ValueType};
+use super::profile::{Header, Profile, Sample};
+use super::wire::ValueType;
 use crate::jfr;
 
 const NANOSECONDS: &str = "nanoseconds";
@@ -28,11 +29,18 @@ pub(super) struct CpuProfileTimes(HashSet<u64>);
 
 impl CpuProfileTimes {
     pub(super) fn from_profiles(tables: &Dictionary<'_>, profiles: &[Profile]) -> Self {
-        let is_time = |profile: &&Profile| {
+        let is_time = |profile: &&Header| {
             let (kind, unit) = profile.sample_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
             kind == "cpu" && nanoseconds_of(&unit).is_some()
         };
-        Self(profiles.iter().filter(is_time).map(|profile| profile.time_unix_nano).collect())
+        Self(
+            profiles
+                .iter()
+                .map(|profile| &profile.header)
+                .filter(is_time)
+                .map(|profile| profile.time_unix_nano)
+                .collect(),
+        )
     }
 }
 
@@ -42,7 +50,7 @@ fn texts(tables: &Dictionary<'_>, of: &ValueType) -> (String, String) {
 }
 
 impl ProfileKind {
-    pub(super) fn from_profile(tables: &Dictionary<'_>, profile: &Profile, cpu_times: &CpuProfileTimes) -> Self {
+    pub(super) fn from_profile(tables: &Dictionary<'_>, profile: &Header, cpu_times: &CpuProfileTimes) -> Self {
         let sample = profile.sample_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = profile.period_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = (period.0, period.1, profile.period.max(0));
@@ -120,14 +128,9 @@ impl ProfileKind {
         }
     }
 
-    /// Returns the value to store for a sample. An OTLP sample has one value per event, so the values are added up and then converted to
-    /// the stored unit. If the sample has no values, each of its timestamps counts as 1.
+    /// Returns the value of a sample in the stored unit.
     pub(super) fn value(&self, sample: &Sample) -> i64 {
-        let value = match sample.values.as_slice() {
-            [] => i64::try_from(sample.timestamps_unix_nano.len()).unwrap_or(i64::MAX),
-            values => values.iter().fold(0, |sum: i64, value| sum.saturating_add(*value)),
-        };
-        value.saturating_mul(self.factor)
+        sample.events.total().unwrap_or_default().saturating_mul(self.factor)
     }
 }
 

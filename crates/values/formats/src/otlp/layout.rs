@@ -9,7 +9,6 @@
 //! layouts are distinguished only by rules that hold for both packed and unpacked lists. If that is inconclusive ([`Evidence::None`]), the
 //! caller decides by checking which table entries the indexes would refer to in each layout.
 
-use bytes::{Buf as _, Bytes};
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
 
 use super::wire::UndecodedExportRequest;
@@ -37,15 +36,15 @@ pub(super) enum Evidence {
 /// Detects which OTLP version's field numbers a request uses. The first profile whose protobuf wire types fit only one version decides.
 pub(super) fn evidence(raw: &UndecodedExportRequest) -> Evidence {
     let scopes = raw.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
-    let layout = scopes.flat_map(|scope| &scope.profiles).find_map(|profile| profile_layout(profile.clone()));
+    let layout = scopes.flat_map(|scope| &scope.profiles).find_map(|profile| profile_layout(profile));
     layout.map_or(Evidence::None, Evidence::Certain)
 }
 
 /// Detects which OTLP version's field numbers one encoded profile uses. The fields of the `Profile` message take precedence over the fields
 /// of its samples.
-fn profile_layout(mut bytes: Bytes) -> Option<Layout> {
+fn profile_layout(mut bytes: &[u8]) -> Option<Layout> {
     let mut by_samples = None;
-    while bytes.has_remaining() {
+    while !bytes.is_empty() {
         let (tag, wire_type) = decode_key(&mut bytes).ok()?;
         match (tag, wire_type) {
             // In 1.7, fields 3, 5 and 6 are the location indexes, the duration and the period type.
@@ -97,9 +96,9 @@ impl FieldEncoding {
 struct SampleFields([FieldEncoding; 5]);
 
 impl SampleFields {
-    fn of(mut bytes: Bytes) -> Option<Self> {
+    fn of(mut bytes: &[u8]) -> Option<Self> {
         let mut fields = Self::default();
-        while bytes.has_remaining() {
+        while !bytes.is_empty() {
             let (tag, wire_type) = decode_key(&mut bytes).ok()?;
             if let Some(encoding) = (tag as usize).checked_sub(2).and_then(|at| fields.0.get_mut(at)) {
                 *encoding = encoding.add_occurrence(wire_type);
@@ -147,7 +146,7 @@ impl SampleFields {
     }
 }
 
-fn message(bytes: &mut Bytes) -> Option<Bytes> {
+fn message<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = usize::try_from(decode_varint(bytes).ok()?).ok()?;
-    (length <= bytes.remaining()).then(|| bytes.split_to(length))
+    bytes.split_off(..length)
 }

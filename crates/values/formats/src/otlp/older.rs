@@ -1,6 +1,4 @@
-//! Converts the layouts of opentelemetry-proto 1.7 and 1.9 to the newest. 1.8 uses the same field numbers as 1.9.
-//!
-//! 1.9 numbers the fields of a sample differently. 1.7 differs in these ways:
+//! Converts the layout of opentelemetry-proto 1.7 to the newest. It differs in these ways:
 //!
 //! - It has no stack table. A sample refers to a range of the profile's location indexes.
 //! - Attributes have their keys inline.
@@ -14,68 +12,11 @@ use super::assemble::{Export, assemble};
 use super::budget::MemoryBudget;
 use super::check::{LOCATIONS_MAX, check};
 use super::dictionary::Dictionary;
-use super::wire::{
-    Attribute, Function, KeyValue, Line, Link, Mapping, Profile, Sample, UndecodedExportRequest, ValueType,
-};
+use super::profile::{Events, Header, Profile};
+use super::wire::{Attribute, Function, KeyValue, Line, Link, Mapping, UndecodedExportRequest, ValueType};
 
 /// Maximum number of sample types in one profile.
 const TYPES_MAX: usize = 32;
-
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct Profile9 {
-    #[prost(message, optional, tag = "1")]
-    pub(super) sample_type: Option<ValueType>,
-    #[prost(message, repeated, tag = "2")]
-    pub(super) samples: Vec<Sample9>,
-    #[prost(fixed64, tag = "3")]
-    pub(super) time_unix_nano: u64,
-    #[prost(uint64, tag = "4")]
-    pub(super) duration_nano: u64,
-    #[prost(message, optional, tag = "5")]
-    pub(super) period_type: Option<ValueType>,
-    #[prost(int64, tag = "6")]
-    pub(super) period: i64,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub(super) struct Sample9 {
-    #[prost(int32, tag = "1")]
-    pub(super) stack_index: i32,
-    #[prost(int64, repeated, tag = "2")]
-    pub(super) values: Vec<i64>,
-    #[prost(int32, repeated, tag = "3")]
-    pub(super) attribute_indices: Vec<i32>,
-    #[prost(int32, tag = "4")]
-    pub(super) link_index: i32,
-    #[prost(fixed64, repeated, tag = "5")]
-    pub(super) timestamps_unix_nano: Vec<u64>,
-}
-
-/// Decodes and validates a request that uses the field numbers of OTLP 1.8 or 1.9.
-pub(super) fn v1_9<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBudget) -> Result<Export<'a>, String> {
-    let dictionary = Dictionary::scan(raw.dictionary_bytes(), budget)?;
-    let export = assemble(raw, dictionary, |_, bytes| Ok(vec![profile9(budget.decode(bytes)?)]));
-    check(export, budget)
-}
-
-fn profile9(profile: Profile9) -> Profile {
-    let sample = |sample: Sample9| Sample {
-        stack_index: sample.stack_index,
-        attribute_indices: sample.attribute_indices,
-        link_index: sample.link_index,
-        values: sample.values,
-        timestamps_unix_nano: sample.timestamps_unix_nano,
-    };
-    Profile {
-        sample_type: profile.sample_type,
-        samples: profile.samples.into_iter().map(sample).collect(),
-        time_unix_nano: profile.time_unix_nano,
-        duration_nano: profile.duration_nano,
-        period_type: profile.period_type,
-        period: profile.period,
-        attribute_indices: Vec::new(),
-    }
-}
 
 #[derive(Clone, PartialEq, Message)]
 #[prost(prost_path = "flamelake_pprof::repairing_prost")]
@@ -187,22 +128,24 @@ fn profiles7(
     budget: &impl MemoryBudget,
 ) -> Result<Vec<Profile>, String> {
     let profile: Profile7 = budget.decode(bytes)?;
-    let samples = profile.samples.iter().map(|sample| sample7(tables, &profile, sample, locations));
-    let samples = samples.collect::<Result<Vec<Sample>, String>>()?;
+    let stacks = profile.samples.iter().map(|sample| add_stack7(tables, &profile, sample, locations));
+    let stacks = stacks.collect::<Result<Vec<i32>, String>>()?;
     let types = profile.sample_types.len();
-    let of_type = |at: usize, sample: &Sample| {
-        let values =
-            if types == 1 { sample.values.clone() } else { sample.values.get(at).copied().into_iter().collect() };
-        Sample { values, ..sample.clone() }
-    };
-    let one = |(at, sample_type): (usize, &ValueType)| Profile {
-        sample_type: Some(sample_type.clone()),
-        samples: samples.iter().map(|sample| of_type(at, sample)).collect(),
-        time_unix_nano: profile.time_nanos,
-        duration_nano: profile.duration_nanos,
-        period_type: profile.period_type.clone(),
-        period: profile.period,
-        ..Profile::default()
+    let one = |(at, sample_type): (usize, &ValueType)| {
+        let mut of_type = Profile::new(Header {
+            sample_type: Some(sample_type.clone()),
+            time_unix_nano: profile.time_nanos,
+            duration_nano: profile.duration_nanos,
+            period_type: profile.period_type.clone(),
+            period: profile.period,
+        });
+        for (sample, stack_index) in profile.samples.iter().zip(&stacks) {
+            let values = if types == 1 { &sample.values[..] } else { sample.values.get(at..=at).unwrap_or_default() };
+            let events = Events::new(values, &sample.timestamps_unix_nano);
+            let link_index = sample.link_index.map_or(0, |index| index.saturating_add(1));
+            of_type.add_sample(*stack_index, link_index, &sample.attribute_indices, events);
+        }
+        of_type
     };
     if types == 0 {
         return Err("sample type is missing: each OTLP profile must set `sample_type`".to_owned());
@@ -215,12 +158,13 @@ fn profiles7(
     Ok(profile.sample_types.iter().enumerate().map(one).collect())
 }
 
-fn sample7(
+/// Adds the stack of a sample to the dictionary, and returns its index.
+fn add_stack7(
     tables: &mut Dictionary<'_>,
     profile: &Profile7,
     sample: &Sample7,
     locations: &mut usize,
-) -> Result<Sample, String> {
+) -> Result<i32, String> {
     let range = usize::try_from(sample.locations_start_index).ok().zip(usize::try_from(sample.locations_length).ok());
     let range = range.and_then(|(start, length)| profile.location_indices.get(start..start.checked_add(length)?));
     let range =
@@ -231,13 +175,7 @@ fn sample7(
             "the samples of the OTLP request have more than {LOCATIONS_MAX} locations in total: send smaller requests"
         ));
     }
-    Ok(Sample {
-        stack_index: index(tables.add_stack(range)),
-        attribute_indices: sample.attribute_indices.clone(),
-        link_index: sample.link_index.map_or(0, |index| index.saturating_add(1)),
-        values: sample.values.clone(),
-        timestamps_unix_nano: sample.timestamps_unix_nano.clone(),
-    })
+    Ok(index(tables.add_stack(range)))
 }
 
 /// Converts a table index to `i32`. It always fits, because a table has fewer entries than the request has bytes.

@@ -7,15 +7,45 @@ use flamelake_pprof::ProfileDecoder;
 use flamelake_testkit::fuzz;
 use prost::Message as _;
 
-use super::older::{Dictionary7, Location7, Profile7, Profile9, Sample7, Sample9};
+use super::older::{Dictionary7, Location7, Profile7, Sample7};
 use super::wire::{
-    AnyValue, Attribute, Dictionary, Function, KeyValue, Line, Link, Location, Mapping, RawResourceProfiles,
+    AnyValue, Attribute, Dictionary, Function, KeyValue, Line, Link, Location, Mapping, Profile, RawResourceProfiles,
     RawScopeProfiles, Resource, Sample, Stack, ValueType,
 };
 use super::*;
 use flamelake_api::google::v1 as pprof;
 
 const NOW: i64 = 77;
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Profile9 {
+    #[prost(message, optional, tag = "1")]
+    sample_type: Option<ValueType>,
+    #[prost(message, repeated, tag = "2")]
+    samples: Vec<Sample9>,
+    #[prost(fixed64, tag = "3")]
+    time_unix_nano: u64,
+    #[prost(uint64, tag = "4")]
+    duration_nano: u64,
+    #[prost(message, optional, tag = "5")]
+    period_type: Option<ValueType>,
+    #[prost(int64, tag = "6")]
+    period: i64,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct Sample9 {
+    #[prost(int32, tag = "1")]
+    stack_index: i32,
+    #[prost(int64, repeated, tag = "2")]
+    values: Vec<i64>,
+    #[prost(int32, repeated, tag = "3")]
+    attribute_indices: Vec<i32>,
+    #[prost(int32, tag = "4")]
+    link_index: i32,
+    #[prost(fixed64, repeated, tag = "5")]
+    timestamps_unix_nano: Vec<u64>,
+}
 
 pub(super) struct Unlimited;
 

@@ -163,6 +163,7 @@ messages! {
         #[serde(deserialize_with = "json::numbers")]
         location_indices: Vec<i32>,
     }
+    /// A request in JSON is encoded with this. [`super::profile`] reads it.
     Profile {
         #[prost(message, optional, tag = "1")]
         sample_type: Option<ValueType>,
