@@ -18,6 +18,13 @@ pub struct FrameName<'a> {
 }
 
 impl<'a> FrameName<'a> {
+    /// A quick test that rules out most of the names which [`Self::parse`] returns unchanged.
+    pub fn may_have_parts(name: &[u8]) -> bool {
+        // Without an early exit, the compiler tests many bytes at once.
+        let has_number_or_class = name.iter().fold(false, |has, byte| has | byte.is_ascii_digit() | (*byte == b'$'));
+        has_number_or_class || matches!(name, [b'|', ..] | [.., b')' | b']'])
+    }
+
     /// Parses the name formats of py-spy, rbspy, yappi, Hermes, cProfile, jeprof, Rails, async-profiler and Datadog's .NET profiler. Any
     /// other name is returned unchanged as the function.
     pub fn parse(name: &'a str) -> Self {
@@ -97,6 +104,16 @@ fn remove_addresses(name: &str) -> Cow<'_, str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    proptest::proptest! {
+        #[test]
+        fn a_name_without_parts_stays_as_it_is(
+            name in r"(\|lm:| \|fn:|GeneratedAccessor|\$\$Lambda|_\[j\]| \(a\.py\)| - a\.rb| at 0x|/0x0000|abcdef|[1:_./<> ]){0,5}",
+        ) {
+            let unchanged = FrameName { function: name.as_str().into(), file: "", line: 0 };
+            assert!(FrameName::may_have_parts(name.as_bytes()) || FrameName::parse(&name) == unchanged);
+        }
+    }
 
     #[test]
     fn places_and_addresses_leave_the_name() {

@@ -19,10 +19,15 @@ const NAMES_BYTES_MAX: usize = 8 << 20;
 /// Moves file names and line numbers that are embedded in function names to their own fields, and
 /// removes embedded addresses.
 pub(crate) fn split_names(profile: &mut ScannedProfile, message: &[u8], rewritten: &mut Vec<u8>) {
-    let mut known = Map::default();
+    let mut known = Map::with_capacity_and_hasher(profile.functions.len(), Default::default());
     let mut lines = Map::default();
     for function in &mut profile.functions {
         let span = profile.strings[function.name as usize];
+        let name = StringBuffers { message, rewritten }.get(span);
+        // Many functions can refer to one long name, which must be read only once.
+        if name.len() <= TEXT_BYTES_MAX && !FrameName::may_have_parts(name) {
+            continue;
+        }
         let split = *known.entry(function.name).or_insert_with(|| {
             let text = StringBuffers { message, rewritten }.str(span);
             let FrameName { function, file, line } =
@@ -39,6 +44,9 @@ pub(crate) fn split_names(profile: &mut ScannedProfile, message: &[u8], rewritte
             function.filename = if function.filename == 0 { file } else { function.filename };
             lines.insert(function.id, line);
         }
+    }
+    if lines.is_empty() {
+        return;
     }
     for line in profile.lines.iter_mut().filter(|line| line.line == 0) {
         line.line = lines.get(&line.function_id).copied().unwrap_or(0);
