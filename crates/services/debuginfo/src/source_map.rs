@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use flamelake_api::roles::{SourceMapLookupResult, SourceMaps};
 use flamelake_model::source_map::{JavaScriptStackFrame, source_map_id};
 use flamelake_model::{StatusError, TenantId};
+use futures::FutureExt as _;
 use percent_encoding::percent_decode_str;
 
 use self::declarations::Declaration;
@@ -140,15 +141,19 @@ impl SourceMaps for Symboliser {
         version: &str,
         frames: &[JavaScriptStackFrame],
     ) -> SourceMapLookupResult {
-        // Run the lookup in a separate task. If the push stops waiting for it, the task still finishes loading the source map into the
-        // cache for later pushes.
         let this = self.clone();
         let tenant = tenant.clone();
         let frames = frames.to_vec();
         let service = service.to_owned();
         let version = version.to_owned();
-        let looking = tokio::spawn(async move { this.look_up(&tenant, &service, &version, &frames).await });
-        let why = match tokio::time::timeout(WAIT_MAX, looking).await {
+        let mut looking = Box::pin(async move { this.look_up(&tenant, &service, &version, &frames).await });
+        // Most lookups need only the cache. Any other continues in a separate task. If the push stops waiting for it, the task still
+        // finishes loading the source map into the cache for later pushes.
+        let outcome = match looking.as_mut().now_or_never() {
+            Some(result) => Ok(Ok(result)),
+            None => tokio::time::timeout(WAIT_MAX, tokio::spawn(looking)).await,
+        };
+        let why = match outcome {
             Ok(Ok(Ok(originals))) => return originals,
             Ok(Ok(Err(error))) => error.to_string(),
             Ok(Err(error)) => error.to_string(),
