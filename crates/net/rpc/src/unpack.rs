@@ -4,6 +4,7 @@ use std::io::Read;
 
 use bytes::Bytes;
 use flamelake_model::StatusError;
+use flamelake_pprof::inflate::inflate_single_member;
 use flate2::bufread::MultiGzDecoder;
 
 use crate::RequestMemoryAccount;
@@ -13,34 +14,13 @@ const FIRST_BYTES: usize = 64 << 10;
 /// The maximum compression ratio of deflate.
 const RATIO_MAX: usize = 1032;
 
-/// Decompresses one or several concatenated gzip streams to at most `output_bytes_max` bytes, and reserves the output's size in `memory`.
+/// Decompresses one or several concatenated gzip streams to at most `max` bytes, and reserves the output's size in `memory`.
 ///
 /// # Errors
 /// Fails with `resource_exhausted` or `unavailable` if the output needs too much memory, and with `invalid_argument` if the input is
 /// damaged.
-pub fn gunzip(compressed: &[u8], output_bytes_max: usize, memory: &RequestMemoryAccount) -> Result<Bytes, StatusError> {
-    unpack(MultiGzDecoder::new(compressed), gzip_size(compressed), output_bytes_max, memory)
-}
-
-/// Returns the uncompressed size that the gzip trailer states. It is only a hint, because it can be wrong. With concatenated gzip streams,
-/// which are rare, it covers only the last one.
-fn gzip_size(packed: &[u8]) -> Option<usize> {
-    // If the input is not gzip at all, the decoder reports that later.
-    packed.starts_with(&[0x1f, 0x8b]).then_some(())?;
-    let size = u32::from_le_bytes(*packed.split_last_chunk::<4>()?.1) as usize;
-    Some(size.min(packed.len().saturating_mul(RATIO_MAX)))
-}
-
-/// Reads at most `max` bytes to the end of the stream. `size` is the expected size.
-///
-/// # Errors
-/// Fails with `resource_exhausted` or `unavailable` if the output needs too much memory, and with `invalid_argument` if reading fails.
-fn unpack(
-    mut packed: impl Read,
-    size: Option<usize>,
-    max: usize,
-    memory: &RequestMemoryAccount,
-) -> Result<Bytes, StatusError> {
+pub fn gunzip(compressed: &[u8], max: usize, memory: &RequestMemoryAccount) -> Result<Bytes, StatusError> {
+    let size = gzip_size(compressed);
     let too_large = || {
         StatusError::resource_exhausted(format!(
             "decompressed size exceeds limit {max} bytes: the data that you sent is too large once it is decompressed. Send less data in each request"
@@ -49,12 +29,16 @@ fn unpack(
     if size.is_some_and(|size| size > max) {
         return Err(too_large());
     }
-    let mut plain = Vec::new();
     // Make room for one byte more than the expected size. If the read does not fill that byte, the stream has ended, and no further read is
     // needed.
     let mut room = size.unwrap_or(FIRST_BYTES) + 1;
+    memory.reserve_bytes(room)?;
+    if let Some(plain) = size.and_then(|size| inflate_single_member(compressed, size)) {
+        return Ok(plain.into());
+    }
+    let mut packed = MultiGzDecoder::new(compressed);
+    let mut plain = Vec::new();
     loop {
-        memory.reserve_bytes(room)?;
         plain.reserve_exact(room);
         let read = packed.by_ref().take(room as u64).read_to_end(&mut plain);
         let read = read.map_err(|error| {
@@ -69,7 +53,17 @@ fn unpack(
             return Ok(plain.into());
         }
         room = plain.len().min(max - plain.len() + 1).max(FIRST_BYTES);
+        memory.reserve_bytes(room)?;
     }
+}
+
+/// Returns the uncompressed size that the gzip trailer states. It is only a hint, because it can be wrong. With concatenated gzip streams,
+/// which are rare, it covers only the last one.
+fn gzip_size(packed: &[u8]) -> Option<usize> {
+    // If the input is not gzip at all, the decoder reports that later.
+    packed.starts_with(&[0x1f, 0x8b]).then_some(())?;
+    let size = u32::from_le_bytes(*packed.split_last_chunk::<4>()?.1) as usize;
+    Some(size.min(packed.len().saturating_mul(RATIO_MAX)))
 }
 
 #[cfg(test)]
@@ -110,6 +104,7 @@ mod tests {
         let members = [gzip(&[1; 300_000]), gzip(b"end")].concat();
         assert_eq!(run(&members, 300_003, &memory).unwrap().len(), 300_003);
         assert_eq!(run(&members, 300_002, &memory), Err(ErrorCode::ResourceExhausted));
+        assert_eq!(run(&gzip(b"twice").repeat(2), 10, &memory).unwrap(), "twicetwice");
         let empty = gzip(b"");
         assert_eq!(run(&empty, 0, &memory).unwrap().len(), 0);
     }

@@ -12,8 +12,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use flamelake_model::{TenantId, label_name};
+use flamelake_pprof::GroupLabel;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::pushes::DistinctLabelValueCount;
+use foldhash::fast::RandomState;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cardinality::CardinalitySample;
@@ -42,27 +44,33 @@ pub(crate) struct SeriesLimits {
 #[derive(Debug)]
 pub(crate) struct ProfileSeries<'a> {
     /// The profile's distinct series, each as a hash and its labels. The hash ignores labels that identify threads, such as `thread.id`.
-    series: Vec<(u64, &'a [(String, String)])>,
+    series: Vec<(u64, &'a [GroupLabel<'a>])>,
     /// The profile's distinct series that have labels which identify threads, such as `thread.id`. Here the hash includes all labels.
-    threads: Vec<(u64, &'a [(String, String)])>,
+    threads: Vec<(u64, &'a [GroupLabel<'a>])>,
     services: Vec<u64>,
     thread_labels: SampleLabelFilter<'a>,
 }
 
 impl<'a> ProfileSeries<'a> {
     pub(crate) fn new(
-        groups: impl Iterator<Item = &'a [(String, String)]>,
+        groups: impl Iterator<Item = &'a [GroupLabel<'a>]>,
         thread_labels: SampleLabelFilter<'a>,
     ) -> Self {
         let mut series = Vec::new();
         let mut threads = Vec::new();
         let mut services = Vec::new();
+        let mut of_thread = Vec::new();
         for group in groups {
-            let all = labels::hash(group);
-            let own = labels::hash_each(group.iter().filter(|(name, _)| !thread_labels.contains(name)));
+            of_thread.clear();
+            let others = group.iter().filter(|label| {
+                let is_of_thread = thread_labels.contains(label);
+                of_thread.extend(is_of_thread.then_some(*label));
+                !is_of_thread
+            });
+            let own = labels::hash_each(others);
             series.push((own, group));
-            if all != own {
-                threads.push((all, group));
+            if !of_thread.is_empty() {
+                threads.push((own ^ labels::hash_each(of_thread.iter().copied()), group));
             }
             services.push(xxh3_64(labels::get(group, label_name::SERVICE_NAME).as_bytes()));
         }
@@ -208,14 +216,14 @@ impl TenantSeries {
 
     /// Counts the label values of the series that were not yet admitted in the current five-minute period.
     fn count_values(&mut self, profile: &ProfileSeries<'_>) {
-        let is_of_thread = |name: &str| profile.thread_labels.contains(name);
+        let is_of_thread = |label: &GroupLabel<'_>| profile.thread_labels.contains(label);
         for (_, labels) in profile.series.iter().filter(|(hash, _)| !self.sampled.series.current.contains(hash)) {
-            for (name, value) in labels.iter().filter(|(name, _)| !is_of_thread(name)) {
+            for (name, value) in labels.iter().filter(|label| !is_of_thread(label)) {
                 self.labels.insert(name, value);
             }
         }
         for (_, labels) in profile.threads.iter().filter(|(hash, _)| !self.threads.current.contains(hash)) {
-            for (name, value) in labels.iter().filter(|(name, _)| is_of_thread(name)) {
+            for (name, value) in labels.iter().filter(|label| is_of_thread(label)) {
                 self.thread_labels.insert(name, value);
             }
         }
@@ -286,8 +294,8 @@ impl ExceededLimit {
 /// add up.
 #[derive(Debug, Default)]
 struct RecentHashes {
-    current: HashSet<u64>,
-    previous: HashSet<u64>,
+    current: HashSet<u64, RandomState>,
+    previous: HashSet<u64, RandomState>,
 }
 
 impl RecentHashes {

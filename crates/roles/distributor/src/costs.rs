@@ -17,7 +17,7 @@ const OTHER: &str = "other";
 pub(crate) struct Costs {
     /// The totals by service name. The field `ServiceIngestionTotals::service_name` stays empty here, and is filled in when the costs are
     /// listed.
-    tenants: PerTenant<HashMap<String, ServiceIngestionTotals>>,
+    tenants: PerTenant<HashMap<String, ServiceIngestionTotals, foldhash::fast::RandomState>>,
 }
 
 impl Costs {
@@ -26,7 +26,7 @@ impl Costs {
     }
 
     pub(crate) fn add(&self, tenant: &TenantId, service: &str, bytes: u64, samples: u64, took: Duration) {
-        let services = self.tenants.get_or_create(tenant, HashMap::new);
+        let services = self.tenants.get_or_create(tenant, HashMap::default);
         let mut services = services.lock();
         let name = if services.len() < SERVICES_MAX || services.contains_key(service) { service } else { OTHER };
         if !services.contains_key(name) {

@@ -31,6 +31,7 @@ use crate::limits::decode_limits;
 use crate::refusals::DiscardReport;
 use crate::report::PushReport;
 use crate::split::{Recipient, Sender, SplitRequest};
+use crate::workers::estimate_unpacked;
 
 /// The routes of `/ingest` for the public port.
 pub fn ingest_routes(distributor: Arc<Distributor>, tenancy: TenancyMode) -> Router {
@@ -171,7 +172,7 @@ impl Distributor {
         let content_type = content_type.to_owned();
         let limits = decode_limits(limits);
         let work = move || decode_profile_file(&body, &content_type, format, &source, limits);
-        self.workers.decode(tenant, bytes, work).await?.map_err(|refused| {
+        self.workers.run(tenant, estimate_unpacked(bytes), work).await?.map_err(|refused| {
             let status = match &refused {
                 FormatError::UnknownType(_) | FormatError::Limit { .. } if is_stacks_only => StatusCode::BAD_REQUEST,
                 _ => StatusCode::UNPROCESSABLE_ENTITY,
@@ -234,7 +235,7 @@ impl Distributor {
         let max = decode_limits(limits).body_bytes_max;
         let headers = headers.clone();
         let work = move || content_encoding::decompress_body(&headers, body, max);
-        self.workers.decode(tenant, bytes, work).await?.map_err(|error| {
+        self.workers.run(tenant, estimate_unpacked(bytes), work).await?.map_err(|error| {
             let reason = match &error {
                 BodyDecompressionError::TooLarge(_) => DiscardReason::BodySizeLimitExceeded,
                 _ => DiscardReason::MalformedProfile,

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_model::label_name;
+use flamelake_model::{LabelText, label_name};
 
 use crate::error::{DiscardReason, PushError};
 
@@ -70,8 +70,8 @@ fn hex(session: u64) -> String {
 }
 
 /// The value of the first label with this name, or an empty string.
-pub(crate) fn get<'a>(labels: &'a [(String, String)], name: &str) -> &'a str {
-    labels.iter().find(|(n, _)| n == name).map_or("", |(_, value)| value.as_str())
+pub(crate) fn get<'a, T: LabelText>(labels: &'a [(T, T)], name: &str) -> &'a str {
+    labels.iter().find(|(n, _)| n == name).map_or("", |(_, value)| value)
 }
 
 /// Returns the total length of all label names and values, in bytes.
@@ -80,12 +80,12 @@ pub(crate) fn total_bytes(labels: &[(String, String)]) -> usize {
 }
 
 /// A hash of the series that is the same on every distributor.
-pub(crate) fn hash(labels: &[(String, String)]) -> u64 {
+pub(crate) fn hash<T: LabelText>(labels: &[(T, T)]) -> u64 {
     hash_each(labels.iter())
 }
 
 /// Hashes the labels that an iterator yields, in the same way as [`hash`].
-pub(crate) fn hash_each<'a>(labels: impl Iterator<Item = &'a (String, String)>) -> u64 {
+pub(crate) fn hash_each<'a, T: LabelText + 'a>(labels: impl Iterator<Item = &'a (T, T)>) -> u64 {
     // One call hashes many short strings quicker than a stream does.
     let mut bytes = Vec::with_capacity(1024);
     for text in labels.flat_map(|(name, value)| [name, value]) {
@@ -96,7 +96,7 @@ pub(crate) fn hash_each<'a>(labels: impl Iterator<Item = &'a (String, String)>) 
 }
 
 /// Replaces `.` with `_` in names, and merges labels that become equal. Returns the number of changed names.
-pub(crate) fn sanitize(labels: &mut LabelPairs) -> Result<usize, PushError> {
+pub(crate) fn sanitize<T: LabelText>(labels: &mut Vec<(T, T)>) -> Result<usize, PushError> {
     let is_start = |byte: u8| byte.is_ascii_alphabetic() || byte == b'_' || byte == b'.';
     let is_valid =
         |name: &str| name.bytes().enumerate().all(|(at, byte)| is_start(byte) || (at > 0 && byte.is_ascii_digit()));
@@ -106,7 +106,7 @@ pub(crate) fn sanitize(labels: &mut LabelPairs) -> Result<usize, PushError> {
     }
     let mut changed = 0;
     for (name, _) in labels.iter_mut().filter(|(name, _)| name.contains('.')) {
-        *name = name.replace('.', "_");
+        *name = name.replace('.', "_").into();
         changed += 1;
     }
     if changed > 0 {
@@ -139,7 +139,7 @@ const DESCRIPTIVE_PREFIXES: [&str; 16] = [
 
 /// Removes labels that match [`DESCRIPTIVE_PREFIXES`] from an OpenTelemetry series, as many as needed to meet the label limit. Returns the
 /// number removed.
-pub(crate) fn drop_descriptive(labels: &mut LabelPairs, names_max: usize) -> usize {
+pub(crate) fn drop_descriptive<T: LabelText>(labels: &mut Vec<(T, T)>, names_max: usize) -> usize {
     let before = labels.len();
     if before <= names_max || get(labels, label_name::LABEL_MARKING_OTLP_ORIGIN).is_empty() {
         return 0;
@@ -156,7 +156,7 @@ pub(crate) fn drop_descriptive(labels: &mut LabelPairs, names_max: usize) -> usi
 }
 
 /// Checks sorted labels against the rules of docs/compatibility/ingest.md#label-rules.
-pub(crate) fn check(labels: &[(String, String)], limits: LabelLimits) -> Result<(), PushError> {
+pub(crate) fn check<T: LabelText>(labels: &[(T, T)], limits: LabelLimits) -> Result<(), PushError> {
     if labels.is_empty() {
         return refuse(
             DiscardReason::MissingLabels,
@@ -179,13 +179,13 @@ pub(crate) fn check(labels: &[(String, String)], limits: LabelLimits) -> Result<
     let mut previous = None;
     for (name, value) in labels {
         check_one(labels, name, value, previous, limits)?;
-        previous = Some(name.as_str());
+        previous = Some(&**name);
     }
     Ok(())
 }
 
-fn check_one(
-    all: &[(String, String)],
+fn check_one<T: LabelText>(
+    all: &[(T, T)],
     name: &str,
     value: &str,
     previous: Option<&str>,
@@ -225,7 +225,7 @@ fn shorten(mut message: String) -> String {
 }
 
 /// Formats labels as `{a="b", c="d"}`.
-fn show(labels: &[(String, String)]) -> String {
+fn show<T: LabelText>(labels: &[(T, T)]) -> String {
     let mut text = String::from("{");
     for (at, (name, value)) in labels.iter().enumerate() {
         let separator = if at > 0 { ", " } else { "" };

@@ -19,6 +19,7 @@ mod report;
 mod route;
 mod shard_rates;
 mod request;
+mod turn;
 mod workers;
 mod prepare;
 mod declarations;

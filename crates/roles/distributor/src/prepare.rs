@@ -18,7 +18,9 @@ use flamelake_model::sender::SenderKind;
 use flamelake_model::source_map::JavaScriptStackFrame;
 use flamelake_model::{ProfileId, label_name};
 use flamelake_pprof::frame::ProfileFrame;
-use flamelake_pprof::{DecodeError, Language, ProfileDecoder, SamplesGroupedByLabels, sanitise_profile_type_part};
+use flamelake_pprof::{
+    DecodeError, GroupLabel, Language, ProfileDecoder, SamplesGroupedByLabels, sanitise_profile_type_part,
+};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
@@ -51,7 +53,8 @@ pub(crate) struct PreparedProfile {
 pub(crate) struct Preparer {
     /// A pool of decoders, so that their buffers are reused. It grows to the largest number of profiles that were in progress at once,
     /// including those that waited for source maps.
-    decoders: Mutex<Vec<ProfileDecoder>>,
+    #[expect(clippy::vec_box, reason = "a decoder is large, and moves several times for each profile")]
+    decoders: Mutex<Vec<Box<ProfileDecoder>>>,
     limiter: RateLimiter,
     series: Arc<ActiveSeries>,
     clock: SharedClock,
@@ -122,7 +125,7 @@ pub(crate) enum PrepareProgress {
 /// A profile that has been decoded and checked, but not yet converted into the internal encoding for ingesters.
 pub(crate) struct DecodedProfile {
     job: ProfileJob,
-    decoder: ProfileDecoder,
+    decoder: Box<ProfileDecoder>,
     tally: ProfileStats,
     admitted: Result<AdmittedProfile, NotStored>,
     took: Duration,
@@ -153,7 +156,7 @@ struct Pipeline<'a> {
     tally: ProfileStats,
 }
 
-impl Pipeline<'_> {
+impl<'a> Pipeline<'a> {
     /// Runs the first processing steps on a profile: decodes it, and checks whether it may be stored.
     fn admit(&mut self, content: ProfileContent) -> Result<AdmittedProfile, NotStored> {
         // Compute the content hash and the size estimate first. Both need the bytes as the client sent them, and `unpack` consumes those
@@ -330,12 +333,12 @@ impl Pipeline<'_> {
     }
 
     /// Splits the profile into series by the labels of its samples.
-    fn split(&self) -> Result<SamplesGroupedByLabels, NotStored> {
+    fn split(&self) -> Result<SamplesGroupedByLabels<'a>, NotStored> {
         Ok(self.decoder.group_samples_by_labels(&self.job.labels)?)
     }
 
     /// Applies the relabelling rules to each series. The profile still counts as one received profile, however many series are dropped.
-    fn relabel(&mut self, split: &mut SamplesGroupedByLabels) -> Result<(), NotStored> {
+    fn relabel(&mut self, split: &mut SamplesGroupedByLabels<'_>) -> Result<(), NotStored> {
         let before = split.groups.len();
         split.groups.retain_mut(|group| self.request.rules.relabel_series(&mut group.labels));
         let dropped = before - split.groups.len();
@@ -351,7 +354,7 @@ impl Pipeline<'_> {
     /// Validates the labels of each series, and adds the hidden labels that record the sampling decision and the kind of sender.
     fn check_labels(
         &mut self,
-        split: &mut SamplesGroupedByLabels,
+        split: &mut SamplesGroupedByLabels<'_>,
         decision: &SamplingDecision,
         sender: SenderKind,
     ) -> Result<(), NotStored> {
@@ -404,7 +407,7 @@ impl Pipeline<'_> {
 
     /// Removes sample labels that are never stored because they carry no useful information, applies `drop_thread_labels`, and truncates
     /// long values. It runs before the labels are checked, so that the removed labels do not count against limits.
-    fn tidy_sample_labels(&self, split: &mut SamplesGroupedByLabels) {
+    fn tidy_sample_labels(&self, split: &mut SamplesGroupedByLabels<'_>) {
         let limits = &self.request.limits;
         let unwanted = SampleLabelFilter::unwanted(&self.job.labels, limits.drops_thread_labels);
         for group in &mut split.groups {
@@ -415,7 +418,7 @@ impl Pipeline<'_> {
 
     /// Checks the tenant's limits on active series and services. Near the series limit, it removes labels such as `thread.id`. Series that
     /// then have equal labels are merged when the profile is encoded.
-    fn limit_series(&mut self, split: &mut SamplesGroupedByLabels, samples: usize) -> Result<(), NotStored> {
+    fn limit_series(&mut self, split: &mut SamplesGroupedByLabels<'_>, samples: usize) -> Result<(), NotStored> {
         let tenant = &self.request.tenant;
         let limits = self.request.limits.series;
         let thread_labels = SampleLabelFilter::dispensable(&self.job.labels);
@@ -446,7 +449,7 @@ impl Pipeline<'_> {
 
     fn encode(
         &mut self,
-        split: &SamplesGroupedByLabels,
+        split: &SamplesGroupedByLabels<'_>,
         id: ProfileId,
         samples: usize,
     ) -> Result<PreparedProfile, NotStored> {
@@ -471,7 +474,7 @@ impl Pipeline<'_> {
 }
 
 /// Decides the kind of sender by the labels as they were sent, because rules and limits may remove those that tell it.
-fn find_sender(split: &SamplesGroupedByLabels) -> SenderKind {
+fn find_sender(split: &SamplesGroupedByLabels<'_>) -> SenderKind {
     let first = split.groups.first().map_or(&[][..], |group| &group.labels);
     SenderKind::from_label_values(|name| labels::get(first, name))
 }
@@ -484,12 +487,12 @@ fn dropped_by_rules(series: u64) -> DroppedData {
     )
 }
 
-/// Replaces all labels with this name by `value`, or removes them if it is `None`.
-fn set(labels: &mut labels::LabelPairs, name: &str, value: Option<&str>) {
+/// Replaces all labels with this name by `value`, or removes them if it is `None`. The labels stay sorted.
+fn set(labels: &mut Vec<GroupLabel<'_>>, name: &'static str, value: Option<&str>) {
     labels.retain(|(known, _)| known != name);
     if let Some(value) = value {
-        labels.push((name.to_owned(), value.to_owned()));
-        labels.sort();
+        let at = labels.partition_point(|(known, _)| **known < *name);
+        labels.insert(at, (name.into(), value.to_owned().into()));
     }
 }
 

@@ -11,7 +11,7 @@
 //! The client's UUID is hashed rather than used directly, so that an SDK that always sends the same UUID does not lose profiles.
 
 use flamelake_model::{ProfileId, TenantId};
-use xxhash_rust::xxh3::Xxh3;
+use xxhash_rust::xxh3::Xxh3Default;
 
 /// The data that the client sent for one profile, from which the profile's id is computed.
 #[derive(Clone, Copy, Debug)]
@@ -36,11 +36,12 @@ impl ProfileIdentity<'_> {
         if client_id.is_none() && self.time_ns <= 0 {
             return ProfileId(*uuid::Uuid::new_v4().as_bytes());
         }
-        let mut hasher = Xxh3::new();
+        // One call hashes many short strings quicker than a stream does.
+        let mut head = Vec::with_capacity(1024);
         // Prefix each part with its length, so that different profiles never produce the same hash input.
         let mut part = |bytes: &[u8]| {
-            hasher.update(&(bytes.len() as u64).to_le_bytes());
-            hasher.update(bytes);
+            head.extend_from_slice(&(bytes.len() as u64).to_le_bytes());
+            head.extend_from_slice(bytes);
         };
         part(self.tenant.as_str().as_bytes());
         part(&(self.labels.len() as u64).to_le_bytes());
@@ -51,7 +52,10 @@ impl ProfileIdentity<'_> {
         part(client_id.as_ref().map_or(&[][..], |id| &id.0));
         part(&self.time_ns.to_le_bytes());
         part(&self.repeat.to_le_bytes());
-        part(self.content);
+        head.extend_from_slice(&(self.content.len() as u64).to_le_bytes());
+        let mut hasher = Xxh3Default::new();
+        hasher.update(&head);
+        hasher.update(self.content);
         ProfileId(hasher.digest128().to_be_bytes())
     }
 }

@@ -41,7 +41,7 @@ pub(crate) struct PreparedPush {
     request: Arc<Request>,
     /// One entry for each profile that the client sent.
     names: Vec<ProfileRef>,
-    labels: Vec<Arc<labels::LabelPairs>>,
+    services: Vec<String>,
     prepared: Vec<Result<Option<PreparedProfile>, PushError>>,
     _inflight: InflightReservation,
 }
@@ -104,7 +104,7 @@ impl Distributor {
             return Err(StatusError::from_error_with_code(&PushError::NoProfiles).into());
         }
         self.check_stored_bytes(tenant, &limits, &jobs)?;
-        let labels = Vec::from_iter(jobs.iter().map(|job| Arc::clone(&job.labels)));
+        let services = Vec::from_iter(jobs.iter().map(|job| refusals::service_name(&job.labels).to_owned()));
         let mut request = Request::new(tenant.clone(), sender, &limits, &self.default_rules);
         request.recording_span = recording_span;
         // The rate limit admits or refuses a request as a whole, before all its profiles are decompressed. So it needs an estimate of the
@@ -124,12 +124,12 @@ impl Distributor {
                 .record_discarded(tenant, DiscardReport { reason, profiles, bytes, service: "", message: &message });
             return Err(StatusError::from_error_with_code(&error).into());
         }
-        Ok(PreparedPush { request, names, labels, prepared, _inflight: inflight })
+        Ok(PreparedPush { request, names, services, prepared, _inflight: inflight })
     }
 
     /// Sends the prepared profiles to the ingesters, and collects the failures.
     pub(crate) async fn store_push(&self, push: PreparedPush) -> PushReport {
-        let PreparedPush { request, names, labels, prepared, _inflight } = push;
+        let PreparedPush { request, names, services, prepared, _inflight } = push;
         let tenant = &request.tenant;
         let sizes = Vec::from_iter(prepared.iter().map(|result| match result {
             Ok(Some(profile)) => Some(profile.bytes),
@@ -137,10 +137,9 @@ impl Distributor {
         }));
         let outcomes = self.store(tenant, prepared).await;
         // The tenant's usage counts only the profiles that were stored, not those that were dropped or failed.
-        for ((labels, bytes), outcome) in labels.iter().zip(sizes).zip(&outcomes) {
+        let now_ms = self.clock.unix_nanos() / 1_000_000;
+        for ((service, bytes), outcome) in services.iter().zip(sizes).zip(&outcomes) {
             if let (Some(bytes), Ok(())) = (bytes, outcome) {
-                let now_ms = self.clock.unix_nanos() / 1_000_000;
-                let service = refusals::service_name(labels);
                 self.usage_meter().record_usage(now_ms, tenant, service, |work| {
                     work.profiles += 1;
                     work.bytes += bytes;
@@ -279,10 +278,11 @@ fn missing_outcome() -> StatusError {
 
 /// Creates one job per profile in request order, with normalised labels.
 fn jobs(batch: Vec<IncomingSeries>, limits: &Limits) -> Vec<ProfileJob> {
+    let count: usize = batch.iter().map(|series| series.profiles.len()).sum();
     // A single profile cannot be a duplicate within its request, so its content need not be hashed.
-    let is_alone = batch.iter().map(|series| series.profiles.len()).sum::<usize>() < 2;
-    let mut repeats = RepeatCounter::default();
-    let mut jobs = Vec::new();
+    let is_alone = count < 2;
+    let mut repeats = RepeatCounter(HashMap::with_capacity(count));
+    let mut jobs = Vec::with_capacity(count);
     for (series, one) in batch.into_iter().enumerate() {
         if one.profiles.is_empty() {
             continue;
@@ -312,7 +312,6 @@ fn jobs(batch: Vec<IncomingSeries>, limits: &Limits) -> Vec<ProfileJob> {
 
 /// Numbers the identical profiles of one request. The number becomes part of the profile's id (see `profile_id`), so that the ingester
 /// stores each of them instead of treating all but the first as retries.
-#[derive(Default)]
 struct RepeatCounter(HashMap<u128, u64>);
 
 impl RepeatCounter {

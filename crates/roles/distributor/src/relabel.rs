@@ -1,8 +1,8 @@
 //! The relabelling rules of a push: the default rules, the sender's and the tenant's own (docs/compatibility/ingest.md#relabelling).
 
 use flamelake_config::{BuiltInRelabelRulesPosition, Limits};
-use flamelake_model::label_name;
 use flamelake_model::relabel::{RelabelConfig, RelabelError, RelabelOutcome, RelabelRules};
+use flamelake_model::{LabelText, label_name};
 
 const NAME_REPLACED: &str = "__name_replaced__";
 
@@ -37,7 +37,7 @@ impl PushRules {
     }
 
     /// Relabels a series. Returns `false` if a rule drops it.
-    pub(crate) fn relabel_series(&self, labels: &mut Vec<(String, String)>) -> bool {
+    pub(crate) fn relabel_series<T: LabelText>(&self, labels: &mut Vec<(T, T)>) -> bool {
         self.series.iter().all(|rules| rules.apply(labels) == RelabelOutcome::Kept)
     }
 

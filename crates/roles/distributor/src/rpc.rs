@@ -13,6 +13,7 @@ use crate::error::{DiscardReason, PushError};
 use crate::refusals::DiscardReport;
 use crate::report::PushReport;
 use crate::split::Sender;
+use crate::turn::share_turns;
 use crate::{Distributor, IncomingSeries, ProfileContent, PushBatch, UnvalidatedProfile, otlp};
 
 const PUSH: &str = "/push.v1.PusherService/Push";
@@ -53,7 +54,9 @@ pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, b
     EXPORTS.into_iter().fold(router, |router, path| {
         let distributor = Arc::clone(&distributor);
         router
-            .with_otlp_method(path, move |context, request| export(Arc::clone(&distributor), context, request))
+            .with_otlp_method(path, move |context, request| {
+                share_turns(Box::pin(export(Arc::clone(&distributor), context, request)))
+            })
             .with_body_size_limit(path, body_bytes_max)
             .with_header_check(path, otlp::check_version)
     })
@@ -72,7 +75,7 @@ async fn export(
     // Pass on the account that tracks this request's memory use, because a blocking thread does not inherit it.
     let memory = RequestMemoryAccount::current();
     let decode = move || memory.run_as_current_account(|| otlp::decode_batch(&request, is_newest, now_ns));
-    let batch = distributor.workers.decode_plain(tenant, bytes, decode).await?;
+    let batch = distributor.workers.run(tenant, bytes, decode).await?;
     // Running out of request memory surfaces as a decoding error. Check for it first, so that the profiles are not counted as malformed.
     if let Some(error) =
         RequestMemoryAccount::current().first_reservation_error().filter(|error| error.code == ErrorCode::Unavailable)

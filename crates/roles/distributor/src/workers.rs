@@ -2,23 +2,24 @@
 
 use std::sync::Arc;
 
-use flamelake_api::roles::{Budget, CoreUser, SourceMapLookupResult, SourceMaps};
+use flamelake_api::roles::{Budget, SourceMapLookupResult, SourceMaps};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{StatusError, TenantId, label_name};
-use flamelake_runtime::fair::FairPermit;
 use flamelake_runtime::spawn_blocking;
 
 use crate::error::PushError;
 use crate::labels;
 use crate::prepare::{PrepareProgress, PreparedProfile, Preparer};
 use crate::request::{ProfileJob, Request};
+use crate::turn::{TURN_BYTES, Turn};
 
-/// Profiles up to this size are decoded on the calling thread. That takes up to 3 ms, and no more threads decode than there are cores.
-/// The process has one async thread more than that, so connections are still served.
-const INLINE_BYTES_MAX: u64 = 512 << 10;
+/// A body that may be compressed counts as this many times its size.
+const PACKED_RATIO: u64 = 128;
 
-/// Request bodies up to this size are decoded on the calling thread. It is lower than `INLINE_BYTES_MAX`, because bodies may be compressed.
-const INLINE_BODY_BYTES_MAX: u64 = 4 << 10;
+/// Returns the size to pass to [`Workers::run`] for a body that may be compressed.
+pub(crate) fn estimate_unpacked(bytes: u64) -> u64 {
+    bytes.saturating_mul(PACKED_RATIO)
+}
 
 /// The decoding threads. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -49,15 +50,14 @@ impl Workers {
         request: Arc<Request>,
         job: ProfileJob,
     ) -> Result<Option<PreparedProfile>, PushError> {
-        let turn = self.budget.take_core_for_push(&request.tenant).await;
-        let is_small = request.bytes_estimate(&job.content) <= INLINE_BYTES_MAX;
+        let bytes = request.bytes_estimate(&job.content);
         let labels = Arc::clone(&job.labels);
         let mut versions = WellKnownLabelKind::Version.label_names().iter().map(|name| labels::get(&labels, name));
         let maps = self.source_maps.as_ref().zip(versions.find(|version| !version.is_empty()));
         let preparer = Arc::clone(&self.preparer);
         let own_request = Arc::clone(&request);
         let may_pause = maps.is_some();
-        let progress = run(turn, is_small, move || preparer.prepare(&own_request, job, may_pause)).await;
+        let progress = self.run(&request.tenant, bytes, move || preparer.prepare(&own_request, job, may_pause)).await;
         let (mut half, frames) = match progress.map_err(PushError::Storage)? {
             PrepareProgress::Done(outcome) => return outcome,
             PrepareProgress::Paused(half, frames) => (half, frames),
@@ -67,54 +67,38 @@ impl Workers {
             Some((maps, version)) => maps.find_originals(&request.tenant, service, version, &frames).await,
             None => SourceMapLookupResult::default(),
         };
-        let turn = self.budget.take_core_for_push(&request.tenant).await;
         let preparer = Arc::clone(&self.preparer);
+        let own_request = Arc::clone(&request);
         let finish = move || {
             half.apply_source_maps(originals);
-            preparer.finish(&request, *half)
+            preparer.finish(&own_request, *half)
         };
-        run(turn, is_small, finish).await.map_err(PushError::Storage)?
+        self.run(&request.tenant, bytes, finish).await.map_err(PushError::Storage)?
     }
 
-    /// Runs `work`, which decodes a body of size `bytes`, when a thread is free.
-    pub(crate) async fn decode<T: Send + 'static>(
+    /// Runs `work`, which decodes `bytes` of uncompressed input, in a turn of `tenant`.
+    ///
+    /// Small work runs on the calling thread. No more threads decode than there are cores, and the process has one async thread more than
+    /// that, so connections are still served. Other work runs on a blocking thread, and keeps its turn even if the caller is cancelled.
+    pub(crate) async fn run<T: Send + 'static>(
         &self,
         tenant: &TenantId,
         bytes: u64,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, StatusError> {
-        let turn = self.budget.take_core_for_push(tenant).await;
-        run(turn, bytes <= INLINE_BODY_BYTES_MAX, work).await
+        let turn = Turn::take(&self.budget, tenant, bytes).await;
+        if bytes <= TURN_BYTES {
+            let result = work();
+            turn.pass_on();
+            return Ok(result);
+        }
+        let work = spawn_blocking(move || {
+            let _turn = turn;
+            work()
+        });
+        work.await.map_err(|error| {
+            tracing::error!(error = %error, "internal error: a thread that decodes profiles panicked or was cancelled");
+            StatusError::internal("internal error while decoding the profiles; see the server logs")
+        })
     }
-
-    /// Like [`Self::decode`], for a body that has been decompressed.
-    pub(crate) async fn decode_plain<T: Send + 'static>(
-        &self,
-        tenant: &TenantId,
-        bytes: u64,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, StatusError> {
-        let turn = self.budget.take_core_for_push(tenant).await;
-        run(turn, bytes <= INLINE_BYTES_MAX, work).await
-    }
-}
-
-/// Runs small work inline and other work on a blocking thread. The thread slot (`turn`) is held until the work ends, even if the caller is
-/// cancelled.
-async fn run<T: Send + 'static>(
-    turn: FairPermit<CoreUser>,
-    is_small: bool,
-    work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, StatusError> {
-    if is_small {
-        return Ok(work());
-    }
-    let work = spawn_blocking(move || {
-        let _turn = turn;
-        work()
-    });
-    work.await.map_err(|error| {
-        tracing::error!(error = %error, "internal error: a thread that decodes profiles panicked or was cancelled");
-        StatusError::internal("internal error while decoding the profiles; see the server logs")
-    })
 }

@@ -1,6 +1,8 @@
 //! Sorted label sets of series.
 
+use std::borrow::Cow;
 use std::fmt;
+use std::ops::Deref;
 use std::sync::Arc;
 
 /// Names of the labels that Flamelake interprets (docs/compatibility/ingest.md#labels-with-a-meaning).
@@ -59,7 +61,13 @@ pub mod label_name {
 }
 
 /// Up to this many labels, [`Labels::get`] uses a linear search.
-const SCAN_MAX: usize = 16;
+const SCAN_MAX: usize = 64;
+
+/// A name or a value in the labels of a push. A push owns its labels, and the series into which it is split borrow them.
+pub trait LabelText: Deref<Target = str> + From<String> + PartialEq<str> + Ord + fmt::Display + fmt::Debug {}
+
+impl LabelText for String {}
+impl LabelText for Cow<'_, str> {}
 
 /// A label: a name and its value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -86,8 +94,8 @@ impl Labels {
 
     /// The value of a label; `None` when absent.
     pub fn get(&self, name: &str) -> Option<&str> {
-        // For the usual dozen labels, a linear search is faster than a binary one. It tests names only for equality, which fails at once if
-        // their lengths differ.
+        // For a few dozen labels, a linear search is faster than a binary one. It tests names only for equality, and so does not read a
+        // name of another length.
         let at = if self.0.len() <= SCAN_MAX {
             self.0.iter().position(|label| *label.name == *name)
         } else {
@@ -295,8 +303,8 @@ mod tests {
 
     #[test]
     fn large_sets_are_searched_alike() {
-        let pairs: Vec<(String, String)> = (1..=40).map(|at| (format!("n{at}"), format!("v{at}"))).collect();
-        for count in [1, 16, 17, 40] {
+        let pairs: Vec<(String, String)> = (1..=2 * SCAN_MAX).map(|at| (format!("n{at}"), format!("v{at}"))).collect();
+        for count in [1, SCAN_MAX, SCAN_MAX + 1, 2 * SCAN_MAX] {
             let labels = Labels::from_pairs(pairs[..count].iter().map(|(name, value)| (name, value)));
             assert!(pairs[..count].iter().all(|(name, value)| labels.get(name) == Some(value.as_str())), "{count}");
             assert_eq!(labels.get("n0"), None);

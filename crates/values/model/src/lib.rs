@@ -60,7 +60,7 @@ pub use answer::PossiblyIncompleteAnswer;
 pub use decimal::multiply_decimal_floor;
 pub use error_code::{ErrorCode, HasErrorCode, StatusError};
 pub use integers::{FastDivisorForMultiples, greatest_common_divisor};
-pub use labels::{Label, LabelInterner, Labels, LabelsBuilder, label_name};
+pub use labels::{Label, LabelInterner, LabelText, Labels, LabelsBuilder, label_name};
 pub use life::{TenantLife, TenantLives};
 pub use name_pattern::{NamePattern, TenantSelector, TenantSelectorError};
 pub use profile_id::ProfileId;

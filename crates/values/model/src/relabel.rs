@@ -8,6 +8,7 @@ use md5::{Digest as _, Md5};
 use regex_automata::meta::Regex;
 use regex_automata::util::interpolate;
 
+use crate::LabelText;
 use crate::selector::compile_anchored;
 
 /// A rule as configured. Omitted fields have the same defaults as in Prometheus.
@@ -142,7 +143,7 @@ impl RelabelRules {
     }
 
     /// Applies the rules to `labels` in order. If there is at least one rule, `labels` is also sorted by name.
-    pub fn apply(&self, labels: &mut Vec<(String, String)>) -> RelabelOutcome {
+    pub fn apply<T: LabelText>(&self, labels: &mut Vec<(T, T)>) -> RelabelOutcome {
         if self.is_empty() {
             return RelabelOutcome::Kept;
         }
@@ -177,7 +178,7 @@ fn check(config: &RelabelConfig) -> Result<(), &'static str> {
 
 impl Rule {
     /// Applies the rule to the labels. Returns false if the rule drops the series.
-    fn apply(&self, labels: &mut Vec<(String, String)>) -> bool {
+    fn apply<T: LabelText>(&self, labels: &mut Vec<(T, T)>) -> bool {
         let config = &self.config;
         let joined = || match &config.source_labels[..] {
             [name] => Cow::Borrowed(value(labels, name)),
@@ -203,8 +204,8 @@ impl Rule {
                 set(labels, &config.target_label, hash.to_string());
             }
             RelabelAction::LabelMap => self.map(labels),
-            RelabelAction::LabelDrop => labels.retain(|(name, _)| !self.regex.is_match(name)),
-            RelabelAction::LabelKeep => labels.retain(|(name, _)| self.regex.is_match(name)),
+            RelabelAction::LabelDrop => labels.retain(|(name, _)| !self.regex.is_match(&**name)),
+            RelabelAction::LabelKeep => labels.retain(|(name, _)| self.regex.is_match(&**name)),
         }
         true
     }
@@ -222,10 +223,10 @@ impl Rule {
         Some((target, self.expand(joined, &self.config.replacement).unwrap_or_default()))
     }
 
-    fn map(&self, labels: &mut Vec<(String, String)>) {
+    fn map<T: LabelText>(&self, labels: &mut Vec<(T, T)>) {
         let mapped: Vec<(String, String)> = labels
             .iter()
-            .filter_map(|(name, value)| Some((self.expand(name, &self.config.replacement)?, value.clone())))
+            .filter_map(|(name, value)| Some((self.expand(name, &self.config.replacement)?, value.to_string())))
             .collect();
         mapped.into_iter().filter(|(name, _)| !name.is_empty()).for_each(|(name, value)| set(labels, &name, value));
     }
@@ -253,15 +254,15 @@ impl Rule {
 }
 
 /// The value of the first label with this name. Empty if the label is missing.
-fn value<'a>(labels: &'a [(String, String)], name: &str) -> &'a str {
+fn value<'a, T: LabelText>(labels: &'a [(T, T)], name: &str) -> &'a str {
     labels.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value)
 }
 
 /// Sets a label, or removes it if the value is empty.
-fn set(labels: &mut Vec<(String, String)>, name: &str, value: String) {
+fn set<T: LabelText>(labels: &mut Vec<(T, T)>, name: &str, value: String) {
     labels.retain(|(own, _)| own != name);
     if !value.is_empty() {
-        labels.push((name.to_owned(), value));
+        labels.push((name.to_owned().into(), value.into()));
     }
 }
 

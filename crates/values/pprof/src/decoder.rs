@@ -262,10 +262,10 @@ impl ProfileDecoder {
     ///
     /// # Errors
     /// If the labels of all groups are too large together.
-    pub fn group_samples_by_labels(
+    pub fn group_samples_by_labels<'a>(
         &self,
-        series_labels: &[(String, String)],
-    ) -> Result<SamplesGroupedByLabels, DecodeError> {
+        series_labels: &'a [(String, String)],
+    ) -> Result<SamplesGroupedByLabels<'a>, DecodeError> {
         split(&self.profile, self.texts(), &self.normalised, series_labels)
     }
 
@@ -278,7 +278,7 @@ impl ProfileDecoder {
     /// If a group has no `service_name`, or a table needs more than 2³² entries.
     pub fn build_profile_frames_for_ingesters(
         &mut self,
-        grouped_samples: &SamplesGroupedByLabels,
+        grouped_samples: &SamplesGroupedByLabels<'_>,
         id: ProfileId,
     ) -> Result<Vec<ProfileFrame>, DecodeError> {
         let texts =

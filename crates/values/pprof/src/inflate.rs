@@ -148,6 +148,14 @@ impl GzipDecompressor {
     }
 }
 
+/// Decompresses the usual gzip input, which is one stream of exactly `size` bytes. Returns `None` for any other input, which needs a
+/// streaming decoder.
+pub fn inflate_single_member(input: &[u8], size: usize) -> Option<Vec<u8>> {
+    let mut plain = vec![0; size];
+    let used = Decompressor::new().gzip_decompress(input, &mut plain).ok()?;
+    (used == size && is_single_member(input, used)).then_some(plain)
+}
+
 /// The uncompressed size that the last four bytes declare, modulo 2³². `None` if the input is too short to be gzip.
 fn size_hint(input: &[u8]) -> Option<usize> {
     let trailer = input.get(MEMBER_BYTES_MIN - 4..)?.last_chunk::<4>()?;

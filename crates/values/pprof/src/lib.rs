@@ -51,7 +51,7 @@ pub use merge::{
     FunctionToIntern, LABEL_MARKER_FUNCTION_NAME, MappingDescriptor, MappingRef, PprofBuilder, PprofMetadata,
 };
 pub use series_labels::{intern_series_labels, sanitise_profile_type_part, series_fingerprint, series_labels};
-pub use split::{SameLabelSampleGroup, SamplesGroupedByLabels};
+pub use split::{GroupLabel, SameLabelSampleGroup, SamplesGroupedByLabels};
 pub use sum::PprofMerger;
 pub use tables::{
     FunctionId, FunctionRow, LocationId, MappingId, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder,

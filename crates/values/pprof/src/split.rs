@@ -13,7 +13,7 @@ use flamelake_model::sample_ids::{CorrelationId, CorrelationIdLabel};
 use crate::error::DecodeError;
 use crate::normalise::NormalisedSamples;
 use crate::scan::ScannedProfile;
-use crate::texts::StringBuffers;
+use crate::texts::{StringBuffers, repair_text};
 
 pub(crate) mod frames;
 mod rebase;
@@ -27,18 +27,21 @@ const LABEL_OVERHEAD_BYTES: usize = 16;
 /// A profile's samples, grouped by labels. The caller may change labels and remove groups before the samples are written out for the
 /// ingesters.
 #[derive(Clone, Debug, Default)]
-pub struct SamplesGroupedByLabels {
+pub struct SamplesGroupedByLabels<'a> {
     /// The groups, in order of first appearance.
-    pub groups: Vec<SameLabelSampleGroup>,
+    pub groups: Vec<SameLabelSampleGroup<'a>>,
     /// For each distinct set of sample labels: the span id and trace id found in it, and the index in `groups` to which its samples belong.
     pub(crate) sets: Vec<SetIds>,
 }
 
+/// The name and the value of a label of a group of samples. Most are borrowed from the labels of the push.
+pub type GroupLabel<'a> = (Cow<'a, str>, Cow<'a, str>);
+
 /// Samples with equal labels.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SameLabelSampleGroup {
+pub struct SameLabelSampleGroup<'a> {
     /// The series labels and the samples' string labels, sorted by name. A name occurs twice if the client repeated a series label.
-    pub labels: Vec<(String, String)>,
+    pub labels: Vec<GroupLabel<'a>>,
     pub(crate) number: u32,
 }
 
@@ -70,13 +73,13 @@ impl SetIds {
 }
 
 /// Reads a span id and a trace id from the labels of the whole push, where they apply to all samples. Returns these ids and the labels to
-/// store.
+/// store, sorted.
 ///
 /// The returned labels lack `profile_id` if it holds a span id, because SDKs send a new value with each push, and each would create a
 /// series. All other labels are kept.
-fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, String)]>) {
+fn take_series_ids(series: &[(String, String)]) -> (SetIds, Vec<(&str, &str)>) {
     let mut ids = SetIds::default();
-    let mut labels = Cow::Borrowed(series);
+    let mut labels = Vec::from_iter(series.iter().map(|(name, value)| (name.as_str(), value.as_str())));
     for (name, value) in series {
         let Some(label @ (CorrelationIdLabel::Span | CorrelationIdLabel::Trace | CorrelationIdLabel::Profile)) =
             CorrelationIdLabel::from_name(name.as_bytes())
@@ -87,19 +90,20 @@ fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, St
         if label == CorrelationIdLabel::Profile
             && matches!(label.parse_value(value.as_bytes()), Some(CorrelationId::Span(_)))
         {
-            labels.to_mut().retain(|(other, _)| other != name);
+            labels.retain(|(other, _)| other != name);
         }
     }
+    labels.sort_unstable();
     (ids, labels)
 }
 
 /// Groups the samples by their labels. Span and trace ids are ignored, so samples that differ only in them are in the same group.
-pub(crate) fn split(
+pub(crate) fn split<'a>(
     profile: &ScannedProfile,
     texts: StringBuffers<'_>,
     normalised: &NormalisedSamples,
-    series: &[(String, String)],
-) -> Result<SamplesGroupedByLabels, DecodeError> {
+    series: &'a [(String, String)],
+) -> Result<SamplesGroupedByLabels<'a>, DecodeError> {
     let text = |at: u32| texts.get(profile.strings.get(at as usize).copied().unwrap_or_default());
     let used = used_sets(normalised);
     let (of_series, series) = take_series_ids(series);
@@ -130,7 +134,7 @@ pub(crate) fn split(
             None => {
                 let number = split.groups.len() as u32;
                 let pairs = own.iter().map(|(key, value)| (text(*key), text(*value)));
-                // Each group gets its own copy of the series labels. Check the size before making that copy.
+                // Each group becomes a series with all these labels. Check the size before it is built.
                 label_bytes += series_bytes + measure(pairs.clone());
                 if label_bytes > LABEL_BYTES_MAX {
                     return Err(DecodeError::TooManyLabelBytes { limit: LABEL_BYTES_MAX });
@@ -159,36 +163,32 @@ fn used_sets(normalised: &NormalisedSamples) -> Vec<bool> {
     used
 }
 
-/// Combines the labels of the whole push (`series`) with the labels of one sample, and sorts them.
+/// Sorts the labels of one sample into the sorted labels of the whole push (`series`).
 ///
 /// A label of the push overrides sample labels with the same name. An empty value removes all labels with that name. If a sample has
 /// several labels with one name, their values are joined with commas.
-fn merged_labels<'a>(
-    series: &[(String, String)],
-    sample: impl Iterator<Item = (&'a [u8], &'a [u8])>,
-) -> Vec<(String, String)> {
+fn merged_labels<'a, 'b>(
+    series: &[(&'a str, &'a str)],
+    sample: impl Iterator<Item = (&'b [u8], &'b [u8])>,
+) -> Vec<GroupLabel<'a>> {
     // The caller may add a few more.
     let mut labels = Vec::with_capacity(series.len() + sample.size_hint().0 + 2);
-    labels.extend_from_slice(series);
-    let own = |text: &[u8]| String::from_utf8_lossy(text).into_owned();
-    let is_new = |key: &str| !series.iter().any(|(name, _)| name == key);
+    labels.extend(series.iter().map(|(name, value)| (Cow::Borrowed(*name), Cow::Borrowed(*value))));
+    let own = |text: &[u8]| repair_text(text).into_owned();
+    let is_new = |key: &str| !series.iter().any(|(name, _)| *name == key);
     let mut of_sample: Vec<(String, String)> =
         sample.map(|(key, value)| (own(key), own(value))).filter(|(key, _)| is_new(key)).collect();
     of_sample.sort();
     of_sample.dedup();
     for (name, value) in of_sample {
-        match labels[series.len()..].last_mut() {
-            Some((last, values)) if *last == name && !values.is_empty() => {
-                values.push(',');
-                values.push_str(&value);
-            }
-            _ => labels.push((name, value)),
+        let at = labels.partition_point(|(known, _)| **known <= *name);
+        match labels[..at].last_mut() {
+            Some((last, values)) if *last == name && !values.is_empty() => values.to_mut().extend([",", &value]),
+            _ => labels.insert(at, (name.into(), value.into())),
         }
     }
-    let empty: Vec<String> =
-        labels.iter().filter(|(_, value)| value.is_empty()).map(|(name, _)| name.clone()).collect();
+    let empty = Vec::from_iter(labels.iter().filter(|(_, value)| value.is_empty()).map(|(name, _)| name.clone()));
     labels.retain(|(name, _)| !empty.contains(name));
-    labels.sort();
     labels
 }
 

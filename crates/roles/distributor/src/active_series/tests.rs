@@ -1,12 +1,14 @@
 //! Tests of the limits on active series and services.
 
+use std::borrow::Cow;
 use std::ops::Range;
 
 use flamelake_testkit::FakeClock;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::labels::LabelPairs;
+
+type LabelPairs = Vec<GroupLabel<'static>>;
 
 struct Harness {
     clock: FakeClock,
@@ -46,8 +48,8 @@ fn profile(groups: &[LabelPairs]) -> ProfileSeries<'_> {
 }
 
 fn series(service: &str, label: &str, values: Range<usize>) -> Vec<LabelPairs> {
-    let service = ("service_name".to_owned(), service.to_owned());
-    values.map(|value| vec![(label.to_owned(), value.to_string()), service.clone()]).collect()
+    let service = (Cow::from("service_name"), Cow::from(service.to_owned()));
+    values.map(|value| vec![(label.to_owned().into(), value.to_string().into()), service.clone()]).collect()
 }
 
 #[test]

@@ -30,7 +30,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "api" => &["model", "pprof", "runtime", "wire"],
         "outgoing" => &[],
         "auth" => &["config", "model", "outgoing", "runtime", "wire"],
-        "rpc" => &["auth", "config", "model", "runtime", "telemetry", "wire"],
+        "rpc" => &["auth", "config", "model", "pprof", "runtime", "telemetry", "wire"],
         "ring" => &["config", "model", "outgoing", "runtime", "wire"],
         // Crates in the `services` layer call the roles only through the traits in `api::roles`.
         "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry", "wire"],

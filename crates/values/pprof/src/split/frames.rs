@@ -7,7 +7,7 @@ use flamelake_model::{ProfileId, label_name};
 use hashbrown::HashMap;
 
 use super::rebase::Rebase;
-use super::{SERVER_LABELS, SamplesGroupedByLabels};
+use super::{GroupLabel, SERVER_LABELS, SamplesGroupedByLabels};
 use crate::demangle::{demangle, may_be_mangled};
 use crate::error::DecodeError;
 use crate::frame::{
@@ -17,10 +17,10 @@ use crate::frame::{
 use crate::id_map::ABSENT;
 use crate::normalise::{NormalisedSamples, StubLocation, add_values};
 use crate::scan::{RawFunction, ScannedProfile};
-use crate::texts::StringBuffers;
+use crate::texts::{StringBuffers, repair_text};
 
 /// The sorted labels of a stored series, except those that derive from its sample type.
-type Labels<'a> = BTreeMap<&'a str, &'a str>;
+type Labels<'a> = Vec<(&'a str, &'a str)>;
 
 /// Maximum total size of the demangled names in one output profile. Further names stay mangled.
 const DEMANGLED_BYTES_MAX: usize = 16 << 20;
@@ -86,7 +86,7 @@ struct IdColumns {
 }
 
 impl IdColumns {
-    fn of(split: &SamplesGroupedByLabels) -> Self {
+    fn of(split: &SamplesGroupedByLabels<'_>) -> Self {
         Self {
             spans: split.sets.iter().any(|set| set.span != 0),
             traces: split.sets.iter().any(|set| set.trace != [0; 16]),
@@ -99,15 +99,15 @@ impl FrameWriter {
     pub(crate) fn frames(
         &mut self,
         source: &Source<'_>,
-        split: &SamplesGroupedByLabels,
+        split: &SamplesGroupedByLabels<'_>,
         id: ProfileId,
     ) -> Result<Vec<ProfileFrame>, DecodeError> {
         let period = source.profile.period_type;
-        let [period_type, period_unit] = [period.kind, period.unit].map(|at| String::from_utf8_lossy(source.text(at)));
+        let [period_type, period_unit] = [period.kind, period.unit].map(|at| repair_text(source.text(at)));
         let mut services: BTreeMap<&str, BTreeMap<Labels<'_>, Vec<u32>>> = BTreeMap::new();
         for group in &split.groups {
             let labels = stored_labels(&group.labels, &period_type, &period_unit);
-            let service = *labels.get(label_name::SERVICE_NAME).ok_or(DecodeError::NoServiceName)?;
+            let service = find_value(&labels, label_name::SERVICE_NAME).ok_or(DecodeError::NoServiceName)?;
             services.entry(service).or_default().entry(labels).or_default().push(group.number);
         }
         services.iter().map(|(service, series)| self.frame(source, split, service, series, id)).collect()
@@ -116,7 +116,7 @@ impl FrameWriter {
     fn frame(
         &mut self,
         source: &Source<'_>,
-        split: &SamplesGroupedByLabels,
+        split: &SamplesGroupedByLabels<'_>,
         service: &str,
         series: &BTreeMap<Labels<'_>, Vec<u32>>,
         id: ProfileId,
@@ -128,10 +128,10 @@ impl FrameWriter {
             reserve(&mut frame, &mut self.texts, source);
         }
         self.texts.push("");
-        let mut label_strings = LabelStrings(HashMap::with_capacity_and_hasher(LABEL_STRINGS, Default::default()));
+        let mut label_strings = LabelStrings::new();
         frame.service_name = label_strings.get(&mut self.texts, service);
-        let name = series.keys().next().and_then(|labels| labels.get(label_name::NAME));
-        frame.name = label_strings.get(&mut self.texts, name.copied().unwrap_or_default());
+        let name = series.keys().next().and_then(|labels| find_value(labels, label_name::NAME));
+        frame.name = label_strings.get(&mut self.texts, name.unwrap_or_default());
         frame.period_type = self.value_type(source, profile.period_type.kind, profile.period_type.unit);
         for sample_type in &profile.sample_types {
             let value_type = self.value_type(source, sample_type.kind, sample_type.unit);
@@ -145,10 +145,7 @@ impl FrameWriter {
             let stacks_start = frame.stack_locations.len();
             self.samples(source, split, samples, sets[number] > 1, ids, &mut frame)?;
             self.renumber(source, stacks_start, &mut frame)?;
-            let labels = labels.iter();
-            let labels = labels
-                .map(|(n, v)| (label_strings.get(&mut self.texts, n), label_strings.get(&mut self.texts, v)))
-                .collect();
+            let labels = label_strings.intern_all(&mut self.texts, labels);
             frame.groups.push(SameLabelSampleRange {
                 labels,
                 samples_start,
@@ -185,7 +182,7 @@ impl FrameWriter {
     fn order_samples<'a>(
         &mut self,
         normalised: &NormalisedSamples,
-        split: &SamplesGroupedByLabels,
+        split: &SamplesGroupedByLabels<'_>,
         series: impl Iterator<Item = &'a Vec<u32>> + Clone,
     ) -> SampleOrder {
         let most = split.sets.iter().map(|set| set.group as usize + 1).max().unwrap_or(0);
@@ -229,7 +226,7 @@ impl FrameWriter {
     fn samples(
         &mut self,
         source: &Source<'_>,
-        split: &SamplesGroupedByLabels,
+        split: &SamplesGroupedByLabels<'_>,
         samples: std::ops::Range<usize>,
         has_sets: bool,
         IdColumns { spans, traces }: IdColumns,
@@ -238,6 +235,7 @@ impl FrameWriter {
         let normalised = source.normalised;
         let columns = frame.sample_types.len();
         let mut known: HashMap<(u32, u64, [u8; 16]), usize, foldhash::fast::RandomState> = HashMap::default();
+        known.reserve(if has_sets { samples.len() } else { 0 });
         for at in samples {
             let sample = self.order[at] as usize;
             let stack = normalised.sample_stacks[sample];
@@ -458,33 +456,74 @@ fn translate(indexes: &mut [u32], map: &mut [u32], inverse: &mut [u32], mut used
 }
 
 /// Interns the label names and values of the output profile that is being written.
-struct LabelStrings<'a>(HashMap<&'a str, StringRef, foldhash::fast::RandomState>);
+struct LabelStrings<'a> {
+    known: HashMap<&'a str, StringRef, foldhash::fast::RandomState>,
+    /// The labels of the last series, and their strings.
+    last: &'a [(&'a str, &'a str)],
+    last_interned: Vec<(StringRef, StringRef)>,
+}
 
 impl<'a> LabelStrings<'a> {
+    fn new() -> Self {
+        Self {
+            known: HashMap::with_capacity_and_hasher(LABEL_STRINGS, Default::default()),
+            last: &[],
+            last_interned: Vec::new(),
+        }
+    }
+
+    /// The series of a push borrow most of their labels from it. Those that the last series had at the same place need no lookup.
+    fn intern_all(
+        &mut self,
+        strings: &mut UncheckedStrings,
+        labels: &'a [(&'a str, &'a str)],
+    ) -> Vec<(StringRef, StringRef)> {
+        let last = std::mem::replace(&mut self.last, labels);
+        self.last_interned.resize(labels.len(), (0, 0));
+        for (at, &(name, value)) in labels.iter().enumerate() {
+            if !last.get(at).is_some_and(|last| std::ptr::eq(last.0, name) && std::ptr::eq(last.1, value)) {
+                self.last_interned[at] = (self.get(strings, name), self.get(strings, value));
+            }
+        }
+        self.last_interned.clone()
+    }
+
     fn get(&mut self, strings: &mut UncheckedStrings, text: &'a str) -> StringRef {
-        if text.is_empty() { 0 } else { *self.0.entry(text).or_insert_with(|| strings.push(text)) }
+        if text.is_empty() { 0 } else { *self.known.entry(text).or_insert_with(|| strings.push(text)) }
     }
 }
 
 /// Returns the labels to store for a group of samples. Labels with empty values are dropped. Labels that the server sets replace any client
 /// labels of the same name.
-fn stored_labels<'a>(labels: &'a [(String, String)], period_type: &'a str, period_unit: &'a str) -> Labels<'a> {
-    let kept = labels.iter().filter(|(name, value)| !value.is_empty() && !SERVER_LABELS.contains(&name.as_str()));
-    let mut stored: Labels<'a> = kept.map(|(name, value)| (name.as_str(), value.as_str())).collect();
-    for (name, value) in [
-        (label_name::SERVICE_NAME_COPY_LABEL, stored.get(label_name::SERVICE_NAME).copied().unwrap_or_default()),
-        (label_name::PERIOD_TYPE, period_type),
-        (label_name::PERIOD_UNIT, period_unit),
-    ] {
-        if !value.is_empty() {
-            stored.insert(name, value);
-        }
+fn stored_labels<'a>(labels: &'a [GroupLabel<'_>], period_type: &'a str, period_unit: &'a str) -> Labels<'a> {
+    let mut stored = Labels::with_capacity(labels.len() + 3);
+    for (name, value) in labels.iter().filter(|(name, _)| !SERVER_LABELS.contains(&&**name)) {
+        insert_label(&mut stored, name, value);
     }
+    let service = find_value(&stored, label_name::SERVICE_NAME).unwrap_or_default();
+    insert_label(&mut stored, label_name::SERVICE_NAME_COPY_LABEL, service);
+    insert_label(&mut stored, label_name::PERIOD_TYPE, period_type);
+    insert_label(&mut stored, label_name::PERIOD_UNIT, period_unit);
     stored
 }
 
+/// Sets a label unless its value is empty. Labels that come in the order of their names need no search.
+fn insert_label<'a>(labels: &mut Labels<'a>, name: &'a str, value: &'a str) {
+    let is_last = labels.last().is_none_or(|(last, _)| *last < name);
+    let found = if is_last { Err(labels.len()) } else { labels.binary_search_by_key(&name, |(known, _)| known) };
+    match found {
+        _ if value.is_empty() => {}
+        Ok(at) => labels[at].1 = value,
+        Err(at) => labels.insert(at, (name, value)),
+    }
+}
+
+fn find_value<'a>(labels: &Labels<'a>, name: &str) -> Option<&'a str> {
+    labels.iter().find(|(known, _)| *known == name).map(|(_, value)| *value)
+}
+
 /// Whether these series include all samples of the profile. That is usual, because most profiles have only one service.
-fn covers_all_groups(split: &SamplesGroupedByLabels, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> bool {
+fn covers_all_groups(split: &SamplesGroupedByLabels<'_>, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> bool {
     series.values().map(Vec::len).sum::<usize>() == split.groups.len()
 }
 
@@ -494,6 +533,7 @@ fn reserve(frame: &mut ProfileFrame, texts: &mut UncheckedStrings, source: &Sour
     let normalised = source.normalised;
     let text = profile.strings.iter().map(|span| span.len as usize).sum::<usize>();
     texts.reserve(profile.strings.len() + LABEL_STRINGS, text + 1024);
+    frame.mappings.reserve(profile.mappings.len());
     frame.functions.reserve(profile.functions.len());
     frame.locations.reserve(profile.locations.len());
     frame.lines.reserve(profile.lines.len());

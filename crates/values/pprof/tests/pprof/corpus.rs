@@ -202,6 +202,7 @@ fn without_go_fixes(bytes: &[u8]) -> ProfileFrame {
     decoder.decode(bytes, 0).unwrap();
     decoder.validate(&roomy()).unwrap();
     decoder.normalise_samples();
-    let split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
+    let sent_labels = cpu_series();
+    let split = decoder.group_samples_by_labels(&sent_labels).unwrap();
     decoder.build_profile_frames_for_ingesters(&split, crate::support::ID).unwrap().remove(0)
 }

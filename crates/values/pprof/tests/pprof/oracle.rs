@@ -274,7 +274,8 @@ proptest! {
         if decoder.decode(&bytes, 0).is_ok() {
             decoder.repair_go_names_and_stacks();
             decoder.normalise_samples();
-            let split = decoder.group_samples_by_labels(&spy()).unwrap();
+            let sent_labels = spy();
+let split = decoder.group_samples_by_labels(&sent_labels).unwrap();
             let _ = decoder.build_profile_frames_for_ingesters(&split, ID);
         }
         let _ = flamelake_pprof::PprofBuilder::new().merge_encoded(&bytes);

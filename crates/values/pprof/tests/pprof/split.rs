@@ -139,7 +139,8 @@ fn groups_that_end_equal_are_merged() {
     decoder.validate(&limits()).unwrap();
     decoder.normalise_samples();
     assert_eq!(decoder.sample_count_after_normalising(), 5);
-    let mut split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
+    let sent_labels = cpu_series();
+    let mut split = decoder.group_samples_by_labels(&sent_labels).unwrap();
     // Simulate relabel rules: drop a group and drop a label.
     split.groups.retain(|group| !group.labels.iter().any(|(_, value)| value == "gone"));
     split.groups.iter_mut().for_each(|group| group.labels.retain(|(name, _)| name != "pod"));
@@ -202,7 +203,8 @@ fn dropped_sample_types_lose_their_column() {
     decoder.retain_sample_types(&[true, false]);
     decoder.normalise_samples();
     assert_eq!(decoder.sample_count_after_normalising(), 1, "what only the dropped column had is gone");
-    let split = decoder.group_samples_by_labels(&cpu_series()).unwrap();
+    let sent_labels = cpu_series();
+    let split = decoder.group_samples_by_labels(&sent_labels).unwrap();
     assert_eq!(text(&decoder.build_profile_frames_for_ingesters(&split, ID).unwrap()[0]), "x 1 3");
 }
 
