@@ -22,6 +22,8 @@ REPORT_SECONDS, FLUSH_SECONDS, DAY_SECONDS = 15, 900, 86_400
 MEMORY = {"all": "4GiB", "distributor": "1GiB", "ingester": "2GiB", "store-gateway": "2GiB", "querier": "4GiB"}
 START_PAGE = ["readings?query=cpu%7B%7D&groupBy=service_name&include=series&from=now-1h", "overview/marks?from=now-1h", "findings"]
 FAULTY_NODE = 7
+# A cluster answers a push only after the next write of its log, so few senders would mostly wait.
+HISTORY_SENDERS = 250
 
 
 class Nodes:
@@ -63,7 +65,7 @@ class Nodes:
             sys.exit(f"the history was refused: {refusal}")
 
         step = start
-        with concurrent.futures.ThreadPoolExecutor(64) as pool:
+        with concurrent.futures.ThreadPoolExecutor(HISTORY_SENDERS) as pool:
             while step < time.time():
                 list(pool.map(insist, range(len(self.connections))))
                 step += REPORT_SECONDS

@@ -11,7 +11,7 @@ import measuring
 from measuring import Server
 
 import exercised
-from cluster import Cluster
+from cluster import TOOLS, Cluster
 
 # The costs of one server, by names that include their units.
 Figures = dict[str, float]
@@ -21,7 +21,8 @@ Request = tuple[str, dict[str, Any]]
 SETUPS = ["one-process", "cluster"]
 INGESTERS = [f"ingester-{number}" for number in range(3)]
 ROLES = {"distributor": "distributor", "querier": "querier", "gateway-0": "store-gateway", "gateway-1": "store-gateway"} | dict.fromkeys(INGESTERS, "ingester")
-CLUSTER_TOOLS = "a cluster requires etcd and versitygw from `scripts/lib/install-tools.sh test` and `s3`"
+CLUSTER_TOOLS = "a cluster requires etcd and an S3 server from `scripts/lib/install-tools.sh test`"
+S3_SERVER = "versitygw" if (TOOLS / "versitygw").exists() else "minio"
 
 
 class Installation(NamedTuple):
@@ -53,7 +54,8 @@ def installed(program: pathlib.Path, setup: str, flags: Sequence[str], memory_by
 
     with measuring.folder() as data:
         if setup == "cluster":
-            with Cluster(data, ROLES, [*measuring.NO_LIMITS, *flags], binary=str(program.resolve()), flags_of=lambda _, name: limit_memory(ROLES[name])) as cluster:
+            with Cluster(data, ROLES, [*measuring.NO_LIMITS, *flags], binary=str(program.resolve()), s3_server=S3_SERVER,
+                         flags_of=lambda _, name: limit_memory(ROLES[name])) as cluster:
                 pids = [cluster.processes[name].pid for name in ROLES]
                 distributor, querier, *ingesters = (Server(cluster.port(name), pids) for name in ("distributor", "querier", *INGESTERS))
                 yield Installation(distributor, querier, ingesters)
