@@ -98,9 +98,9 @@ async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Res
     })?;
     let mut batch = Batch {
         tenant: request.tenant.clone(),
-        frames: Vec::new(),
-        decoded: Vec::new(),
-        tickets: Vec::new(),
+        frames: Vec::with_capacity(request.frames.len()),
+        decoded: Vec::with_capacity(request.frames.len()),
+        tickets: Vec::with_capacity(request.frames.len()),
         journal,
         mark,
         _reservation: reservation,

@@ -41,7 +41,7 @@ type Outcome = Option<Result<(), StatusError>>;
 
 #[derive(Debug)]
 enum Entry {
-    InFlight(watch::Receiver<Outcome>),
+    InFlight,
     Stored,
 }
 
@@ -67,6 +67,8 @@ pub(crate) struct DedupWindow {
 #[derive(Debug, Default)]
 struct Inner {
     entries: HashMap<DedupKey, Entry, foldhash::fast::RandomState>,
+    /// Tells the retries of a push about its outcome. Few pushes have one, so the first retry creates the channel.
+    retries: HashMap<DedupKey, watch::Sender<Outcome>, foldhash::fast::RandomState>,
     stored: StoredKeys,
 }
 
@@ -131,11 +133,10 @@ impl DedupWindow {
         let mut inner = self.inner.lock();
         match inner.entries.get(&key) {
             Some(Entry::Stored) => DedupStatus::Stored,
-            Some(Entry::InFlight(outcome)) => DedupStatus::Wait(outcome.clone()),
+            Some(Entry::InFlight) => DedupStatus::Wait(inner.retries.entry(key).or_default().subscribe()),
             None => {
-                let (sender, receiver) = watch::channel(None);
-                inner.entries.insert(key, Entry::InFlight(receiver));
-                DedupStatus::First(PushTicket { window: Arc::clone(self), key, sender, settled: false })
+                inner.entries.insert(key, Entry::InFlight);
+                DedupStatus::First(PushTicket { window: Arc::clone(self), key, settled: false })
             }
         }
     }
@@ -160,12 +161,19 @@ impl DedupWindow {
     fn store(&self, key: DedupKey, now: Duration) {
         let mut inner = self.inner.lock();
         inner.entries.insert(key, Entry::Stored);
+        inner.tell_retries(key, Ok(()));
         inner.stored.push(key, now);
         inner.forget(now, self.window, self.ids_max);
     }
 }
 
 impl Inner {
+    fn tell_retries(&mut self, key: DedupKey, outcome: Result<(), StatusError>) {
+        if let Some(retries) = self.retries.remove(&key) {
+            retries.send_replace(Some(outcome));
+        }
+    }
+
     fn forget(&mut self, now: Duration, window: Duration, ids_max: usize) {
         while let Some(key) = self.stored.pop_excess(now, window, ids_max) {
             self.entries.remove(&key);
@@ -179,7 +187,6 @@ impl Inner {
 pub(crate) struct PushTicket {
     window: Arc<DedupWindow>,
     key: DedupKey,
-    sender: watch::Sender<Outcome>,
     settled: bool,
 }
 
@@ -188,7 +195,6 @@ impl PushTicket {
     pub(crate) fn mark_stored(mut self, now: Duration) {
         self.settled = true;
         self.window.store(self.key, now);
-        self.sender.send_replace(Some(Ok(())));
     }
 
     /// Reports that the push failed, and forgets the key. The next retry is treated as a first push.
@@ -198,8 +204,9 @@ impl PushTicket {
 
     fn fail(&mut self, error: StatusError) {
         self.settled = true;
-        self.window.inner.lock().entries.remove(&self.key);
-        self.sender.send_replace(Some(Err(error)));
+        let mut inner = self.window.inner.lock();
+        inner.entries.remove(&self.key);
+        inner.tell_retries(self.key, Err(error));
     }
 }
 

@@ -101,10 +101,10 @@ impl Chunk {
         row.samples_end = row.samples_start + new.stacks.len() as u32;
         pad(&mut self.spans, held, &new.spans, new.stacks.len());
         pad(&mut self.traces, held, &new.traces, new.stacks.len());
-        // Grow the buffer by little, because doubling would waste much memory. It is only an eighth, so that tiny profiles do not each
-        // need an allocation.
+        // Grow the buffer by little, because doubling would waste much memory. It is an eighth or a cache line, so that tiny profiles do
+        // not each need an allocation.
         if self.packed.capacity() - self.packed.len() < new.packed.len() {
-            self.packed.reserve_exact(new.packed.len().max(self.packed.len() / 8));
+            self.packed.reserve_exact(new.packed.len().max(self.packed.len() / 8).max(CACHE_LINE_BYTES));
         }
         self.packed.extend_from_slice(&new.packed);
         self.packed_ends.push(self.packed.len());
