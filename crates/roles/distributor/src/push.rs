@@ -216,7 +216,7 @@ impl Distributor {
     ) -> Vec<Outcome> {
         // A profile is encoded as one frame per service, and the ingester answers with one outcome per frame. Remember how many frames each
         // profile has, to map the outcomes back.
-        let mut frames = Vec::new();
+        let mut frames = Vec::with_capacity(prepared.len());
         let mut take_frames = |mut profile: PreparedProfile| {
             let count = profile.frames.len();
             frames.append(&mut profile.frames);

@@ -4,6 +4,8 @@ use flamelake_config::{BuiltInRelabelRulesPosition, Limits};
 use flamelake_model::relabel::{RelabelConfig, RelabelError, RelabelOutcome, RelabelRules};
 use flamelake_model::{LabelText, label_name};
 
+use crate::labels;
+
 const NAME_REPLACED: &str = "__name_replaced__";
 
 /// The relabelling rules of one tenant. Cheap to clone.
@@ -11,6 +13,7 @@ const NAME_REPLACED: &str = "__name_replaced__";
 pub(crate) struct PushRules {
     /// The rules for series labels, in the order in which they run.
     series: Vec<RelabelRules>,
+    has_only_defaults: bool,
     sample_types: Vec<RelabelRules>,
 }
 
@@ -19,6 +22,7 @@ impl PushRules {
     /// tenant if a label has chosen this one.
     pub(crate) fn new(sender: &Limits, tenant: &Limits, default: &RelabelRules) -> Self {
         let mut series = chain(&sender.ingestion_relabeling_rules, &tenant.ingestion_relabeling_rules);
+        let has_only_defaults = series.is_empty();
         let position = match sender.ingestion_relabeling_default_rules_position {
             BuiltInRelabelRulesPosition::First => tenant.ingestion_relabeling_default_rules_position,
             chosen => chosen,
@@ -28,7 +32,11 @@ impl PushRules {
             BuiltInRelabelRulesPosition::Last => series.push(default.clone()),
             BuiltInRelabelRulesPosition::Disabled => {}
         }
-        Self { series, sample_types: chain(&sender.sample_type_relabeling_rules, &tenant.sample_type_relabeling_rules) }
+        Self {
+            series,
+            has_only_defaults,
+            sample_types: chain(&sender.sample_type_relabeling_rules, &tenant.sample_type_relabeling_rules),
+        }
     }
 
     /// Relabels the labels that were sent around a profile. Returns `false` if they are enough for a rule to drop it.
@@ -36,8 +44,11 @@ impl PushRules {
         self.series.iter().all(|rules| rules.apply_to_incomplete(labels) == RelabelOutcome::Kept)
     }
 
-    /// Relabels a series. Returns `false` if a rule drops it.
+    /// Relabels a series whose labels are sorted. Returns `false` if a rule drops it.
     pub(crate) fn relabel_series<T: LabelText>(&self, labels: &mut Vec<(T, T)>) -> bool {
+        if self.has_only_defaults && !may_be_renamed_by_default(labels::get(labels, label_name::NAME)) {
+            return true;
+        }
         self.series.iter().all(|rules| rules.apply(labels) == RelabelOutcome::Kept)
     }
 
@@ -61,6 +72,11 @@ fn chain(sender: &RelabelRules, tenant: &RelabelRules) -> Vec<RelabelRules> {
     let mut lists = Vec::from_iter([sender, tenant].into_iter().filter(|rules| !rules.is_empty()).cloned());
     lists.dedup();
     lists
+}
+
+/// Whether one of the [`default_rules`] can match a series with this `__name__`. Most series need not be tested by their regexes.
+fn may_be_renamed_by_default(name: &str) -> bool {
+    name == "wall" || name.starts_with("godeltaprof_")
 }
 
 /// The rules that every tenant has by default. `godeltaprof_X` is renamed to `X` and marked as already being a delta. A series with

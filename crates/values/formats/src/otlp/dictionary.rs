@@ -73,7 +73,7 @@ impl<'a> Dictionary<'a> {
     pub(super) fn scan(bytes: &'a Bytes, budget: &impl MemoryBudget) -> Result<Self, String> {
         let mut counts = [0; STACK_TABLE as usize + 1];
         let mut list_bytes = 0;
-        let mut short_tables = Vec::new();
+        let mut short_tables = Vec::with_capacity(bytes.len() / 8);
         // This covers the copies of the short tables and of repaired strings.
         budget.take(bytes.len())?;
         for_each_entry(bytes, |table, entry, encoded| {

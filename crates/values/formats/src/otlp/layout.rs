@@ -9,7 +9,7 @@
 //! layouts are distinguished only by rules that hold for both packed and unpacked lists. If that is inconclusive ([`Evidence::None`]), the
 //! caller decides by checking which table entries the indexes would refer to in each layout.
 
-use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
+use flamelake_pprof::reader::{ProtobufReader, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT};
 
 use super::wire::UndecodedExportRequest;
 
@@ -36,30 +36,31 @@ pub(super) enum Evidence {
 /// Detects which OTLP version's field numbers a request uses. The first profile whose protobuf wire types fit only one version decides.
 pub(super) fn evidence(raw: &UndecodedExportRequest) -> Evidence {
     let scopes = raw.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
-    let layout = scopes.flat_map(|scope| &scope.profiles).find_map(|profile| profile_layout(profile));
+    let layout =
+        scopes.flat_map(|scope| &scope.profiles).find_map(|profile| profile_layout(ProtobufReader::new(profile)));
     layout.map_or(Evidence::None, Evidence::Certain)
 }
 
 /// Detects which OTLP version's field numbers one encoded profile uses. The fields of the `Profile` message take precedence over the fields
 /// of its samples.
-fn profile_layout(mut bytes: &[u8]) -> Option<Layout> {
+fn profile_layout(mut profile: ProtobufReader<'_>) -> Option<Layout> {
     let mut by_samples = None;
-    while !bytes.is_empty() {
-        let (tag, wire_type) = decode_key(&mut bytes).ok()?;
+    while !profile.is_empty() {
+        let (tag, wire_type) = profile.read_tag().ok()?;
         match (tag, wire_type) {
             // In 1.7, fields 3, 5 and 6 are the location indexes, the duration and the period type.
             // In later versions they are a fixed64 time, the period type and the period, which have
             // other wire types.
-            (3, WireType::LengthDelimited | WireType::Varint)
-            | (5, WireType::Varint)
-            | (6, WireType::LengthDelimited) => {
+            (3, WIRE_TYPE_LENGTH_DELIMITED | WIRE_TYPE_VARINT)
+            | (5, WIRE_TYPE_VARINT)
+            | (6, WIRE_TYPE_LENGTH_DELIMITED) => {
                 return Some(Layout::V1_7);
             }
-            (2, WireType::LengthDelimited) => {
-                let sample = message(&mut bytes)?;
+            (2, WIRE_TYPE_LENGTH_DELIMITED) => {
+                let sample = profile.nested_message(wire_type).ok()?;
                 by_samples = by_samples.or_else(|| SampleFields::of(sample)?.layout());
             }
-            _ => skip_field(wire_type, tag, &mut bytes, DecodeContext::default()).ok()?,
+            _ => profile.skip(tag, wire_type).ok()?,
         }
     }
     by_samples
@@ -78,9 +79,9 @@ enum FieldEncoding {
 }
 
 impl FieldEncoding {
-    fn add_occurrence(self, wire_type: WireType) -> Self {
+    fn add_occurrence(self, wire_type: u8) -> Self {
         match (wire_type, self) {
-            (WireType::LengthDelimited, _) => Self::Packed,
+            (WIRE_TYPE_LENGTH_DELIMITED, _) => Self::Packed,
             (_, Self::Absent) => Self::Single,
             _ => Self::Repeated,
         }
@@ -96,14 +97,14 @@ impl FieldEncoding {
 struct SampleFields([FieldEncoding; 5]);
 
 impl SampleFields {
-    fn of(mut bytes: &[u8]) -> Option<Self> {
+    fn of(mut sample: ProtobufReader<'_>) -> Option<Self> {
         let mut fields = Self::default();
-        while !bytes.is_empty() {
-            let (tag, wire_type) = decode_key(&mut bytes).ok()?;
+        while !sample.is_empty() {
+            let (tag, wire_type) = sample.read_tag().ok()?;
             if let Some(encoding) = (tag as usize).checked_sub(2).and_then(|at| fields.0.get_mut(at)) {
                 *encoding = encoding.add_occurrence(wire_type);
             }
-            skip_field(wire_type, tag, &mut bytes, DecodeContext::default()).ok()?;
+            sample.skip(tag, wire_type).ok()?;
         }
         Some(fields)
     }
@@ -144,9 +145,4 @@ impl SampleFields {
             _ => None,
         }
     }
-}
-
-fn message<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
-    let length = usize::try_from(decode_varint(bytes).ok()?).ok()?;
-    bytes.split_off(..length)
 }
