@@ -8,6 +8,7 @@
 #![deny(clippy::wildcard_enum_match_arm)]
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use flamelake_model::query::{Query, QueryStats, Reads, SampleFilter, SumDetail};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
@@ -22,7 +23,7 @@ use crate::leaves::LeafMap;
 use crate::sample_filter::RowFilter;
 use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::shown_functions::{ShownRows, as_hiding_filter, list_hidden_functions};
-use crate::stack_filter::{function_tree, shared_trie};
+use crate::stack_filter::{filtered_tree, join_addresses, shared_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{CacheableQueryResult, Keyed, ProfileSource, ProfileSourceError, QueryContext};
 
@@ -34,6 +35,8 @@ struct PartitionSum {
     trees: Vec<TrieSum>,
     /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
+    /// Set once a query has found no addresses to join. The sum then serves both our own views and Pyroscope's API.
+    lacks_addresses: AtomicBool,
 }
 
 impl Keyed for PartitionSum {
@@ -91,12 +94,12 @@ impl<'a> PartitionSumReader<'a> {
         partition: &SelectedPartition,
     ) -> Result<Option<Arc<ShownRows>>, ProfileSourceError> {
         let Some(stacks) = as_hiding_filter(self.filter) else { return Ok(None) };
-        let key = self.make_key(self.filter, partition).await?;
+        let mut key = self.make_key(self.filter, partition).await?;
         if let Some(shown) = key.as_ref().and_then(|key| self.context.cache.get::<ShownRows>(key)) {
             self.context.cache.record_sum_lookup(true);
             return Ok(Some(shown));
         }
-        if key.as_ref().and_then(|key| self.context.cache.get::<PartitionSum>(key)).is_some() {
+        if key.as_mut().and_then(|key| self.find_sum(key)).is_some() {
             return Ok(None);
         }
         let Some(hidden) = list_hidden_functions(self.source, partition, stacks, &self.context.cache).await? else {
@@ -120,16 +123,14 @@ impl<'a> PartitionSumReader<'a> {
         partition: &SelectedPartition,
         stats: &mut QueryStats,
     ) -> Result<Vec<TrieSum>, ProfileSourceError> {
-        let key = self.make_key(filter, partition).await?;
-        let kept = key.as_ref().and_then(|key| self.context.cache.get::<PartitionSum>(key));
-        self.context.cache.record_sum_lookup(kept.is_some());
+        let mut key = self.make_key(filter, partition).await?;
+        let kept = key.as_mut().and_then(|key| self.find_sum(key));
         let (sum, is_kept) = match kept {
-            Some(sum) => (sum, true),
-            None => {
-                let sum = Arc::new(self.compute(filter, partition).await?);
-                let is_kept = key.as_ref().is_some_and(|key| self.context.cache.try_insert(key, &sum));
-                (sum, is_kept)
+            Some(sum) => {
+                self.context.cache.record_sum_lookup(true);
+                (sum, true)
             }
+            None => self.make_sum(filter, partition, key).await?,
         };
         stats.profiles += sum.stats.profiles;
         stats.samples += sum.stats.samples;
@@ -139,6 +140,43 @@ impl<'a> PartitionSumReader<'a> {
             if is_kept { tree.with_trie_owned_by_cache(Arc::<PartitionSum>::clone(&sum)) } else { tree }
         };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
+    }
+
+    /// Returns the cached sum for `key`, which is unchanged afterwards.
+    fn find_sum(&self, key: &mut PartitionSumKey) -> Option<Arc<PartitionSum>> {
+        let cache = &self.context.cache;
+        let joins_addresses = std::mem::take(&mut key.joins_addresses);
+        let plain = cache.get::<PartitionSum>(key);
+        key.joins_addresses = joins_addresses;
+        if !joins_addresses {
+            return plain;
+        }
+        plain.filter(|sum| sum.lacks_addresses.load(Ordering::Relaxed)).or_else(|| cache.get(key))
+    }
+
+    /// Reads the symbols of a partition, and returns its sum and whether the cache keeps it. If there are no addresses to join, that is the
+    /// plain sum, which may be cached already.
+    async fn make_sum(
+        &self,
+        filter: &SampleFilter,
+        partition: &SelectedPartition,
+        key: Option<PartitionSumKey>,
+    ) -> Result<(Arc<PartitionSum>, bool), ProfileSourceError> {
+        let cache = &self.context.cache;
+        let tree = filtered_tree(self.source, partition, filter, true, self.context).await?;
+        let joined = if filter.joins_addresses { join_addresses(&*tree, self.context).await } else { None };
+        let lacks_addresses = filter.joins_addresses && joined.is_none();
+        let key = key.map(|key| PartitionSumKey { joins_addresses: joined.is_some(), ..key });
+        let kept = key.as_ref().filter(|_| lacks_addresses).and_then(|key| cache.get::<PartitionSum>(key));
+        cache.record_sum_lookup(kept.is_some());
+        if let Some(sum) = kept {
+            sum.lacks_addresses.store(true, Ordering::Relaxed);
+            return Ok((sum, true));
+        }
+        let sum = self.compute(filter, partition, joined.unwrap_or(tree)).await?;
+        let sum = Arc::new(PartitionSum { lacks_addresses: lacks_addresses.into(), ..sum });
+        let is_kept = key.is_some_and(|key| cache.try_insert(&key, &sum));
+        Ok((sum, is_kept))
     }
 
     /// Computes the key under which the summed samples of a partition are cached. Returns `None` if they must not be cached.
@@ -188,10 +226,10 @@ impl<'a> PartitionSumReader<'a> {
         &self,
         filter: &SampleFilter,
         partition: &SelectedPartition,
+        symbols: Arc<dyn SymbolSource>,
     ) -> Result<PartitionSum, ProfileSourceError> {
         let Self { source, context, ref series_filter, .. } = *self;
         let mut sum = PartitionSum::default();
-        let symbols = function_tree(source, partition, filter, true, context).await?;
         let site = resolve_site(&*symbols, filter);
         if site.rejects_all() {
             return Ok(sum);
@@ -233,10 +271,10 @@ pub async fn partitions_with_cached_call_trees(
     }
     let reader = PartitionSumReader::new(source, query, context);
     for partition in reader.select_partitions().await? {
-        let Some(key) = reader.make_key(reader.filter, &partition).await? else { continue };
+        let Some(mut key) = reader.make_key(reader.filter, &partition).await? else { continue };
         let has_table = matches!(query.reads(), Reads::Sums(SumDetail::Functions))
             && context.cache.get::<ShownRows>(&key).is_some();
-        if has_table || context.cache.get::<PartitionSum>(&key).is_some() {
+        if has_table || reader.find_sum(&mut key).is_some() {
             summed.push(partition.part);
         }
     }

@@ -50,15 +50,22 @@ pub(crate) async fn function_tree(
 ) -> Result<Arc<dyn SymbolSource>, ProfileSourceError> {
     let needs_names = needs_names || !filter.call_site.is_empty();
     let tree = filtered_tree(source, partition, filter, needs_names, context).await?;
-    if !filter.joins_addresses || !needs_names || !FilteredCallTree::has_addresses(&*tree) {
-        return Ok(tree);
+    let joined = if filter.joins_addresses && needs_names { join_addresses(&*tree, context).await } else { None };
+    Ok(joined.unwrap_or(tree))
+}
+
+/// Returns a copy of a function tree in which neighbouring addresses are one frame, or `None` if the tree has no addresses.
+pub(crate) async fn join_addresses(tree: &dyn SymbolSource, context: &QueryContext) -> Option<Arc<dyn SymbolSource>> {
+    if !FilteredCallTree::has_addresses(tree) {
+        return None;
     }
     let nodes = tree.function_node_count() as usize;
     let _charge = context.memory.reserve(nodes * StackFilterLocationMatcher::SCRATCH_BYTES_PER_STACK).await;
-    Ok(Arc::new(FilteredCallTree::with_joined_addresses(&*tree)))
+    Some(Arc::new(FilteredCallTree::with_joined_addresses(tree)))
 }
 
-async fn filtered_tree(
+/// Like [`function_tree`], but never joins addresses.
+pub(crate) async fn filtered_tree(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
     filter: &SampleFilter,

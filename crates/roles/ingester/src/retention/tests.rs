@@ -73,6 +73,20 @@ async fn the_last_hour_of_a_service_is_one_sum() {
 }
 
 #[tokio::test]
+async fn without_addresses_our_views_and_grafana_share_a_sum() {
+    for order in [[false, true, true], [true, false, true]] {
+        let mut world = World::new(GIB, GIB).await;
+        world.push("t", 1).await;
+        for joins_addresses in order {
+            let mut request = world.plan("t").await;
+            request.query.filter.joins_addresses = joins_addresses;
+            assert_eq!(world.ask(&request).await, Ok((0, 1)));
+        }
+        assert_eq!(world.shared.metrics.sums_computed.get(), 1, "{order:?}");
+    }
+}
+
+#[tokio::test]
 async fn a_sum_is_reused_while_a_moving_range_has_the_same_profiles() {
     let mut world = World::new(GIB, GIB).await;
     for time_ms in [10, 20, 30, 40] {
