@@ -91,12 +91,18 @@ def s3_settings(port: int) -> Settings:
     return {"backend": "s3", "s3.endpoint": f"http://127.0.0.1:{port}", "s3.bucket-name": BUCKET, "s3.access-key-id": USER, "s3.secret-access-key": SECRET}
 
 
+def has_minio_started(port: int) -> bool:
+    """MinIO creates buckets while it still loads their settings. A setting that is written in that time can be lost."""
+    return exercised.ask(f"http://127.0.0.1:{port}/minio/health/cluster")[0] == 200
+
+
 def minio(scratch: Scratch, is_versioned: bool = False) -> Settings:
     port = free_port()
     versioning = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"
     scratch.start([conda_program("minio"), "server", "--quiet", f"--address=127.0.0.1:{port}", "--certs-dir=certificates", "objects"],
                   {"MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": SECRET, "MINIO_BROWSER": "off", "MINIO_UPDATE": "off"},
-                  lambda: create_s3_bucket(port) and (not is_versioned or put_s3(port, f"{BUCKET}?versioning=", versioning) == 200))
+                  lambda: has_minio_started(port) and create_s3_bucket(port)
+                  and (not is_versioned or put_s3(port, f"{BUCKET}?versioning=", versioning) == 200))
     return s3_settings(port)
 
 
