@@ -208,7 +208,7 @@ pub(crate) async fn sum_stacks(
     if in_range { Ok(sums) } else { Err(unknown_stack_error(source)) }
 }
 
-/// Passes the samples of some series of the partition `part` to `sink`.
+/// Passes the samples of some series of the partition `part` to `sink`. The caller yields between partitions.
 ///
 /// If `columns` is `None`, it reads precomputed sums (rollups) instead of single samples where possible. A block can have such sums for
 /// each series and for the whole service. It prefers the sums for the whole service, if `filter` allows them.
@@ -231,12 +231,14 @@ pub(crate) async fn read_samples(
         _ => vec![(from, to)],
     };
     for (from, to) in gaps {
-        for series in series.chunks(SERIES_PER_CALL) {
+        for (call, series) in series.chunks(SERIES_PER_CALL).enumerate() {
+            if call > 0 {
+                yield_to_other_tasks().await;
+            }
             match columns {
                 Some(columns) => source.samples(part, series, from, to, columns, sink).await?,
                 None => source.summed(part, series, from, to, sink).await?,
             }
-            yield_to_other_tasks().await;
         }
     }
     Ok(())

@@ -7,8 +7,11 @@ use flamelake_model::greatest_common_divisor;
 use flamelake_model::varint::VarintWriter;
 use flamelake_pprof::reader::ProtobufReader;
 
-/// Samples are read in pairs while this many remain. In a small profile, the change to single samples would cost more than pairs save.
-const PAIRED_SAMPLES_MIN: usize = 32;
+/// A profile with fewer samples is small. Its differences are raised by [`TWO_BYTES_MIN`], so that nearly all of them take two bytes. That
+/// costs little beside the profile's row, and the CPU can predict where each sample begins.
+const LARGE_SAMPLES_MIN: usize = 32;
+/// The smallest number whose varint has two bytes.
+const TWO_BYTES_MIN: u32 = 0x80;
 
 /// Encodes the samples and appends them to `out`. The encoding is smallest if the stack ids are sorted.
 pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
@@ -19,11 +22,12 @@ pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
         _ if value == unit => 1,
         _ => value / unit,
     };
+    let raise = if stacks.len() < LARGE_SAMPLES_MIN { TWO_BYTES_MIN } else { 0 };
     VarintWriter::append(out, |out| {
         out.put(unit as u64);
         let mut before = 0_u32;
         for (stack, value) in stacks.iter().zip(values) {
-            out.put_short(stack.wrapping_sub(before).into());
+            out.put_short(stack.wrapping_sub(before).wrapping_add(raise).into());
             out.put(in_units(*value) as u64);
             before = *stack;
         }
@@ -34,6 +38,27 @@ pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
 #[inline]
 pub(super) fn unpack(bytes: &mut ProtobufReader<'_>, stacks: &mut [u32], values: &mut [i64]) {
     let unit = bytes.varint().unwrap_or(1) as i64;
+    if stacks.len() >= LARGE_SAMPLES_MIN {
+        *bytes = unpack_large(*bytes, unit, stacks, values);
+        return;
+    }
+    let mut before = 0_u32;
+    for (stack, value) in stacks.iter_mut().zip(values) {
+        let raised = bytes.varint().unwrap_or_default() as u32;
+        before = before.wrapping_add(raised.wrapping_sub(TWO_BYTES_MIN));
+        *stack = before;
+        *value = bytes.varint().unwrap_or_default() as i64 * unit;
+    }
+}
+
+/// Reads the samples of a profile that is not small, and returns the bytes after them.
+#[inline(never)]
+fn unpack_large<'a>(
+    mut bytes: ProtobufReader<'a>,
+    unit: i64,
+    stacks: &mut [u32],
+    values: &mut [i64],
+) -> ProtobufReader<'a> {
     let mut stack = 0_u32;
     let mut decode = |distance: u64, value: u64| {
         stack = stack.wrapping_add(distance as u32);
@@ -43,7 +68,7 @@ pub(super) fn unpack(bytes: &mut ProtobufReader<'_>, stacks: &mut [u32], values:
     let mut at = 0;
     // Most varints have one or two bytes, in no pattern that the CPU could predict.
     while at < stacks.len() {
-        if at + PAIRED_SAMPLES_MIN <= stacks.len()
+        if at + 2 <= stacks.len()
             && let Some([distance, value, next_distance, next_value]) = bytes.try_read_four_short_varints()
         {
             (stacks[at], values[at]) = decode(distance, value);
@@ -55,6 +80,7 @@ pub(super) fn unpack(bytes: &mut ProtobufReader<'_>, stacks: &mut [u32], values:
             at += 1;
         }
     }
+    bytes
 }
 
 #[cfg(test)]
@@ -76,13 +102,15 @@ mod tests {
         for (first, second) in values.into_iter().flat_map(|first| values.map(|second| (first, second))) {
             round_trip(&[u32::MAX, 0, 0], &[first, second, first]);
         }
-        round_trip(&[], &[]);
-        let stacks = Vec::from_iter((0..100).map(|number: u32| number.pow(4)));
-        round_trip(&stacks, &Vec::from_iter((0..100).map(|number: i64| (number % 7).pow(6) + 1)));
+        for count in 0..100 {
+            let stacks = Vec::from_iter((0..count).map(|number: u32| number.pow(4)));
+            round_trip(&stacks, &Vec::from_iter((0..count).map(|number| i64::from(number % 7).pow(6) + 1)));
+        }
     }
 
     #[test]
     fn a_sample_of_a_cpu_profile_takes_two_or_three_bytes() {
-        assert_eq!(round_trip(&[5, 100, 1000], &[30_000_000, 10_000_000, 20_000_000]), 4 + 2 + 2 + 3);
+        assert_eq!(round_trip(&[5, 100, 1000], &[30_000_000, 10_000_000, 20_000_000]), 4 + 3 * 3);
+        assert_eq!(round_trip(&Vec::from_iter(0..100), &[10_000_000; 100]), 4 + 100 * 2);
     }
 }
