@@ -27,6 +27,8 @@ static CELLS: LazyLock<[[Cell; SIGNS]; KINDS]> = LazyLock::new(|| {
         let cell = &mut cells[*kind as usize][*sign as usize];
         cell.sorted = texts.to_vec();
         cell.sorted.sort_unstable();
+        let count_below = |byte| cell.sorted.partition_point(|text| usize::from(text.as_bytes()[0]) < byte) as u16;
+        cell.starts = (0..=256).map(count_below).collect();
     }
     cells
 });
@@ -35,15 +37,16 @@ static CELLS: LazyLock<[[Cell; SIGNS]; KINDS]> = LazyLock::new(|| {
 #[derive(Default)]
 struct Cell {
     sorted: Vec<&'static str>,
+    /// For each first byte, where its texts begin in `sorted`. One more entry marks the end.
+    starts: Vec<u16>,
     search: OnceLock<Regex>,
 }
 
 impl Cell {
-    /// Lists the texts that have the same first byte as `text`.
+    /// Lists the texts that have the same first byte as `text`, which is not empty.
     fn list_alike(&self, text: &str) -> impl Iterator<Item = &'static str> {
-        let first = text.bytes().next();
-        let start = self.sorted.partition_point(|known| known.bytes().next() < first);
-        self.sorted[start..].iter().copied().take_while(move |known| known.bytes().next() == first)
+        let first = usize::from(text.as_bytes()[0]);
+        self.sorted[self.starts[first].into()..self.starts[first + 1].into()].iter().copied()
     }
 
     /// Whether `text` contains one of the texts. `to_pattern` turns each into a regular expression.
@@ -59,14 +62,16 @@ impl Cell {
 impl FrameKind {
     /// Whether the name of a function alone shows that it is of this kind.
     pub fn includes(self, function: &str) -> bool {
-        [Sign::NameStart, Sign::NamePart, Sign::NameEnd, Sign::Function, Sign::Pattern]
-            .into_iter()
-            .any(|sign| self.is_shown_by(sign, function))
+        self.is_shown_by(Sign::NameStart, function)
+            || self.is_shown_by(Sign::NamePart, function)
+            || self.is_shown_by(Sign::NameEnd, function)
+            || self.is_shown_by(Sign::Function, function)
+            || self.is_shown_by(Sign::Pattern, function)
     }
 
     /// Whether the path or file name of a binary shows that its code is of this kind.
     pub fn includes_binary(self, binary: &str) -> bool {
-        let file = binary.rsplit(['/', '\\']).next().unwrap_or_default();
+        let file = &binary[memchr::memrchr2(b'/', b'\\', binary.as_bytes()).map_or(0, |slash| slash + 1)..];
         let program = file.trim_end_matches(|char: char| char.is_ascii_digit() || char == '.');
         self.is_shown_by(Sign::BinaryPathStart, binary)
             || self.is_shown_by(Sign::BinaryStart, file)
@@ -99,6 +104,7 @@ impl FrameKind {
     }
 
     /// Whether `text`, the part of a frame that `sign` names, shows that the frame is of this kind.
+    #[inline(always)]
     pub(crate) fn is_shown_by(self, sign: Sign, text: &str) -> bool {
         let cell = &CELLS[self as usize][sign as usize];
         if cell.sorted.is_empty() || text.is_empty() {
@@ -116,7 +122,7 @@ impl FrameKind {
             }
             Sign::Pattern => cell.is_found_in(text, str::to_owned),
             Sign::PackageRoot | Sign::PythonModule | Sign::RubyModule | Sign::Program => {
-                cell.sorted.binary_search(&text).is_ok()
+                cell.list_alike(text).any(|known| known == text)
             }
         }
     }
@@ -132,16 +138,18 @@ pub fn is_dispatching(function: &str) -> bool {
 /// The comparison allows for differences between profilers. Java packages may be separated by `/` or by `.`, and the arguments may be
 /// appended. C++ functions, `<init>` and `<clinit>` may be prefixed with the name of their library or class.
 pub fn is_one_of_functions(function: &str, listed: &[&str]) -> bool {
-    let without_arguments = function.split('(').next().unwrap_or(function);
+    let without_arguments = &function[..memchr::memchr(b'(', function.as_bytes()).unwrap_or(function.len())];
     let ends_prefix = |char: char| !char.is_alphanumeric() && char != ':';
     let is_same = |(own, wanted): (u8, u8)| own == wanted || (own, wanted) == (b'.', b'/');
+    let may_have_prefix = |wanted: &str| wanted.contains("::") || wanted.starts_with('<');
     listed.iter().any(|wanted| {
-        if wanted.contains("::") || wanted.starts_with('<') {
+        let has_same_end = without_arguments.as_bytes().last() == wanted.as_bytes().last();
+        if has_same_end && may_have_prefix(wanted) {
             let prefix = without_arguments.strip_suffix(wanted);
             return prefix.is_some_and(|prefix| prefix.is_empty() || prefix.ends_with(ends_prefix));
         }
-        let ends = matches!(function.as_bytes().get(wanted.len()), None | Some(b'('));
-        ends && function.len() >= wanted.len() && function.bytes().zip(wanted.bytes()).all(is_same)
+        let ends = || matches!(function.as_bytes().get(wanted.len()), None | Some(b'('));
+        function.bytes().zip(wanted.bytes()).all(is_same) && function.len() >= wanted.len() && ends()
     })
 }
 
