@@ -365,8 +365,9 @@ impl<'a> Pipeline<'a> {
             // A relabelling rule can name the profiler too, for an agent that does not name itself.
             let sender = sender.max(SenderKind::from_label_values(|name| labels::get(&group.labels, name)));
             // Remove the hidden labels while the labels are checked, so that they do not count against the label limits.
-            set(&mut group.labels, label_name::MACHINE_PROFILER_LABEL, None);
-            set(&mut group.labels, label_name::GAUGE_SAMPLE_TYPES_LABEL, None);
+            group.labels.retain(|(name, _)| {
+                !matches!(&**name, label_name::MACHINE_PROFILER_LABEL | label_name::GAUGE_SAMPLE_TYPES_LABEL)
+            });
             if *decision == SamplingDecision::Stripped {
                 set(&mut group.labels, label_name::TOTALS_ONLY_LABEL, Some("true"));
             }
@@ -488,6 +489,7 @@ fn dropped_by_rules(series: u64) -> DroppedData {
 }
 
 /// Replaces all labels with this name by `value`, or removes them if it is `None`. The labels stay sorted.
+#[inline(always)]
 fn set(labels: &mut Vec<GroupLabel<'_>>, name: &'static str, value: Option<&str>) {
     labels.retain(|(known, _)| known != name);
     if let Some(value) = value {

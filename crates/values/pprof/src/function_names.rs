@@ -19,7 +19,7 @@ const NAMES_BYTES_MAX: usize = 8 << 20;
 /// Moves file names and line numbers that are embedded in function names to their own fields, and
 /// removes embedded addresses.
 pub(crate) fn split_names(profile: &mut ScannedProfile, message: &[u8], rewritten: &mut Vec<u8>) {
-    let mut known = Map::with_capacity_and_hasher(profile.functions.len(), Default::default());
+    let mut known = Map::default();
     let mut lines = Map::default();
     for function in &mut profile.functions {
         let span = profile.strings[function.name as usize];

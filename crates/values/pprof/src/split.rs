@@ -188,11 +188,13 @@ fn merged_labels<'a, 'b>(
         }
     }
     let empty = Vec::from_iter(labels.iter().filter(|(_, value)| value.is_empty()).map(|(name, _)| name.clone()));
-    labels.retain(|(name, _)| !empty.contains(name));
+    if !empty.is_empty() {
+        labels.retain(|(name, _)| !empty.contains(name));
+    }
     labels
 }
 
-/// Labels that the server sets or removes. A client's values for them are not stored.
+/// Labels that the server sets or removes. A client's values for them are not stored. All begin with `__`.
 const SERVER_LABELS: [&str; 11] = [
     label_name::TENANT_ID,
     label_name::HOURLY_SUM_WEIGHT_LABEL,

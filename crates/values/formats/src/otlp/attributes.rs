@@ -65,7 +65,8 @@ pub(super) fn labels<'a>(tables: &'a Dictionary<'a>, attributes: &'a [KeyValue])
         let key = key(tables, attribute);
         Some((key, text(tables, attribute.value.as_ref())?)).filter(|(key, _)| !key.is_empty())
     };
-    let mut labels = Vec::with_capacity(attributes.len());
+    // The caller may add the kind of sender.
+    let mut labels = Vec::with_capacity(attributes.len() + 1);
     labels.extend(attributes.iter().filter_map(label));
     labels
 }

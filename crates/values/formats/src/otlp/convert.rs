@@ -8,14 +8,14 @@ use flamelake_model::frame_kind::{FrameKind, KERNEL_FOLDER};
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{is_gauge_profile_type, label_name};
 use flamelake_pprof::{
-    DecodeError, FunctionId, FunctionRow, LocationId, MappingId, MappingRow, ProfileHeader, ProfileTables,
-    ProfileTablesBuilder, SymbolFlags,
+    DecodeError, FunctionId, FunctionRow, MappingId, MappingRow, ProfileHeader, ProfileTables, ProfileTablesBuilder,
+    SymbolFlags,
 };
 use hashbrown::HashMap;
 
 use super::assemble::{Export, ResourceProfiles};
 use super::attributes::{self, Attributes, Label};
-use super::copies::Copies;
+use super::copies::{Copies, LocationNumbers};
 use super::dictionary::{Dictionary, Location};
 use super::index::at;
 use super::kind::{CpuProfileTimes, ProfileKind};
@@ -49,7 +49,7 @@ const NAME_BYTES_MAX: usize = 256;
 /// profiles share one dictionary, whereas each converted profile copies the entries that it uses.
 const BYTES_MAX: usize = 256 << 20;
 /// The usual length of the names of a location, for which room is made in advance.
-const TEXT_BYTES_PER_LOCATION: usize = 48;
+const TEXT_BYTES_PER_LOCATION: usize = 64;
 /// Even a tiny profile has strings for its types, its labels and its binaries.
 const SPARE_ROWS: usize = 16;
 
@@ -59,6 +59,8 @@ pub(super) fn series(export: &Export<'_>, now_ns: i64) -> Result<DecodedRequestB
     let known = Attributes::new(tables)?;
     let mut decoded = DecodedRequestBody::default();
     let mut copies = Copies::new(tables);
+    let mut numbers = LocationNumbers::new(tables);
+    decoded.series.reserve(export.resources.len());
     let mut bytes = 0_usize;
     let mut take = |more: usize| {
         bytes = bytes.saturating_add(more);
@@ -78,9 +80,9 @@ pub(super) fn series(export: &Export<'_>, now_ns: i64) -> Result<DecodedRequestB
             }
         };
         for scope in scopes {
-            let of_resource = attributes::labels(tables, resource.attributes());
-            let default = service_name(&of_resource);
-            let mut more = [of_resource, attributes::labels(tables, scope.attributes())].concat();
+            let mut more = attributes::labels(tables, resource.attributes());
+            let default = service_name(&more);
+            more.extend(attributes::labels(tables, scope.attributes()));
             if scope.scope.is_some_and(|scope| SenderKind::from_profiler_name(&scope.name) == SenderKind::Machine) {
                 more.push((label_name::MACHINE_PROFILER_LABEL, "true".into()));
             }
@@ -92,8 +94,9 @@ pub(super) fn series(export: &Export<'_>, now_ns: i64) -> Result<DecodedRequestB
                     && !is_gauge_profile_type(&format!("{}:{}", kind.name, kind.sample.0));
                 for (service, samples) in by_service(&known, profile, &default) {
                     take(attributes::label_bytes(&more) + service.len())?;
-                    let profile = ProfileConverter::new(tables, &known, &kind, &mut copies, &samples)
-                        .build(profile, &samples, now_ns)?;
+                    numbers.assign(samples.iter().map(|sample| tables.stack(sample.stack_index)));
+                    let profile = ProfileConverter::new(tables, &known, &kind, &mut copies, numbers.count())
+                        .build(profile, &samples, &numbers, now_ns)?;
                     take(profile.estimated_pprof_bytes())?;
                     let content = ProfileContent::Tables(Box::new(profile));
                     let profiles = vec![UnvalidatedProfile { content, id: String::new() }];
@@ -181,11 +184,11 @@ impl<'a> ProfileConverter<'a> {
         attributes: &'a Attributes<'a>,
         kind: &'a ProfileKind,
         copies: &'a mut Copies,
-        samples: &[&Sample],
+        location_count: usize,
     ) -> Self {
         copies.clear();
         // Growing the tables step by step costs as much as filling them.
-        let rows = copies.count_locations(samples.iter().map(|sample| tables.stack(sample.stack_index))) + SPARE_ROWS;
+        let rows = location_count + SPARE_ROWS;
         Self {
             tables,
             attributes,
@@ -198,26 +201,29 @@ impl<'a> ProfileConverter<'a> {
     }
 
     #[inline(never)]
-    fn build(mut self, profile: &Profile, samples: &[&Sample], now_ns: i64) -> Result<ProfileTables, String> {
+    fn build(
+        mut self,
+        profile: &Profile,
+        samples: &[&Sample],
+        numbers: &LocationNumbers,
+        now_ns: i64,
+    ) -> Result<ProfileTables, String> {
         let tables = self.tables;
-        let depths = || samples.iter().map(|sample| tables.stack(sample.stack_index).len());
+        let depths = samples.iter().map(|sample| tables.stack(sample.stack_index).len());
         let attributes = samples.iter().map(|sample| profile.attributes_of(sample).len()).sum();
-        self.out.reserve_samples(samples.len(), depths().sum(), attributes);
-        let mut locations = Vec::with_capacity(depths().max().unwrap_or_default());
+        self.out.reserve_samples(samples.len(), depths.sum(), attributes);
         let mut labels = Vec::new();
-        for sample in samples {
+        for (position, sample) in samples.iter().enumerate() {
             let value = self.kind.value(sample);
             for &index in profile.attributes_of(sample) {
                 labels.extend(self.label(index).map_err(text_of)?);
             }
             self.add_link(sample, &mut labels).map_err(text_of)?;
-            for &index in tables.stack(sample.stack_index) {
-                match self.copies.locations.get(index) {
-                    Some(known) => locations.push(known),
-                    None => locations.extend(self.copy_location(index).map_err(text_of)?),
-                }
+            for location in numbers.list_new(position).iter().filter_map(|index| tables.location(*index)) {
+                self.copy_location(location).map_err(text_of)?;
             }
-            self.out.add_sample(locations.drain(..), &[value], labels.drain(..)).map_err(text_of)?;
+            let locations = numbers.translate(tables.stack(sample.stack_index));
+            self.out.add_sample(locations, &[value], labels.drain(..)).map_err(text_of)?;
         }
         let positive = |number: u64| i64::try_from(number).ok().filter(|number| *number > 0);
         let (kind, unit, period) = self.kind.period.clone();
@@ -276,13 +282,12 @@ impl<'a> ProfileConverter<'a> {
         Ok(())
     }
 
-    /// Copies a location from the request's dictionary into the new profile. Returns `None` if the location does not exist.
-    fn copy_location(&mut self, index: i32) -> Result<Option<LocationId>, DecodeError> {
-        let Some(location) = self.tables.location(index) else { return Ok(None) };
+    /// Copies a location from the request's dictionary into the new profile.
+    fn copy_location(&mut self, location: Location<'a>) -> Result<(), DecodeError> {
         let named = NamedLines::from_location(self.tables, &location);
-        let id = if named.count == 0 && location.address == 0 {
+        if named.count == 0 && location.address == 0 {
             let unknown = self.unknown()?;
-            self.out.add_location(MappingId::NONE, 0, std::iter::once((unknown, 0)))?
+            self.out.add_location(MappingId::NONE, 0, std::iter::once((unknown, 0)))?;
         } else {
             let mapping = match self.find_interpreter_of_stub(&location, named) {
                 Some(interpreter) => self.interpreter_mapping(interpreter, named.count > 0)?,
@@ -291,10 +296,9 @@ impl<'a> ProfileConverter<'a> {
             location.lines.iter().try_for_each(|line| self.copy_function(line.function_index))?;
             let functions = &self.copies.functions;
             let lines = location.lines.iter().filter_map(|line| Some((functions.get(line.function_index)?, line.line)));
-            self.out.add_location(mapping, location.address, lines)?
-        };
-        self.copies.locations.insert(index, id);
-        Ok(Some(id))
+            self.out.add_location(mapping, location.address, lines)?;
+        }
+        Ok(())
     }
 
     fn frame_type(&self, location: &Location<'a>) -> Option<&'a str> {

@@ -12,7 +12,6 @@ pub(super) struct Copies {
     pub(super) attributes: CopiesOfTable<Option<(u32, u32)>>,
     pub(super) functions: CopiesOfTable<FunctionId>,
     pub(super) mappings: CopiesOfTable<MappingId>,
-    pub(super) locations: CopiesOfTable<LocationId>,
 }
 
 impl Copies {
@@ -22,15 +21,7 @@ impl Copies {
             attributes: CopiesOfTable::new(tables.attribute_table.len(), None),
             functions: CopiesOfTable::new(tables.function_table.len(), FunctionId::NONE),
             mappings: CopiesOfTable::new(tables.mapping_table.len(), MappingId::NONE),
-            locations: CopiesOfTable::new(tables.locations().len(), LocationId::NONE),
         }
-    }
-
-    /// Counts the different locations of some stacks. Call it while no location has a copy.
-    pub(super) fn count_locations<'a>(&mut self, stacks: impl Iterator<Item = &'a [i32]>) -> usize {
-        let count = stacks.flatten().map(|index| usize::from(self.locations.insert(*index, LocationId::NONE))).sum();
-        self.locations.clear();
-        count
     }
 
     pub(super) fn clear(&mut self) {
@@ -38,7 +29,61 @@ impl Copies {
         self.attributes.clear();
         self.functions.clear();
         self.mappings.clear();
-        self.locations.clear();
+    }
+}
+
+/// Numbers the locations of the profile that is being converted, in the order of their first use. Their copies get these ids.
+pub(super) struct LocationNumbers {
+    /// The id for each index of the dictionary, or [`Self::UNUSED`].
+    ids: Vec<u32>,
+    /// The index in the dictionary for each id, with one spare entry at the end.
+    indexes: Vec<i32>,
+    count: usize,
+    /// The value of `count` after each stack.
+    counts: Vec<usize>,
+}
+
+impl LocationNumbers {
+    const UNUSED: u32 = u32::MAX;
+
+    pub(super) fn new(tables: &Dictionary<'_>) -> Self {
+        let length = tables.locations().len();
+        Self { ids: vec![Self::UNUSED; length], indexes: vec![0; length + 1], count: 0, counts: Vec::new() }
+    }
+
+    /// Forgets the last profile, and numbers the locations of these stacks.
+    pub(super) fn assign<'a>(&mut self, stacks: impl Iterator<Item = &'a [i32]>) {
+        let (ids, indexes) = (&mut self.ids[..], &mut self.indexes[..]);
+        indexes[..self.count].iter().for_each(|index| ids[*index as usize] = Self::UNUSED);
+        self.counts.clear();
+        let mut count = 0;
+        for stack in stacks {
+            // The CPU cannot predict whether a location is new, so the loop does not branch on that.
+            for &index in stack {
+                let Some(id) = ids.get_mut(index as usize) else { continue };
+                indexes[count] = index;
+                count += usize::from(*id == Self::UNUSED);
+                *id = (*id).min(count as u32);
+            }
+            self.counts.push(count);
+        }
+        self.count = count;
+    }
+
+    pub(super) fn count(&self) -> usize {
+        self.count
+    }
+
+    /// Lists the locations that the stack at `position` is the first to use.
+    pub(super) fn list_new(&self, position: usize) -> &[i32] {
+        let start = position.checked_sub(1).map_or(0, |before| self.counts[before]);
+        &self.indexes[start..self.counts[position]]
+    }
+
+    /// Returns the ids for a stack whose indexes are checked. Index 0 is valid even if the table is empty, and then stands for nothing.
+    pub(super) fn translate(&self, stack: &[i32]) -> impl Iterator<Item = LocationId> {
+        let stack = if self.ids.is_empty() { &[] } else { stack };
+        stack.iter().map(|index| LocationId(self.ids[*index as usize]))
     }
 }
 
@@ -58,10 +103,11 @@ impl<Id: Copy> CopiesOfTable<Id> {
         self.ids.get(index as usize).filter(|(round, _)| *round == self.round).map(|(_, id)| *id)
     }
 
-    /// Returns whether the index had no id yet. Does nothing if the table has no such index.
-    pub(super) fn insert(&mut self, index: i32, id: Id) -> bool {
-        let known = self.ids.get_mut(index as usize);
-        known.is_some_and(|known| std::mem::replace(known, (self.round, id)).0 != self.round)
+    /// Does nothing if the table has no such index.
+    pub(super) fn insert(&mut self, index: i32, id: Id) {
+        if let Some(known) = self.ids.get_mut(index as usize) {
+            *known = (self.round, id);
+        }
     }
 
     pub(super) fn clear(&mut self) {

@@ -40,10 +40,12 @@ impl ProfileFrame {
     /// Estimates the encoded size, erring on the high side.
     fn bytes_estimate(&self) -> usize {
         let texts = self.strings.total_len_bytes() + 2 * self.strings.len();
-        let symbols = 8 * self.functions.len() + 8 * self.locations.len() + 4 * self.lines.len();
+        let symbols =
+            32 * self.mappings.len() + 8 * self.functions.len() + 8 * self.locations.len() + 4 * self.lines.len();
         let stacks = 2 * (self.stack_locations.len() + self.stack_ends.len());
         let samples = 2 * self.sample_stacks.len() + 3 * self.sample_values.len();
-        256 + texts + symbols + stacks + samples + 8 * self.sample_spans.len() + 16 * self.sample_traces.len()
+        let labels: usize = self.groups.iter().map(|group| 4 + 4 * group.labels.len()).sum();
+        256 + texts + labels + symbols + stacks + samples + 8 * self.sample_spans.len() + 16 * self.sample_traces.len()
     }
 
     #[inline(always)]

@@ -25,7 +25,7 @@ type Labels<'a> = Vec<(&'a str, &'a str)>;
 /// Maximum total size of the demangled names in one output profile. Further names stay mangled.
 const DEMANGLED_BYTES_MAX: usize = 16 << 20;
 
-/// The initial capacity of the map that interns label names and values.
+/// Room is made in advance for this many label names and values.
 const LABEL_STRINGS: usize = 56;
 
 /// Splits an input profile into one normalised profile (`ProfileFrame`) per service. It keeps maps from the input's symbol indexes to the
@@ -110,14 +110,13 @@ impl FrameWriter {
             let service = find_value(&labels, label_name::SERVICE_NAME).ok_or(DecodeError::NoServiceName)?;
             services.entry(service).or_default().entry(labels).or_default().push(group.number);
         }
-        services.iter().map(|(service, series)| self.frame(source, split, service, series, id)).collect()
+        services.values().map(|series| self.frame(source, split, series, id)).collect()
     }
 
     fn frame(
         &mut self,
         source: &Source<'_>,
         split: &SamplesGroupedByLabels<'_>,
-        service: &str,
         series: &BTreeMap<Labels<'_>, Vec<u32>>,
         id: ProfileId,
     ) -> Result<ProfileFrame, DecodeError> {
@@ -128,10 +127,10 @@ impl FrameWriter {
             reserve(&mut frame, &mut self.texts, source);
         }
         self.texts.push("");
-        let mut label_strings = LabelStrings::new();
-        frame.service_name = label_strings.get(&mut self.texts, service);
-        let name = series.keys().next().and_then(|labels| find_value(labels, label_name::NAME));
-        frame.name = label_strings.get(&mut self.texts, name.unwrap_or_default());
+        let first = series.keys().next().map_or(&[][..], |labels| labels);
+        let mut label_strings = LabelStrings::new(&mut self.texts, first);
+        frame.service_name = label_strings.find_first_value(label_name::SERVICE_NAME);
+        frame.name = label_strings.find_first_value(label_name::NAME);
         frame.period_type = self.value_type(source, profile.period_type.kind, profile.period_type.unit);
         for sample_type in &profile.sample_types {
             let value_type = self.value_type(source, sample_type.kind, sample_type.unit);
@@ -455,37 +454,44 @@ fn translate(indexes: &mut [u32], map: &mut [u32], inverse: &mut [u32], mut used
     used
 }
 
-/// Interns the label names and values of the output profile that is being written.
+/// Interns the label names and values of the output profile that is being written. A label that all series have gets the same strings in
+/// all of them.
 struct LabelStrings<'a> {
+    /// The labels of the first series, and their strings. The other series share most of them, so these need no hashing.
+    first: &'a [(&'a str, &'a str)],
+    first_interned: Vec<(StringRef, StringRef)>,
     known: HashMap<&'a str, StringRef, foldhash::fast::RandomState>,
-    /// The labels of the last series, and their strings.
-    last: &'a [(&'a str, &'a str)],
-    last_interned: Vec<(StringRef, StringRef)>,
 }
 
 impl<'a> LabelStrings<'a> {
-    fn new() -> Self {
-        Self {
-            known: HashMap::with_capacity_and_hasher(LABEL_STRINGS, Default::default()),
-            last: &[],
-            last_interned: Vec::new(),
-        }
+    fn new(strings: &mut UncheckedStrings, first: &'a [(&'a str, &'a str)]) -> Self {
+        let first_interned = first.iter().map(|(name, value)| (strings.push(name), strings.push(value))).collect();
+        Self { first, first_interned, known: HashMap::default() }
     }
 
-    /// The series of a push borrow most of their labels from it. Those that the last series had at the same place need no lookup.
+    /// Returns the string of a label's value in the first series.
+    fn find_first_value(&self, name: &str) -> StringRef {
+        self.first.iter().position(|(known, _)| *known == name).map_or(0, |at| self.first_interned[at].1)
+    }
+
     fn intern_all(
         &mut self,
         strings: &mut UncheckedStrings,
-        labels: &'a [(&'a str, &'a str)],
+        labels: &[(&'a str, &'a str)],
     ) -> Vec<(StringRef, StringRef)> {
-        let last = std::mem::replace(&mut self.last, labels);
-        self.last_interned.resize(labels.len(), (0, 0));
-        for (at, &(name, value)) in labels.iter().enumerate() {
-            if !last.get(at).is_some_and(|last| std::ptr::eq(last.0, name) && std::ptr::eq(last.1, value)) {
-                self.last_interned[at] = (self.get(strings, name), self.get(strings, value));
+        let intern = |(at, &(name, value)): (usize, &(&'a str, &'a str))| {
+            // Most labels are borrowed from the push, and are at the same place in each series.
+            let is_same = |first: &(&str, &str)| std::ptr::eq(first.0, name) && std::ptr::eq(first.1, value);
+            if self.first.get(at).is_some_and(is_same) {
+                return self.first_interned[at];
             }
-        }
-        self.last_interned.clone()
+            match self.first.binary_search_by_key(&name, |(known, _)| known) {
+                Ok(at) if self.first[at].1 == value => self.first_interned[at],
+                Ok(at) => (self.first_interned[at].0, self.get(strings, value)),
+                Err(_) => (self.get(strings, name), self.get(strings, value)),
+            }
+        };
+        labels.iter().enumerate().map(intern).collect()
     }
 
     fn get(&mut self, strings: &mut UncheckedStrings, text: &'a str) -> StringRef {
@@ -497,7 +503,8 @@ impl<'a> LabelStrings<'a> {
 /// labels of the same name.
 fn stored_labels<'a>(labels: &'a [GroupLabel<'_>], period_type: &'a str, period_unit: &'a str) -> Labels<'a> {
     let mut stored = Labels::with_capacity(labels.len() + 3);
-    for (name, value) in labels.iter().filter(|(name, _)| !SERVER_LABELS.contains(&&**name)) {
+    let is_of_server = |name: &str| name.starts_with("__") && SERVER_LABELS.contains(&name);
+    for (name, value) in labels.iter().filter(|(name, _)| !is_of_server(name)) {
         insert_label(&mut stored, name, value);
     }
     let service = find_value(&stored, label_name::SERVICE_NAME).unwrap_or_default();
