@@ -138,7 +138,9 @@ def measure(installation: Installation, options: argparse.Namespace, overrides: 
     if refusals := [answer for answer in answers if answer]:
         sys.exit(f"reports were refused: {refusals[:3]}")
     if not found:
-        sys.exit("the fault has no finding")
+        metrics = exercised.ask(f"{querier.url}/metrics")[1].splitlines()
+        checks = "\n".join(line for line in metrics if line.startswith("flamelake_") and "incident" in line)
+        sys.exit(f"the fault at {nodes.fault_from:.0f} has no finding. The checks have come this far:\n{checks}")
 
 
 def main() -> None:

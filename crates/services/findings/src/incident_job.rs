@@ -27,7 +27,8 @@ use crate::waves::{TenantIncidents, Waves};
 const SETTLE_MS: i64 = 20 * SECOND_MS;
 /// The wall clock can jump, so it is read this often.
 const POLL: Duration = Duration::from_secs(1);
-/// A round that takes longer is followed by an equally long pause.
+/// A round that takes longer is followed by a pause of this length, which leaves room for other work. The pause does not grow with the
+/// round. The first round reads the history of all services, and no incident could be found for as long again.
 const LONG_ROUND: Duration = Duration::from_secs(30);
 /// The first check waits so long. Otherwise every service would seem silent after the server itself has been down.
 const START_DELAY_MS: i64 = RECENT as i64 * MINUTE_MS;
@@ -66,9 +67,8 @@ impl FindingsService {
                         Err(error) => info!(%error, "cannot list the tenants to check for incidents; will retry"),
                     }
                 }
-                // The job takes at most half of the time, so that it leaves room for other work.
                 let spent = clock.monotonic().saturating_sub(started);
-                clock.sleep(if spent > LONG_ROUND { spent } else { POLL }).await;
+                clock.sleep(if spent > LONG_ROUND { LONG_ROUND } else { POLL }).await;
             }
         };
         stop.run_until_cancelled(rounds).await;
