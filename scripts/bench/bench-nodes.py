@@ -125,7 +125,7 @@ def measure(installation: Installation, options: argparse.Namespace, overrides: 
     rows: list[tuple[str, str | float]] = [
         ("reports in real time, and refused", f"{answers.total()}, {answers.total() - answers['']}"), ("millicores", millicores), ("peak memory, MB", peak_mb),
         ("incidents that name the fault, and others", f"{len(found)}, {len(incidents) - len(found)}"),
-        *((f"seconds until the finding in {it['service']}", it["found_ms"] / 1000 - nodes.fault_from) for it in found),
+        *((f"seconds until the minute whose check found it in {it['service']}", it["found_ms"] / 1000 - nodes.fault_from) for it in found),
         *((f"start page, CPU ms: {route.partition('?')[0]}", statistics.median(measure_request_ms(querier, route) for _ in range(3))) for route in START_PAGE),
         ("peak memory with the start page, MB", measuring.peak_megabytes(querier))]
     if querier.state:
