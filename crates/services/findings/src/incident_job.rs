@@ -27,8 +27,8 @@ use crate::waves::{TenantIncidents, Waves};
 const SETTLE_MS: i64 = 20 * SECOND_MS;
 /// The wall clock can jump, so it is read this often.
 const POLL: Duration = Duration::from_secs(1);
-/// A round that takes longer is followed by a pause of this length, which leaves room for other work. The pause does not grow with the
-/// round. The first round reads the history of all services, and no incident could be found for as long again.
+/// A round that takes longer is followed by a pause of this length, which leaves room for other work. The first round of a large tenant
+/// takes minutes, so a pause as long as the round would delay its incidents.
 const LONG_ROUND: Duration = Duration::from_secs(30);
 /// The first check waits so long. Otherwise every service would seem silent after the server itself has been down.
 const START_DELAY_MS: i64 = RECENT as i64 * MINUTE_MS;

@@ -208,7 +208,7 @@ pub(crate) async fn sum_stacks(
     if in_range { Ok(sums) } else { Err(unknown_stack_error(source)) }
 }
 
-/// Passes the samples of some series of the partition `part` to `sink`. The caller yields between partitions.
+/// Passes the samples of some series of the partition `part` to `sink`. The caller must yield before it reads more.
 ///
 /// If `columns` is `None`, it reads precomputed sums (rollups) instead of single samples where possible. A block can have such sums for
 /// each series and for the whole service. It prefers the sums for the whole service, if `filter` allows them.

@@ -68,6 +68,8 @@ impl FilteredExport<'_> {
                 charge.resize_to_bytes(builder.memory_bytes()).await;
                 yield_to_other_tasks().await;
             }
+            // Reading a group takes time even if the filter leaves nothing of it.
+            yield_to_other_tasks().await;
         }
         Ok(())
     }

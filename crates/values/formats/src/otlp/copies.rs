@@ -38,8 +38,7 @@ pub(super) struct LocationNumbers {
     ids: Vec<u32>,
     /// The index in the dictionary for each id, with one spare entry at the end.
     indexes: Vec<i32>,
-    count: usize,
-    /// The value of `count` after each stack.
+    /// How many locations have an id after each stack.
     counts: Vec<usize>,
 }
 
@@ -48,13 +47,14 @@ impl LocationNumbers {
 
     pub(super) fn new(tables: &Dictionary<'_>) -> Self {
         let length = tables.locations().len();
-        Self { ids: vec![Self::UNUSED; length], indexes: vec![0; length + 1], count: 0, counts: Vec::new() }
+        Self { ids: vec![Self::UNUSED; length], indexes: vec![0; length + 1], counts: Vec::new() }
     }
 
     /// Forgets the last profile, and numbers the locations of these stacks.
     pub(super) fn assign<'a>(&mut self, stacks: impl Iterator<Item = &'a [i32]>) {
+        let last_count = self.count();
         let (ids, indexes) = (&mut self.ids[..], &mut self.indexes[..]);
-        indexes[..self.count].iter().for_each(|index| ids[*index as usize] = Self::UNUSED);
+        indexes[..last_count].iter().for_each(|index| ids[*index as usize] = Self::UNUSED);
         self.counts.clear();
         let mut count = 0;
         for stack in stacks {
@@ -63,15 +63,15 @@ impl LocationNumbers {
                 let Some(id) = ids.get_mut(index as usize) else { continue };
                 indexes[count] = index;
                 count += usize::from(*id == Self::UNUSED);
+                // This changes only an unused entry, because no id is above `count`.
                 *id = (*id).min(count as u32);
             }
             self.counts.push(count);
         }
-        self.count = count;
     }
 
     pub(super) fn count(&self) -> usize {
-        self.count
+        self.counts.last().copied().unwrap_or_default()
     }
 
     /// Lists the locations that the stack at `position` is the first to use.
