@@ -194,6 +194,13 @@ impl Server {
         self.wait_until_ready().await
     }
 
+    /// Like [`launch`](Self::launch), but the standard output goes to `stdout` instead of the log.
+    pub async fn launch_with_stdout(&mut self, stdout: Stdio) -> anyhow::Result<Duration> {
+        ensure!(self.child.is_none(), "the server is already running");
+        self.child = Some(self.prepare_command(self.port, self.internal_port)?.stdout(stdout).spawn()?);
+        self.wait_until_ready().await
+    }
+
     /// Starts the process without waiting until it is ready.
     pub fn launch_without_waiting(&mut self) -> anyhow::Result<()> {
         ensure!(self.child.is_none(), "the server is already running");
@@ -254,6 +261,11 @@ impl Server {
     }
 
     fn spawn(&mut self, port: u16, internal_port: u16) -> anyhow::Result<Child> {
+        let mut command = self.prepare_command(port, internal_port)?;
+        command.spawn().with_context(|| format!("start {}", command.get_program().display()))
+    }
+
+    fn prepare_command(&mut self, port: u16, internal_port: u16) -> anyhow::Result<Command> {
         self.starts += 1;
         let log = File::create(self.folder.path().join(format!("server-{:03}.log", self.starts)))?;
         let binary = self.options.binary.clone().map_or_else(binary_path, Ok)?;
@@ -274,9 +286,8 @@ impl Server {
             .current_dir(self.folder.path())
             .stdin(Stdio::null())
             .stdout(Stdio::from(log.try_clone()?))
-            .stderr(Stdio::from(log))
-            .spawn()
-            .with_context(|| format!("start {}", binary.display()))
+            .stderr(Stdio::from(log));
+        Ok(command)
     }
 
     /// Sends SIGKILL and waits for the process to exit.
@@ -427,7 +438,8 @@ impl Server {
         self.log().lines().filter(bad).map(str::to_owned).collect()
     }
 
-    fn log_tail(&self) -> String {
+    /// The last lines of the log, for the message of a failure.
+    pub fn log_tail(&self) -> String {
         let log = self.log();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(40)..].join("\n")

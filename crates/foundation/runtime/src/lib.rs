@@ -30,6 +30,6 @@ pub use cores::usable_cpu_cores;
 pub use failure::SupervisorError;
 pub use pause::{LOOP_ITERATIONS_BETWEEN_YIELDS, yield_to_other_tasks};
 pub use readiness::Readiness;
-pub use signals::wait_for_sigterm_or_sigint;
+pub use signals::listen_for_sigterm_or_sigint;
 pub use supervisor::Supervisor;
 pub use tasks::{BackgroundTasks, inject_task_panic};

@@ -133,22 +133,20 @@ impl ProcessLifecycle {
         self.0.set_shutdown_stage_of_next_tasks(NOTIFY).add_shutdown_hook(name, MARGIN, hook);
     }
 
-    /// Joins the ring, calls `on_ready`, runs until `shutdown` completes, and then stops all tasks in order.
+    /// Joins the ring, runs `serve` as a member, and stops all tasks in order when `serve` completes.
     pub async fn run(
         mut self,
         cluster: &Cluster,
         ingester: Option<&Arc<Ingester>>,
-        on_ready: impl FnOnce(),
-        shutdown: impl Future<Output = ()>,
+        serve: impl Future<Output = ()>,
     ) -> Result<(), LifecycleError> {
         let announcer = cluster.announcer();
         self.run_startup_step(cluster.join()).await??;
         self.spawn_background_task("announcements", |stop| async move {
             stop.run_until_cancelled(announcer).await.unwrap_or(())
         });
-        on_ready();
         let leave = async {
-            shutdown.await;
+            serve.await;
             cluster.stop_accepting_work().await;
             cluster.leave_at_stop(ingester).await;
         };
@@ -236,9 +234,11 @@ mod tests {
         lifecycle.spawn_background_task("work", until_stopped("work"));
         let told = note.clone();
         lifecycle.add_early_shutdown_hook("news", async move { told("news") });
-        let ready = note.clone();
-        let shutdown = note.clone();
-        lifecycle.run(&cluster, None, || ready("ready"), async move { shutdown("asked") }).await.unwrap();
+        let serve = async {
+            note("ready");
+            note("asked");
+        };
+        lifecycle.run(&cluster, None, serve).await.unwrap();
         let run_events = events.lock().clone();
         (run_events, is_member())
     }

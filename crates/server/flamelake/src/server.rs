@@ -8,7 +8,7 @@ use flamelake_cluster::{Cluster, ProcessLifecycle};
 use flamelake_config::{ConfigOutputMode, ConfiguredValues, render_config_as_yaml};
 use flamelake_rpc::ServiceHealth;
 use flamelake_runtime::clock::SystemClock;
-use flamelake_runtime::{Readiness, inject_task_panic, wait_for_sigterm_or_sigint};
+use flamelake_runtime::{Readiness, inject_task_panic, listen_for_sigterm_or_sigint};
 use flamelake_telemetry::{Exemplars, TelemetryGuard};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
@@ -93,18 +93,21 @@ pub(crate) async fn run(given: ServerSettings, values: &ConfiguredValues) -> any
     }
 
     // 5. Join the ring, and accept pushes until the process is told to stop.
-    let ready = || {
-        state.set_ready(true);
-        greet(settings, &listening, clock.monotonic().saturating_sub(started));
-    };
     let stopping = CancellationToken::new();
-    let stop_requested = async {
-        wait_for_stop(&cluster).await;
+    let serve = async {
+        match listen_for_sigterm_or_sigint() {
+            Ok(signal) => {
+                state.set_ready(true);
+                greet(settings, &listening, clock.monotonic().saturating_sub(started));
+                wait_for_stop(&cluster, signal).await;
+            }
+            Err(error) => warn!(%error, "stopping, because signals cannot be received"),
+        }
         stopping.cancel();
         state.set_ready(false);
     };
     tokio::select! {
-        stopped = lifecycle.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
+        stopped = lifecycle.run(&cluster, ingester.as_ref(), serve) => stopped?,
         signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start replays the write-ahead log"),
     }
     if let Some(ownership) = ownership.filter(|_| ingester.is_some_and(|ingester| ingester.is_wal_deleted())) {
@@ -204,9 +207,9 @@ fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &Conf
     }
 }
 
-async fn wait_for_stop(cluster: &Cluster) {
+async fn wait_for_stop(cluster: &Cluster, signal: impl Future<Output = &'static str>) {
     let signal = tokio::select! {
-        signal = wait_for_sigterm_or_sigint() => signal.unwrap_or("signals cannot be received"),
+        signal = signal => signal,
         () = cluster.wait_for_id_takeover() => "another process uses the same ring.instance-id",
     };
     info!(signal, "stopping");
@@ -214,5 +217,5 @@ async fn wait_for_stop(cluster: &Cluster) {
 
 async fn wait_for_second_signal(stopping: &CancellationToken) -> std::io::Result<&'static str> {
     stopping.cancelled().await;
-    wait_for_sigterm_or_sigint().await
+    Ok(listen_for_sigterm_or_sigint()?.await)
 }

@@ -275,15 +275,15 @@ impl ProcessContext {
         stop: oneshot::Receiver<ShutdownMode>,
     ) -> Outcome {
         let mut why = "stopped on request";
-        let stop_requested = async {
+        let serve = async {
+            self.world.trace(&self.name, || "is active".to_owned());
             tokio::select! {
                 biased;
                 ending = stop => cluster.set_should_leave_ring_at_shutdown(ending == Ok(ShutdownMode::Leave)),
                 () = cluster.wait_for_id_takeover() => why = "another process took over its id",
             }
         };
-        let ready = || self.world.trace(&self.name, || "is active".to_owned());
-        lifecycle.run(cluster, ingester, ready, stop_requested).await.map_err(|error| format_error_chain(&error))?;
+        lifecycle.run(cluster, ingester, serve).await.map_err(|error| format_error_chain(&error))?;
         Ok(why)
     }
 }

@@ -1,6 +1,10 @@
 //! If any long-running task panics, the process logs the panic and exits, because a restart is better than running without that task.
+//! After a signal, it stops in order.
 
+use std::io::Write as _;
 use std::net::TcpListener;
+use std::os::fd::OwnedFd;
+use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -66,6 +70,26 @@ async fn a_task_that_panics_ends_the_process() -> anyhow::Result<()> {
     // Without the injected panic, the same configuration starts and stops cleanly.
     server.set_flags(&[]);
     server.launch().await?;
-    ensure!(server.stop().await?.success(), "a stop in order is a failure");
+    let status = server.stop().await?;
+    ensure!(status.success(), "after SIGTERM, the server exited with {status}:\n{}", server.log_tail());
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_server_stops_in_order_from_the_moment_it_is_ready() -> anyhow::Result<()> {
+    // A full standard output holds the server in its greeting, which is the first thing it does when it is ready.
+    let (mut stdout, mut reader) = UnixStream::pair()?;
+    stdout.set_nonblocking(true)?;
+    while stdout.write(b".").is_ok() {}
+    stdout.set_nonblocking(false)?;
+    let mut server = Server::prepare(ServerOptions::new())?;
+    server.launch_with_stdout(OwnedFd::from(stdout).into()).await?;
+
+    // `join` polls in order, so the signal is sent before the server can go on.
+    let drain = async { tokio::task::spawn_blocking(move || std::io::copy(&mut reader, &mut std::io::sink())).await };
+    let (status, drained) = futures::future::join(server.stop(), drain).await;
+    drained??;
+    let status = status?;
+    ensure!(status.success(), "after SIGTERM, the server exited with {status}:\n{}", server.log_tail());
     Ok(())
 }

@@ -20,7 +20,7 @@ use flamelake_client::push;
 use flamelake_client::{CallError, Client, ClientOptions};
 use flamelake_config::parse_duration;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
-use flamelake_runtime::wait_for_sigterm_or_sigint;
+use flamelake_runtime::listen_for_sigterm_or_sigint;
 use flamelake_telemetry::encode_metrics_as_text;
 use prometheus::Registry;
 use prost::Message as _;
@@ -84,6 +84,7 @@ impl Canary {
             metrics: Metrics::new(&registry),
             clock,
         };
+        let signal = listen_for_sigterm_or_sigint().context("cannot install the signal handlers")?;
         if let Some(address) = &self.listen {
             let listener = listen(address).await?;
             let routes = Router::new().route("/healthz", get(async || "ok\n")).route(
@@ -94,7 +95,7 @@ impl Canary {
         }
         let outcome = tokio::select! {
             outcome = self.rounds(&prober) => outcome,
-            signal = wait_for_sigterm_or_sigint() => signal.map(|_| ()).context("cannot install the signal handlers"),
+            _ = signal => Ok(()),
         };
         if let Some(url) = &self.then_post {
             // If the `--then-post` request fails, only print the error. The exit code must show whether the test profile was read back.
