@@ -165,7 +165,7 @@ impl<'a> PartitionSumReader<'a> {
         let cache = &self.context.cache;
         let tree = filtered_tree(self.source, partition, filter, true, self.context).await?;
         let joined = if filter.joins_addresses { join_addresses(&*tree, self.context).await } else { None };
-        let lacks_addresses = filter.joins_addresses && joined.is_none();
+        let lacks_addresses = tree.is_known_to_lack_addresses() || (filter.joins_addresses && joined.is_none());
         let key = key.map(|key| PartitionSumKey { joins_addresses: joined.is_some(), ..key });
         let kept = key.as_ref().filter(|_| lacks_addresses).and_then(|key| cache.get::<PartitionSum>(key));
         cache.record_sum_lookup(kept.is_some());

@@ -114,6 +114,10 @@ pub trait SymbolSource: Send + Sync {
     fn name_count(&self) -> u32;
     /// Returns the text of a name id.
     fn name(&self, name: u32) -> &str;
+    /// Whether the source knows, without a search, that no frame is named after an address.
+    fn is_known_to_lack_addresses(&self) -> bool {
+        false
+    }
     /// Returns the function tree as a [`CallTrie`] with the same node ids, if the source stores the tree in preorder.
     fn trie(&self) -> Option<Arc<CallTrie>> {
         None

@@ -27,8 +27,8 @@ pub fn name_without_address(frame: &str) -> Option<String> {
 }
 
 fn strip_address(frame: &str) -> Option<&str> {
-    let start = frame.trim_end_matches(|char: char| char.is_ascii_hexdigit());
-    start.strip_suffix("0x").filter(|_| start.len() < frame.len())
+    let digits = frame.bytes().rev().take_while(u8::is_ascii_hexdigit).count();
+    frame[..frame.len() - digits].strip_suffix("0x").filter(|_| digits > 0)
 }
 
 #[cfg(test)]

@@ -206,8 +206,7 @@ impl<'a> TableReader<'a> {
         let counted =
             if functions.len() > NAMES_MAX { FunctionSelector::All } else { FunctionSelector::Names(functions) };
         for services in services.chunks(per_query) {
-            // The weights do not matter here, but their sums are in the cache.
-            let (sums, _charge) = self.selection.restrict_to_services(services)?.table_by_service(&counted).await?;
+            let (sums, _charge) = self.unweighted.restrict_to_services(services)?.table_by_service(&counted).await?;
             let mut functions = std::mem::take(&mut report.functions);
             let mut packages = std::mem::take(&mut report.packages);
             (report.functions, report.packages) = run_blocking(move || {

@@ -1,11 +1,14 @@
 //! The decoded symbols of a partition, as plain arrays. They are validated once, so that lookups need no checks.
 
+use std::cmp::Ordering;
 use std::sync::Arc;
 
 use arrow_array::types::{Int64Type, UInt8Type, UInt32Type, UInt64Type};
 use arrow_array::{BooleanArray, StringArray};
 use flamelake_model::top_k::CallTrie;
-use flamelake_symbols::{FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId};
+use flamelake_symbols::{
+    FilteredCallTree, FunctionAndLineNumber, FunctionView, LocationView, MappingView, SymbolSource, SymbolTableId,
+};
 
 use super::ReadError;
 use super::table_reader::Columns;
@@ -18,6 +21,8 @@ pub(super) struct FunctionTree {
     trie: Arc<CallTrie>,
     /// For each function, the index of its name.
     function_names: Vec<u32>,
+    /// Whether no frame is named after an address. Many services can share the tree, so its names are searched only once.
+    lacks_addresses: bool,
 }
 
 /// The location tree, locations, functions and mappings of a partition.
@@ -113,6 +118,12 @@ const NO_ROOT: &str = "the call tree has no root node";
 const TOO_MUCH_TEXT: &str = "the symbol names of a partition exceed 4 GiB";
 
 impl FunctionTree {
+    fn new(stack_nodes: Vec<u32>, trie: Arc<CallTrie>, function_names: Vec<u32>) -> Self {
+        let mut names = (0..trie.name_count() as u32).map(|name| trie.name_text(name));
+        let lacks_addresses = !names.any(FilteredCallTree::is_address);
+        Self { stack_nodes, trie, function_names, lacks_addresses }
+    }
+
     /// Decodes the columns `stacks(fnstack)`, `fnstacks(up, function)` and `functions(name)`.
     pub(super) fn decode(
         stacks: &mut Columns<'_>,
@@ -141,7 +152,7 @@ impl FunctionTree {
         let name_ends = names.ends.into_iter().map(|end| end as usize).collect();
         let trie = CallTrie::from_preorder(node_parents, node_names, names.text, name_ends);
         let trie = Arc::new(trie.ok_or_else(|| nodes.damaged("the nodes of the call tree are not in preorder"))?);
-        Ok(Self { stack_nodes, trie, function_names })
+        Ok(Self::new(stack_nodes, trie, function_names))
     }
 
     /// Decodes only the column `functions(name)`. The tree has just its root, in which all stacks of `locations` end.
@@ -150,7 +161,7 @@ impl FunctionTree {
         let name_ends = names.ends.into_iter().map(|end| end as usize).collect();
         let trie = CallTrie::from_preorder(vec![0], vec![0], names.text, name_ends);
         let trie = Arc::new(trie.ok_or_else(|| functions.damaged(NO_ROOT))?);
-        Ok(Self { stack_nodes: vec![0; locations.stack_parents.len()], trie, function_names })
+        Ok(Self::new(vec![0; locations.stack_parents.len()], trie, function_names))
     }
 
     pub(super) fn stack_count(&self) -> u32 {
@@ -174,9 +185,9 @@ fn names(functions: &Columns<'_>) -> Result<(Texts, Vec<u32>), ReadError> {
     let mut of_functions = Vec::with_capacity(functions.rows());
     for part in functions.parts::<StringArray>("name")? {
         for text in part.iter().map(Option::unwrap_or_default) {
-            match names.last() {
-                Some(last) if last == text => {}
-                Some(last) if last > text => return Err(functions.damaged("functions are not sorted by name")),
+            match names.last().map(|last| last.cmp(text)) {
+                Some(Ordering::Equal) => {}
+                Some(Ordering::Greater) => return Err(functions.damaged("functions are not sorted by name")),
                 _ => drop(names.push(text).ok_or_else(|| functions.damaged(TOO_MUCH_TEXT))?),
             }
             of_functions.push(names.ends.len() as u32 - 1);
@@ -379,7 +390,7 @@ impl BlockSymbols {
             texts: Texts { text: String::new(), ends: vec![0] },
             functions: names.clone().map(|_| Function { system_name: None, filename: 0, start_line: 0 }).collect(),
         };
-        let trees = FunctionTree { stack_nodes: nodes.collect(), trie, function_names: names.collect() };
+        let trees = FunctionTree::new(nodes.collect(), trie, names.collect());
         Self::new(Arc::new(trees), Some(location_table))
     }
 
@@ -427,6 +438,10 @@ impl SymbolSource for BlockSymbols {
 
     fn name(&self, name: u32) -> &str {
         self.trees.trie.name_text(name)
+    }
+
+    fn is_known_to_lack_addresses(&self) -> bool {
+        self.trees.lacks_addresses
     }
 
     fn trie(&self) -> Option<Arc<CallTrie>> {

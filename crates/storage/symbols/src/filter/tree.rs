@@ -61,7 +61,13 @@ impl FilteredCallTree {
 
     /// Whether a function tree has frames that are named after an address.
     pub fn has_addresses(symbols: &dyn SymbolSource) -> bool {
-        (0..symbols.name_count()).any(|name| rename_address(symbols.name(name)).is_some())
+        !symbols.is_known_to_lack_addresses()
+            && (0..symbols.name_count()).any(|name| Self::is_address(symbols.name(name)))
+    }
+
+    /// Whether a frame is named after an address.
+    pub fn is_address(frame: &str) -> bool {
+        rename_address(frame).is_some()
     }
 
     /// Builds a copy of a function tree in which neighbouring addresses of one binary are one frame, named after the binary.
