@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.6.0-1b1987fb
+defaultsOf: 0.7.0-1b1987fb
 nameOverride: ""
 fullnameOverride: ""
 architecture:
