@@ -78,17 +78,19 @@ async fn a_task_that_panics_ends_the_process() -> anyhow::Result<()> {
 #[tokio::test]
 async fn a_server_stops_in_order_from_the_moment_it_is_ready() -> anyhow::Result<()> {
     // A full standard output holds the server in its greeting, which is the first thing it does when it is ready.
-    let (mut stdout, mut reader) = UnixStream::pair()?;
+    let (mut stdout, reader) = UnixStream::pair()?;
     stdout.set_nonblocking(true)?;
     while stdout.write(b".").is_ok() {}
     stdout.set_nonblocking(false)?;
     let mut server = Server::prepare(ServerOptions::new())?;
     server.launch_with_stdout(OwnedFd::from(stdout).into()).await?;
 
+    reader.set_nonblocking(true)?;
+    let mut reader = tokio::net::UnixStream::from_std(reader)?;
+    let drain = async { tokio::io::copy(&mut reader, &mut tokio::io::sink()).await };
     // `join` polls in order, so the signal is sent before the server can go on.
-    let drain = async { tokio::task::spawn_blocking(move || std::io::copy(&mut reader, &mut std::io::sink())).await };
     let (status, drained) = futures::future::join(server.stop(), drain).await;
-    drained??;
+    drained?;
     let status = status?;
     ensure!(status.success(), "after SIGTERM, the server exited with {status}:\n{}", server.log_tail());
     Ok(())
