@@ -21,7 +21,7 @@ pub(super) struct FunctionTree {
     trie: Arc<CallTrie>,
     /// For each function, the index of its name.
     function_names: Vec<u32>,
-    /// Whether no frame is named after an address. Many services can share the tree, so its names are searched only once.
+    /// Whether no frame is named after an address. Many queries use the tree, so its names are searched only once.
     lacks_addresses: bool,
 }
 
