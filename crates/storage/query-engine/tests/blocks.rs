@@ -1,7 +1,8 @@
-//! Tests that function series queries give the same result with and without rollups, for any step and start time.
+//! Tests queries on real blocks: rollups, lists of functions and cached sums save work, and change no result.
 #![allow(missing_docs)]
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::InMemoryPartition;
@@ -13,9 +14,13 @@ use flamelake_model::query::{
 };
 use flamelake_model::rows::{ProfileRow, ProfilesOfOneSeries};
 use flamelake_model::selector::Selector;
+use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_query_engine::execute_query;
+use flamelake_pprof::frame::ProfileFrame;
+use flamelake_query_engine::{
+    QueryContext, SharedQueryResultCache, execute_query, execute_query_in_context, partitions_with_cached_call_trees,
+};
 use flamelake_symbols::SymbolTable;
 use flamelake_testkit::{ProfileFrameBuilder, seeded_rng};
 use rand::RngExt;
@@ -36,9 +41,14 @@ fn partition(random: &mut StdRng) -> InMemoryPartition {
         let stack: Vec<String> = (0..depth).map(|_| format!("f{}", random.random_range(0..6))).collect();
         frame = frame.add_sample(&stack.join(";"), &[1]);
     }
+    fill_partition(&frame.build(), random)
+}
+
+/// Gives random values to the stacks of `frame`.
+fn fill_partition(frame: &ProfileFrame, random: &mut StdRng) -> InMemoryPartition {
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
-    table.intern_profile_symbols(&frame.build(), &mut stacks);
+    table.intern_profile_symbols(frame, &mut stacks);
     stacks.sort_unstable();
     stacks.dedup();
     let series = (0..SERIES).map(|pod| series(pod, &stacks, random)).collect();
@@ -150,6 +160,31 @@ async fn rollups_change_no_bucket() {
             assert_eq!(with, without, "step of {step_minutes} minutes");
             assert!(with.count_points() > 0 && few <= many);
             assert!(step_minutes < 60 || few * 3 < many, "{few} of {many} samples at {step_minutes} minutes");
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_query_that_joins_addresses_reuses_the_plain_sum_only_of_a_block_without_any() {
+    for (stored, joined, is_reused) in [("main;work", "main;work", true), ("main;shop!0x10", "main;[shop]", false)] {
+        let frame = ProfileFrameBuilder::cpu("shop").add_sample(stored, &[1]).build();
+        let block = reader(fill_partition(&frame, &mut seeded_rng("plain_sum")), false).await;
+        let cache = SharedQueryResultCache::new(64 << 20);
+        let selection = question(START_MS, 300, MINUTE_MS, SampleFilter::default()).selection;
+        for (joins_addresses, stack, is_cached) in
+            [(false, stored, false), (true, joined, is_reused), (true, joined, true), (false, stored, true)]
+        {
+            let filter = SampleFilter { joins_addresses, ..SampleFilter::default() };
+            let query = Query::new(selection.clone(), kind::CallTree::default()).with_filter(filter);
+            let context = QueryContext {
+                cache: cache.begin_query(&TenantId::anonymous(), Duration::ZERO),
+                ..QueryContext::default()
+            };
+            let cached = partitions_with_cached_call_trees(&block, &query, &context).await.unwrap();
+            assert_eq!(cached.len(), usize::from(is_cached), "{stored}, joins addresses: {joins_addresses}");
+            let answer = execute_query_in_context(&block, &query, &context).await.unwrap();
+            let stacks = Tree::try_from(answer.result).unwrap().folded_stacks();
+            assert_eq!(Vec::from_iter(stacks.into_keys()), [stack]);
         }
     }
 }
