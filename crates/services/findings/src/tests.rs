@@ -82,12 +82,15 @@ impl ProfileQueryRunner for EmptyQuerier {
 struct ScriptedFinder {
     troubles: Mutex<BTreeMap<TenantId, TenantTrouble>>,
     searches: AtomicUsize,
+    /// While a test holds this lock, no search ends.
+    brake: tokio::sync::Mutex<()>,
 }
 
 #[async_trait]
 impl IncidentFinder for ScriptedFinder {
     async fn search(&self, tenant: &TenantId, _: FindServiceFn<'_>) -> Result<TenantTrouble, StatusError> {
         self.searches.fetch_add(1, Ordering::Relaxed);
+        let _released = self.brake.lock().await;
         Ok(self.troubles.lock().get(tenant).cloned().unwrap_or_default())
     }
 

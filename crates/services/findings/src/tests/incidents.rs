@@ -3,6 +3,7 @@
 use flamelake_analysis::overview::FirstLead;
 use flamelake_analysis::overview::trouble::ServiceTrouble;
 use flamelake_model::MINUTE_MS;
+use tokio_util::sync::CancellationToken;
 
 use super::*;
 use crate::answers::FindingFilter;
@@ -242,4 +243,27 @@ async fn the_field_that_the_previous_release_reads_has_only_kinds_that_it_knows(
         |field: &str| Vec::from_iter(stored[field].as_array().unwrap().iter().map(|it| &it["finding"]["kind"]));
     assert_eq!(list_kinds("findings"), ["leak"]);
     assert_eq!(list_kinds("incidents"), ["incident"]);
+}
+
+#[tokio::test]
+async fn a_round_of_ten_minutes_is_followed_by_a_pause_of_30_seconds() {
+    let Job { world, findings, .. } = Job::start("", false).await;
+    let World { clock, finder, tenant, .. } = world;
+    finder.troubles.lock().insert(tenant, TenantTrouble::default());
+    let brake = finder.brake.lock().await;
+    let job = tokio::spawn(findings.run_incident_job(CancellationToken::new()));
+    clock.wait_for_pending_sleeps(1).await;
+    clock.advance(Duration::from_secs(5 * 60 + 20));
+    while finder.searches.load(Ordering::Relaxed) == 0 {
+        tokio::task::yield_now().await;
+    }
+    clock.advance(Duration::from_secs(10 * 60));
+    drop(brake);
+
+    for (seconds, searches) in [(0, 1), (29, 1), (1, 2)] {
+        clock.advance(Duration::from_secs(seconds));
+        clock.wait_for_pending_sleeps(1).await;
+        assert_eq!(finder.searches.load(Ordering::Relaxed), searches, "after {seconds} more seconds");
+    }
+    job.abort();
 }
