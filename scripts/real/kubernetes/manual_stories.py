@@ -72,7 +72,7 @@ def upgrade(release: Release) -> None:
         reader.check_out(exercised.ROOT)
         with acme, globex:
             for number, tag in enumerate(("old", "new")):
-                reader.follow(KUBERNETES, "Upgrades", number, TAG=tag)
+                reader.follow(KUBERNETES, "Upgrade the pods", number, TAG=tag)
                 for role, own in components.items():
                     release.await_pods(role, own["replicaCount"])
                     release.require_image(role, own["replicaCount"], tag)
@@ -120,12 +120,12 @@ def add_customers(reader: Reader, push_url: str, query_url: str) -> list[Ledger]
 def scale(release: Release, reader: Reader) -> None:
     """Adds an ingester with kubectl, as a team does in a hurry, and then goes on with Helm."""
     release.kubectl("scale", "statefulset", "flamelake-ingester", "--replicas=4")
-    told = reader.type(reader.read(KUBERNETES, "Upgrades", 1), False, TAG="old")
+    told = reader.type(reader.read(KUBERNETES, "Upgrade the pods", 1), False, TAG="old")
     require(".spec.replicas" in told, f"Helm failed for another reason than the manual gives: {told}")
     for count in (4, 3, 2):
         reader.follow(KUBERNETES, "Scale", ROLE="ingester", COUNT=str(count))
         release.await_pods("ingester", count)
-    reader.follow(KUBERNETES, "Upgrades", 1, TAG="old")
+    reader.follow(KUBERNETES, "Upgrade the pods", 1, TAG="old")
     logs = release.kubectl("exec", "flamelake-ingester-0", "--", "flamelake", "admin", "log", "list", "--config.file=/etc/flamelake/config/flamelake.yaml")
     require(set(re.findall(r"flamelake-ingester-(\d)", logs)) == {"0", "1"}, f"the list of logs does not show exactly the remaining ingesters: {logs}")
 
