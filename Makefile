@@ -129,7 +129,7 @@ docs-test: build ## Run every command of the documentation on a real server, the
 	python3 scripts/check/runbooks-check.py
 	python3 scripts/check/links-check.py
 
-image-test: build ## Build the image and run it without rights or network; start the systemd units. Needs root; bases come from Debian where there is no registry.
+image-test: build ## Build the image and run it without privileges or network; start the systemd units. Needs root; bases come from Debian where there is no registry.
 	scripts/lib/install-tools.sh image
 	scripts/lib/install-tools.sh test
 	scripts/lib/install-tools.sh s3

@@ -390,7 +390,7 @@ tests:
   # URL that gets a POST request at the end. Use it to stop the proxy of a service mesh, which otherwise keeps the pod running:
   # http://127.0.0.1:15020/quitquitquit (Istio), http://127.0.0.1:4191/shutdown (Linkerd).
   thenPost: ""
-  # If the server requires tokens: a Secret with a token that has the rights push and query.
+  # If the server requires tokens: a Secret with a token that has the permissions push and query.
   token: {existingSecret: {name: "", key: token}}
   # If the public port requires client certificates: a Secret with a certificate and its key in one PEM file.
   clientCertificate: {existingSecret: {name: "", key: client.pem}}

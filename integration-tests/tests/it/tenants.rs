@@ -1,4 +1,4 @@
-//! A caller reaches only its own tenants and rights (promise P4 of `ARCHITECTURE.md`).
+//! A caller reaches only its own tenants and permissions (promise P4 of `ARCHITECTURE.md`).
 
 mod access;
 pub(crate) mod auth;

@@ -886,20 +886,20 @@ export interface components {
          * @enum {string}
          */
         FindingState: "open" | "resolved" | "dismissed";
-        /** @description The bars of a flame graph, as in the field `flamebearer` of `/pyroscope/render`. */
+        /** @description The frames of a flame graph, as in the field `flamebearer` of `/pyroscope/render`. */
         Flamebearer: {
-            /** @description One list for each depth of the flame graph, with four numbers per bar. They are the gap to the previous bar, the total value, the self value, and the index into `names`. */
+            /** @description One list for each depth of the flame graph, with four numbers per frame. They are the gap to the previous frame, the total value, the self value, and the index into `names`. */
             levels: number[][];
             /**
              * Format: int64
-             * @description The largest self value of any bar.
+             * @description The largest self value of any frame.
              */
             maxSelf: number;
-            /** @description The names that the bars refer to. */
+            /** @description The names that the frames refer to. */
             names: string[];
             /**
              * Format: int64
-             * @description The total value of the root bar, which spans the whole flame graph.
+             * @description The total value of the root frame, which spans the whole flame graph.
              */
             numTicks: number;
         };
@@ -1983,13 +1983,13 @@ export interface components {
             stacks?: string[];
             traceId?: string[];
         };
-        /** @description A flame graph with integer bar values, and a factor that converts them to the same rates or averages that the tables show. */
+        /** @description A flame graph with integer values, and a factor that converts them to the same rates or averages that the tables show. */
         ScaledTree: {
-            /** @description The bars of the flame graph. */
+            /** @description The frames of the flame graph. */
             flamebearer: components["schemas"]["Flamebearer"];
             /**
              * Format: double
-             * @description The factor that turns the value of a bar into a value in `value_unit`.
+             * @description The factor that turns the value of a frame into a value in `value_unit`.
              */
             scale: number;
         };
@@ -2193,7 +2193,7 @@ export interface components {
         TokenRequest: {
             /** Format: int64 */
             expires_at_ms?: number | null;
-            /** @description The rights of the token: `push`, `query`, `delete`, `write-settings` or `admin`. */
+            /** @description The permissions of the token: `push`, `query`, `delete`, `write-settings` or `admin`. */
             rights: string[];
             /** @description The SHA-256 hash of the token, if the caller has generated the token itself. */
             sha256?: string | null;

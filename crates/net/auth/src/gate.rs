@@ -40,7 +40,7 @@ pub struct AccessAttempt<'a> {
 pub struct StoredToken {
     /// The token's name in lists and audit logs.
     pub name: Arc<str>,
-    /// The token's tenants and rights, or the error to return if the token is no longer valid.
+    /// The token's tenants and permissions, or the error to return if the token is no longer valid.
     pub grant: Result<TokenGrant, StatusError>,
     /// The kind of caller that stored the token.
     pub author: TokenCreatorKind,
@@ -52,9 +52,9 @@ pub struct StoredToken {
 /// operator are therefore trusted to affect the requests of other tenants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenCreatorKind {
-    /// A caller with the right `admin` for all tenants.
+    /// A caller with the permission `admin` for all tenants.
     Operator,
-    /// An administrator who has the right `admin` only for some tenants, and not for all.
+    /// An administrator who has the permission `admin` only for some tenants, and not for all.
     Customer,
     /// The token was stored by a release up to 0.3.0, which did not record the author.
     Unknown,

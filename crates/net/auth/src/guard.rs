@@ -31,17 +31,17 @@ use crate::{
 pub enum RequiredAccess {
     /// No credentials are required. Health probes and metrics scrapers use such paths.
     Open,
-    /// Any valid token is sufficient, whatever its rights.
+    /// Any valid token is sufficient, whatever its permissions.
     AnyToken,
-    /// The token must have this right.
+    /// The token must have this permission.
     Needs(AccessRight),
-    /// The token must have the right `query` or `admin`. The request is allowed even for a suspended or removed tenant. This is for the
-    /// paths that show a tenant's limits and usage.
+    /// The token must have the permission `query` or `admin`. The request is allowed even for a suspended or removed tenant. This is for
+    /// the paths that show a tenant's limits and usage.
     Account,
-    /// The token must have the right `admin` for all tenants, because these paths can create tokens for any tenant.
+    /// The token must have the permission `admin` for all tenants, because these paths can create tokens for any tenant.
     Operator,
-    /// The token must have the right `admin`, for all tenants or only for some. In the second case, the request handler must act only on
-    /// the tenants in [`AuthorisedAccess::own_tenants`].
+    /// The token must have the permission `admin`, for all tenants or only for some. In the second case, the request handler must act only
+    /// on the tenants in [`AuthorisedAccess::own_tenants`].
     TenantAdmin,
 }
 
@@ -142,7 +142,7 @@ impl CallerIdentity {
 }
 
 impl RequiredAccess {
-    /// Returns the right for which the tenants of a pattern are checked. Returns `None` if the path has no use for patterns.
+    /// Returns the permission for which the tenants of a pattern are checked. Returns `None` if the path has no use for patterns.
     fn right_for_patterns(self) -> Option<AccessRight> {
         match self {
             Self::Account => Some(AccessRight::Query),
@@ -431,7 +431,7 @@ impl AccessGuard {
         }
     }
 
-    /// Checks the rights and the tenants of the request's token or session.
+    /// Checks the permissions and the tenants of the request's token or session.
     fn admit_by_token(
         &self,
         tenancy: TenancyMode,
@@ -448,8 +448,8 @@ impl AccessGuard {
                     .map_err(|_| error)
             }),
             RequiredAccess::Operator => check_operator_scope(with(AccessRight::Admin)?, tenancy),
-            // Paths that need the right `admin` affect the whole process, and so every tenant. The token must therefore have that right for
-            // all tenants.
+            // Paths that need the permission `admin` affect the whole process, and so every tenant. The token must therefore have that
+            // permission for all tenants.
             RequiredAccess::Needs(AccessRight::Admin) if tenancy == TenancyMode::Multi => {
                 check_operator_scope(with(AccessRight::Admin)?, tenancy)
             }

@@ -1,4 +1,4 @@
-//! Authentication and authorisation: tenants, tokens, rights, sessions and sign-on (`docs/security.md`, `docs/sign-on.md`).
+//! Authentication and authorisation: tenants, tokens, permissions, sessions and sign-on (`docs/security.md`, `docs/sign-on.md`).
 //!
 //! This crate decides from the headers of a request. It opens no port and defines no routes: `flamelake-rpc` applies the [`AccessGuard`] to
 //! every request, and the server binds the steps of [`SingleSignOnService`] to paths.

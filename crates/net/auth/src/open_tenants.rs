@@ -26,11 +26,11 @@ pub(crate) struct OpenTenants {
 /// The tenants that a caller can mean, and those on which it may act.
 #[derive(Debug)]
 pub(crate) struct CallerScopes {
-    /// The right that the request requires.
+    /// The permission that the request requires.
     pub(crate) right: AccessRight,
-    /// The tenants for which the caller has that right.
+    /// The tenants for which the caller has that permission.
     pub(crate) allowed: TenantScope,
-    /// For a change, this includes the tenants that the caller may only read. A user can have different rights in each group.
+    /// For a change, this includes the tenants that the caller may only read. A user can have different permissions in each group.
     pub(crate) seen: TenantScope,
 }
 

@@ -1,4 +1,4 @@
-//! The permissions of a token: its rights, and the tenants to which they apply.
+//! What a token allows: its permissions, and the tenants to which they apply.
 
 use std::fmt;
 
@@ -22,7 +22,7 @@ pub enum AccessRight {
 impl AccessRight {
     const ALL: [Self; 5] = [Self::Push, Self::Query, Self::Admin, Self::Delete, Self::WriteSettings];
 
-    /// The name of the right in the tokens file.
+    /// The name of the permission in the tokens file.
     pub fn name(self) -> &'static str {
         match self {
             Self::Push => "push",
@@ -33,13 +33,13 @@ impl AccessRight {
         }
     }
 
-    /// Whether only operators have this right on a port that requires no tokens.
+    /// Whether only operators have this permission on a port that requires no tokens.
     pub(crate) fn is_operator_only(self) -> bool {
         matches!(self, Self::Admin | Self::Delete)
     }
 }
 
-/// A set of rights. It is displayed in the syntax of the tokens file.
+/// A set of permissions. It is displayed in the syntax of the tokens file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AccessRights(u8);
 
@@ -140,7 +140,7 @@ impl fmt::Display for TenantScope {
     }
 }
 
-/// The permissions of one token: its tenants and its rights.
+/// What one token allows: its tenants and its permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenGrant {
     /// The tenants for which the token may act.
@@ -150,7 +150,7 @@ pub struct TokenGrant {
 }
 
 impl TokenGrant {
-    /// Parses the tenants and the rights of a token or a group. The error is a message for the user.
+    /// Parses the tenants and the permissions of a token or a group. The error is a message for the user.
     pub fn parse(tenants: &str, rights: &str) -> Result<Self, String> {
         let grant = Self { tenants: TenantScope::parse(tenants)?, rights: AccessRights::parse(rights)? };
         // An administrator of some tenants may store a number of tokens per tenant, and a pattern has no limit of tenants.
@@ -163,7 +163,7 @@ impl TokenGrant {
         Ok(grant)
     }
 
-    /// Returns the union of the tenants and of the rights of both grants.
+    /// Returns the union of the tenants and of the permissions of both grants.
     pub(crate) fn union(self, other: Self) -> Self {
         let tenants = match (self.tenants, other.tenants) {
             (TenantScope::Some { mut names, mut patterns }, TenantScope::Some { names: more, patterns: further }) => {

@@ -23,7 +23,7 @@ const SESSION_PURPOSE: &str = "session";
 pub struct SignedInUser {
     /// The name shown in audit logs and in the web UI.
     pub name: String,
-    /// The user's groups, as the provider names them. The tokens file defines the rights of each group.
+    /// The user's groups, as the provider names them. The tokens file defines the permissions of each group.
     pub groups: Vec<String>,
 }
 

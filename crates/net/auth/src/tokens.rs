@@ -1,5 +1,5 @@
-//! The tokens file. A line `sha256:HASH TENANTS RIGHTS [NAME]` defines a token, and a line `group:NAME TENANTS RIGHTS` defines the rights
-//! of a group of signed-in users. A line `groups:PATTERN TENANTS RIGHTS` does so for [many groups](crate::group_patterns).
+//! The tokens file. A line `sha256:HASH TENANTS RIGHTS [NAME]` defines a token, and a line `group:NAME TENANTS RIGHTS` defines the
+//! permissions of a group of signed-in users. A line `groups:PATTERN TENANTS RIGHTS` does so for [many groups](crate::group_patterns).
 //!
 //! Only hashes are stored, and tokens are looked up by hash. The duration of a lookup therefore does not reveal how close a guess was.
 
@@ -23,13 +23,14 @@ const FILE_BYTES_MAX: u64 = 16 << 20;
 const PREFIX: &str = "flk_";
 const DELETED_MAX: usize = 10_000;
 const TOKEN_RANDOM_BYTES: usize = 32;
-/// The prefix of a line in the tokens file that grants exactly the rights that it names. A line without it has the older format, from
-/// before the rights `write-settings` and `delete` existed. On such a line, `query` implies `write-settings`, and `admin` implies `delete`.
+/// The prefix of a line in the tokens file that grants exactly the permissions that it names. A line without it has the older format, from
+/// before the permissions `write-settings` and `delete` existed. On such a line, `query` implies `write-settings`, and `admin` implies
+/// `delete`.
 const EXACT_PREFIX: &str = "sha256:";
 
 type Hash = [u8; 32];
 
-/// The prefix of a line in the tokens file that defines the rights of a group of users.
+/// The prefix of a line in the tokens file that defines the permissions of a group of users.
 const GROUP_PREFIX: &str = "group:";
 /// The prefix of a line for all groups that match a pattern. A group's name can look like a pattern, so the prefix must differ.
 const GROUPS_PREFIX: &str = "groups:";
@@ -239,9 +240,9 @@ impl TokensFile {
         own.or_else(|| state.group_patterns.find_grant(group))
     }
 
-    /// Returns the identity of a signed-in user, with the combined rights and tenants of their groups. If some groups have the `needed`
-    /// right, only those groups are combined. For example, a user may delete in tenant A through one group and only read tenant B through
-    /// another. Combining both would allow deletes in B.
+    /// Returns the identity of a signed-in user, with the combined permissions and tenants of their groups. If some groups have the
+    /// `needed` permission, only those groups are combined. For example, a user may delete in tenant A through one group and only read
+    /// tenant B through another. Combining both would allow deletes in B.
     pub(crate) fn identify_user(&self, user: &SignedInUser, needed: Option<AccessRight>) -> Option<Identity> {
         let mut grants = Vec::from_iter(user.groups.iter().filter_map(|group| self.find_group_grant(group)));
         if let Some(right) = needed.filter(|right| grants.iter().any(|grant| grant.rights.has(*right))) {
@@ -309,7 +310,7 @@ fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
     }
     if let Some(groups) = digits.strip_prefix(GROUPS_PREFIX) {
         let pattern = NamePattern::parse(&unescape_group(groups)).map_err(|error| error.to_string())?;
-        // Each group gets one tenant for each pattern of this line, so every right is allowed.
+        // Each group gets one tenant for each pattern of this line, so every permission is allowed.
         let grant = TokenGrant { tenants: TenantScope::parse(tenants)?, rights: AccessRights::parse(rights)? };
         return Ok((Holder::Groups(pattern), Identity { grant, name, is_exact: true }));
     }

@@ -1,5 +1,5 @@
-//! The right that each path requires. An unlisted path requires `admin`, and a test fails for every route of the program that is not listed
-//! here.
+//! The permission that each path requires. An unlisted path requires `admin`, and a test fails for every route of the program that is not
+//! listed here.
 
 use flamelake_auth::{AccessRight, RequiredAccess};
 
@@ -12,7 +12,7 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     ("/healthz", RequiredAccess::Open),
     ("/metrics", RequiredAccess::Open),
     ("/grpc.health.v1.Health/", RequiredAccess::Open),
-    // The files of the web UI are the same for every user. The API calls that it makes require rights.
+    // The files of the web UI are the same for every user. The API calls that it makes require permissions.
     ("/", RequiredAccess::Open),
     ("/explore", RequiredAccess::Open),
     ("/comparison", RequiredAccess::Open),

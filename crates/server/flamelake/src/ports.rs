@@ -162,7 +162,7 @@ impl Ports {
         let (public, operators) = if settings.admin_listen_port == 0 {
             (public.merge(operators).with_http_routes(guarded), RouterBuilder::new())
         } else {
-            // If tokens are required, also serve the delete API and the admin API on the public port, where the token's rights protect
+            // If tokens are required, also serve the delete API and the admin API on the public port, where the token's permissions protect
             // them.
             let own = if settings.auth_tokens_file.is_empty() { Router::new() } else { guarded.clone() };
             (

@@ -25,7 +25,7 @@ pub(crate) struct TokenCreation<'a> {
     /// The record that is stored if the request creates a new token.
     pub(crate) token: TokenRecord,
     /// Whether the caller supplied the hash of the token's secret. If not, the request is treated as a repeat if a token with the same
-    /// name, tenants and rights already exists.
+    /// name, tenants and permissions already exists.
     pub(crate) has_chosen_hash: bool,
     /// If true and the token already exists, the request does not change the token's expiry time.
     pub(crate) keeps_expiry: bool,
@@ -184,7 +184,7 @@ pub(crate) fn one_token(key: &str, record: TokenRecord) -> Records {
     Records { tokens: [(key.to_owned(), Some(record))].into(), ..Records::default() }
 }
 
-/// Splits a comma-separated list of tenants or rights, and sorts it, so that two lists can be compared.
+/// Splits a comma-separated list of tenants or permissions, and sorts it, so that two lists can be compared.
 pub(crate) fn to_sorted_list(joined: &impl ToString) -> Vec<String> {
     let mut list = Vec::from_iter(joined.to_string().split(',').map(str::to_owned));
     list.sort_unstable();

@@ -1,4 +1,5 @@
-//! Tests the bookkeeping with two processes on one bucket. `integration-tests/tests/it/causes/findings.rs` tests the watch with real profiles.
+//! Tests the bookkeeping with two processes on one bucket. `integration-tests/tests/it/causes/findings.rs` tests the background check with
+//! real profiles.
 
 mod incidents;
 
@@ -214,7 +215,7 @@ async fn every_alertmanager_gets_an_alert_until_it_ends() {
     let (replica, of_replica) = start_receiver().await;
     let findings = world.start(&format!("{url}/api/v2/alerts, {replica}/api/v2/alerts"), true);
     world.store(&findings, &[found(FindingKind::Outlier, "cart", "f", NOW_MS)]).await;
-    // The tenant sends no profiles, but the watch keeps posting until the receiver has been notified that the alert
+    // The tenant sends no profiles, but the background check keeps posting until the receiver has been notified that the alert
     // ended.
     let mut agenda = WatchState::default();
     let id = finding_id(FindingKind::Outlier, "cart", "f");

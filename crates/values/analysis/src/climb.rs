@@ -1,5 +1,5 @@
-//! Decides whether memory or a number of goroutines keeps rising. The watch asks this about the hours between two restarts, and the
-//! overview of a service about the last minutes.
+//! Decides whether memory or a number of goroutines keeps rising. The background check asks this about the hours between two restarts, and
+//! the overview of a service about the last minutes.
 //!
 //! The values are cut into equal parts. The *floor* of a part is its lower quartile, which ignores peaks and the garbage between two
 //! collections.

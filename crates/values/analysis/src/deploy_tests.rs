@@ -1,4 +1,4 @@
-//! Tests the watch and comparisons together, on recordings of a service under a constant load (`testdata/verdicts/library.go`).
+//! Tests the background check and comparisons together, on recordings of a service under a constant load (`testdata/verdicts/library.go`).
 #![expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ struct Deploy {
     profiles: Vec<RecordedProfile>,
     /// The factor by which the duration of each profile is stretched. The number of samples stays the same.
     stretch: i64,
-    /// The number of profiles that each profile represents in the watch, as if the agents sampled them. It makes the
+    /// The number of profiles that each profile represents in the background check, as if the agents sampled them. It makes the
     /// service that much larger.
     weight: f64,
 }
@@ -237,7 +237,7 @@ fn the_comparison_of_a_findings_evidence_names_its_function() {
     let mut count = 0;
     let mut wrong = Vec::new();
     for (fault, ..) in FAULTS {
-        // Stretched profiles give the watch a whole hour, for which its thresholds are lower. The weight makes all
+        // Stretched profiles give the background check a whole hour, for which its thresholds are lower. The weight makes all
         // faults large enough to be reported.
         for (minutes, stretch, weight) in (1..=MINUTES).flat_map(|it| [(it, 1, 1.0), (it, 8, 1.0), (it, 8, 10.0)]) {
             for seed in 0..flamelake_testkit::test_iteration_count(1, 8) {

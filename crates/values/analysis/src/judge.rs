@@ -1,5 +1,4 @@
-//! The statistics shared by comparisons and by the *watch*, which checks services for findings in the background
-//! (docs/design/findings.md#the-method).
+//! The statistics shared by comparisons and by the background check for findings (docs/design/findings.md#the-method).
 //!
 //! Profiles do not count requests. So the change in traffic (here called *work*) is estimated from *controls*. These are call paths that
 //! serve the same requests as a function, and that are presumed to be unchanged. A function is slower if it outgrew its controls by more
@@ -12,8 +11,9 @@
 //! 5. `lead` chooses the function to report as the cause. All callers use this one rule. `cause` finds the library in which the growth
 //!    is spent.
 //!
-//! The watch and comparisons differ in their test. The watch uses the test in `contrast`, with fixed thresholds for each `ContrastPurpose`.
-//! A comparison must state confidence intervals and p-values, so it has separate t-tests, which use `noise` and `significance`.
+//! The background check and comparisons differ in their test. The background check uses the test in `contrast`, with fixed thresholds for
+//! each `ContrastPurpose`. A comparison must state confidence intervals and p-values, so it has separate t-tests, which use `noise` and
+//! `significance`.
 
 pub(crate) mod subject;
 pub(crate) mod names;

@@ -1,5 +1,5 @@
-//! Decides whether one pod costs clearly more than its peers. The watch asks this about an hour, and the overview of a service about the
-//! last minutes.
+//! Decides whether one pod costs clearly more than its peers. The background check asks this about an hour, and the overview of a service
+//! about the last minutes.
 //!
 //! Such a pod may only get more requests. So both blame it only if its stacks show a function that the peers do not pay for.
 

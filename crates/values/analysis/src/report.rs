@@ -333,28 +333,28 @@ pub struct CallerOrCalleeRow {
     pub other: bool,
 }
 
-/// A flame graph with integer bar values, and a factor that converts them to the same rates or averages that the tables show.
+/// A flame graph with integer values, and a factor that converts them to the same rates or averages that the tables show.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(rename = "ScaledTree")]
 pub struct FlameGraphWithUnitFactor {
-    /// The bars of the flame graph.
+    /// The frames of the flame graph.
     pub flamebearer: Flamebearer,
-    /// The factor that turns the value of a bar into a value in `value_unit`.
+    /// The factor that turns the value of a frame into a value in `value_unit`.
     pub scale: f64,
 }
 
-/// The bars of a flame graph, as in the field `flamebearer` of `/pyroscope/render`.
+/// The frames of a flame graph, as in the field `flamebearer` of `/pyroscope/render`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Flamebearer {
-    /// The names that the bars refer to.
+    /// The names that the frames refer to.
     pub names: Vec<String>,
-    /// One list for each depth of the flame graph, with four numbers per bar. They are the gap to the previous bar, the total value, the
-    /// self value, and the index into `names`.
+    /// One list for each depth of the flame graph, with four numbers per frame. They are the gap to the previous frame, the total value,
+    /// the self value, and the index into `names`.
     pub levels: Vec<Vec<i64>>,
-    /// The total value of the root bar, which spans the whole flame graph.
+    /// The total value of the root frame, which spans the whole flame graph.
     pub num_ticks: i64,
-    /// The largest self value of any bar.
+    /// The largest self value of any frame.
     pub max_self: i64,
 }
 

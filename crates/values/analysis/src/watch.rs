@@ -1,4 +1,4 @@
-//! The rules of the *watch*, the background job that checks services for regressions, leaks and outliers (docs/design/findings.md).
+//! The rules of the *background check*, the job that searches services for regressions, leaks and outliers (docs/design/findings.md).
 //!
 //! Each rule starts from a [`ServiceUsageHistory`], which holds the total cost of each process of a service over time. When a rule needs call
 //! stacks, it passes a [`ProfileSelection`] to its caller, which reads them. The module `judge` provides the statistical tests for

@@ -58,7 +58,7 @@ pub(crate) fn series(
     let mut stacks = Stacks::new(limits, text.len());
     if !add_bars(&mut stacks, &document.flamebearer)? {
         return Err(FormatError::malformed(
-            "the flamebearer document is not valid: `levels` is inconsistent. Each flame graph bar needs four non-negative numbers (offset, total, self, index into `names`), with self at most total, and must fit within its parent",
+            "the flamebearer document is not valid: `levels` is inconsistent. Each frame of the flame graph needs four non-negative numbers (offset, total, self, index into `names`), with self at most total, and must fit within its parent",
         ));
     }
     let is_time = metadata.units == "samples" && metadata.sample_rate > 0;
@@ -175,7 +175,7 @@ mod tests {
         for (from, to) in [("[0,5,1,1]", "[0,5,1]"), ("[0,5,1,1]", "[0,5,1,9]"), ("[0,5,1,1]", "[9,5,1,1]")] {
             assert_eq!(
                 seen(&DOCUMENT.replace(from, to)).unwrap_err(),
-                "the flamebearer document is not valid: `levels` is inconsistent. Each flame graph bar needs four non-negative numbers (offset, total, self, index into `names`), with self at most total, and must fit within its parent"
+                "the flamebearer document is not valid: `levels` is inconsistent. Each frame of the flame graph needs four non-negative numbers (offset, total, self, index into `names`), with self at most total, and must fit within its parent"
             );
         }
         for (from, to) in [("\"version\":1", "\"version\":2"), ("\"single\"", "\"double\"")] {

@@ -145,7 +145,7 @@ pub struct TenantPatch {
 pub struct CreateTokenRequest {
     /// The tenants that the token may access. `*` means all tenants.
     pub tenants: Vec<String>,
-    /// The rights of the token: `push`, `query`, `delete`, `write-settings` or `admin`.
+    /// The permissions of the token: `push`, `query`, `delete`, `write-settings` or `admin`.
     pub rights: Vec<String>,
     pub expires_at_ms: Option<i64>,
     /// The SHA-256 hash of the token, if the caller has generated the token itself.

@@ -1,4 +1,4 @@
-//! Coding assistants query the server with the rights of their token and for one tenant, over both MCP transports. The clients are the
+//! Coding assistants query the server with the permissions of their token and for one tenant, over both MCP transports. The clients are the
 //! official Python SDK and the MCP Inspector. A test reports a skip if its client is not installed.
 #![expect(clippy::disallowed_methods, reason = "it waits for real clients")]
 

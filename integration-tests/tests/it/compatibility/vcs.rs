@@ -1,4 +1,4 @@
-//! The server fetches source code from GitHub with the rights of the user who views it. These tests use a mock that follows GitHub's
+//! The server fetches source code from GitHub with the permissions of the user who views it. These tests use a mock that follows GitHub's
 //! documentation (https://docs.github.com/rest, https://docs.github.com/apps/creating-github-apps) and records the requests it gets.
 
 use std::net::SocketAddr;

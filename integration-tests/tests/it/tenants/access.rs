@@ -9,8 +9,8 @@ use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_cpu, serve
 use flamelake_testkit::free_port;
 use reqwest::{Method, StatusCode};
 
-/// Each route with the right that it requires. Routes that would stop or remove something are called with GET, so that an authorised caller
-/// only gets an error about the HTTP method.
+/// Each route with the permission that it requires. Routes that would stop or remove something are called with GET, so that an authorised
+/// caller only gets an error about the HTTP method.
 const ROUTES: &[(&str, &str)] = &[
     ("GET /ready", "open"),
     ("GET /healthz", "open"),
@@ -104,7 +104,7 @@ async fn each_token_opens_its_routes() -> anyhow::Result<()> {
         lines += &format!("{line}\n");
         tokens.push((token, vec![right]));
     }
-    // Lines in the format of an older release keep the wider rights that they had in that release.
+    // Lines in the format of an older release keep the wider permissions that they had in that release.
     for (right, rights) in [("query", vec!["query", "write-settings"]), ("admin", vec!["admin", "delete"])] {
         let (token, line) = generate_token(right)?;
         lines += &format!("{}\n", line.strip_prefix("sha256:").context("the mark of today's lines")?);

@@ -1,4 +1,4 @@
-//! Request tokens (`docs/security.md`). Every protocol and route requires one, a token grants only its own tenants and rights, and the
+//! Request tokens (`docs/security.md`). Every protocol and route requires one, a token grants only its own tenants and permissions, and the
 //! server never reveals a token.
 
 use std::path::Path;

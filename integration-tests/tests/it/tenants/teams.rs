@@ -30,7 +30,7 @@ struct Platform {
 }
 
 impl Platform {
-    /// `limits` are the lines below `overrides`. Each token has a name, tenants and rights. The token `operator` always exists.
+    /// `limits` are the lines below `overrides`. Each token has a name, tenants and permissions. The token `operator` always exists.
     async fn start(limits: &[&str], grants: &[(&'static str, &str, &str)]) -> anyhow::Result<Self> {
         Self::start_with(ServerOptions::new(), limits, grants).await
     }

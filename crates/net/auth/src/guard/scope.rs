@@ -22,7 +22,7 @@ pub(super) fn name_caller(identity: &Identity, required: RequiredAccess, tenancy
 }
 
 /// Returns the tenants to which a token or signed-in user is restricted. Returns `None` if there is no restriction, which includes a token
-/// for `anonymous` on a server without multi-tenancy. Patterns are left out, because they never give the right `admin`.
+/// for `anonymous` on a server without multi-tenancy. Patterns are left out, because they never give the permission `admin`.
 pub(super) fn find_own_tenants(identity: &Identity, tenancy: TenancyMode) -> Option<&[TenantId]> {
     match &identity.grant.tenants {
         TenantScope::Some { names: own, .. }
@@ -54,8 +54,8 @@ pub(super) fn check_single_tenant(
 ) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
         RequiredAccess::Needs(AccessRight::Push | AccessRight::Query | AccessRight::WriteSettings) => true,
-        // A token that has the right `delete` itself must also allow the tenant `anonymous`. Tokens in the older format of the tokens file
-        // are exempt. They may delete because they have `admin`, no matter which tenants they list.
+        // A token that has the permission `delete` itself must also allow the tenant `anonymous`. Tokens in the older format of the tokens
+        // file are exempt. They may delete because they have `admin`, no matter which tenants they list.
         RequiredAccess::Needs(AccessRight::Delete) => identity.grant.rights.has(AccessRight::Delete),
         RequiredAccess::Needs(AccessRight::Admin)
         | RequiredAccess::AnyToken

@@ -1,4 +1,4 @@
-//! Reads a person's name and groups from the provider's claims, and explains why a person has no group that gives rights.
+//! Reads a person's name and groups from the provider's claims, and explains why a person has no group that gives permissions.
 //!
 //! Group names are compared exactly. A similar name is only suggested, because `/sales/admins` and `/it/admins` are different groups.
 

@@ -43,7 +43,7 @@ impl Change {
     }
 
     /// Builds the audit log entry for a refused request. Returns `None` if the request is not audited: a refused read is audited only if it
-    /// requires the right `admin`. The entry omits the tenant header, because the client could have put a secret access token there by
+    /// requires the permission `admin`. The entry omits the tenant header, because the client could have put a secret access token there by
     /// mistake.
     pub(super) fn from_refused(required: RequiredAccess, request: &Request<Body>, token: Option<&str>) -> Option<Self> {
         let attempt = match is_for_admins(required) {

@@ -1,4 +1,4 @@
-//! Reads the anonymous functions of each version of a service, so that the watch can follow them when their lines move.
+//! Reads the anonymous functions of each version of a service, so that the background check can follow them when their lines move.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Tests of which of a user's groups grant rights, and of the error message if no group does.
+//! Tests of which of a user's groups grant permissions, and of the error message if no group does.
 
 use serde_json::json;
 

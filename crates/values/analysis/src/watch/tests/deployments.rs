@@ -1,4 +1,4 @@
-//! Tests the watch with different deployment patterns. In each test, either `shop.price1` becomes more expensive or
+//! Tests the background check with different deployment patterns. In each test, either `shop.price1` becomes more expensive or
 //! nothing does.
 
 use std::ops::Range;

@@ -1,4 +1,4 @@
-//! Tests the watch on recordings of real programs. Each recorded run represents ten minutes of one pod.
+//! Tests the background check on recordings of real programs. Each recorded run represents ten minutes of one pod.
 
 use super::leaks::judge_leaks;
 use super::releases::search;
