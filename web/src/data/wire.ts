@@ -1227,7 +1227,7 @@ export interface components {
         Lead: {
             /** @description The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty. */
             change: string;
-            /** @description The id of the open incident that tells of the same, if there is one. */
+            /** @description The id of the open incident that reports the same problem, if there is one. */
             finding?: string;
             /** @description What was noticed. */
             kind: components["schemas"]["LeadKind"];

@@ -37,7 +37,8 @@ pub fn web_ui_url_parameters(finding: &Finding) -> [UrlParameter<'_>; 3] {
 }
 
 /// Returns the URL parameters that choose the tenant in the web UI. `asked` is the client's own tenant or pattern. `owner` is the tenant
-/// of the linked result, or empty if the server has not named one. The link then opens that tenant, and leads back to all that were asked.
+/// of the linked result, or empty if the server has not named one. The link then opens that tenant, and leads back to all requested
+/// tenants.
 pub fn web_ui_tenant_parameters<'a>(asked: Option<&'a str>, owner: &'a str) -> Vec<UrlParameter<'a>> {
     match owner {
         "" => Vec::from_iter(asked.map(|asked| ("tenant", asked))),

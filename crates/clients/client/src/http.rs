@@ -32,7 +32,7 @@ const IN_PROCESS_BYTES_MAX: usize = 256 << 20;
 pub struct Client {
     base: String,
     tenant: Option<String>,
-    /// The pattern for which `tenant` stands. Only a client within the server has one.
+    /// The pattern that was expanded to `tenant`. Only a client within the server has one.
     pattern: Option<String>,
     basic: Option<(String, Secret)>,
     transport: Transport,

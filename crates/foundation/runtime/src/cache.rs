@@ -1,4 +1,4 @@
-//! A cache with a budget of bytes, which gets slower by degrees when it is too small (docs/design/queries.md#the-rules-of-a-cache).
+//! A cache with a budget of bytes, which gets gradually slower when it is too small (docs/design/queries.md#the-rules-of-a-cache).
 //!
 //! - A part that several values share is counted once.
 //! - A value that a query still holds is not evicted, because that would free no memory.

@@ -101,9 +101,9 @@ pub struct AuthorisedAccess {
     pub lives: TenantRemovalDetector,
     /// For a push with multi-tenancy, the further tenants that its labels may choose.
     pub push_permit: Option<PushPermit>,
-    /// The pattern for which `tenants` stand, if there is one.
+    /// The pattern that was expanded to `tenants`, if there is one.
     pub pattern: Option<HeaderValue>,
-    /// The answer for the case that the route needs a tenant. It is set if the credentials are valid, but the request has no tenant.
+    /// The error to return if the route requires a tenant. It is set if the credentials are valid, but the request has no tenant.
     pub missing_tenant_error: Option<StatusError>,
     /// What [`AccessGuard::resolve_tenants`] has yet to add to `tenants`.
     open: Option<Box<OpenTenants>>,
@@ -125,7 +125,7 @@ struct CallerIdentity {
     tenants: Option<HeaderValue>,
     /// The identity behind the token or session, if the request has a valid one.
     token: Option<Identity>,
-    /// Stands for further tenants, which are not in `tenants`.
+    /// Describes further tenants, which have not been added to `tenants` yet.
     open: Option<Box<OpenTenants>>,
 }
 

@@ -118,7 +118,7 @@ impl OpenTenants {
     }
 
     fn check_matches(&self, tenants: &[TenantId]) -> Result<(), StatusError> {
-        // Other entries of the header may match, so the answer would lack the tenants of such a pattern without any sign.
+        // Refuse a mistyped pattern even if other entries of the header match. Otherwise the response would silently lack its tenants.
         let is_unmatched = |pattern: &&NamePattern| !tenants.iter().any(|tenant| pattern.matches(tenant.as_str()));
         if let Some(warning) = self.patterns.iter().filter(is_unmatched).find_map(NamePattern::warn_of_regex) {
             let why = format!("a pattern matches none of the tenants that you may query: {warning}");

@@ -55,7 +55,7 @@ impl RequestTenants {
         Ok(Self { names, is_from_pattern: headers.contains_key(TENANT_PATTERN_HEADER) })
     }
 
-    /// Whether each result must say whose it is. That is also the case for a pattern that matches only one tenant today.
+    /// Whether each result must name its tenant. That is also the case for a pattern that matches only one tenant today.
     pub fn may_be_several(&self) -> bool {
         self.is_from_pattern || self.names.len() > 1
     }

@@ -474,7 +474,7 @@ impl<'a> Pipeline<'a> {
     }
 }
 
-/// Decides the kind of sender by the labels as they were sent, because rules and limits may remove those that tell it.
+/// Decides the kind of sender by the labels as they were sent, because rules and limits may remove the labels that reveal it.
 fn find_sender(split: &SamplesGroupedByLabels<'_>) -> SenderKind {
     let first = split.groups.first().map_or(&[][..], |group| &group.labels);
     SenderKind::from_label_values(|name| labels::get(first, name))

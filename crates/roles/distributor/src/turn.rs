@@ -17,7 +17,7 @@ pub(crate) const TURN_BYTES: u64 = 512 << 10;
 const STEP_BYTES_MIN: u64 = 8 << 10;
 
 tokio::task_local! {
-    /// The turn that the last step of the request has left.
+    /// The unused rest of the turn of the request's previous step.
     static LEFT_OVER: Cell<Option<Turn>>;
 }
 

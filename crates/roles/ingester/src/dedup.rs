@@ -67,7 +67,7 @@ pub(crate) struct DedupWindow {
 #[derive(Debug, Default)]
 struct Inner {
     entries: HashMap<DedupKey, Entry, foldhash::fast::RandomState>,
-    /// Tells the retries of a push about its outcome. Few pushes have one, so the first retry creates the channel.
+    /// Passes the outcome of a push to its retries. Few pushes are retried, so the first retry creates the channel.
     retries: HashMap<DedupKey, watch::Sender<Outcome>, foldhash::fast::RandomState>,
     stored: StoredKeys,
 }

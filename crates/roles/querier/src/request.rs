@@ -12,7 +12,7 @@ use crate::request_view::RequestView;
 #[derive(Clone, Default)]
 pub(crate) struct RequestState {
     pub(crate) tenants: Arc<[TenantId]>,
-    /// Whether results and errors say which tenant they are of.
+    /// Whether results and errors name their tenant.
     pub(crate) shows_tenant: bool,
     /// A time on the monotonic clock. `None` if `querier.timeout` is 0.
     pub(crate) deadline: Option<Duration>,

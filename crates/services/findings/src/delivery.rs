@@ -58,7 +58,7 @@ impl FindingsService {
         post
     }
 
-    /// Lists the incidents that the tenant wants to hear of, and that go on or may only be flapping.
+    /// Lists the incidents that are ongoing or may only be flapping, if the tenant has enabled their notifications.
     fn list_wanted_incidents<'a>(&self, tenant: &TenantId, document: &'a FindingsDocument) -> Vec<&'a StoredFinding> {
         let limits = self.deps.limits.for_tenant(tenant);
         let now_ms = self.now_ms();
@@ -173,7 +173,7 @@ impl FindingsService {
             },
             _ => return Ok(document),
         };
-        // An alert that is only repeated changes nothing, which saves the requests.
+        // Repeating an alert does not change the document, so skip the requests to the bucket.
         let mut noted = document.clone();
         mark(&mut noted, &post, note);
         if noted == document {
@@ -187,7 +187,7 @@ impl FindingsService {
     }
 }
 
-/// Whether an incident goes on, and has not been told. That pods die is news even if their leak has been told.
+/// Whether an incident is ongoing, and has not been sent to the webhook. Restarts are sent even if the leak behind them has been sent.
 fn is_news(document: &FindingsDocument, incident: &StoredFinding) -> bool {
     let explanation = document.find_explanation(incident).filter(|_| incident.finding.kind != FindingKind::Restarts);
     !incident.is_notified && incident.finding.resolved_ms.is_none() && explanation.is_none_or(|it| !it.is_notified)
@@ -197,10 +197,10 @@ fn to_open_notification(stored: &StoredFinding, part: Option<Part>) -> Finding {
     let mut finding = Finding { state: FindingState::Open, ..stored.finding.clone() };
     if let Some(Part::Leader(others)) = part {
         finding.title = format!("{} and {}", finding.title, format_count_with_noun(others, "other service"));
-        // The wave is not the matter of one team.
+        // A wave affects several teams, so drop the labels that would route it to one.
         finding.labels.clear();
     }
-    // Alertmanager would take other labels for another alert, so they stay as they were at first, including the kind.
+    // Alertmanager identifies an alert by its labels, so they keep their first values, including the kind.
     finding.labels.insert("kind".to_owned(), finding.kind.name().to_owned());
     finding.labels = stored.alerted.clone().unwrap_or(finding.labels);
     finding

@@ -42,8 +42,8 @@ pub(crate) struct FindingsDocument {
     /// [`service_key`].
     pub(crate) leak_coverage: BTreeMap<String, LeakDetectionSensitivity>,
     pub(crate) findings: Vec<StoredFinding>,
-    /// The findings of the check that runs every minute. They stand apart, because release 0.6.0 cannot read their kinds. It ignores this
-    /// field, and drops it when it writes.
+    /// The findings of the check that runs every minute. They are stored separately, because release 0.6.0 cannot read their kinds. It
+    /// ignores this field, and drops it when it writes.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub(crate) incidents: Vec<StoredFinding>,
     #[serde(skip_serializing_if = "Option::is_none")]

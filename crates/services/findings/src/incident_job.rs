@@ -30,7 +30,7 @@ const POLL: Duration = Duration::from_secs(1);
 /// A round that takes longer is followed by a pause of this length, which leaves room for other work. The first round of a large tenant
 /// takes minutes, so a pause as long as the round would delay its incidents.
 const LONG_ROUND: Duration = Duration::from_secs(30);
-/// The first check waits so long. Otherwise every service would seem silent after the server itself has been down.
+/// The delay before the first check. Without it, every service would seem silent after the server itself has been down.
 const START_DELAY_MS: i64 = RECENT as i64 * MINUTE_MS;
 
 /// What the job remembers between its rounds. It is only a cache, so losing it is harmless.
@@ -42,7 +42,7 @@ struct TenantState {
     /// The stored document without its history. `None` if the tenant is idle, or the document must be read again.
     known: Option<FindingsDocument>,
     is_mute: bool,
-    /// Since when the tenant has been found idle, and when it is asked for profiles again.
+    /// The time since which the tenant has been idle, and the time of the next query for its profiles.
     idle_since_ms: Option<i64>,
     next_ms: i64,
 }
@@ -101,7 +101,7 @@ impl FindingsService {
         Ok(())
     }
 
-    /// Whether the tenant has profiles of the last hour. The longer it has been idle, the less often that is asked.
+    /// Whether the tenant has profiles of the last hour. The longer the tenant has been idle, the less often this is queried.
     async fn is_active(&self, tenant: &TenantId, state: &mut TenantState, has_unflushed_rows: bool) -> bool {
         let now_ms = self.now_ms();
         if (now_ms..=now_ms + SILENT_EVERY_MS).contains(&(state.next_ms - 1)) && !has_unflushed_rows {

@@ -12,7 +12,7 @@ use crate::document::{FindingsDocument, IncidentCheck, StoredFinding, finding_id
 
 /// An incident that returns within this time has only flapped, so its alert stays open for that long.
 pub(crate) const FLAPPING_MS: i64 = YOUNG as i64 * MINUTE_MS;
-/// An incident with the same cause opens the earlier finding again for this long. After that, it is news.
+/// An incident with the same cause opens the earlier finding again for this long. After that, it becomes a new finding.
 pub(crate) const RETURN_MS: i64 = HISTORY as i64 * MINUTE_MS;
 /// Two faults of a service that began within this time are one incident, even if the detector names them differently.
 const SAME_ONSET_MS: i64 = 3 * FLAPPING_MS;
@@ -75,7 +75,7 @@ impl FindingsDocument {
 
     /// Opens, renews and resolves incidents. Those of a service that could not be judged stay as they are.
     pub(crate) fn apply_check(&mut self, found: &TenantTrouble) {
-        // Another querier has been faster.
+        // Another querier has already stored a newer check.
         if self.find_current_check(found.until_ms).is_some_and(|check| check.until_ms > found.until_ms) {
             return;
         }
@@ -137,7 +137,7 @@ impl FindingsDocument {
                 self.findings.push(StoredFinding { finding: incident, ..StoredFinding::default() });
                 continue;
             };
-            // That the pods die is the more urgent half of a leak.
+            // Restarts are more urgent than the leak that causes them, so the finding shows their figures.
             if incident.kind == FindingKind::Restarts && incident.resolved_ms.is_none() {
                 finding.change = incident.change;
                 finding.chart = incident.chart;

@@ -19,7 +19,7 @@ const TENANTS_AT_ONCE: usize = 16;
 pub(crate) struct ListedTenants<'a> {
     /// Never empty.
     pub(crate) names: &'a [TenantId],
-    /// Whether each entry says whose it is.
+    /// Whether each entry names its tenant.
     pub(crate) are_shown: bool,
 }
 

@@ -1,12 +1,13 @@
-//! Finds the incidents that are told in one message, because they are one event (docs/design/findings.md#incidents).
+//! Finds the incidents that are sent in one message, because they are one event (docs/design/findings.md#incidents).
 //!
-//! Nothing about a wave is stored. Its *leader* is the incident that has been told, or that will be.
+//! Nothing about a wave is stored. Its *leader* is the incident whose message has been sent, or will be sent.
 
 use std::collections::BTreeMap;
 
 use flamelake_model::{MINUTE_MS, TenantId};
 
-/// So many incidents of a tenant that begin within `ONSETS_WITHIN_MS` are a wave. Fewer can be a coincidence, and concern different teams.
+/// The minimum number of a tenant's incidents that form a wave if they begin within `ONSETS_WITHIN_MS`. Fewer can be a coincidence, and
+/// concern different teams.
 const SERVICES_MIN: usize = 20;
 const ONSETS_WITHIN_MS: i64 = 5 * MINUTE_MS;
 
@@ -34,7 +35,7 @@ pub(crate) struct TenantIncidents {
 /// What an incident does in its wave.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Part {
-    /// Its message also counts the other services of the wave, whose number this is.
+    /// The incident is sent for the whole wave. Holds the number of the wave's other services.
     Leader(usize),
     Follower,
 }

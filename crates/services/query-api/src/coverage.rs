@@ -98,7 +98,7 @@ impl QueryApi {
     /// Finds out since when the profilers of machines have run. Returns `None` if `parts` have no profiles from them.
     ///
     /// The selected processes may have been idle at the start of the range. Or the profilers may have been installed later, and then the
-    /// time before must not lower the rates. The tenant's other profiles tell which it is.
+    /// time before must not lower the rates. The tenant's other profiles show which case applies.
     async fn find_machine_uptime(
         &self,
         request: &Request,

@@ -141,7 +141,7 @@ fn most<T: Ord + Default>(left: T, right: T) -> T {
     if left > T::default() && right > T::default() { left.max(right) } else { T::default() }
 }
 
-/// Says in an error whose limit has caused it.
+/// Adds to an error the tenant whose limit has caused it.
 pub(crate) fn name_tenant(tenant: &TenantId, error: StatusError) -> StatusError {
     StatusError::new(error.code, format!("tenant {tenant}: {}", error.message))
 }

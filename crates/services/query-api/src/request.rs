@@ -15,7 +15,7 @@ use crate::notices::Notices;
 pub(crate) struct Request {
     pub(crate) tenants: Arc<[TenantId]>,
     pub(crate) limits: Arc<RequestLimits>,
-    /// Whether results, notices and errors say which tenant they are of.
+    /// Whether results, notices and errors name their tenant.
     pub(crate) shows_tenant: bool,
     /// The ages in the tenants' limits count from this time, so that all queries of the request read the same profiles.
     pub(crate) began: Now,

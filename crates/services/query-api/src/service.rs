@@ -108,7 +108,7 @@ impl QueryApi {
         Request { utf8_label_names, notices, ..self.begin(tenants, RequestOrigin::Client) }
     }
 
-    /// Like [`Self::begin_request`], for an answer that can say whose each result is.
+    /// Like [`Self::begin_request`], for a response that can name the tenant of each result.
     pub(crate) fn begin_labelled_request(
         &self,
         tenants: &RequestTenants,

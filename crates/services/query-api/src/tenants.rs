@@ -79,7 +79,7 @@ impl Request {
         self.list_read_tenants(selector).into_iter().map(allow).collect()
     }
 
-    /// Returns the tenants that notices and errors name. The list is empty if the request is plainly for one tenant.
+    /// Returns the tenants that notices and errors name. The list is empty if the request names exactly one tenant.
     pub(crate) fn shown_tenants(&self) -> &[TenantLimits] {
         if self.shows_tenant { &self.limits.each } else { &[] }
     }

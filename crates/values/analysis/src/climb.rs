@@ -31,7 +31,7 @@ pub(crate) fn measure_jitter(values: &[f64]) -> f64 {
     quantile(values.windows(2).map(|pair| (pair[1] - pair[0]).abs()), 0.5)
 }
 
-/// Whether some climbs, each with its duration, slow down as a cache does that fills. A leak keeps its pace. The pace of a cache falls at
+/// Whether some climbs, each with its duration, slow down like a filling cache. A leak keeps its pace. The pace of a cache falls at
 /// least as fast as an exponential decay with the time constant `filling_ms`.
 pub(crate) fn levels_off<'a>(climbs: impl IntoIterator<Item = (&'a Climb, i64)>, filling_ms: i64) -> bool {
     let beyond_cache = |(climb, length_ms): (&Climb, i64)| {

@@ -364,7 +364,7 @@ pub struct Release {
 }
 
 impl Release {
-    /// Says whose release this is, also in its finding.
+    /// Sets the tenant of this release, and that of its finding.
     pub fn set_tenant(&mut self, tenant: &str) {
         tenant.clone_into(&mut self.tenant);
         self.finding.iter_mut().for_each(|finding| tenant.clone_into(&mut finding.tenant));

@@ -39,7 +39,7 @@ pub const RECENT: usize = 3;
 pub const YOUNG: usize = (crate::watch::WARM_UP_MS / flamelake_model::MINUTE_MS) as usize;
 /// The earlier days that are read. With these, a job that runs on working days is found on at least two of them.
 pub const DAYS_AGO: [i64; 4] = [1, 2, 3, 7];
-/// What has happened this often before is usual. Once may have been another incident.
+/// The number of earlier occurrences after which a rise counts as usual. A single earlier occurrence may have been another incident.
 const REPEATS: usize = 2;
 /// By how much a function must exceed its past. It is the factor by which an odd pod exceeds its peers.
 const RISE: f64 = crate::peers::ODD_FACTOR;
@@ -47,7 +47,7 @@ const RISE: f64 = crate::peers::ODD_FACTOR;
 pub(crate) const CLEAR: f64 = 2.0;
 /// A service that falls, or a handler that grows, by this factor has not only changed its traffic.
 pub(crate) const HUGE: f64 = 10.0;
-/// What "most" means, of minutes, pods and costs.
+/// The share of minutes, pods or costs that counts as "most".
 pub(crate) const MOST: f64 = 2.0 / 3.0;
 /// The share of a pod's usual total that a function must add.
 pub(crate) const NOTABLE: f64 = 0.2;

@@ -4,8 +4,8 @@
 //! The server writes all explanatory sentences in these responses. Each comes with a reference to the profiles that support it. Clients
 //! turn these references into links, commands or tool calls.
 //!
-//! The module [`incident`](crate::incident) finds what an overview tells of. `lead` makes a mark of its verdicts, and `deviation` a band in a
-//! chart. `spread` says how far an incident reaches, and `grown` lists the functions that cost more during it. `suspects` chooses the
+//! The module [`incident`](crate::incident) finds what an overview reports. `lead` makes a mark of its verdicts, and `deviation` a band in
+//! a chart. `spread` says how far an incident reaches, and `grown` lists the functions that cost more during it. `suspects` chooses the
 //! services that a request examines, and `trouble` has the results of the background check.
 
 pub mod lead;
@@ -64,7 +64,7 @@ pub struct ServiceOverviewResponse {
 }
 
 impl ServiceOverviewResponse {
-    /// Leaves only the kinds of findings and leads that release 0.6.0 knows. The leads still tell of the incidents.
+    /// Leaves only the kinds of findings and leads that release 0.6.0 knows. The leads still report the incidents.
     pub fn leave_out_incidents(&mut self) {
         self.findings.retain(|finding| !finding.kind.is_incident());
         for lead in self.leads.iter_mut().filter(|lead| lead.kind == LeadKind::Restarts) {
@@ -125,7 +125,7 @@ pub struct Lead {
     /// The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty.
     #[serde(default)]
     pub change: String,
-    /// The id of the open incident that tells of the same, if there is one.
+    /// The id of the open incident that reports the same problem, if there is one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub finding: String,
     /// When it began, if that is known.

@@ -504,7 +504,7 @@ impl ProfileAggregator {
         let GroupTally { sum, weighted_sum, times, .. } = *tally;
         let own_ms = length(&unite(cohorts().flat_map(|cohort| cohort.spans.iter().copied()))) as f64;
         let all_ms = length(&self.spans) as f64;
-        // An idle process is seen only now and then, but at least one process stands behind its samples all the time.
+        // An idle process appears in few profiles, but at least one process was running for the whole time.
         let least_ms = if cohorts().any(|cohort| cohort.has_machine_sender) { own_ms } else { 0.0 };
         let process_ms = cohorts().map(|cohort| cohort.process_ms).sum::<f64>().max(least_ms);
         let divide = |value: f64, divisor: f64| if divisor > 0.0 { value / divisor } else { 0.0 };

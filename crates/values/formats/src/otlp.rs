@@ -101,7 +101,7 @@ fn decode_ambiguous<'a>(raw: &'a UndecodedExportRequest, budget: &impl MemoryBud
     if newest.count_refused() == 0 && !may_be_older {
         return Ok(newest);
     }
-    // One broken resource must not change how the others are read, so 1.9 wins a tie only if the attributes speak for it.
+    // One broken resource must not change how the others are read, so 1.9 wins a tie only if the attributes indicate it.
     let is_better = |older: &Export<'_>| match older.count_refused().cmp(&newest.count_refused()) {
         Ordering::Less => true,
         Ordering::Equal => may_be_older && older.count_refused() < older.resources.len(),

@@ -1,4 +1,4 @@
-//! Says what a stack frame is, such as the kernel, a library or a garbage collector. Filters and detectors all ask this module.
+//! Says what a stack frame is, such as the kernel, a library or a garbage collector. Filters and detectors all use this module.
 //!
 //! `table.rs` has the facts, and this file compares a frame with them. [`FunctionSymbol::origin`](crate::package::FunctionSymbol::origin)
 //! combines the answers for a function's name, file and binary.

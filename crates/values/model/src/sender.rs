@@ -10,7 +10,7 @@ use crate::{Labels, label_name};
 const MACHINE_PROFILERS: [&str; 2] = ["ebpf", "parca-agent"];
 /// Only a profiler that samples each CPU says on which one a sample was taken.
 const CPU_LABELS: [&str; 2] = ["cpu.logical_number", "cpu_logical_number"];
-/// Alloy's eBPF component begins the name of a service with this, unless it is told another name.
+/// The prefix of the service names that Alloy's eBPF component uses by default.
 const ALLOY_SERVICE_PREFIX: &str = "ebpf/";
 
 /// What kind of profiler has sent a series.

@@ -21,7 +21,7 @@ const CHUNK_PROFILES: usize = 256;
 /// Memory of an empty chunk, including its reference counts and its entry in the series' list of chunks.
 const CHUNK_BYTES: usize = size_of::<Chunk>() + 48;
 
-/// How much of a chunk is prefetched. The CPU foresees by itself that the rest of a longer list will be read.
+/// How much of a chunk is prefetched. The CPU's own prefetcher loads the rest of a longer list.
 const PREFETCHED_PROFILES: usize = 64;
 const PREFETCHED_BYTES: usize = 1024;
 const CACHE_LINE_BYTES: usize = 64;
@@ -101,8 +101,8 @@ impl Chunk {
         row.samples_end = row.samples_start + new.stacks.len() as u32;
         pad(&mut self.spans, held, &new.spans, new.stacks.len());
         pad(&mut self.traces, held, &new.traces, new.stacks.len());
-        // Grow the buffer by little, because doubling would waste much memory. It is an eighth or a cache line, so that tiny profiles do
-        // not each need an allocation.
+        // Grow the buffer in small steps, because doubling would waste much memory. A step is an eighth or a cache line, so that tiny
+        // profiles do not each need an allocation.
         if self.packed.capacity() - self.packed.len() < new.packed.len() {
             self.packed.reserve_exact(new.packed.len().max(self.packed.len() / 8).max(CACHE_LINE_BYTES));
         }

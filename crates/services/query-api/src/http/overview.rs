@@ -101,7 +101,7 @@ async fn marks(
     let OverviewRoutes { routes, findings, shared_first_leads } = &*state;
     let Scope { request, selector, range, .. } = Scope::new(routes, &head, &Params::new(query))?;
     let api = &routes.api;
-    // Findings that cannot be read must not hide the trouble, which can also be computed.
+    // If the stored findings cannot be read, the marks can still be computed, so the request goes on.
     let stored = Box::pin(api.read_stored_marks(&request, &selector, range.1, &**findings)).await;
     let (mut marks, unjudged) = stored.unwrap_or_else(|_| (FirstLeadList::default(), Some(request.clone())));
     let mut excluded = request.list_excluded();

@@ -61,8 +61,8 @@ impl<'a> Look<'a, '_> {
     ) -> Result<Detection, StatusError> {
         let mut found = Detection::default();
         let Some((main, others)) = self.kinds.split_first() else { return Ok(found) };
-        // If several verdicts are about one trouble, the first is shown. A wait says more than the line that unlocks, and a leak more than its
-        // allocations.
+        // If several verdicts are about one trouble, the first is shown. A wait is more informative than the line that unlocks, and a leak
+        // more than its allocations.
         let mut others = Vec::from_iter(others.iter().filter(|kind| is_chosen(kind)));
         others.sort_by_key(|it| {
             let category = ProfileCategory::from_profile_types(&it.kind);

@@ -27,7 +27,7 @@ use super::source::{KindProfiles, KnownKind};
 use crate::QueryApi;
 use crate::request::Request;
 
-/// So many services are checked concurrently. Each takes one turn in its tenant's queue.
+/// Maximum number of services that are checked concurrently. Each takes one turn in its tenant's queue.
 const SERVICES_AT_ONCE: usize = 2;
 /// The memory of a service besides its records.
 const SERVICE_BYTES: usize = 4 << 10;
@@ -35,7 +35,7 @@ const SERVICE_BYTES: usize = 4 << 10;
 /// The profile types that each service has sent.
 type TypesByService = BTreeMap<String, BTreeSet<String>>;
 
-/// What the last look at a service has left.
+/// What is kept from the previous check of a service.
 #[derive(Debug, Default)]
 struct ServiceMemory {
     kinds: Vec<KnownKind>,

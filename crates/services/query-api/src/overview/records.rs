@@ -1,5 +1,5 @@
-//! Keeps what the detector has read of one service. A request uses that for one look. The background check keeps it from minute to
-//! minute, and then reads only what is new.
+//! Keeps what the detector has read of one service. A request uses it for one *look*, which is one run of the detector. The background
+//! check keeps it from minute to minute, and then reads only what is new.
 
 use std::collections::BTreeMap;
 

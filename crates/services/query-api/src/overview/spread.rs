@@ -12,7 +12,7 @@ use flamelake_model::{MINUTE_MS, StatusError, label_name};
 use super::sides::Sides;
 use super::source::{KindProfiles, keep_matchers, service_of};
 
-/// At most so many labels are searched for the value that holds a growth.
+/// Maximum number of labels that are searched for the value that accounts for a growth.
 const LABELS_MAX: usize = 8;
 
 /// Lists the endpoint, the customer or other values of labels that hold the growth, as `name=value`.

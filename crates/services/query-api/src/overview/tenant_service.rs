@@ -1,5 +1,5 @@
 //! Tells apart the services of several tenants while the start page samples them all together. Two tenants can have services of the same
-//! name, so each service gets the key `TENANT|SERVICE`. The tenant is empty if the request is plainly for one.
+//! name, so each service gets the key `TENANT|SERVICE`. The tenant is empty if the request names exactly one tenant.
 
 use flamelake_model::label_name::{SERVICE_NAME, TENANT_ID};
 

@@ -174,8 +174,8 @@ impl<'a> Noise<'a> {
         tests
     }
 
-    /// Returns the noise of a function whose two sides are far apart, which is only that between its own slices. The other sources are
-    /// fractions of its size, and so would grow with the very change that is tested. Benchmarks have their own measure of noise.
+    /// Returns the noise of a function whose two sides are far apart. Only the variation between its own slices counts. The other sources
+    /// are fractions of its size, and so would grow with the very change that is tested. Benchmarks have their own measure of noise.
     fn measure_sides_far_apart(&self, estimate: Estimate, by: usize) -> Option<Variance> {
         let [low, high] = if estimate.change() > 0.0 { [0, 1] } else { [1, 0] };
         let costs = [estimate.before, estimate.after];

@@ -16,7 +16,7 @@ use crate::topic::ProfileCategory;
 /// One pod can have this many faults in one kind of measurement.
 const CAUSES_MAX: usize = 3;
 
-/// Judges a suspicion by the `stacks` of its two stretches. `history` may be that of the `main` kind.
+/// Judges a suspicion by the `stacks` of its baseline and of its last minutes. `history` may be that of the `main` kind.
 pub fn judge(
     history: &History,
     main: MainKind<'_>,
@@ -180,7 +180,8 @@ impl Trial<'_> {
         self.grid.find_least_excess(self.suspicion.before.total, self.work.allowance())
     }
 
-    /// Returns by which factor a function must outgrow the work. A climb has its own proof, and so has a long rise of own code at the same work.
+    /// Returns by which factor a function must outgrow the work. The factor is lower for a climb, and for a long rise of own code at the
+    /// same work, because both are evidence in themselves.
     fn find_margin(&self, function: FunctionId, rise: &Rise) -> f64 {
         let has_lasted = rise.onset + YOUNG <= self.grid.count_minutes();
         let is_same_work = self.work.is_measured_here && !self.work.has_grown();

@@ -1,4 +1,4 @@
-//! Chooses the earlier moments of a range at which the test is repeated, so that an overview also tells of incidents that have ended.
+//! Chooses the earlier moments of a range at which the test is repeated, so that an overview also reports incidents that have ended.
 
 use std::ops::Range;
 

@@ -135,7 +135,7 @@ impl Record {
         let dropped = self.to_minute(span.from_ms);
         self.span = span;
         let count = self.to_minute(span.until_ms);
-        // A function that has not been asked for in a while is no longer costly.
+        // A function that has not been requested for a while is no longer costly.
         self.functions.retain(|_, until_ms| *until_ms + FILLING as i64 * MINUTE_MS > span.until_ms);
         for pod in self.pods.values_mut() {
             move_window(&mut pod.minutes, dropped, count);

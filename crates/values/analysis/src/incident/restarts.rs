@@ -62,7 +62,7 @@ impl Grid {
 }
 
 impl Pod {
-    /// Returns for each minute by how much its unprofiled time exceeds the usual one. A scraper always leaves some time out.
+    /// Returns for each minute by how much its unprofiled time exceeds that of a usual minute. A scraper always leaves some time out.
     fn list_pauses_ms(&self) -> Vec<i64> {
         let of_profiled = self.seams.iter().zip(&self.totals).filter(|(_, total)| total.is_some());
         let usual = median(of_profiled.map(|(seam, _)| seam.unprofiled_ms as f64)).unwrap_or_default() as i64;
@@ -169,7 +169,7 @@ impl<'a> PodLife<'a> {
         breaks
     }
 
-    /// A profiler that sends a last heap has seen the death itself, so that needs no other sign.
+    /// A profiler sends a last heap only when its process runs out of memory, so no other evidence is needed.
     fn add_deaths_of_memory(&self, breaks: &mut Vec<Break>) {
         let last_heaps = self.signs.last_heaps.and_then(|grid| grid.pods.get(self.id));
         let totals = last_heaps.into_iter().flat_map(|pod| pod.totals.iter().enumerate());
@@ -193,7 +193,7 @@ impl<'a> PodLife<'a> {
         let calm = find_longest_run((0..series[0].onset).map(is_calm)).len() as f64;
         let age = (main.count_minutes() - main.find_first_minute()) as f64;
         let least = (CLEAR * measure_spacing(series).min(RECENT as f64)).max((2 * RECENT) as f64);
-        // Short pauses can be an agent's habit, which a few calm minutes yesterday do not disprove.
+        // Some agents pause regularly. A few minutes without a pause yesterday do not rule that out.
         let clear = series.iter().filter(|it| it.is_restart || it.onset < it.minute).count();
         calm >= least.max((1.0 - MOST) * age) || is_most(clear, series.len()) && self.signs.was_steady_yesterday()
     }
@@ -275,7 +275,7 @@ fn measure_spacing(breaks: &[Break]) -> f64 {
     }
 }
 
-/// Names the function that holds what the last heap has more than the healthy one. `stacks` are those of the compared stretches.
+/// Names the function that holds the difference between the last heap and the healthy one. `stacks` are those of the compared stretches.
 pub fn name_leak(verdict: &mut Verdict, stacks: &[StretchStacks; 2]) {
     let (tree, sides) = CallTree::join(stacks);
     let cause = Chain::follow(&tree, &sides.subtract(1.0)).name_cause();

@@ -1,4 +1,4 @@
-//! The test: do the recent minutes of a function lie well above the earlier ones, above the pod's peers, or above earlier days?
+//! The test: finds a function whose recent cost is well above its earlier minutes, the pod's peers, or earlier days.
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -87,7 +87,7 @@ impl<'a> FunctionHistory<'a> {
             .filter(|rise| rise.excess() >= self.least)
     }
 
-    /// Whether a rise is one that the service has again and again. A usual climb is not found in the first place.
+    /// Whether a rise recurs in the service. This is false for a climb, because the search for climbs already skips the usual ones.
     pub(super) fn is_usual(&self, rise: &Rise) -> bool {
         match rise.reference {
             Reference::Climb => false,
@@ -115,7 +115,8 @@ impl<'a> FunctionHistory<'a> {
         .filter(|_| level >= RISE * quantile(earlier, MOST))
     }
 
-    /// Whether episodes like this one come again and again, in any pod. Or some pod has always paid this much, as a leader does.
+    /// Whether episodes like this one recur in any pod. Also true if some pod has had this cost most of the time, as an elected leader
+    /// does.
     fn recurs(&self, rise: &Rise) -> bool {
         let highest = (0..rise.onset).filter_map(|minute| list_costs_in(&self.pods, minute).reduce(f64::max));
         let peaks = smooth(&Vec::from_iter(highest), self.lasting);
@@ -131,7 +132,8 @@ impl<'a> FunctionHistory<'a> {
         alike.count() >= REPEATS && !was_calm
     }
 
-    /// Finds a pod that has been odd since it started. Without earlier days, one that has been so for most of the history has a role of its own.
+    /// Finds a pod that has cost more than its peers since it started. If earlier days have no profiles and this has lasted for most of the
+    /// history, the pod is assumed to have a different role.
     fn compare_with_peers(&self, costs: &[Option<f64>], life: Range<usize>, level: f64) -> Option<Rise> {
         // Pods that send seldom do so in different minutes.
         let find_newest = |costs: &[Option<f64>]| costs.iter().rev().take(RECENT).find_map(|cost| *cost);

@@ -122,7 +122,7 @@ impl Verdict {
         }
     }
 
-    /// Returns the kind of the lead that tells of this verdict.
+    /// Returns the kind of the lead that reports this verdict.
     pub fn kind(&self) -> LeadKind {
         match self.trouble {
             Trouble::Rise if self.measure.category == ProfileCategory::Waiting => LeadKind::Waiting,
@@ -138,8 +138,8 @@ impl Verdict {
         }
     }
 
-    /// Whether the verdict deserves a lead once it is over. A heap that has come down again was not a leak, a pod that is no longer odd
-    /// has had a role, and a short burst of waits or of requests is ordinary.
+    /// Whether the verdict deserves a lead once it is over. A heap that has come down again was not a leak. A pod that no longer differs
+    /// from its peers had a temporary role. A short burst of waits or of requests is ordinary.
     pub fn is_worth_recalling(&self) -> bool {
         let is_level = !matches!(self.measure.category, ProfileCategory::Memory | ProfileCategory::Goroutines);
         match self.is_spike {
@@ -157,7 +157,7 @@ impl Verdict {
         }
     }
 
-    /// Whether one of the open `findings` tells of the same trouble.
+    /// Whether one of the open `findings` reports the same trouble.
     pub fn is_told_by(&self, findings: &[Finding]) -> bool {
         let is_held = matches!(self.measure.category, ProfileCategory::Memory | ProfileCategory::Goroutines);
         let since_ms = self.is_onset_known.then_some(self.span.from_ms);
@@ -190,8 +190,8 @@ impl Verdict {
     }
 }
 
-/// Keeps one verdict for each trouble. Lasting ones come first, of those the faults, and of those the ones that go on. A fall comes
-/// after the faults that may have caused it.
+/// Keeps one verdict for each trouble. The order is faults first, then lasting ones before spikes, then ongoing ones before ended ones. A
+/// fall comes after the faults that may have caused it.
 pub fn rank_verdicts(mut verdicts: Vec<Verdict>, releases: &[Release]) -> Vec<Verdict> {
     verdicts.iter_mut().for_each(|verdict| verdict.spare_passed_release(releases));
     verdicts.sort_by_key(|it| (!it.kind().is_fault(), it.is_spike, !it.is_ongoing, it.trouble == Trouble::Fall));

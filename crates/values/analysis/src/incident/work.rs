@@ -45,7 +45,7 @@ impl<'a> Work<'a> {
         Self { main: main.history, suspicion, is_measured_here, factor: factor.unwrap_or(1.0) }
     }
 
-    /// Returns the factor by which any cost may grow. Less work does not oblige a function to cost less.
+    /// Returns the factor by which any cost may grow. It is never below 1, because less work need not make any function cheaper.
     pub(super) fn allowance(&self) -> f64 {
         self.factor.max(1.0)
     }
@@ -62,7 +62,7 @@ impl<'a> Work<'a> {
     pub(super) fn measure_handler(&self, tree: &CallTree, sides: &Sides, handler: FunctionId) -> f64 {
         let votes = list_votes(tree, &tree.keep_stacks(sides, |function| function == handler));
         let limit = match self.is_measured_here {
-            // A single call site would vote on itself.
+            // A single call site would be compared with its own growth.
             true => (votes.len() > 1).then_some(f64::INFINITY),
             false => self.main.measure_growth(self.suspicion, Some(tree.name(handler))),
         };

@@ -6,8 +6,8 @@ pub use crate::incident::lead_kind::LeadKind;
 use crate::incident::verdict::Verdict;
 
 impl FirstLead {
-    /// Returns the mark for the first of the ranked `verdicts` that goes on, and that verdict. A fault that one of the `findings` tells
-    /// of comes last among the faults, because the start page also lists that finding.
+    /// Returns the mark for the first of the ranked `verdicts` that goes on, and that verdict. A fault that one of the `findings` reports
+    /// comes last among the faults, because the start page also lists that finding.
     pub fn choose<'a>(service: &str, verdicts: &'a [Verdict], findings: &[Finding]) -> Option<(Self, &'a Verdict)> {
         let mut current = Vec::from_iter(verdicts.iter().filter(|it| it.is_ongoing && !it.is_spike));
         current.sort_by_key(|verdict| (!verdict.kind().is_fault(), verdict.is_told_by(findings)));

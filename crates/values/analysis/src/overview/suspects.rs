@@ -174,15 +174,15 @@ impl ProbeSamples {
             }
             _ => self.find_usual(has_run).map_or(0.0, measure_rise),
         };
-        // These samples cannot clear a service, so it takes its turn last.
+        // In these cases the samples cannot rule out a fault, so the service is examined after the other suspects.
         let is_unclear = match kind {
-            // It is younger than the history.
+            // The service is younger than the history.
             _ if has_run.ends_with(&[false, false]) => now >= self.least,
             // Some of its pods may keep restarting.
             ProbeKind::CpuTime => {
                 (1.0 + NOTABLE) * (self.profiles[0] + self.pods.len() as u64) as f64 <= self.profiles[1] as f64
             }
-            // A thread that always waits has the same total, wherever it does so.
+            // A thread that always waits has a constant total, even if it now waits in another function.
             ProbeKind::OwnWaits => self.pods.iter().any(|pod| *pod >= MOST),
             ProbeKind::Other => false,
         };

@@ -32,7 +32,7 @@ const SINGLE_INTERVALS_MAX: i64 = 3;
 /// random drops would cause so long a gap with less than this probability. If the process pushes again later, the gap must be twice that
 /// long to count as a pause.
 const SILENCE_CHANCE: f64 = 0.005;
-/// The push interval of most agents. It is assumed where profiles have no duration, and their gaps do not tell it.
+/// The push interval of most agents. It is assumed where profiles have no duration, and it cannot be derived from their gaps.
 const USUAL_INTERVAL_MS: f64 = 15_000.0;
 
 /// Consecutive pushes of one process within one time step of a chart, and the time that these pushes represent.
@@ -245,7 +245,7 @@ pub(super) fn hold_summaries(
 /// was idle in the gaps. A sampling rule may have kept only the fraction `kept_share` of the profiles.
 pub(super) fn hold_own_time(summary: &PushSummary, kept_share: f64) -> ProfilingPeriod {
     let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
-    // Alloy does not state a duration. It only decides over which steps of a chart the value is spread.
+    // Alloy does not state a duration, so assume the usual one. The duration only decides over which steps of a chart the value is spread.
     let usual_ms = USUAL_INTERVAL_MS as i64;
     let (end_ms, duration_ns) = match timed_pushes {
         0 => (last_ms.saturating_add(usual_ms), (pushes as i64).saturating_mul(usual_ms * 1_000_000)),

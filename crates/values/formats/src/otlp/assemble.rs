@@ -17,7 +17,7 @@ pub(super) struct Export<'a> {
 /// The profiles of one resource, which is usually a process.
 pub(super) struct ResourceProfiles<'a> {
     pub(super) raw: &'a RawResourceProfiles,
-    /// The decoded profiles, or what is wrong with them. That costs the other resources nothing.
+    /// The decoded profiles, or what is wrong with them. An error does not affect the other resources.
     pub(super) scopes: Result<Vec<ScopeProfiles<'a>>, String>,
 }
 

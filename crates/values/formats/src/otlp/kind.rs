@@ -85,7 +85,7 @@ impl ProfileKind {
                 Self::time("wall", "wall", between, unit)
             }
             ("off_cpu", Some(unit), _) => {
-                // The profiler records one wait in so many, each with its plain duration.
+                // The profiler records one wait per period, with its unscaled duration.
                 let waits = if period.0 == "context_switches" { period.2.max(1) } else { 1 };
                 Self { period: Default::default(), ..Self::time("off_cpu", "off_cpu", 0, unit.saturating_mul(waits)) }
             }

@@ -1,4 +1,4 @@
-//! The table of all names, paths and binaries that tell what a frame is. No other module lists them.
+//! The table of all names, paths and binaries that show what a frame is. No other module lists them.
 
 /// What a frame can be, if it is not the service's own code. A frame can be of several kinds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -173,7 +173,8 @@ impl Create {
         if !self.yes {
             let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
             if is_person {
-                // The preview reads all of the caller's tenants. This call fails as the delete would if that can mean several.
+                // The preview reads all of the caller's tenants. If the delete could apply to several tenants, this call fails as the
+                // delete itself would.
                 client.get_text("api/v1/delete").await?;
                 let preview = preview(&queries, start.is_some()).await;
                 show_warnings(&client);

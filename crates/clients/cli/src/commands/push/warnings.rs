@@ -1,4 +1,4 @@
-//! What is doubtful about a pprof file. The response to its push cannot carry warnings, so the client must check.
+//! Warns of suspicious values in a pprof file. The response to its push cannot carry warnings, so the client must check.
 
 use flamelake_api::google::v1::Profile;
 use flamelake_model::cpu_claim::CpuClaim;

@@ -1,4 +1,5 @@
-//! Tests that one process costs the others of a request nothing, and what a profiler of a machine says about itself and its frames.
+//! Tests that an invalid process does not affect the others of a request, and what a profiler of a machine says about itself and its
+//! frames.
 
 use super::super::wire::Scope;
 use super::*;

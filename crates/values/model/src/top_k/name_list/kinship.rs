@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use super::NameList;
 use crate::tree::NameId;
 
-/// A query of more lists shows little of each, so it would not pay to match all their names.
+/// Maximum number of lists to match. A query of more lists shows few names of each, so matching all their names would not pay.
 const LISTS_MAX: usize = 64;
-/// Two lists are alike if one has most of this many names of the other.
+/// The number of names that are looked up in another list. The two lists are alike if most of these names are found.
 const PROBES: usize = 16;
 const MISSING: NameId = NameId::MAX;
 
