@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Records profiles of the programs in crates/values/analysis/testdata/runs. The builds of each program run in turn, and every second round runs
+"""Records profiles of the programs in crates/tools/testkit/testdata/runs. The builds of each program run in turn, and every second round runs
 alongside a busy loop.
 
 The profiles pass through a server, so that they have the function names that the server stores. Each build becomes one file of compressed folded
@@ -16,7 +16,7 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 
-HERE = exercised.ROOT / "crates/values/analysis/testdata/runs"
+HERE = exercised.ROOT / "crates/tools/testkit/testdata/runs"
 BUILD, OUT = Path(sys.argv[1]).resolve() / "build", Path(sys.argv[1]).resolve() / "out"
 GO_MODULES = (
     "github.com/mitchellh/mapstructure@v1.5.0 github.com/go-viper/mapstructure/v2@v2.0.0 github.com/pelletier/go-toml/v2@v2.2.2 "

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Records the profiles in crates/values/analysis/testdata/verdicts, in the format of record-runs.py.
+"""Records the profiles in crates/tools/testkit/testdata/verdicts, in the format of record-runs.py.
 
 `library-FAULT-POD` is one pod of library.go under a constant load. The pods without a fault start 12 minutes before the others.
 `uuid-BUILD` has runs of the benchmarks of github.com/google/uuid, all of them in one profile.
@@ -15,7 +15,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 import uuid_module
 
-HERE = exercised.ROOT / "crates/values/analysis/testdata/verdicts"
+HERE = exercised.ROOT / "crates/tools/testkit/testdata/verdicts"
 BUILD = Path(sys.argv[1]).resolve() / "build"
 OUT = Path(sys.argv[1]).resolve() / "out"
 PROFILE_SECONDS = 15

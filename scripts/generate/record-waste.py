@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Records the programs in crates/values/analysis/testdata/waste with and without each kind of known waste.
+"""Records the programs in crates/values/detection/testdata/waste with and without each kind of known waste.
 
 The profiles pass through a server, so that the recordings have the names that it stores. They are written as compressed folded stacks.
 Needs Go, a JDK, Maven and FLAMELAKE_BIN. Every run gives different samples. Usage: scripts/generate/record-waste.py [RULE...]"""
@@ -12,7 +12,7 @@ import tempfile
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 
-FOLDER = exercised.ROOT / "crates/values/analysis/testdata/waste"
+FOLDER = exercised.ROOT / "crates/values/detection/testdata/waste"
 RULES = ["garbage-collection", "regexp-compile", "tls-handshake", "stack-traces", "boxing", "growing-collections"]
 AGENT = "io.pyroscope:agent:2.9.2"
 

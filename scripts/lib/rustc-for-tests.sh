@@ -5,7 +5,7 @@
 # would take. The exceptions are the unit tests of the crates below, which simulate or fuzz.
 # It needs bash, because dash drops variables such as CARGO_BIN_EXE_flamelake-loadgen.
 case " $* " in
-  *" --crate-name flamelake_analysis "* | *" --crate-name flamelake_block "* | *" --crate-name flamelake_model "*) ;;
+  *" --crate-name flamelake_comparison "* | *" --crate-name flamelake_block "* | *" --crate-name flamelake_model "*) ;;
   *" --test "*) set -- "$@" -C opt-level=0 ;;
 esac
 # The caller's own wrapper, such as sccache, still applies.

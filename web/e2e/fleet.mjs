@@ -13,7 +13,7 @@ export const ALLOY_GOROUTINES = 'goroutine:goroutine:count:goroutine:count';
 export const SDK_GOROUTINES = 'goroutines:goroutine:count:goroutine:count';
 /** The cases of tables and recursion that the Rust tests and the unit tests read too. */
 export const CALLS = JSON.parse(
-  readFileSync(new URL('../../crates/values/analysis/testdata/calls.json', import.meta.url), 'utf8'),
+  readFileSync(new URL('../../crates/values/readings/testdata/calls.json', import.meta.url), 'utf8'),
 );
 /** 12,000 stacks in which `malloc` has 60 s, and one in which `big` has 45 s. A graph of 2,048 nodes shows hardly any `malloc`. */
 export const WIDE = Array.from({ length: 6000 }, (_, i) => [`main;h${i % 100};g${Math.floor(i / 100)}`, i])

@@ -1,10 +1,10 @@
 // Numbers that people act on: what a chart, a graph and a table say of the same profiles is one number.
 //
-// The server computes rates and averages. The cases of its rules are in `crates/values/analysis/src/reading/tests/charts.rs`.
+// The server computes rates and averages. The cases of its rules are in `crates/values/readings/src/reading/tests/charts.rs`.
 
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import amounts from '../../crates/values/analysis/testdata/amounts.json?raw';
-import calls from '../../crates/values/analysis/testdata/calls.json?raw';
+import amounts from '../../crates/values/readings/testdata/amounts.json?raw';
+import calls from '../../crates/values/readings/testdata/calls.json?raw';
 import packages from '../../crates/values/model/testdata/packages.json?raw';
 import { formatReading } from '../src/data/amount';
 import { graphOf } from '../src/data/graph';

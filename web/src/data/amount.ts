@@ -1,5 +1,5 @@
 // Writes rates, averages and sums exactly as the server does. Both are tested with
-// `crates/values/analysis/testdata/amounts.json`.
+// `crates/values/readings/testdata/amounts.json`.
 
 type Multiples = [size: number, name: string][];
 

@@ -5,8 +5,8 @@
 
 use std::path::{Path, PathBuf};
 
-use flamelake_analysis::report::SourceLineCost;
 use flamelake_config::read_text;
+use flamelake_readings::report::SourceLineCost;
 
 /// Number of source lines to search for a function's declaration. The search begins at the start line that the profile states, which may be
 /// a decorator or attribute above the declaration.
@@ -158,7 +158,7 @@ fn declared_name(function: &str) -> Option<&str> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::report::SourceFileLine;
+    use flamelake_readings::report::SourceFileLine;
 
     use super::*;
 

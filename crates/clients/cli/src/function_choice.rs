@@ -2,7 +2,7 @@
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
-use flamelake_analysis::function_name::find_best_matching_names;
+use flamelake_client::function_name::find_best_matching_names;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX, escape_regex};
 use flamelake_model::function_series::SelfOrTotal;

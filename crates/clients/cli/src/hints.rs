@@ -1,14 +1,14 @@
 //! Messages that explain why a query covers less than requested or finds nothing, and what to try instead.
 
-use flamelake_analysis::compare::Comparison;
-use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::Client;
 use flamelake_client::overview::format_reason_for_empty_result;
 use flamelake_client::query::{QueryClient, fetch_time_range_limits};
 use flamelake_client::readings::ProfileReportRequest;
 use flamelake_client::selector::{guess_intended_service_names, selected_service_names};
+use flamelake_comparison::compare::Comparison;
 use flamelake_config::find_most_similar;
 use flamelake_model::{HOUR_MS, MINUTE_MS, label_name};
+use flamelake_readings::report::AggregatedProfileReport;
 use flamelake_runtime::clock::SystemClock;
 
 use crate::output::terminal::{escape_line_breaks, print_to_stderr};

@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, Parser};
-use flamelake_analysis::finding::Finding;
 use flamelake_client::findings::{web_ui_tenant_parameters, web_ui_url_parameters};
 use flamelake_client::{Client, ClientOptions};
 use flamelake_config::{Secret, read_text, trim_blank_lines};
+use flamelake_detection::finding::Finding;
 use url::Url;
 use url::form_urlencoded::Serializer;
 

@@ -5,8 +5,8 @@
 use std::sync::LazyLock;
 
 use anyhow::bail;
-use flamelake_analysis::moment::{RangeError, TimeError, go_back, parse_typed_range, parse_typed_time};
 use flamelake_runtime::clock::SystemClock;
+use flamelake_wire::moment::{RangeError, TimeError, go_back, parse_typed_range, parse_typed_time};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 

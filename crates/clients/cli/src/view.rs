@@ -1,11 +1,11 @@
 //! The steps that all query commands share: printing a result in the chosen format, and reporting an empty one.
 
 use anyhow::{bail, ensure};
-use flamelake_analysis::report::AggregatedProfileReport;
-use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{ProfileReportRequest, TABLE_ROWS_MAX};
+use flamelake_readings::report::AggregatedProfileReport;
+use flamelake_readings::type_name::short_profile_type_name;
 
 use crate::exit::ErrorWithExitCode;
 use crate::hints::{ask_why_empty, explain_empty, note_lines, show_notes, show_warnings};

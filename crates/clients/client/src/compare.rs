@@ -1,9 +1,9 @@
 //! The client for `/api/v1/compare`, which reports whether code became more expensive.
 
 use anyhow::anyhow;
-use flamelake_analysis::compare::{Comparison, LanguageRuntimeActivity, ProfileComparisonOptions};
-use flamelake_analysis::kind::group_equivalent_profile_types;
+use flamelake_comparison::compare::{Comparison, LanguageRuntimeActivity, ProfileComparisonOptions};
 use flamelake_model::stack_filter::{StackFilter, format_filter_term};
+use flamelake_readings::kind::group_equivalent_profile_types;
 use flamelake_runtime::boxed;
 use flamelake_wire::compare::{CompareRequest, ComparisonSideRequest, TimeRange, TimestampOrTimeExpression};
 use reqwest::Method;

@@ -1,8 +1,8 @@
 //! The client for `/api/v1/findings` and `/api/v1/releases`.
 
 use bytes::Bytes;
-use flamelake_analysis::finding::{Finding, FindingList, ReleasesResponse};
 use flamelake_config::mask_url_credentials;
+use flamelake_detection::finding::{Finding, FindingList, ReleasesResponse};
 use flamelake_runtime::boxed;
 use flamelake_wire::parameters::{FindingsApiParameters, to_urlencoded_form};
 use reqwest::Method;

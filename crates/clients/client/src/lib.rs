@@ -11,6 +11,7 @@ mod retry;
 pub mod push;
 pub mod query;
 pub mod functions;
+pub mod function_name;
 pub mod readings;
 pub mod compare;
 pub mod findings;

@@ -1,10 +1,10 @@
 //! The requests for the overview of a service, the samples of a trace, and the reason for an empty result.
 
 use bytes::Bytes;
-use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryDescription, ServiceOverviewResponse, TraceReport};
-use flamelake_analysis::shell::quote_for_shell;
 use flamelake_config::mask_url_credentials;
+use flamelake_detection::overview::{EmptyResultReason, ProfileQueryDescription, ServiceOverviewResponse, TraceReport};
 use flamelake_model::selector::{Matcher, Selector};
+use flamelake_readings::shell::quote_for_shell;
 use flamelake_runtime::boxed;
 use reqwest::Method;
 use serde::de::DeserializeOwned;

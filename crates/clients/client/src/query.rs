@@ -8,10 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::Context as _;
 use bytes::Bytes;
-use flamelake_analysis::joined_report::join_consecutive_reports;
-use flamelake_analysis::kind::{group_equivalent_profile_types, resolve_profile_types};
-use flamelake_analysis::report::AggregatedProfileReport;
-use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_api::querier::v1::{
     ProfileFormat, ProfileTypesRequest, ProfileTypesResponse, SelectMergeProfileRequest, SelectMergeStacktracesRequest,
     SelectMergeStacktracesResponse, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
@@ -22,6 +18,10 @@ use flamelake_api::types::v1::{
 };
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{HOUR_MS, label_name};
+use flamelake_readings::joined_report::join_consecutive_reports;
+use flamelake_readings::kind::{group_equivalent_profile_types, resolve_profile_types};
+use flamelake_readings::report::AggregatedProfileReport;
+use flamelake_readings::type_name::is_full_profile_type_id;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SystemClock;
 use prost::Message as _;

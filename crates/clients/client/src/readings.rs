@@ -2,9 +2,9 @@
 //! call trees in those reports.
 
 use anyhow::anyhow;
-use flamelake_analysis::report::{AggregatedProfileReport, CallerOrCalleeRow};
 use flamelake_config::mask_url_credentials;
 use flamelake_model::function_series::SelfOrTotal;
+use flamelake_readings::report::{AggregatedProfileReport, CallerOrCalleeRow};
 use flamelake_runtime::boxed;
 pub use flamelake_wire::parameters::ProfileReportSection;
 use flamelake_wire::parameters::{ProfileReportParameters, SampleFilterParameters, to_urlencoded_form};

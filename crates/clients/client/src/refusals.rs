@@ -1,6 +1,6 @@
 //! The pushes that a server has recently refused, for messages that explain why a query finds nothing.
 
-use flamelake_analysis::amount::format_count_with_noun;
+use flamelake_readings::amount::format_count_with_noun;
 use flamelake_runtime::boxed;
 use flamelake_wire::pushes::{PushOutcome, RefusalList, RefusedProfileTally};
 

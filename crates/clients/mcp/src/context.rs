@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::Client;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
+use flamelake_readings::report::AggregatedProfileReport;
 use futures::future::try_join_all;
 
 use crate::error::ToolError;

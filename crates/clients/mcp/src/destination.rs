@@ -1,7 +1,7 @@
 //! Formats the server's suggestions of what to look at next as MCP tool calls for the assistant. Each suggestion is a `ProfileQueryDescription`,
 //! which selects a set of profiles.
 
-use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryDescription};
+use flamelake_detection::overview::{EmptyResultReason, ProfileQueryDescription};
 use serde_json::{Map, Value, json};
 
 use crate::quote::escape;

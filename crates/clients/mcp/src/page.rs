@@ -4,7 +4,7 @@
 //! `quote`). If not all rows fit, those with the lowest weight are omitted. The budget applies to the text and to the structured content
 //! separately.
 
-use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_readings::reading::QueryResultCaveat;
 use serde_json::{Map, Value, json};
 
 use crate::error::ToolError;

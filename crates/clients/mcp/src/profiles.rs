@@ -1,9 +1,9 @@
 //! The profiles that a tool call selects, and the requests to `/api/v1/readings` for their rates, averages and tables.
 
-use flamelake_analysis::report::AggregatedProfileReport;
-use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::readings::ProfileReportRequest;
 use flamelake_model::selector::Selector;
+use flamelake_readings::report::AggregatedProfileReport;
+use flamelake_readings::type_name::short_profile_type_name;
 
 use crate::error::ToolError;
 use crate::quote::escape;

@@ -1,10 +1,10 @@
 //! Formats the server's rates, averages and sums for an answer, so that the text and the structured content agree.
 
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
-use flamelake_analysis::reading_text::{
+use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
+use flamelake_readings::reading_text::{
     format_aggregation_details, is_average_of_several_processes, value_in_sample_unit,
 };
-use flamelake_analysis::report::{AggregatedProfileReport, CostWithShareOfTotal};
+use flamelake_readings::report::{AggregatedProfileReport, CostWithShareOfTotal};
 use serde_json::{Value, json};
 
 use crate::context::McpToolSettings;

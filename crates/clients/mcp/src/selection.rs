@@ -1,14 +1,14 @@
 //! Resolves the arguments of a tool call to a selector, a time range and a profile type that exists.
 
-use flamelake_analysis::kind::{
-    AmbiguousProfileType, allocation_fallback_warning, group_equivalent_profile_types, resolve_profile_types,
-};
-use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::overview::filters_by_trace_or_span;
 use flamelake_config::find_most_similar;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::StackFilter;
+use flamelake_readings::kind::{
+    AmbiguousProfileType, allocation_fallback_warning, group_equivalent_profile_types, resolve_profile_types,
+};
+use flamelake_readings::type_name::short_profile_type_name;
 use schemars::JsonSchema;
 use serde::Deserialize;
 

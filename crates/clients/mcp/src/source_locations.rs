@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::report::SourceFileLine;
+use flamelake_readings::report::SourceFileLine;
 
 use crate::quote::{escape, quote};
 

@@ -1,7 +1,7 @@
 //! Parses and formats times for assistants, always in UTC.
 
 use chrono::DateTime;
-use flamelake_analysis::moment::{RangeError, TimeZone, parse_typed_range};
+use flamelake_wire::moment::{RangeError, TimeZone, parse_typed_range};
 
 use crate::error::ToolError;
 use crate::quote::quote;
@@ -39,7 +39,7 @@ pub(crate) fn show_range([start, end]: [i64; 2]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::moment::parse_typed_time;
+    use flamelake_wire::moment::parse_typed_time;
 
     use super::*;
 

@@ -4,7 +4,7 @@ use std::io::Write as _;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use flamelake_analysis::shell::quote_for_shell;
+use flamelake_readings::shell::quote_for_shell;
 use flamelake_telemetry::BuildInfo;
 use tracing::{info, warn};
 

@@ -3,15 +3,15 @@
 
 use std::cmp::Reverse;
 
-use flamelake_analysis::amount::format_count_with_noun;
-use flamelake_analysis::finding::{
+use flamelake_api::roles::QueryPriority;
+use flamelake_detection::finding::{
     Finding, FindingKind, FindingList, FindingScanProgress, FindingState, Release, ReleaseVerdict, ReleasesResponse,
 };
-use flamelake_analysis::overview::FirstLeadList;
-use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_analysis::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
-use flamelake_api::roles::QueryPriority;
+use flamelake_detection::overview::FirstLeadList;
+use flamelake_detection::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
+use flamelake_readings::amount::format_count_with_noun;
+use flamelake_readings::reading::QueryResultCaveat;
 
 use crate::document::{FindingsDocument, StoredFinding, finding_id};
 use crate::reader::{is_watched, select_service};

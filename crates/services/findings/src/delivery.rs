@@ -2,10 +2,10 @@
 //! Alertmanager receives all open findings every time, because it forgets its alerts when it restarts. It is also notified when a finding
 //! is resolved.
 
-use flamelake_analysis::amount::format_count_with_noun;
-use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
-use flamelake_analysis::overview::lead::LeadKind;
+use flamelake_detection::finding::{Finding, FindingKind, FindingState};
+use flamelake_detection::overview::lead::LeadKind;
 use flamelake_model::{StatusError, TenantId};
+use flamelake_readings::amount::format_count_with_noun;
 use tracing::warn;
 
 use crate::document::{FindingsDocument, StoredFinding};

@@ -7,9 +7,9 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
-use flamelake_analysis::overview::FirstLead;
-use flamelake_analysis::watch::{
+use flamelake_detection::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
+use flamelake_detection::overview::FirstLead;
+use flamelake_detection::watch::{
     LeakDetectionSensitivity, REGRESSION_LOOKBACK_MS, RELEASE_OBSERVATION_MIN_MS, RegressionOnset,
 };
 use flamelake_model::selector::Selector;

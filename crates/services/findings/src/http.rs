@@ -3,11 +3,11 @@
 use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use flamelake_analysis::finding::{Finding, FindingKind, FindingList, FindingState, ReleasesResponse};
-use flamelake_analysis::moment::parse_time_to_unix_ms;
-use flamelake_analysis::watch::TimeSpan;
+use flamelake_detection::finding::{Finding, FindingKind, FindingList, FindingState, ReleasesResponse};
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{HttpError, RequestTenants, TenancyMode};
+use flamelake_wire::moment::parse_time_to_unix_ms;
 use flamelake_wire::old_commands::knows_incidents;
 use flamelake_wire::parameters::{FindingsApiParameters, parameters_from_pairs};
 use http::{HeaderMap, HeaderValue};

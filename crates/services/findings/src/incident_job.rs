@@ -5,10 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flamelake_analysis::finding::{FindingState, FindingsOverview};
-use flamelake_analysis::incident::RECENT;
-use flamelake_analysis::overview::trouble::{KnownService, TenantTrouble};
 use flamelake_api::roles::ProfileAbsenceQuery;
+use flamelake_detection::finding::{FindingState, FindingsOverview};
+use flamelake_detection::incident::RECENT;
+use flamelake_detection::overview::trouble::{KnownService, TenantTrouble};
 use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TenantId, TenantLife};
 use flamelake_runtime::boxed;
 use tokio_util::sync::CancellationToken;

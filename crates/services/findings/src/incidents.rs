@@ -2,10 +2,10 @@
 //!
 //! A service has at most one open incident, because profiles do not show which of two faults has caused the other.
 
-use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
-use flamelake_analysis::incident::{HISTORY, YOUNG};
-use flamelake_analysis::overview::FirstLead;
-use flamelake_analysis::overview::trouble::{ServiceTrouble, TenantTrouble};
+use flamelake_detection::finding::{Finding, FindingKind, FindingState};
+use flamelake_detection::incident::{HISTORY, YOUNG};
+use flamelake_detection::overview::FirstLead;
+use flamelake_detection::overview::trouble::{ServiceTrouble, TenantTrouble};
 use flamelake_model::MINUTE_MS;
 
 use crate::document::{FindingsDocument, IncidentCheck, StoredFinding, finding_id};

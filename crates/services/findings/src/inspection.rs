@@ -7,8 +7,8 @@ mod leaks;
 mod outliers;
 mod advice;
 
-use flamelake_analysis::finding::{Finding, FindingKind, SelectorWithTimeRange, keep_routing_labels};
-use flamelake_analysis::watch::{MeasuredResource, ProfileSelection, TimeSpan};
+use flamelake_detection::finding::{Finding, FindingKind, SelectorWithTimeRange, keep_routing_labels};
+use flamelake_detection::watch::{MeasuredResource, ProfileSelection, TimeSpan};
 use flamelake_model::{HOUR_MS, StatusError};
 use xxhash_rust::xxh3::xxh3_64;
 

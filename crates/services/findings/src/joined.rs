@@ -1,6 +1,8 @@
 //! Merges the findings and releases of several tenants into one list.
 
-use flamelake_analysis::finding::{FindingList, FindingScanProgress, FindingState, FindingsOverview, ReleasesResponse};
+use flamelake_detection::finding::{
+    FindingList, FindingScanProgress, FindingState, FindingsOverview, ReleasesResponse,
+};
 use flamelake_model::{StatusError, TenantId};
 use futures::future::try_join_all;
 

@@ -1,7 +1,7 @@
 //! The background checks of each tenant's profiles: every minute for incidents, and less often for regressions, leaks, outliers and
 //! known waste. This crate stores the findings and posts them to a webhook (docs/design/findings.md).
 //!
-//! The rules are pure functions in `flamelake_analysis`. This crate does not depend on the querier: it reads profiles through
+//! The rules are pure functions in `flamelake_detection`. This crate does not depend on the querier: it reads profiles through
 //! [`ProfileQueryRunner`].
 
 mod config;

@@ -1,6 +1,6 @@
 //! The metrics of findings. They name no service and no function, because `/metrics` needs no token.
 
-use flamelake_analysis::finding::FindingKind;
+use flamelake_detection::finding::FindingKind;
 use flamelake_model::TenantId;
 use flamelake_runtime::metrics::init_counters_to_zero;
 

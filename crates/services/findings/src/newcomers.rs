@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::QueryPriority;
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::{HOUR_MS, StatusError, TenantId};
 use tracing::debug;
 

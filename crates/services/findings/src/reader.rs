@@ -4,16 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_analysis::function_table::FunctionCostTable;
-use flamelake_analysis::kind::is_preferred_over_duplicate;
-use flamelake_analysis::reading::{AggregatedProfileValue, ProfileAggregationParams, ProfileAggregator, TimeSteps};
-use flamelake_analysis::report::SourceLineCost;
-use flamelake_analysis::watch::{
+use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
+use flamelake_config::Limits;
+use flamelake_detection::watch::{
     MeasuredResource, ProfileSelection, ReadCallTreeFn, RequestRateSeries, ServiceUsageHistory, TimeSpan,
     USAGE_HISTORY_STEP_MS, environment_name_from_labels,
 };
-use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
-use flamelake_config::Limits;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{FunctionSeriesQuery, PartialResult, Query, SampleFilter, Selection, kind};
@@ -23,6 +19,10 @@ use flamelake_model::tree::{InputTreeNode, Tree};
 use flamelake_model::{
     Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_gauge_profile_type, label_name,
 };
+use flamelake_readings::function_table::FunctionCostTable;
+use flamelake_readings::kind::is_preferred_over_duplicate;
+use flamelake_readings::reading::{AggregatedProfileValue, ProfileAggregationParams, ProfileAggregator, TimeSteps};
+use flamelake_readings::report::SourceLineCost;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 

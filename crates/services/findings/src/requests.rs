@@ -1,7 +1,7 @@
 //! Queries the operator's Prometheus for the request rate of a service. An answer that may be incomplete is not used, because too few
 //! requests would make the code look slower per request.
 
-use flamelake_analysis::watch::{RequestRateSeries, TimeSpan, USAGE_HISTORY_STEP_MS};
+use flamelake_detection::watch::{RequestRateSeries, TimeSpan, USAGE_HISTORY_STEP_MS};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{Labels, TenantId};
 use flamelake_outgoing::read_body_within_limit;

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flamelake_analysis::finding::ReleaseVerdict;
-use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::QueryPriority;
+use flamelake_detection::finding::ReleaseVerdict;
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, ErrorCode, HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use tracing::warn;

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_analysis::finding::Finding;
-use flamelake_analysis::money::Prices;
-use flamelake_analysis::overview::trouble::{FindServiceFn, TenantTrouble};
 use flamelake_api::roles::{ProfileQueryRunner, QueryPriority};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::LimitsSource;
+use flamelake_detection::finding::Finding;
+use flamelake_detection::overview::trouble::{FindServiceFn, TenantTrouble};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
+use flamelake_readings::money::Prices;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::BoxFuture;
 use parking_lot::Mutex;

@@ -12,15 +12,15 @@ use async_trait::async_trait;
 use axum::Json;
 use axum::http::StatusCode;
 use bytes::Bytes;
-use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
-use flamelake_analysis::overview::trouble::{FindServiceFn, TenantTrouble};
-use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
     ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery, ProfileTotalsReader,
     QueryPriority, SeriesGroupAggregate,
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::{Limits, Secret};
+use flamelake_detection::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
+use flamelake_detection::overview::trouble::{FindServiceFn, TenantTrouble};
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialResult, Query, Selection};

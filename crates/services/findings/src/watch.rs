@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::finding::ReleaseVerdict;
 use flamelake_api::roles::ProfileAbsenceQuery;
+use flamelake_detection::finding::ReleaseVerdict;
 use flamelake_model::{HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use flamelake_runtime::boxed;
 use tokio_util::sync::CancellationToken;

@@ -5,7 +5,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
-use flamelake_analysis::finding::{Finding, FindingState};
+use flamelake_detection::finding::{Finding, FindingState};
 use flamelake_model::{HOUR_MS, TenantId};
 use flamelake_outgoing::HttpOptions;
 use flamelake_runtime::format_error_chain;

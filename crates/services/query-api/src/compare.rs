@@ -1,4 +1,4 @@
-//! Reads the data for a comparison of a baseline with a candidate. The statistics are in `flamelake_analysis::compare`. Each of the two is
+//! Reads the data for a comparison of a baseline with a candidate. The statistics are in `flamelake_comparison::compare`. Each of the two is
 //! read in up to five stages:
 //!
 //! 1. A query for the times and totals of its profiles gives its rate or average, its processes, and the weight of each profile.
@@ -16,14 +16,14 @@ mod slices;
 
 use std::sync::Arc;
 
-use flamelake_analysis::compare::{
+use flamelake_comparison::compare::{
     Comparison, ComparisonParameters, ComparisonRowScope, ComparisonTable, ProfileComparisonOptions, RegressionCulprit,
     compare_profile_sets,
 };
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
-use flamelake_analysis::watch::{MeasuredResource, REGRESSION_LOOKBACK_MS};
+use flamelake_detection::watch::{MeasuredResource, REGRESSION_LOOKBACK_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
 
 pub(crate) use self::kept_paths::KeptPaths;
 use self::kept_paths::Subject;

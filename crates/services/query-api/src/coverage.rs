@@ -1,15 +1,15 @@
-//! Reads when each selected process pushed profiles, and their durations and totals. This is called the *coverage*. `flamelake_analysis`
+//! Reads when each selected process pushed profiles, and their durations and totals. This is called the *coverage*. `flamelake_readings`
 //! computes rates and averages from it (docs/design/queries.md#rates-and-averages).
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::reading::{MachineUptime, ProfileAggregationParams, ProfileAggregator, TimeSteps};
 use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{Query, SampleFilter, Selection, TimeSpan, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::sender::SenderKind;
 use flamelake_model::{DAY_MS, ErrorCode, ProfileId, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_readings::reading::{MachineUptime, ProfileAggregationParams, ProfileAggregator, TimeSteps};
 
 use crate::QueryApi;
 use crate::blocking::run_blocking;

@@ -1,6 +1,7 @@
-//! Builds the overview of a service (docs/design/overview.md). The rules that judge a series are in `flamelake_analysis::incident`.
+//! Builds the overview of a service (docs/design/overview.md). The rules that judge a series are in `flamelake_detection::incident`.
 
 mod source;
+mod sdk;
 mod records;
 mod history;
 mod detection;
@@ -23,22 +24,22 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_analysis::finding::FindingsOverview;
-use flamelake_analysis::incident::RECENT;
-use flamelake_analysis::incident::sentence::describe_what_was_compared;
-use flamelake_analysis::incident::verdict::{Verdict, rank_verdicts};
-use flamelake_analysis::overview::deviation::{BaselineDeviation, find_usual_level};
-use flamelake_analysis::overview::grown::list_grown_functions;
-use flamelake_analysis::overview::lead::LeadKind;
-use flamelake_analysis::overview::{
+use flamelake_detection::finding::FindingsOverview;
+use flamelake_detection::incident::RECENT;
+use flamelake_detection::incident::sentence::describe_what_was_compared;
+use flamelake_detection::incident::verdict::{Verdict, rank_verdicts};
+use flamelake_detection::overview::deviation::{BaselineDeviation, find_usual_level};
+use flamelake_detection::overview::grown::list_grown_functions;
+use flamelake_detection::overview::lead::LeadKind;
+use flamelake_detection::overview::{
     EndpointOrPodCostShare, EndpointOrPodCosts, FirstLeadList, FunctionWithHottestLine, Lead, ProfileTypeOverview,
     ProfilingSetupHint, ServiceOverviewResponse,
 };
-use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_analysis::report::GroupByResultRow;
-use flamelake_analysis::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use flamelake_model::query::Selection;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS, StatusError, TenantId, TimeRange, TimestampMs};
+use flamelake_readings::reading::QueryResultCaveat;
+use flamelake_readings::report::GroupByResultRow;
+use flamelake_readings::topic::{ENDPOINT_LABELS, ProfileCategory, profile_kind_title};
 use futures::future::try_join_all;
 
 use self::detection::Look;

@@ -1,16 +1,16 @@
-//! Builds the report of `/api/v1/readings`. This module fetches the data; the rules that turn it into numbers are in `flamelake_analysis`.
+//! Builds the report of `/api/v1/readings`. This module fetches the data; the rules that turn it into numbers are in `flamelake_readings`.
 
 mod tables;
 
-use flamelake_analysis::money::Prices;
-use flamelake_analysis::reading::{ProfileAggregationParams, ProfileAggregator, QueryResultCaveat, TimeSteps};
-use flamelake_analysis::report::AggregatedProfileReport;
-use flamelake_analysis::totals::{FilteredProfileAggregates, KeyedGroupRow};
-use flamelake_analysis::weighted_tree::CallTreeLimits;
 use flamelake_model::function_series::SelfOrTotal;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::FunctionSeriesQuery;
 use flamelake_model::{ProfileType, StatusError, TimeRange, TimestampMs};
+use flamelake_readings::money::Prices;
+use flamelake_readings::reading::{ProfileAggregationParams, ProfileAggregator, QueryResultCaveat, TimeSteps};
+use flamelake_readings::report::AggregatedProfileReport;
+use flamelake_readings::totals::{FilteredProfileAggregates, KeyedGroupRow};
+use flamelake_readings::weighted_tree::CallTreeLimits;
 use flamelake_wire::parameters::ProfileReportSection;
 
 use self::tables::TableReader;

@@ -7,20 +7,11 @@
 //! PromQL and the routes below `/api/v1/functions` need plain sums without weights. They get them from [`QueryApi::read_unweighted_series`].
 
 mod types;
+mod goroutines;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_analysis::function_table::FunctionCostTable;
-use flamelake_analysis::goroutines::runtime_frames_to_trim;
-use flamelake_analysis::reading::{AggregationMethod, ProfileAggregator, TimeSteps};
-use flamelake_analysis::report::FlameGraphWithUnitFactor;
-use flamelake_analysis::step_costs::CostsByTimeStep;
-use flamelake_analysis::totals::SampleFilterOutcome;
-use flamelake_analysis::weighted_tree::{
-    IntegerWeights, WeightedCallTree, approximate_weights_as_integers, fit_to_js_safe_integers,
-    tree_view_to_flame_graph,
-};
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector, FunctionSeriesResult};
 use flamelake_model::process::{ProcessFilter, SampleLabelNamesByService};
 use flamelake_model::query::{FunctionSeriesQuery, Query, SampleFilter, Selection, kind};
@@ -29,8 +20,18 @@ use flamelake_model::stack_filter::FrameGranularity;
 use flamelake_model::table::FunctionTable;
 use flamelake_model::top_k::{Demand, HeaviestCallTreeNodes, SumSet};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_readings::function_table::FunctionCostTable;
+use flamelake_readings::reading::{AggregationMethod, ProfileAggregator, TimeSteps};
+use flamelake_readings::report::FlameGraphWithUnitFactor;
+use flamelake_readings::step_costs::CostsByTimeStep;
+use flamelake_readings::totals::SampleFilterOutcome;
+use flamelake_readings::weighted_tree::{
+    IntegerWeights, WeightedCallTree, approximate_weights_as_integers, fit_to_js_safe_integers,
+    tree_view_to_flame_graph,
+};
 use flamelake_runtime::query_memory::{MemoryReservation, QueryMemoryAccount};
 
+use self::goroutines::runtime_frames_to_trim;
 pub(crate) use self::types::{ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type};
 use crate::QueryApi;
 use crate::blocking::run_blocking;

@@ -1,11 +1,11 @@
 //! Builds JSON schemas for the Rust types of the API's requests and responses.
 
-use flamelake_analysis::compare::Comparison;
-use flamelake_analysis::finding::{FindingList, ReleasesResponse};
-use flamelake_analysis::moment::ParsedRange;
-use flamelake_analysis::overview::request_id::RequestIds;
-use flamelake_analysis::overview::{EmptyResultReason, FirstLeadList, ServiceOverviewResponse, TraceReport};
-use flamelake_analysis::report::{AggregatedProfileReport, ProfileTypeListResponse};
+use flamelake_comparison::compare::Comparison;
+use flamelake_detection::finding::{FindingList, ReleasesResponse};
+use flamelake_detection::overview::{EmptyResultReason, FirstLeadList, ServiceOverviewResponse, TraceReport};
+use flamelake_readings::report::{AggregatedProfileReport, ProfileTypeListResponse};
+use flamelake_wire::moment::ParsedRange;
+use flamelake_wire::request_id::RequestIds;
 use flamelake_wire::{ApiErrorBody, admin, cluster, compare, deletes, functions, parameters, pushes};
 use schemars::Schema;
 use schemars::generate::SchemaSettings;

@@ -6,6 +6,7 @@
 pub mod wire;
 pub mod profile;
 pub mod frame;
+pub mod recorded_runs;
 pub mod clock;
 pub mod tokio_clock;
 pub mod etcd;

@@ -1,11 +1,13 @@
 //! The requests and responses of Flamelake's own HTTP API, which servers and clients share. The types for reports on profiles, for
-//! comparisons and for findings are in the crate `flamelake_analysis`.
+//! comparisons and for findings are in the crates `flamelake_readings`, `flamelake_comparison` and `flamelake_detection`.
 //!
-//! The OpenAPI document, the manual's API page and the web UI's types are generated from both crates, including their doc comments (`make
+//! The OpenAPI document, the manual's API page and the web UI's types are generated from these crates, including their doc comments (`make
 //! docs`). A client may talk to an older server, so a new field of a response needs a default.
 #![expect(missing_docs, reason = "a comment that repeats the name of a field would only lengthen the manual")]
 
 pub mod parameters;
+pub mod moment;
+pub mod request_id;
 pub mod compare;
 pub mod functions;
 pub mod pushes;

@@ -1,10 +1,10 @@
 //! The baseline of a comparison: another time range, or other series.
 
 use clap::Args;
-use flamelake_analysis::moment::{TimeError, parse_duration_ms};
 use flamelake_client::selector::{build_label_selector, override_label_matchers};
 use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
+use flamelake_wire::moment::{TimeError, parse_duration_ms};
 
 use crate::exit::ErrorWithExitCode;
 use crate::time::Zone;

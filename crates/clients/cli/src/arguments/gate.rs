@@ -2,7 +2,7 @@
 
 use anyhow::bail;
 use clap::Args;
-use flamelake_analysis::compare::{Comparison, ExcessiveCostGrowth, RegressionCheckOutcome, format_percent_change};
+use flamelake_comparison::compare::{Comparison, ExcessiveCostGrowth, RegressionCheckOutcome, format_percent_change};
 
 use super::percent;
 use crate::exit::ErrorWithExitCode;

@@ -4,9 +4,9 @@
 use std::time::Duration;
 
 use clap::{Arg, Args, Command, CommandFactory as _};
-use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_model::DAY_MS;
 use flamelake_model::label_name::SERVICE_NAME;
+use flamelake_readings::type_name::short_profile_type_name;
 use flamelake_runtime::clock::SystemClock;
 
 use super::CliCommand;

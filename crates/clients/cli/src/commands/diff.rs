@@ -3,8 +3,8 @@
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
 use flamelake_client::compare::{ComparedProfiles, compare_if_any_profiles};
+use flamelake_comparison::compare::{Comparison, ProfileComparisonOptions};
 use flamelake_model::function_series::SelfOrTotal;
 
 use crate::arguments::against::BaselineArgs;
@@ -187,7 +187,7 @@ impl Diff {
 #[cfg(test)]
 mod tests {
     use clap::Parser;
-    use flamelake_analysis::compare::{
+    use flamelake_comparison::compare::{
         ComparisonSideSummary, FunctionCostChange, FunctionWithTooFewProfiles, TrafficAdjustedCostChange,
     };
 

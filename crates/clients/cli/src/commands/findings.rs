@@ -4,9 +4,9 @@
 use anyhow::bail;
 use clap::Args;
 use clap::builder::PossibleValuesParser;
-use flamelake_analysis::finding::{FindingKind, FindingList};
 use flamelake_client::Client;
 use flamelake_client::findings::{FINDINGS_MAX, FindingsRequest};
+use flamelake_detection::finding::{FindingKind, FindingList};
 use flamelake_runtime::clock::SystemClock;
 
 use crate::arguments::rows;

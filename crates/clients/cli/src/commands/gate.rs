@@ -1,4 +1,4 @@
-//! `flamelake gate OLD NEW`: decides from two folders of profiles whether a build is slower. The rules are in `analysis::gate`.
+//! `flamelake gate OLD NEW`: decides from two folders of profiles whether a build is slower. The rules are in `comparison::gate`.
 
 mod recording;
 mod stored_runs;
@@ -7,8 +7,8 @@ use std::path::PathBuf;
 
 use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
-use flamelake_analysis::compare::{Comparison, RegressionCulprit};
-use flamelake_analysis::gate::{BenchmarkCheckReport, LOOKS_MAX};
+use flamelake_comparison::compare::{Comparison, RegressionCulprit};
+use flamelake_comparison::gate::{BenchmarkCheckReport, LOOKS_MAX};
 use serde::Serialize;
 
 use self::recording::RecordingArgs;

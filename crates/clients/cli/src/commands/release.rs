@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::{Args, ValueEnum};
-use flamelake_analysis::finding::{self, ReleaseVerdict};
 use flamelake_client::findings::FindingsRequest;
 use flamelake_client::{CallError, Client};
 use flamelake_config::format_duration;
+use flamelake_detection::finding::{self, ReleaseVerdict};
 use flamelake_runtime::clock::SystemClock;
 
 use crate::exit::ErrorWithExitCode;

@@ -2,10 +2,10 @@
 
 use anyhow::ensure;
 use clap::Args;
-use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_model::function_series::SelfOrTotal;
+use flamelake_readings::report::AggregatedProfileReport;
 
 use crate::arguments::{SeriesArgs, canonical_label, rows};
 use crate::hints::{explain_empty, explain_missing_label, note_lines};

@@ -1,10 +1,10 @@
 //! Formats the result of `flamelake diff` as a table or as rows. `flamelake query diff` shares the heading, summary and
 //! notes.
 
-use flamelake_analysis::compare::{Comparison, FunctionCostChange, format_percent_change};
-use flamelake_analysis::gate::BenchmarkCheckReport;
-use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::query::QueryClient;
+use flamelake_comparison::compare::{Comparison, FunctionCostChange, format_percent_change};
+use flamelake_comparison::gate::BenchmarkCheckReport;
+use flamelake_readings::type_name::short_profile_type_name;
 use serde_json::json;
 
 use super::rows::Rows;

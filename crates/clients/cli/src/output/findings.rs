@@ -1,6 +1,6 @@
 //! Formats findings and releases for the terminal. All sentences come from the server.
 
-use flamelake_analysis::finding::{Finding, FindingState, Release, ReleaseVerdict};
+use flamelake_detection::finding::{Finding, FindingState, Release, ReleaseVerdict};
 use serde_json::json;
 
 use super::rows::Rows;

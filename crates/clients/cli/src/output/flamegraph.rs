@@ -3,10 +3,10 @@
 use std::collections::HashSet;
 use std::fmt::Write as _;
 
-use flamelake_analysis::reading::AggregatedProfileValue;
-use flamelake_analysis::reading_text::value_in_sample_unit;
-use flamelake_analysis::report::CallerOrCalleeRow;
 use flamelake_client::readings::{fraction_of_tree_total, prune_call_tree};
+use flamelake_readings::reading::AggregatedProfileValue;
+use flamelake_readings::reading_text::value_in_sample_unit;
+use flamelake_readings::report::CallerOrCalleeRow;
 use serde_json::json;
 
 use super::canvas::{colour, value_text};

@@ -5,9 +5,9 @@ mod without_scripts;
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_analysis::call_graph::list_function_costs;
-use flamelake_analysis::gate::BenchmarkRun;
-use flamelake_analysis::report::AggregatedProfileReport;
+use flamelake_comparison::gate::BenchmarkRun;
+use flamelake_readings::call_graph::list_function_costs;
+use flamelake_readings::report::AggregatedProfileReport;
 use serde::Serialize;
 
 const TEMPLATE: &str = include_str!("../../../../../web/src/export/page.html");

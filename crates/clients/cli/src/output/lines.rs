@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use flamelake_analysis::reading_text::value_in_sample_unit;
-use flamelake_analysis::report::{AggregatedProfileReport, CostWithShareOfTotal, SourceLineCost};
+use flamelake_readings::reading_text::value_in_sample_unit;
+use flamelake_readings::report::{AggregatedProfileReport, CostWithShareOfTotal, SourceLineCost};
 use serde_json::json;
 
 use super::canvas::{value_columns, value_text};

@@ -1,13 +1,13 @@
 //! Formats the overview of a service and the samples of a trace for the terminal. All sentences come from the server.
 
-use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::overview::{
+use flamelake_client::overview::shell_command_for_query;
+use flamelake_detection::overview::{
     EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint,
     ServiceOverviewResponse, TraceReport,
 };
-use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_analysis::topic::profile_kind_title;
-use flamelake_client::overview::shell_command_for_query;
+use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::reading::QueryResultCaveat;
+use flamelake_readings::topic::profile_kind_title;
 
 use super::findings::{finding, release};
 use super::terminal::Screen;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_analysis::amount;
+use flamelake_readings::amount;
 use flamelake_wire::cluster::{ClusterMemberReport, RingReport};
 use serde_json::json;
 

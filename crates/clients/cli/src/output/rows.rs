@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use console::measure_text_width;
-use flamelake_analysis::amount::format_value;
+use flamelake_readings::amount::format_value;
 use serde_json::{Map, Value};
 
 use super::terminal::{escape_controls, escape_line_breaks};

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
-use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::reading::AggregatedProfileValue;
-use flamelake_analysis::reading_text::value_in_sample_unit;
-use flamelake_analysis::report::AggregatedProfileReport;
+use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::reading::AggregatedProfileValue;
+use flamelake_readings::reading_text::value_in_sample_unit;
+use flamelake_readings::report::AggregatedProfileReport;
 use serde_json::json;
 
 use super::canvas::{value_columns, value_text};

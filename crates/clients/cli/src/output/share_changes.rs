@@ -3,7 +3,7 @@
 
 use std::fmt::Write as _;
 
-use flamelake_analysis::compare::{Comparison, FunctionCostShares};
+use flamelake_comparison::compare::{Comparison, FunctionCostShares};
 use serde_json::json;
 
 use super::rows::Rows;
@@ -70,7 +70,7 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::compare::TrafficAdjustedCostChange;
+    use flamelake_comparison::compare::TrafficAdjustedCostChange;
 
     use super::super::rows::CliOutputFormat;
     use super::*;

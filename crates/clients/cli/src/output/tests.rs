@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
-use flamelake_analysis::report::{
+use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
+use flamelake_readings::report::{
     AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, GroupByResultRow,
 };
 use serde_json::{Value, json};

@@ -2,11 +2,11 @@
 
 use std::fmt::Write as _;
 
-use flamelake_analysis::money::YearlyCost;
-use flamelake_analysis::reading::AggregationMethod;
-use flamelake_analysis::reading_text::{format_aggregation_details, value_in_sample_unit};
-use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow, GroupByResultRow};
 use flamelake_model::stack_filter::StackFilter;
+use flamelake_readings::money::YearlyCost;
+use flamelake_readings::reading::AggregationMethod;
+use flamelake_readings::reading_text::{format_aggregation_details, value_in_sample_unit};
+use flamelake_readings::report::{AggregatedProfileReport, FunctionRow, GroupByResultRow};
 use serde_json::{Value, json};
 
 use super::canvas::{colour, value_columns, value_text};

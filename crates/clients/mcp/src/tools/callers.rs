@@ -1,7 +1,7 @@
 //! `callers_and_callees`: the lines and callers of one function, and the functions that it calls.
 
-use flamelake_analysis::report::{AggregatedProfileReport, SourceLineCost};
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
+use flamelake_readings::report::{AggregatedProfileReport, SourceLineCost};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;

@@ -1,12 +1,12 @@
 //! `compare`: whether code became more expensive between two times, versions or other label values.
 
-use flamelake_analysis::compare::{
+use flamelake_client::compare::ComparisonSide;
+use flamelake_comparison::compare::{
     Comparison, FunctionCostChange, FunctionWithTooFewProfiles, ProfileComparisonOptions, TrafficAdjustedCostChange,
 };
-use flamelake_analysis::moment::{TimeError, TimeZone, parse_typed_time};
-use flamelake_client::compare::ComparisonSide;
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::SelfOrTotal;
+use flamelake_wire::moment::{TimeError, TimeZone, parse_typed_time};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;

@@ -1,9 +1,9 @@
 //! `cost_over_time`: the cost of a service or a function as a time series, which shows when a change began.
 
-use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
-use flamelake_analysis::report::{AggregatedProfileReport, GroupByResultRow};
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
+use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
+use flamelake_readings::report::{AggregatedProfileReport, GroupByResultRow};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};

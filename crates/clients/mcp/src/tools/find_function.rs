@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
-use flamelake_analysis::report::{AggregatedProfileReport, FunctionRow};
 use flamelake_client::functions::{FunctionSearch, FunctionSearchResponse};
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, TABLE_ROWS_MAX};
 use flamelake_model::function_series::SelfOrTotal;
 use flamelake_model::label_name::SERVICE_NAME;
+use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
+use flamelake_readings::report::{AggregatedProfileReport, FunctionRow};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;

@@ -1,7 +1,7 @@
 //! `find_hotspots`: the functions that cost most, with their source locations.
 
-use flamelake_analysis::report::FunctionRow;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
+use flamelake_readings::report::FunctionRow;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;

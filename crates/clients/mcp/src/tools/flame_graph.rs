@@ -1,8 +1,8 @@
 //! `explore_flame_graph`: the merged call tree as indented text, either complete or below one function.
 
-use flamelake_analysis::reading::AggregationMethod;
-use flamelake_analysis::report::CallerOrCalleeRow;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection, fraction_of_tree_total, prune_call_tree};
+use flamelake_readings::reading::AggregationMethod;
+use flamelake_readings::report::CallerOrCalleeRow;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;

@@ -1,6 +1,6 @@
 //! Resolves the function that an assistant names: by its full name, by a name copied from an answer, or by a part of the name.
 
-use flamelake_analysis::function_name::ends_with_name_segment;
+use flamelake_client::function_name::ends_with_name_segment;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 use flamelake_model::function_series::SelfOrTotal;
 

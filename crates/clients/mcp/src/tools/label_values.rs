@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::reading::{AggregationMethod, QueryResultCaveat};
 use flamelake_client::readings::ProfileReportRequest;
+use flamelake_readings::reading::{AggregationMethod, QueryResultCaveat};
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::json;

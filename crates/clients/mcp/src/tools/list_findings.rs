@@ -1,11 +1,11 @@
 //! `list_findings`: the incidents, regressions, leaks, outliers and known inefficiencies that the server has detected
 //! automatically.
 
-use flamelake_analysis::finding::{Finding, SelectorWithTimeRange};
-use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_client::findings::FindingsRequest;
+use flamelake_detection::finding::{Finding, SelectorWithTimeRange};
 use flamelake_model::label_name::TENANT_ID;
 use flamelake_model::selector::Selector;
+use flamelake_readings::reading::QueryResultCaveat;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::kind::group_equivalent_profile_types;
-use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
-use flamelake_analysis::report::AggregatedProfileReport;
-use flamelake_analysis::type_name::short_profile_type_name;
 use flamelake_client::readings::{ProfileReportRequest, TABLE_ROWS_MAX};
 use flamelake_model::label_name::{PROFILE_TYPE, SERVICE_NAME, TENANT_ID};
+use flamelake_readings::kind::group_equivalent_profile_types;
+use flamelake_readings::reading::{AggregatedProfileValue, QueryResultCaveat};
+use flamelake_readings::report::AggregatedProfileReport;
+use flamelake_readings::type_name::short_profile_type_name;
 use futures::future::try_join_all;
 use schemars::JsonSchema;
 use serde::Deserialize;

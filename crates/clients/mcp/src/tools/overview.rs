@@ -1,10 +1,10 @@
 //! `service_overview` and `find_trace`: summarise the profiles of one service or one traced request.
 
-use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::overview::{
+use flamelake_detection::overview::{
     EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileTypeOverview, ProfilingSetupHint, ServiceTraceSummary,
 };
-use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::reading::QueryResultCaveat;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -6,20 +6,20 @@ use std::collections::BTreeMap;
 use axum::body::Bytes;
 use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
-use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::compare::{Comparison, FunctionCostChange, TrafficAdjustedCostChange};
-use flamelake_analysis::overview::{
-    EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileQueryDescription,
-    ServiceOverviewResponse, ServiceTraceSummary, TraceReport,
-};
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
-use flamelake_analysis::report::{
-    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, GroupByResultRow, SourceFileLine,
-};
 use flamelake_api::querier::v1::{SeriesRequest, SeriesResponse};
 use flamelake_api::types::v1::{LabelPair, Labels};
 use flamelake_client::Client;
+use flamelake_comparison::compare::{Comparison, FunctionCostChange, TrafficAdjustedCostChange};
+use flamelake_detection::overview::{
+    EmptyResultReason, EndpointOrPodCosts, FunctionWithHottestLine, Lead, ProfileQueryDescription,
+    ServiceOverviewResponse, ServiceTraceSummary, TraceReport,
+};
 use flamelake_model::function_series::FunctionRegex;
+use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod, QueryResultCaveat};
+use flamelake_readings::report::{
+    AggregatedProfileReport, CallerOrCalleeRow, CostWithShareOfTotal, FunctionRow, GroupByResultRow, SourceFileLine,
+};
 use http::Uri;
 use prost::Message;
 use serde_json::json;
@@ -255,7 +255,7 @@ fn lead() -> Lead {
         ..ProfileQueryDescription::default()
     };
     Lead {
-        kind: flamelake_analysis::overview::lead::LeadKind::Spike,
+        kind: flamelake_detection::overview::lead::LeadKind::Spike,
         text: bad(),
         place: Some(SourceFileLine { file: bad(), line: 42 }),
         to,

@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
-use flamelake_analysis::moment::parse_time_to_unix_ns;
 use flamelake_formats::{
     AppName, IngestQueryParams, ProfileFileFormat, format_declared_by_request, is_average_aggregation,
 };
+use flamelake_wire::moment::parse_time_to_unix_ns;
 use url::form_urlencoded;
 
 const RATE_DEFAULT: u32 = 100;

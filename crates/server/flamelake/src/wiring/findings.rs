@@ -1,9 +1,9 @@
 //! Connects the findings and the query API, which need each other: the findings store what the detector finds, and overviews show them.
 
 use async_trait::async_trait;
-use flamelake_analysis::finding::FindingsOverview;
-use flamelake_analysis::overview::FirstLeadList;
-use flamelake_analysis::overview::trouble::{FindServiceFn, TenantTrouble};
+use flamelake_detection::finding::FindingsOverview;
+use flamelake_detection::overview::FirstLeadList;
+use flamelake_detection::overview::trouble::{FindServiceFn, TenantTrouble};
 use flamelake_findings::{FindingsService, IncidentFinder};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_query_api::{IncidentSearch, StoredFindings};

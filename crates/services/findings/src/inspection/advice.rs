@@ -1,10 +1,10 @@
 //! Checks the last hour of a service's profiles for known patterns of wasteful code.
 
-use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
-use flamelake_analysis::waste::{CpuWaste, REPORTABLE_WASTED_CORES_MIN, find_cpu_waste};
-use flamelake_analysis::watch::{MeasuredResource, ProfileSelection};
+use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind};
+use flamelake_detection::waste::{CpuWaste, REPORTABLE_WASTED_CORES_MIN, find_cpu_waste};
+use flamelake_detection::watch::{MeasuredResource, ProfileSelection};
 use flamelake_model::{HOUR_MS, StatusError};
+use flamelake_readings::amount::format_aggregated_value;
 
 use super::{Inspection, to_scope};
 use crate::document::DocumentChange;

@@ -1,12 +1,12 @@
 //! Looks for leaks of memory and of goroutines in the last day of a service.
 
-use flamelake_analysis::amount::format_count_with_noun;
-use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind};
-use flamelake_analysis::watch::{
+use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind};
+use flamelake_detection::watch::{
     LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots, LeakDetectionSensitivity, LeakDetector, LeakVerdict,
     MeasuredResource, ProfileSelection, ResourceLeak, list_leak_candidates,
 };
 use flamelake_model::{HOUR_MS, StatusError};
+use flamelake_readings::amount::format_count_with_noun;
 
 use super::{Inspection, to_change, to_scope};
 use crate::document::{DocumentChange, service_key};

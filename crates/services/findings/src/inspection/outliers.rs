@@ -1,7 +1,7 @@
 //! Looks for processes that use clearly more CPU than their peers.
 
-use flamelake_analysis::finding::{Finding, FindingEvidence, FindingKind, FindingState, keep_routing_labels};
-use flamelake_analysis::watch::{
+use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind, FindingState, keep_routing_labels};
+use flamelake_detection::watch::{
     CpuOutlierProcess, MeasuredResource, RateWithUnit, USAGE_HISTORY_STEP_MS, find_cpu_outlier_processes,
 };
 use flamelake_model::{HOUR_MS, StatusError};

@@ -1,9 +1,9 @@
 //! Runs the search for regressions, and turns its results into findings.
 
-use flamelake_analysis::finding::{
+use flamelake_detection::finding::{
     Finding, FindingEvidence, FindingKind, FindingState, SelectorWithTimeRange, keep_routing_labels,
 };
-use flamelake_analysis::watch::{
+use flamelake_detection::watch::{
     MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, RateWithUnit, Regression,
     RegressionCause, RegressionImpact, RegressionSearch, RolloutOutcome, TimeSpan,
 };

@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::finding::{FindingEvidence, Release, ReleaseVerdict, ReleaseVerdictInEnvironment};
-use flamelake_analysis::watch::{
+use flamelake_detection::finding::{FindingEvidence, Release, ReleaseVerdict, ReleaseVerdictInEnvironment};
+use flamelake_detection::watch::{
     MeasuredResource, NoVerdictReason, RELEASE_OBSERVATION_MIN_MS, Rollout, RolloutOutcome,
 };
 use flamelake_model::{MINUTE_MS, StatusError};

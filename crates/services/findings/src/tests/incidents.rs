@@ -1,7 +1,7 @@
 //! Tests what is stored and posted of incidents. `scripts/real/incidents-test.py` tests the whole job with real recordings.
 
-use flamelake_analysis::overview::FirstLead;
-use flamelake_analysis::overview::trouble::ServiceTrouble;
+use flamelake_detection::overview::FirstLead;
+use flamelake_detection::overview::trouble::ServiceTrouble;
 use flamelake_model::MINUTE_MS;
 use tokio_util::sync::CancellationToken;
 

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use flamelake_analysis::compare::StablePaths;
+use flamelake_comparison::compare::StablePaths;
 use flamelake_model::{TenantId, TenantLife};
 use flamelake_runtime::cache::{Cache, CacheValue, Evicts};
 use parking_lot::Mutex;

@@ -3,15 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::compare::{
+use flamelake_comparison::compare::{
     ApplicationFunctions, ComparisonRowScope, ComparisonSideCosts, ComparisonTable, ProcessCost,
 };
-use flamelake_analysis::joined_report::join_consecutive_reports;
-use flamelake_analysis::reading::{
-    AggregatedProfileValue, AggregationMethod, ProfileAggregator, ProfilingPeriod, QueryResultCaveat,
-};
-use flamelake_analysis::report::{AggregatedProfileReport, SourceLineCost};
 use flamelake_model::function_series::{FunctionSelector, SelfOrTotal};
 use flamelake_model::process::fingerprint_process;
 use flamelake_model::query::SampleFilter;
@@ -20,6 +14,12 @@ use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction, StackFilter};
 use flamelake_model::top_k::SumSet;
 use flamelake_model::{DAY_MS, StatusError};
+use flamelake_readings::amount::format_aggregated_value;
+use flamelake_readings::joined_report::join_consecutive_reports;
+use flamelake_readings::reading::{
+    AggregatedProfileValue, AggregationMethod, ProfileAggregator, ProfilingPeriod, QueryResultCaveat,
+};
+use flamelake_readings::report::{AggregatedProfileReport, SourceLineCost};
 use flamelake_runtime::query_memory::MemoryReservation;
 use futures::future::try_join_all;
 

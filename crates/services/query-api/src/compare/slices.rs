@@ -1,6 +1,6 @@
 //! Cuts the time range of a comparison's baseline or candidate into slices.
 
-use flamelake_analysis::compare::TIME_SLICES_MAX;
+use flamelake_comparison::compare::TIME_SLICES_MAX;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 
 /// Cuts `spans`, the periods that have profiles, into time slices of equal length. Returns the inclusive range of each slice.

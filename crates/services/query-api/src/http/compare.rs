@@ -5,7 +5,7 @@ use std::sync::Arc;
 use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
-use flamelake_analysis::compare::{Comparison, ProfileComparisonOptions};
+use flamelake_comparison::compare::{Comparison, ProfileComparisonOptions};
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
 use flamelake_wire::compare::{CompareRequest, ComparisonSideRequest, TimestampOrTimeExpression};

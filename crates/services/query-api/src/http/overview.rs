@@ -7,12 +7,12 @@ use axum::http::HeaderValue;
 use axum::response::Response;
 use axum::routing::get;
 use axum::{Json, Router};
-use flamelake_analysis::overview::request_id::{RequestIds, TraceOrSpanId};
-use flamelake_analysis::overview::{FirstLeadList, ServiceOverviewResponse};
-use flamelake_analysis::reading::QueryResultCaveat;
+use flamelake_detection::overview::{FirstLeadList, ServiceOverviewResponse};
 use flamelake_model::{HOUR_MS, PossiblyIncompleteAnswer, StatusError};
+use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_rpc::{HttpError, TenancyMode};
 use flamelake_wire::old_commands::knows_incidents;
+use flamelake_wire::request_id::{RequestIds, TraceOrSpanId};
 use tower_http::compression::CompressionLayer;
 
 use super::selector::split;

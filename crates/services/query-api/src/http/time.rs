@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use axum::Json;
 use axum::extract::{RawQuery, State};
-use flamelake_analysis::moment::{
-    ParsedRange, RangeError, TimeError, TimeZone, find_time_zone, parse_time_to_unix_ms, parse_typed_range,
-};
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
+use flamelake_wire::moment::{
+    ParsedRange, RangeError, TimeError, TimeZone, find_time_zone, parse_time_to_unix_ms, parse_typed_range,
+};
 
 use super::{Params, Routes};
 

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_analysis::incident::control::judge;
-use flamelake_analysis::incident::grid::Grid;
-use flamelake_analysis::incident::outage::find_stop;
-use flamelake_analysis::incident::restarts::{RestartSigns, name_leak};
-use flamelake_analysis::incident::suspicion::{History, Suspicion};
-use flamelake_analysis::incident::verdict::{Trouble, Verdict};
-use flamelake_analysis::incident::work::MainKind;
-use flamelake_analysis::incident::{DAYS_AGO, YOUNG};
-use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_analysis::topic::{ProfileCategory, is_lock_wait_measurement};
-use flamelake_analysis::watch::TimeSpan;
+use flamelake_detection::incident::control::judge;
+use flamelake_detection::incident::grid::Grid;
+use flamelake_detection::incident::outage::find_stop;
+use flamelake_detection::incident::restarts::{RestartSigns, name_leak};
+use flamelake_detection::incident::suspicion::{History, Suspicion};
+use flamelake_detection::incident::verdict::{Trouble, Verdict};
+use flamelake_detection::incident::work::MainKind;
+use flamelake_detection::incident::{DAYS_AGO, YOUNG};
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::label_meaning::OUT_OF_MEMORY_LABEL;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
+use flamelake_readings::reading::QueryResultCaveat;
+use flamelake_readings::topic::{ProfileCategory, is_lock_wait_measurement};
 
 use super::history::{Moment, choose_history};
 use super::records::Records;

@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::kind::{
-    EquivalentProfileTypes, conventional_profile_type_id, group_equivalent_profile_types, resolve_profile_types,
-};
-use flamelake_analysis::overview::request_id::TraceOrSpanId;
-use flamelake_analysis::overview::{EmptyResultReason, ProfileQueryDescription, SuggestedQuery};
-use flamelake_analysis::topic::{ProfileCategory, group_types_for_overview, profile_kind_title};
-use flamelake_analysis::type_name::is_full_profile_type_id;
 use flamelake_config::find_most_similar;
+use flamelake_detection::overview::{EmptyResultReason, ProfileQueryDescription, SuggestedQuery};
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
+use flamelake_readings::kind::{
+    EquivalentProfileTypes, conventional_profile_type_id, group_equivalent_profile_types, resolve_profile_types,
+};
+use flamelake_readings::topic::{ProfileCategory, group_types_for_overview, profile_kind_title};
+use flamelake_readings::type_name::is_full_profile_type_id;
+use flamelake_wire::request_id::TraceOrSpanId;
 
 use super::source::{KindProfiles, keep_matchers, service_of, widen_to_service, write_labels};
 use crate::QueryApi;

@@ -3,16 +3,16 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::incident::RECENT;
-use flamelake_analysis::kind::EquivalentProfileTypes;
-use flamelake_analysis::overview::FirstLeadList;
-use flamelake_analysis::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
-use flamelake_analysis::overview::trouble::ServiceTrouble;
-use flamelake_analysis::reading::QueryResultCaveat;
-use flamelake_analysis::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time};
+use flamelake_detection::incident::RECENT;
+use flamelake_detection::overview::FirstLeadList;
+use flamelake_detection::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
+use flamelake_detection::overview::trouble::ServiceTrouble;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::{Labels, StatusError, label_name};
+use flamelake_readings::kind::EquivalentProfileTypes;
+use flamelake_readings::reading::QueryResultCaveat;
+use flamelake_readings::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_overview, includes_idle_thread_time};
 use futures::future::try_join_all;
 
 use super::detection::Look;

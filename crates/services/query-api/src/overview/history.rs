@@ -2,17 +2,17 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::incident::HISTORY;
-use flamelake_analysis::incident::grid::{Grid, Measure, PodId, PodLabels, Stretch};
-use flamelake_analysis::incident::record::Record;
-use flamelake_analysis::incident::stacks::StretchStacks;
-use flamelake_analysis::incident::watch_list::WatchList;
-use flamelake_analysis::reading::TimeSteps;
-use flamelake_analysis::topic::ProfileCategory;
-use flamelake_analysis::watch::TimeSpan;
+use flamelake_detection::incident::HISTORY;
+use flamelake_detection::incident::grid::{Grid, Measure, PodId, PodLabels, Stretch};
+use flamelake_detection::incident::record::Record;
+use flamelake_detection::incident::stacks::StretchStacks;
+use flamelake_detection::incident::watch_list::WatchList;
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::{MINUTE_MS, StatusError};
+use flamelake_readings::reading::TimeSteps;
+use flamelake_readings::topic::ProfileCategory;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::records::{Plan, RecordKey, Records};

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::finding::{
+use flamelake_detection::finding::{
     Finding, FindingEvidence, FindingKind, FindingsOverview, SelectorWithTimeRange, keep_routing_labels,
     list_routing_label_names,
 };
-use flamelake_analysis::incident::sentence::join_names;
-use flamelake_analysis::incident::verdict::{Trouble, Verdict, rank_verdicts};
-use flamelake_analysis::overview::FirstLead;
-use flamelake_analysis::overview::trouble::ServiceTrouble;
-use flamelake_analysis::watch::TimeSpan;
+use flamelake_detection::incident::sentence::join_names;
+use flamelake_detection::incident::verdict::{Trouble, Verdict, rank_verdicts};
+use flamelake_detection::overview::FirstLead;
+use flamelake_detection::overview::trouble::ServiceTrouble;
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::query::{Query, kind};
 use flamelake_model::{Labels, StatusError};
 

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::incident::{RECENT, YOUNG};
-use flamelake_analysis::overview::trouble::{FindServiceFn, KnownService, ServiceTrouble, TenantTrouble};
 use flamelake_api::roles::QueryPriority;
+use flamelake_detection::incident::{RECENT, YOUNG};
+use flamelake_detection::overview::trouble::{FindServiceFn, KnownService, ServiceTrouble, TenantTrouble};
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::Selector;
 use flamelake_model::{

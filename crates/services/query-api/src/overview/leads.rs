@@ -1,11 +1,11 @@
 //! Turns a verdict into a lead, which links to the comparison that shows it (docs/design/overview.md#leads).
 
-use flamelake_analysis::incident::verdict::{Trouble, Verdict};
-use flamelake_analysis::overview::Lead;
-use flamelake_analysis::report::SourceFileLine;
-use flamelake_analysis::topic::ProfileCategory;
+use flamelake_detection::incident::verdict::{Trouble, Verdict};
+use flamelake_detection::overview::Lead;
 use flamelake_model::StatusError;
 use flamelake_model::stack_filter::format_filter_term;
+use flamelake_readings::report::SourceFileLine;
+use flamelake_readings::topic::ProfileCategory;
 
 use super::sides::Sides;
 use super::source::KindProfiles;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::reading::QueryResultCaveat;
 use flamelake_model::StatusError;
 use flamelake_model::heatmap::HeatmapDotKind;
 use flamelake_model::query::Selection;
+use flamelake_readings::reading::QueryResultCaveat;
 
 use super::source::service_of;
 use super::trace::can_have_ids;

@@ -1,9 +1,9 @@
 //! Repeats the test at the peaks and the last pause of a chart, to find the incidents of a range that have ended.
 
-use flamelake_analysis::incident::past::Chart;
-use flamelake_analysis::incident::verdict::Verdict;
-use flamelake_analysis::incident::{RECENT, find_least_change};
-use flamelake_analysis::watch::TimeSpan;
+use flamelake_detection::incident::past::Chart;
+use flamelake_detection::incident::verdict::Verdict;
+use flamelake_detection::incident::{RECENT, find_least_change};
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::{MINUTE_MS, StatusError};
 
 use super::Section;

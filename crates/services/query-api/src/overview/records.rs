@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::incident::record::Record;
-use flamelake_analysis::watch::TimeSpan;
+use flamelake_detection::incident::record::Record;
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::MINUTE_MS;
 use parking_lot::Mutex;
 

@@ -5,7 +5,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use flamelake_analysis::overview::FirstLeadList;
+use flamelake_detection::overview::FirstLeadList;
 use flamelake_model::{MINUTE_MS, SECOND_MS, TenantLife};
 use parking_lot::Mutex;
 use tokio::sync::OnceCell;

@@ -1,8 +1,8 @@
 //! Selects the profiles that show a verdict in a comparison.
 
-use flamelake_analysis::incident::verdict::{Baseline, Trouble, Verdict};
-use flamelake_analysis::overview::ProfileQueryDescription;
-use flamelake_analysis::watch::TimeSpan;
+use flamelake_detection::incident::verdict::{Baseline, Trouble, Verdict};
+use flamelake_detection::overview::ProfileQueryDescription;
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::source::KindProfiles;

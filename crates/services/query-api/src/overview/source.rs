@@ -3,17 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_analysis::kind::EquivalentProfileTypes;
-use flamelake_analysis::overview::sdk::{SDK_LABELS, hints_for_missing_profiles, is_node_js};
-use flamelake_analysis::overview::{FunctionWithHottestLine, ProfileQueryDescription, ProfilingSetupHint};
-use flamelake_analysis::reading::{AggregatedProfileValue, TimeSteps};
-use flamelake_analysis::report::GroupByResultRow;
-use flamelake_analysis::topic::{
-    NOT_IDLE_FILTER, OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
-    keep_library_frames, profile_kind_title,
-};
-use flamelake_analysis::totals::{FilteredProfileAggregates, SampleFilterOutcome};
-use flamelake_analysis::watch::TimeSpan;
+use flamelake_detection::overview::{FunctionWithHottestLine, ProfileQueryDescription, ProfilingSetupHint};
+use flamelake_detection::watch::TimeSpan;
 use flamelake_model::function_series::FunctionSelector;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{FunctionSeriesQuery, Query, SampleFilter, Selection, kind};
@@ -21,8 +12,17 @@ use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, is_gauge_profile_type, label_name};
+use flamelake_readings::kind::EquivalentProfileTypes;
+use flamelake_readings::reading::{AggregatedProfileValue, TimeSteps};
+use flamelake_readings::report::GroupByResultRow;
+use flamelake_readings::topic::{
+    NOT_IDLE_FILTER, OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, group_types_for_overview, includes_idle_thread_time,
+    keep_library_frames, profile_kind_title,
+};
+use flamelake_readings::totals::{FilteredProfileAggregates, SampleFilterOutcome};
 use flamelake_runtime::query_memory::MemoryReservation;
 
+use super::sdk::{SDK_LABELS, hints_for_missing_profiles, is_node_js};
 use crate::QueryApi;
 use crate::blocking::run_blocking;
 use crate::request::Request;

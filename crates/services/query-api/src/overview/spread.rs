@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::incident::RECENT;
-use flamelake_analysis::overview::spread::{find_value_with_excess, has_share_grown};
-use flamelake_analysis::topic::ENDPOINT_LABELS;
+use flamelake_detection::incident::RECENT;
+use flamelake_detection::overview::spread::{find_value_with_excess, has_share_grown};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::stack_filter::format_filter_term;
 use flamelake_model::{MINUTE_MS, StatusError, label_name};
+use flamelake_readings::topic::ENDPOINT_LABELS;
 
 use super::sides::Sides;
 use super::source::{KindProfiles, keep_matchers, service_of};

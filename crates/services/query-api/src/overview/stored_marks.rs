@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::overview::{FirstLead, FirstLeadList};
+use flamelake_detection::overview::{FirstLead, FirstLeadList};
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, label_name};
 use futures::future::try_join_all;

@@ -3,18 +3,18 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::amount::{format_aggregated_value, format_count_with_noun};
-use flamelake_analysis::overview::request_id::TraceOrSpanId;
-use flamelake_analysis::overview::{ServiceTraceSummary, TraceReport};
-use flamelake_analysis::reading::{AggregatedProfileValue, QueryResultCaveat};
-use flamelake_analysis::topic::{ENDPOINT_LABELS, ProfileCategory};
-use flamelake_analysis::type_name::sample_unit_of;
+use flamelake_detection::overview::{ServiceTraceSummary, TraceReport};
 use flamelake_model::coverage::CONTINUOUS_PROFILING_GAP_MAX_MS;
 use flamelake_model::heatmap::{HeatmapDot, HeatmapDotGroup, HeatmapDotKind};
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{HeatmapQuery, Query, SampleFilter, Selection, kind};
 use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_readings::amount::{format_aggregated_value, format_count_with_noun};
+use flamelake_readings::reading::{AggregatedProfileValue, QueryResultCaveat};
+use flamelake_readings::topic::{ENDPOINT_LABELS, ProfileCategory};
+use flamelake_readings::type_name::sample_unit_of;
+use flamelake_wire::request_id::TraceOrSpanId;
 
 use super::source::{KindProfiles, widen_to_service};
 use super::waits::find_waits;

@@ -1,11 +1,11 @@
 //! Names the functions in which a service waits. A report on a trace lists them, because a request that waits has no samples of its own.
 
-use flamelake_analysis::amount::{format_aggregated_value, format_threads};
-use flamelake_analysis::incident::find_least_change;
-use flamelake_analysis::overview::lead::LeadKind;
-use flamelake_analysis::overview::{FunctionWithHottestLine, Lead, ProfileQueryDescription};
-use flamelake_analysis::reading::AggregationMethod;
-use flamelake_analysis::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
+use flamelake_detection::incident::find_least_change;
+use flamelake_detection::overview::lead::LeadKind;
+use flamelake_detection::overview::{FunctionWithHottestLine, Lead, ProfileQueryDescription};
+use flamelake_readings::amount::{format_aggregated_value, format_threads};
+use flamelake_readings::reading::AggregationMethod;
+use flamelake_readings::topic::{OWN_CODE_IN_HANDLERS_FILTER, ProfileCategory, is_lock_wait_measurement};
 
 use super::source::{KindProfiles, Measurement};
 

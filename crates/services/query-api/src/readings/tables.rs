@@ -3,20 +3,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flamelake_analysis::call_graph::{CallGraph, CallGraphLimits};
-use flamelake_analysis::function_table::{FunctionCostTable, add_service_counts_to_rows};
-use flamelake_analysis::inverted_tree::invert_tree;
-use flamelake_analysis::reading::{QueryResultCaveat, TimeSteps};
-use flamelake_analysis::report::{AggregatedProfileReport, BinaryWithoutSymbolsRow};
-use flamelake_analysis::step_costs::{CostsByTimeStep, FunctionChartOptions};
-use flamelake_analysis::totals::SampleFilterOutcome;
-use flamelake_analysis::weighted_tree::{CallTreeStart, IntegerCallTree, tree_to_flame_graph};
 use flamelake_model::function_series::{FunctionRegex, FunctionSelector};
 use flamelake_model::query::{FunctionSeriesQuery, SampleFilter};
 use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::stack_filter::{FrameGranularity, SourceLineInFunction};
 use flamelake_model::{ProfileId, StatusError};
+use flamelake_readings::call_graph::{CallGraph, CallGraphLimits};
+use flamelake_readings::function_table::{FunctionCostTable, add_service_counts_to_rows};
+use flamelake_readings::inverted_tree::invert_tree;
+use flamelake_readings::reading::{QueryResultCaveat, TimeSteps};
+use flamelake_readings::report::{AggregatedProfileReport, BinaryWithoutSymbolsRow};
+use flamelake_readings::step_costs::{CostsByTimeStep, FunctionChartOptions};
+use flamelake_readings::totals::SampleFilterOutcome;
+use flamelake_readings::weighted_tree::{CallTreeStart, IntegerCallTree, tree_to_flame_graph};
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{CheckedReadings, ProfileReportSection, rows_left_out};

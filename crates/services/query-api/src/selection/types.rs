@@ -2,18 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
-use flamelake_analysis::kind::{
+use flamelake_model::query::{Query, Selection, kind};
+use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::{Labels, ProfileType, StatusError, is_gauge_profile_type, label_name};
+use flamelake_readings::kind::{
     EquivalentProfileTypes, allocation_fallback_warning, are_equivalent_profile_types, are_related_profile_types,
     conventional_profile_type_id, default_profile_type_if_absent, group_equivalent_profile_types,
     is_preferred_over_duplicate, resolve_profile_types,
 };
-use flamelake_analysis::reading::note_cpu_time_from_wall_clock;
-use flamelake_analysis::reading::{AggregationMethod, ProfileAggregator, QueryResultCaveat};
-use flamelake_analysis::report::{ProfileTypeListEntry, ProfileTypeListResponse};
-use flamelake_analysis::type_name::{is_cpu_profile_type, sample_unit_of};
-use flamelake_model::query::{Query, Selection, kind};
-use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_model::{Labels, ProfileType, StatusError, is_gauge_profile_type, label_name};
+use flamelake_readings::reading::note_cpu_time_from_wall_clock;
+use flamelake_readings::reading::{AggregationMethod, ProfileAggregator, QueryResultCaveat};
+use flamelake_readings::report::{ProfileTypeListEntry, ProfileTypeListResponse};
+use flamelake_readings::type_name::{is_cpu_profile_type, sample_unit_of};
 
 use crate::QueryApi;
 use crate::coverage::CoverageInput;

@@ -3,12 +3,12 @@
 use std::convert::identity;
 use std::sync::Arc;
 
-use flamelake_analysis::call_graph::render_dot_graph;
 use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::{Query, kind};
 use flamelake_model::top_k::Treetop;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{FlameGraphCutoff, PprofBuilder};
+use flamelake_readings::call_graph::render_dot_graph;
 use flamelake_runtime::query_memory::MemoryReservation;
 
 use super::{QueryApi, Request};

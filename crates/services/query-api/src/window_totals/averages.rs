@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod};
 use flamelake_api::roles::{ProfileTotalsQuery, SeriesGroupAggregate};
 use flamelake_model::StatusError;
 use flamelake_model::coverage::GroupByValues;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesResult};
 use flamelake_model::query::{FunctionSeriesQuery, SampleFilter, Selection, kind};
 use flamelake_model::recording_rule::{RecordingRuleAggregation, RecordingRuleError};
+use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 
 use crate::QueryApi;
 use crate::request::Request;

@@ -13,7 +13,9 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "model" => &[],
         "pprof" => &["model"],
         "formats" => &["model", "pprof"],
-        "analysis" => &["model"],
+        "readings" => &["model"],
+        "comparison" => &["model", "readings"],
+        "detection" => &["comparison", "model", "readings"],
         "wire" => &["model"],
         // The `foundation` layer handles tenants and limits, but not profiles.
         "config" => &["model"],
@@ -35,33 +37,44 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         // Crates in the `services` layer call the roles only through the traits in `api::roles`.
         "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry", "wire"],
         "debuginfo" => &["api", "config", "model", "object-storage", "outgoing", "query-engine", "rpc", "runtime", "symbols"],
-        "findings" => &["analysis", "api", "catalog", "config", "model", "object-storage", "outgoing", "rpc", "runtime", "wire"],
+        "findings" => &[
+            "api", "catalog", "config", "detection", "model", "object-storage", "outgoing", "readings", "rpc", "runtime", "wire",
+        ],
         "promql" => &["model", "runtime"],
-        "query-api" => &["analysis", "api", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry", "wire"],
+        "query-api" => &[
+            "api", "comparison", "config", "detection", "model", "pprof", "promql", "readings", "rpc", "runtime", "telemetry", "wire",
+        ],
         "recording-rules" => &["api", "config", "model", "object-storage", "outgoing", "rpc", "runtime"],
-        "tenant-documents" => &["analysis", "api", "config", "model", "object-storage", "pprof", "rpc", "runtime", "symbols"],
+        "tenant-documents" => &["api", "config", "detection", "model", "object-storage", "pprof", "readings", "rpc", "runtime", "symbols"],
         "vcs" => &["api", "auth", "config", "model", "outgoing", "rpc", "runtime"],
         "web" => &[],
         // In the `roles` layer, no role depends on another.
-        "distributor" => &["analysis", "api", "config", "formats", "model", "pprof", "rpc", "runtime", "telemetry", "wire"],
+        "distributor" => &["api", "config", "formats", "model", "pprof", "rpc", "runtime", "telemetry", "wire"],
         "ingester" => &[
             "api", "block", "catalog", "config", "debuginfo", "journal", "model", "object-storage", "pprof", "query-engine", "rpc",
             "runtime", "symbols",
         ],
         "store-gateway" => &["api", "block", "config", "debuginfo", "model", "object-storage", "query-engine", "rpc", "runtime"],
         "querier" => &["api", "catalog", "config", "model", "pprof", "runtime"],
-        "compactor" => &["analysis", "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols", "wire"],
+        "compactor" => &[
+            "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "readings", "rpc", "runtime", "symbols",
+            "wire",
+        ],
         // The `clients` layer uses only the public API.
-        "client" => &["analysis", "api", "config", "model", "outgoing", "pprof", "runtime", "wire"],
-        "mcp" => &["analysis", "client", "config", "model", "runtime"],
-        "cli" => &["analysis", "api", "auth", "client", "config", "formats", "mcp", "model", "outgoing", "runtime", "telemetry", "wire"],
+        "client" => &["api", "comparison", "config", "detection", "model", "outgoing", "pprof", "readings", "runtime", "wire"],
+        "mcp" => &["client", "comparison", "config", "detection", "model", "readings", "runtime", "wire"],
+        "cli" => &[
+            "api", "auth", "client", "comparison", "config", "detection", "formats", "mcp", "model", "outgoing", "readings", "runtime",
+            "telemetry", "wire",
+        ],
         // The `server` layer assembles the roles. `flamelake admin` also reads blocks, catalogs and logs without a running server.
         "backup" => &["admin", "block", "catalog", "compactor", "ingester", "journal", "model", "object-storage", "runtime"],
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
-            "admin", "analysis", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo",
-            "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "query-api",
-            "recording-rules", "ring", "rpc", "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web", "wire",
+            "admin", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo",
+            "detection", "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier",
+            "query-api", "readings", "recording-rules", "ring", "rpc", "runtime", "store-gateway", "telemetry", "tenant-documents",
+            "vcs", "web", "wire",
         ],
         // In the `tools` layer, the simulation assembles the roles itself. The other tools reach a server only over the network.
         "sim" => &[
@@ -71,7 +84,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "testkit" => &["model", "pprof", "runtime"],
         "integration-tests" => &["api", "testkit"],
         "loadgen" => &["api"],
-        "openapi" => &["analysis", "api", "wire"],
+        "openapi" => &["api", "comparison", "detection", "readings", "wire"],
         "tidy" => &[],
         _ => return None,
     })

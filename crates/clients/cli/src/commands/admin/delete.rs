@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use clap::{Args, Subcommand};
-use flamelake_analysis::shell::quote_for_shell;
 use flamelake_api::types::v1::Labels;
 use flamelake_client::Client;
 use flamelake_client::query::QueryClient;
@@ -15,6 +14,7 @@ use flamelake_client::readings::ProfileReportRequest;
 use flamelake_config::format_duration;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_readings::shell::quote_for_shell;
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::deletes::{

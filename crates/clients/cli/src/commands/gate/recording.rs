@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use clap::Args;
-use flamelake_analysis::amount::format_count_with_noun;
-use flamelake_analysis::gate::{BenchmarkCheckReport, LOOKS_MAX};
+use flamelake_comparison::gate::{BenchmarkCheckReport, LOOKS_MAX};
+use flamelake_readings::amount::format_count_with_noun;
 use flamelake_runtime::clock::SystemClock;
 
 use crate::exit::ErrorWithExitCode;

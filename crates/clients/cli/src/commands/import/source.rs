@@ -2,8 +2,6 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use flamelake_analysis::reading::{AggregatedProfileValue, AggregationMethod, rate_unit_of};
-use flamelake_analysis::report::AggregatedProfileReport;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::querier::v1::{
     SelectMergeProfileRequest, SelectSeriesRequest, SelectSeriesResponse, SeriesRequest, SeriesResponse,
@@ -13,6 +11,8 @@ use flamelake_client::query::QUERIER_SERVICE;
 use flamelake_client::readings::{ProfileReportRequest, ProfileReportSection};
 use flamelake_client::{Client, retry_transient};
 use flamelake_model::{ProfileType, is_gauge_profile_type};
+use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod, rate_unit_of};
+use flamelake_readings::report::AggregatedProfileReport;
 use prost::Message;
 use tokio::sync::Semaphore;
 

@@ -3,10 +3,10 @@
 //! significant.
 
 use anyhow::{bail, ensure};
-use flamelake_analysis::compare::ProfileComparisonOptions;
 use flamelake_client::compare::{ComparedProfiles, compare_if_any_profiles};
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::TABLE_ROWS_MAX;
+use flamelake_comparison::compare::ProfileComparisonOptions;
 
 use crate::arguments::gate::GateArgs;
 use crate::exit::ErrorWithExitCode;

@@ -5,15 +5,15 @@ use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
 use bytes::Bytes;
-use flamelake_analysis::kind::{allocation_fallback_warning, is_preferred_over_duplicate, resolve_profile_types};
-use flamelake_analysis::reading::AggregationMethod;
-use flamelake_analysis::type_name::{is_cpu_profile_type, is_gauge_profile_type};
 use flamelake_api::go_pgo_rejection_reason;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::types::v1::{GoPgo, StackTraceSelector};
 use flamelake_client::CallError;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::ProfileReportRequest;
+use flamelake_readings::kind::{allocation_fallback_warning, is_preferred_over_duplicate, resolve_profile_types};
+use flamelake_readings::reading::AggregationMethod;
+use flamelake_readings::type_name::{is_cpu_profile_type, is_gauge_profile_type};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use prost::Message as _;

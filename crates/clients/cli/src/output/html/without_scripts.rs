@@ -2,8 +2,8 @@
 
 use std::fmt::Write as _;
 
-use flamelake_analysis::amount::format_aggregated_value;
-use flamelake_analysis::markup::escape_xml;
+use flamelake_comparison::markup::escape_xml;
+use flamelake_readings::amount::format_aggregated_value;
 
 use super::HtmlPage;
 

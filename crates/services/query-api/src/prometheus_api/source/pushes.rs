@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use flamelake_analysis::reading::{ProcessPushHistory, ProfileAggregator};
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::Selection;
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, LabelsBuilder, ProfileType, StatusError, TimeRange, label_name};
+use flamelake_readings::reading::{ProcessPushHistory, ProfileAggregator};
 
 use super::ProfileSource;
 use crate::coverage::CoverageInput;

@@ -8,13 +8,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::reading::{ProcessPushHistory, ProfilingPeriod, RateWindows, TimeBucketWeights};
 use flamelake_model::{
     ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
 };
 use flamelake_promql::{
     DurationMsDisplay, PointRepresentation, SampleLoadRequest, SeriesWithSamples, TimedValue, check_sample_limit,
 };
+use flamelake_readings::reading::{ProcessPushHistory, ProfilingPeriod, RateWindows, TimeBucketWeights};
 
 use super::pushes::Pushes;
 use super::{ProfileSource, selection_of};

@@ -3,11 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::reading::AggregationMethod;
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileType, StatusError, TimeRange, is_gauge_profile_type, label_name};
 use flamelake_promql::{AmountOrState, FunctionInputRequirement, promql_execution_error};
+use flamelake_readings::reading::AggregationMethod;
 
 use super::{ProfileSource, selection_of};
 use crate::prometheus_api::metrics::SelectedMetric;

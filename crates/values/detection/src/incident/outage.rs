@@ -1,0 +1,101 @@
+//! Finds a service that has stopped: it sends nothing, or does almost nothing.
+
+use flamelake_comparison::judge::noise::quantile;
+
+use super::grid::{Grid, Pod};
+use super::minutes::{highest, is_daily, is_most, list_known, list_runs, median};
+use super::verdict::{Trouble, Verdict};
+use super::{HUGE, MOST, RECENT, REPEATS, YOUNG};
+
+/// The time for which a service has run steadily.
+struct SteadyRun {
+    /// The cost of all pods.
+    usual: f64,
+    /// The minute after the last active one.
+    end: usize,
+}
+
+impl Grid {
+    /// Returns `None` for a service that is meant to pause, such as a job.
+    fn find_steady_run(&self) -> Option<SteadyRun> {
+        let totals = self.add_up_pods();
+        let busy = quantile(list_known(&totals), 1.0 - 1.0 / HUGE);
+        // A nearly idle service often has no samples, so only its profiles show that it runs.
+        let is_active =
+            |minute: usize, least: f64| self.is_profiled(minute) && totals[minute].is_none_or(|it| it >= least);
+        let find_run = |least: f64| {
+            let runs = list_runs((0..totals.len()).map(|minute| is_active(minute, least)));
+            let long = runs.iter().filter(|run| run.len() >= YOUNG);
+            let end = runs.last()?.end;
+            let is_steady = is_most(long.clone().map(|run| run.len()).sum(), end - runs.first()?.start);
+            let usual = median(long.flat_map(|run| list_known(&totals[run.clone()])));
+            Some(SteadyRun { usual: usual?, end }).filter(|_| is_steady)
+        };
+        let was_busy_first = |_: &SteadyRun| {
+            let first = totals[self.find_first_minute()..].iter().take(YOUNG).flatten().copied();
+            quantile(first, MOST) >= busy / HUGE
+        };
+        let of_work = find_run(busy / HUGE).filter(|run| run.usual >= self.find_least_change()).filter(was_busy_first);
+        of_work.or_else(|| find_run(0.0).filter(|_| !self.is_from_machines))
+    }
+
+    fn has_stopped(&self, run: &SteadyRun) -> bool {
+        self.is_overdue(run.end)
+    }
+
+    /// Whether profiles of the time since `minute` should have arrived by now. A profile of ten minutes arrives ten minutes after its start.
+    fn is_overdue(&self, minute: usize) -> bool {
+        let list_intervals = |pod: &Pod| {
+            let starts = Vec::from_iter((0..pod.totals.len()).filter(|minute| pod.totals[*minute].is_some()));
+            Vec::from_iter(starts.windows(2).map(|pair| (pair[1] - pair[0]) as f64))
+        };
+        let interval = median(self.pods.values().flat_map(list_intervals)).unwrap_or(1.0) as usize;
+        minute + RECENT + (interval - 1) <= self.count_minutes()
+    }
+
+    fn find_recent_cost(&self) -> f64 {
+        highest(&list_known(&self.add_up_pods()[self.count_minutes().saturating_sub(RECENT)..]))
+    }
+
+    /// Whether the last minutes justify reading the history of earlier days for [`find_stop`]. `days` have a few of their minutes.
+    pub fn may_have_stopped(&self, days: &[Self]) -> bool {
+        let was_busier =
+            |day: &Self| median(list_known(&day.add_up_pods())).is_some_and(|it| it > HUGE * self.find_recent_cost());
+        self.find_steady_run().is_some_and(|run| self.has_stopped(&run)) || days.iter().any(was_busier)
+    }
+
+    /// Whether a pod lacks profiles in the last minutes.
+    pub(super) fn has_recent_gaps(&self) -> bool {
+        let first = self.count_minutes().saturating_sub(YOUNG);
+        let has_gap = |flags: &[bool]| flags[first..].iter().rev().skip(1).any(|is_profiled| !is_profiled);
+        !self.is_from_machines && self.pods.values().any(|pod| has_gap(&pod.is_profiled))
+    }
+}
+
+/// Finds a silence or a fall in the service's main kind of measurement. `others` are its other kinds, and `days` have the same hours
+/// of earlier days.
+pub fn find_stop(today: &Grid, others: &[Grid], days: &[Grid]) -> Option<Verdict> {
+    let running =
+        Vec::from_iter(days.iter().filter_map(|day| day.find_steady_run().filter(|run| !day.has_stopped(run))));
+    if is_daily(days.len() - running.len(), days.len()) {
+        return None;
+    }
+    let now = today.find_recent_cost();
+    let mut last_minutes = (0..today.count_minutes()).rev().take(RECENT - 1);
+    let is_silent = !last_minutes.any(|minute| others.iter().chain([today]).any(|kind| kind.is_profiled(minute)));
+    let trouble = if is_silent { Trouble::Silence } else { Trouble::Fall };
+    if let Some(run) = today.find_steady_run().filter(|run| today.has_stopped(run)) {
+        return Some(Verdict { before: run.usual, now, ..Verdict::new(trouble, today, run.end) });
+    }
+
+    // The stop is older than the history. A single busier day may have had an incident.
+    let before = running.iter().map(|run| run.usual).reduce(f64::min)?;
+    let has_fallen = running.len() >= REPEATS && before >= today.find_least_change().max(HUGE * now);
+    let last_busy =
+        today.add_up_pods().iter().rposition(|total| total.is_some_and(|it| is_silent || HUGE * it > before));
+    let onset = last_busy.map_or(if is_silent { 0 } else { today.find_first_minute() }, |minute| minute + 1);
+    let measure = days.first()?.measure.clone();
+    let verdict =
+        Verdict { before, now, measure, is_onset_known: last_busy.is_some(), ..Verdict::new(trouble, today, onset) };
+    ((is_silent || has_fallen) && today.is_overdue(onset)).then_some(verdict)
+}

@@ -1,0 +1,287 @@
+//! What has been read of one kind of measurement of a service, in a compact form from which grids are made.
+//!
+//! A record can move on in time. So the check that runs every minute reads only the newest minutes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_model::function_series::FunctionSeriesResult;
+use flamelake_model::{MINUTE_MS, SECOND_MS};
+use flamelake_readings::reading::AggregationMethod;
+use flamelake_readings::totals::FilteredProfileAggregates;
+
+use super::grid::{Grid, Measure, Pod, PodId, PodLabels, Seam};
+use super::seams::measure_seams;
+use super::{FILLING, RISE};
+use crate::watch::TimeSpan;
+
+/// The share of a function that has all samples of its pod.
+const WHOLE_SHARE: f64 = u16::MAX as f64;
+/// The memory of a pod or a function, besides its minutes.
+const ENTRY_BYTES: usize = 128;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Presence {
+    #[default]
+    Absent,
+    /// An earlier profile stands for this minute too.
+    Covered,
+    /// A profile began in this minute.
+    Began,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Minute {
+    level: f64,
+    /// Changes when a late profile arrives, or one is deleted.
+    digest: u32,
+    unprofiled_seconds: u8,
+    has_shifted: bool,
+    is_new_process: bool,
+    presence: Presence,
+}
+
+#[derive(Clone, Debug, Default)]
+struct PodRecord {
+    minutes: Vec<Minute>,
+    /// Whether the pod sends so often that a minute without a profile is a gap.
+    is_frequent: bool,
+    /// The share of each function in the samples of each minute, up to [`WHOLE_SHARE`].
+    shares: BTreeMap<String, Vec<u16>>,
+}
+
+/// The totals of each pod in whole minutes, and the shares of some functions in them.
+#[derive(Clone, Debug)]
+pub struct Record {
+    span: TimeSpan,
+    measure: Measure,
+    is_state: bool,
+    is_from_machines: bool,
+    pods: BTreeMap<PodId, PodRecord>,
+    /// For each function that has been read, the time up to which its shares are right.
+    functions: BTreeMap<String, i64>,
+}
+
+impl Record {
+    /// Takes the totals of each pod from `read`, which is grouped by `labels`. Returns `None` if it has no levels by the minute, as
+    /// hourly sums and profiles without a duration do not.
+    pub fn new(span: TimeSpan, measure: Measure, labels: &PodLabels, read: &FilteredProfileAggregates) -> Option<Self> {
+        let total = read.total();
+        if read.readings.step_ms() != MINUTE_MS || total.profiles > 0 && total.measure == AggregationMethod::Sum {
+            return None;
+        }
+        let mut seams = measure_seams(span, labels, read.readings.profiled_processes());
+        let mut pods = BTreeMap::new();
+        for (group, reading) in read.list_groups() {
+            let levels = read.unbroken_values_by_time_step(group.as_ref());
+            let sums = read.sample_sums_by_time_step(group.as_ref());
+            let id = labels.identify(&group.unwrap_or_default());
+            let seams = seams.remove(&id).unwrap_or_default();
+            let to_minute = |at: usize| Minute::new(levels[at], sums[at], seams.get(at).copied().unwrap_or_default());
+            let minutes = Vec::from_iter((0..levels.len().min(sums.len())).map(to_minute));
+            let begun = minutes.iter().filter(|minute| minute.presence == Presence::Began).count();
+            let is_frequent = reading.profiles as f64 >= RISE * reading.processes.max(1.0) * begun as f64;
+            pods.insert(id, PodRecord { minutes, is_frequent, shares: BTreeMap::new() });
+        }
+        Some(Self {
+            span,
+            measure: Measure { unit: total.value_unit, ..measure },
+            is_state: total.measure == AggregationMethod::Average,
+            is_from_machines: read.readings.is_from_machines(),
+            pods,
+            functions: BTreeMap::new(),
+        })
+    }
+
+    /// Returns the time that the minutes cover.
+    pub fn span(&self) -> TimeSpan {
+        self.span
+    }
+
+    fn to_minute(&self, at_ms: i64) -> usize {
+        ((at_ms - self.span.from_ms) / MINUTE_MS) as usize
+    }
+
+    /// Moves on to `span`, which must not begin earlier. The minutes from `from_ms` on are taken from `newer`, which ends with `span`.
+    pub fn advance(&mut self, span: TimeSpan, from_ms: i64, mut newer: Self) {
+        self.move_to(span);
+        if self.pods.is_empty() {
+            (self.is_state, self.is_from_machines) = (newer.is_state, newer.is_from_machines);
+            self.measure = newer.measure.clone();
+        }
+        self.is_from_machines &= newer.is_from_machines || newer.pods.is_empty();
+        let (first, count) = (self.to_minute(from_ms), self.to_minute(span.until_ms));
+        let first_of_newer = newer.to_minute(from_ms);
+        for id in newer.pods.keys() {
+            self.pods.entry(id.clone()).or_default().minutes.resize(count, Minute::default());
+        }
+
+        let mut first_change = count;
+        for (id, pod) in &mut self.pods {
+            let new = newer.pods.remove(id).unwrap_or_default();
+            for at in first..count {
+                let minute = new.minutes.get(at - first + first_of_newer).copied().unwrap_or_default();
+                if !std::mem::replace(&mut pod.minutes[at], minute).has_same_profiles(minute) {
+                    first_change = first_change.min(at);
+                }
+            }
+            pod.is_frequent = new.is_frequent || pod.is_frequent && first > 0;
+        }
+        self.pods.retain(|_, pod| pod.minutes.iter().any(|minute| minute.presence != Presence::Absent));
+        let changed_ms = span.from_ms + first_change as i64 * MINUTE_MS;
+        self.functions.values_mut().for_each(|until_ms| *until_ms = changed_ms.min(*until_ms));
+    }
+
+    fn move_to(&mut self, span: TimeSpan) {
+        let dropped = self.to_minute(span.from_ms);
+        self.span = span;
+        let count = self.to_minute(span.until_ms);
+        // A function that has not been requested for a while is no longer costly.
+        self.functions.retain(|_, until_ms| *until_ms + FILLING as i64 * MINUTE_MS > span.until_ms);
+        for pod in self.pods.values_mut() {
+            move_window(&mut pod.minutes, dropped, count);
+            pod.shares.retain(|function, _| self.functions.contains_key(function));
+            pod.shares.values_mut().for_each(|shares| move_window(shares, dropped, count));
+        }
+    }
+
+    /// Says which of the `functions` must be read for which time. Those that lack only a few minutes are read apart from the others.
+    pub fn list_missing(&self, functions: &BTreeSet<String>) -> Vec<(TimeSpan, BTreeSet<String>)> {
+        let find_start = |function: &String| self.functions.get(function).map_or(0, |it| *it).max(self.span.from_ms);
+        let missing = Vec::from_iter(functions.iter().filter(|function| find_start(function) < self.span.until_ms));
+        let latest = missing.iter().map(|function| find_start(function)).max();
+        let (current, behind): (BTreeSet<String>, _) =
+            missing.into_iter().cloned().partition(|function| Some(find_start(function)) == latest);
+        let to_read = |names: BTreeSet<String>| {
+            Some((TimeSpan::new(names.iter().map(find_start).min()?, self.span.until_ms), names))
+        };
+        [current, behind].into_iter().filter_map(to_read).collect()
+    }
+
+    /// Stores the shares of `functions` in the `samples` of `span`, as [`Self::list_missing`] has asked for them.
+    pub fn add_shares(
+        &mut self,
+        labels: &PodLabels,
+        (span, functions): (TimeSpan, BTreeSet<String>),
+        samples: FunctionSeriesResult,
+    ) {
+        let (first, count) = (self.to_minute(span.from_ms), self.to_minute(self.span.until_ms));
+        for (function, shares) in self.pods.values_mut().flat_map(|pod| &mut pod.shares) {
+            if functions.contains(function) {
+                shares[first..].fill(0);
+            }
+        }
+        let all = BTreeMap::from_iter(samples.totals.iter().map(|all| {
+            let sums = BTreeMap::from_iter(all.points.iter().map(|point| (point.timestamp, point.value as f64)));
+            (&all.group, (labels.identify(&all.group), sums))
+        }));
+        let from_ms = self.span.from_ms;
+        for series in samples.functions {
+            let Some((id, sums)) = all.get(&series.group) else { continue };
+            let Some(pod) = self.pods.get_mut(id) else { continue };
+            let shares = pod.shares.entry(series.function).or_insert_with(|| vec![0; count]);
+            for point in series.points {
+                let minute = (point.timestamp.0 - from_ms).div_euclid(MINUTE_MS) as usize;
+                if let (Some(share), Some(sum)) = (shares.get_mut(minute), sums.get(&point.timestamp)) {
+                    *share = (WHOLE_SHARE * point.total as f64 / sum).ceil() as u16;
+                }
+            }
+        }
+        self.functions.extend(functions.into_iter().map(|function| (function, span.until_ms)));
+    }
+
+    /// Returns the totals of `span`, which the record must cover.
+    pub fn to_grid(&self, span: TimeSpan) -> Grid {
+        let window = self.to_minute(span.from_ms)..self.to_minute(span.until_ms);
+        let to_pod = |(id, pod): (&PodId, &PodRecord)| {
+            let minutes = pod.minutes.get(window.clone())?;
+            let has_profiles = minutes.iter().any(|minute| minute.presence != Presence::Absent);
+            has_profiles.then(|| (id.clone(), pod.to_pod(minutes, self.is_from_machines)))
+        };
+        Grid {
+            span,
+            measure: self.measure.clone(),
+            is_state: self.is_state,
+            is_from_machines: self.is_from_machines,
+            pods: self.pods.iter().filter_map(to_pod).collect(),
+        }
+    }
+
+    /// Adds the costs of `functions` to a grid of this record. Each has the same share of its pod's total as it has of the samples.
+    pub fn add_functions_to(&self, grid: &mut Grid, functions: &BTreeSet<String>) {
+        let window = self.to_minute(grid.span.from_ms)..self.to_minute(grid.span.until_ms);
+        for (id, pod) in &mut grid.pods {
+            let known = self.pods.get(id).into_iter().flat_map(|pod| &pod.shares);
+            for (function, shares) in known.filter(|(function, _)| functions.contains(*function)) {
+                let shares = &shares[window.clone()];
+                if shares.iter().any(|share| *share > 0) {
+                    let to_cost =
+                        |(total, share): (&Option<f64>, &u16)| Some((*total)? * f64::from(*share) / WHOLE_SHARE);
+                    pod.functions.insert(function.clone(), pod.totals.iter().zip(shares).map(to_cost).collect());
+                }
+            }
+        }
+    }
+
+    /// Estimates the memory of the record.
+    pub fn memory_bytes(&self) -> usize {
+        let of_function = |(name, shares): (&String, &Vec<u16>)| ENTRY_BYTES + name.len() + size_of_val(&shares[..]);
+        let of_pod = |pod: &PodRecord| {
+            2 * ENTRY_BYTES + size_of_val(&pod.minutes[..]) + pod.shares.iter().map(of_function).sum::<usize>()
+        };
+        let of_names: usize = self.functions.keys().map(|name| ENTRY_BYTES + name.len()).sum();
+        of_names + self.pods.values().map(of_pod).sum::<usize>()
+    }
+}
+
+impl Minute {
+    fn new(level: Option<f64>, sum: Option<i64>, seam: Seam) -> Self {
+        let presence = match (level, sum) {
+            (None, _) => Presence::Absent,
+            (Some(_), None) => Presence::Covered,
+            (Some(_), Some(_)) => Presence::Began,
+        };
+        let sum = sum.unwrap_or_default();
+        Self {
+            level: level.unwrap_or_default(),
+            digest: (sum ^ (sum >> u32::BITS)) as u32,
+            unprofiled_seconds: (seam.unprofiled_ms as f64 / SECOND_MS as f64).round() as u8,
+            has_shifted: seam.has_shifted,
+            is_new_process: seam.is_new_process,
+            presence,
+        }
+    }
+
+    fn has_same_profiles(self, other: Self) -> bool {
+        (self.presence == Presence::Began, self.digest) == (other.presence == Presence::Began, other.digest)
+    }
+}
+
+impl PodRecord {
+    fn to_pod(&self, minutes: &[Minute], is_from_machines: bool) -> Pod {
+        let is_profiled = |minute: &Minute| match minute.presence {
+            Presence::Absent => false,
+            Presence::Covered => !self.is_frequent && !is_from_machines,
+            Presence::Began => true,
+        };
+        let to_seam = |minute: &Minute| Seam {
+            unprofiled_ms: i64::from(minute.unprofiled_seconds) * SECOND_MS,
+            has_shifted: minute.has_shifted,
+            is_new_process: minute.is_new_process,
+        };
+        let mut pod = Pod {
+            totals: minutes.iter().map(|minute| (minute.presence == Presence::Began).then_some(minute.level)).collect(),
+            is_profiled: minutes.iter().map(is_profiled).collect(),
+            seams: minutes.iter().map(to_seam).collect(),
+            functions: BTreeMap::new(),
+        };
+        if is_from_machines {
+            pod.life().for_each(|minute| _ = pod.totals[minute].get_or_insert(0.0));
+        }
+        pod
+    }
+}
+
+fn move_window<T: Clone + Default>(values: &mut Vec<T>, dropped: usize, count: usize) {
+    values.drain(..dropped.min(values.len()));
+    values.resize(count, T::default());
+}

@@ -1,0 +1,283 @@
+//! Finds the pods whose processes keep restarting, and the heaps that climbed before they died.
+//!
+//! Profiles do not show why a process ended. They show a *break*: a pause in a pod's profiles, or a new process id. A break is known to
+//! be a restart if the id has changed, or if the heap has fallen back.
+
+use std::ops::Range;
+
+use flamelake_model::MINUTE_MS;
+use flamelake_readings::topic::ProfileCategory;
+
+use super::cause::Chain;
+use super::grid::{Grid, Pod, PodId};
+use super::minutes::{find_longest_run, highest, is_most, list_known, list_runs, lowest, median};
+use super::stacks::{CallTree, StretchStacks};
+use super::verdict::{Baseline, Restarts, Trouble, Verdict};
+use super::{CLEAR, FILLING, MOST, NOTABLE, RECENT, REPEATS, RISE, SEAM_SLACK_MS, YOUNG};
+use crate::climb::{Climb, levels_off, measure_jitter};
+
+/// What has been read of a service to find its restarts. All grids of today have the same minutes.
+#[derive(Clone, Copy, Debug)]
+pub struct RestartSigns<'a> {
+    /// The main kind of measurement.
+    pub main: &'a Grid,
+    /// The other kinds.
+    pub others: &'a [Grid],
+    /// The heaps that a profiler has sent when its process ran out of memory.
+    pub last_heaps: Option<&'a Grid>,
+    /// The main kind around the same time on earlier days.
+    pub days: &'a [Grid],
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Break {
+    /// The minute in which the profiles stopped.
+    onset: usize,
+    /// The minute in which they went on.
+    minute: usize,
+    is_restart: bool,
+    is_out_of_memory: bool,
+    /// Whether the heap had climbed since the break before.
+    has_climbed: bool,
+}
+
+/// One pod in all kinds of measurement.
+struct PodLife<'a> {
+    signs: RestartSigns<'a>,
+    id: &'a PodId,
+    pod: &'a Pod,
+    is_profiled: Vec<bool>,
+    born: usize,
+}
+
+impl Grid {
+    /// Whether a pod's profiles have paused. Only then must the other kinds of measurement be read to find restarts.
+    pub fn has_seams(&self) -> bool {
+        let has_seam = |pod: &Pod| {
+            let pauses = pod.list_pauses_ms();
+            pod.life().any(|minute| pauses[minute] > 0 || pod.seams[minute].is_new_process)
+        };
+        self.has_recent_gaps() || !self.is_from_machines && self.pods.values().any(has_seam)
+    }
+}
+
+impl Pod {
+    /// Returns for each minute by how much its unprofiled time exceeds that of a usual minute. A scraper always leaves some time out.
+    fn list_pauses_ms(&self) -> Vec<i64> {
+        let of_profiled = self.seams.iter().zip(&self.totals).filter(|(_, total)| total.is_some());
+        let usual = median(of_profiled.map(|(seam, _)| seam.unprofiled_ms as f64)).unwrap_or_default() as i64;
+        let usual = if self.life().len() >= 2 * RECENT { usual } else { 0 };
+        let excesses = self.seams.iter().map(|seam| seam.unprofiled_ms - usual);
+        excesses.map(|excess| if excess > SEAM_SLACK_MS + usual { excess } else { 0 }).collect()
+    }
+}
+
+impl<'a> RestartSigns<'a> {
+    /// Returns the verdict on the pods that keep restarting. If it has `compared` stretches, [`name_leak`] finds its cause in them.
+    pub fn find_restarts(self) -> Option<Verdict> {
+        let lives = self.main.pods.iter().filter_map(|(id, pod)| PodLife::new(self, id, pod));
+        let loops = Vec::from_iter(lives.filter_map(|life| Some((life.find_loop()?, life))));
+        let breaks = || loops.iter().flat_map(|(breaks, _)| breaks);
+        let onset = breaks().map(|it| it.onset).min()?;
+        let trouble = Trouble::Breaks(Restarts {
+            count: breaks().count(),
+            are_certain: is_most(breaks().filter(|it| it.is_restart).count(), breaks().count()),
+            is_out_of_memory: breaks().any(|it| it.is_out_of_memory),
+        });
+        let of_heap = loops.iter().find_map(|(breaks, life)| life.describe_last_heap(trouble, onset, breaks));
+        Some(Verdict {
+            pods: loops.iter().map(|(_, life)| life.id.name.clone()).filter(|name| !name.is_empty()).collect(),
+            is_of_several: loops.len() > 1,
+            ..of_heap.unwrap_or_else(|| Verdict::new(trouble, self.main, onset))
+        })
+    }
+
+    /// Returns the kind that has the memory in use.
+    pub fn find_heap(self) -> Option<&'a Grid> {
+        let is_heap = |kind: &&Grid| kind.is_state && kind.measure.category == ProfileCategory::Memory;
+        [self.main].into_iter().chain(self.others).find(is_heap)
+    }
+
+    fn was_steady_yesterday(self) -> bool {
+        let is_steady =
+            |pod: &Pod| pod.is_profiled.iter().all(|it| *it) && pod.list_pauses_ms().iter().all(|it| *it == 0);
+        self.days.first().is_some_and(|day| day.pods.values().any(is_steady))
+    }
+}
+
+impl<'a> PodLife<'a> {
+    fn new(signs: RestartSigns<'a>, id: &'a PodId, pod: &'a Pod) -> Option<Self> {
+        let in_kinds = Vec::from_iter(signs.others.iter().filter_map(|kind| kind.pods.get(id)).chain([pod]));
+        let minutes = 0..signs.main.count_minutes();
+        let is_profiled = Vec::from_iter(minutes.map(|minute| in_kinds.iter().any(|pod| pod.is_profiled[minute])));
+        let born = is_profiled.iter().position(|it| *it)?;
+        Some(Self { signs, id, pod, is_profiled, born })
+    }
+
+    /// Returns the breaks that show a loop of restarts which goes on.
+    fn find_loop(&self) -> Option<Vec<Break>> {
+        let all = self.list_breaks();
+        let deaths = Vec::from_iter(all.iter().copied().filter(|it| it.has_climbed || it.is_out_of_memory));
+        let first_of_series = all.windows(2).rposition(|pair| pair[1].minute - pair[0].minute > FILLING / REPEATS);
+        let mut series = all[first_of_series.map_or(0, |at| at + 1)..].to_vec();
+
+        // Deploys also restart a pod, but not three times in a row. Nor do they stop it for whole minutes, twice in a short time.
+        let is_recent_gap = |it: &&Break| it.onset < it.minute && it.minute + YOUNG > self.is_profiled.len();
+        let current_gap = self.find_current_gap();
+        let has_gaps = series.iter().chain(&current_gap).filter(is_recent_gap).count() >= REPEATS;
+        if has_gaps && series.len() < REPEATS {
+            series.extend(current_gap);
+        }
+        // A job that runs again has not been steady before.
+        let is_crashing = (has_gaps || series.len() > REPEATS) && self.was_steady(&all, &series);
+        // A job's heap climbs too, but the next run does not follow at once.
+        let is_leaking = deaths.iter().filter(|it| it.minute - it.onset <= 1).count() >= REPEATS
+            || deaths.iter().any(|it| it.is_out_of_memory);
+        let candidates = [is_crashing.then_some(series), is_leaking.then_some(deaths)];
+        candidates.into_iter().flatten().find(|breaks| self.goes_on(breaks))
+    }
+
+    /// Returns the break that has not ended yet. The profiles of the last minute may only be late.
+    fn find_current_gap(&self) -> Option<Break> {
+        let onset = self.is_profiled.iter().rposition(|it| *it)? + 1;
+        let minute = self.is_profiled.len() - 1;
+        (onset < minute).then_some(Break {
+            onset,
+            minute,
+            is_restart: false,
+            is_out_of_memory: false,
+            has_climbed: false,
+        })
+    }
+
+    fn list_breaks(&self) -> Vec<Break> {
+        let pauses = self.pod.list_pauses_ms();
+        let gaps = list_runs((0..self.is_profiled.len()).map(|minute| minute > self.born && !self.is_profiled[minute]));
+        let mut breaks = Vec::<Break>::new();
+        for (minute, pause_ms) in pauses.into_iter().enumerate().skip(self.born + 1) {
+            let gap = gaps.iter().find(|gap| gap.end == minute);
+            let has_paused = gap.is_some() || pause_ms > 0;
+            let is_restart = self.pod.seams[minute].is_new_process || has_paused && self.has_heap_fallen(minute);
+            if is_restart || gap.is_some() || has_paused && self.pod.seams[minute].has_shifted {
+                let life = breaks.last().map_or(self.born, |last| last.minute + 1)..minute + 1;
+                let has_climbed = is_restart && self.has_heap_climbed(life, &breaks);
+                let onset = gap.map_or(minute, |gap| gap.start);
+                breaks.push(Break { onset, minute, is_restart, is_out_of_memory: false, has_climbed });
+            }
+        }
+        self.add_deaths_of_memory(&mut breaks);
+        breaks
+    }
+
+    /// A profiler sends a last heap only when its process runs out of memory, so no other evidence is needed.
+    fn add_deaths_of_memory(&self, breaks: &mut Vec<Break>) {
+        let last_heaps = self.signs.last_heaps.and_then(|grid| grid.pods.get(self.id));
+        let totals = last_heaps.into_iter().flat_map(|pod| pod.totals.iter().enumerate());
+        for (minute, _) in totals.filter(|(_, total)| total.is_some()) {
+            let death = Break { onset: minute, minute, is_restart: true, is_out_of_memory: true, has_climbed: false };
+            match breaks.iter_mut().find(|it| !it.is_out_of_memory && it.minute >= minute && it.onset <= minute + 1) {
+                Some(known) => *known = Break { minute: known.minute, ..death },
+                None => breaks.push(death),
+            }
+        }
+        breaks.sort_by_key(|it| it.minute);
+    }
+
+    /// Whether the pod, or the service before it, has run without a break for much longer than the pod does now.
+    fn was_steady(&self, all: &[Break], series: &[Break]) -> bool {
+        let main = self.signs.main;
+        let is_calm = |minute: usize| match minute < self.born {
+            true => main.is_profiled(minute),
+            false => self.is_profiled[minute] && all.iter().all(|it| it.minute != minute),
+        };
+        let calm = find_longest_run((0..series[0].onset).map(is_calm)).len() as f64;
+        let age = (main.count_minutes() - main.find_first_minute()) as f64;
+        let least = (CLEAR * measure_spacing(series).min(RECENT as f64)).max((2 * RECENT) as f64);
+        // Some agents pause regularly. A few minutes without a pause yesterday do not rule that out.
+        let clear = series.iter().filter(|it| it.is_restart || it.onset < it.minute).count();
+        calm >= least.max((1.0 - MOST) * age) || is_most(clear, series.len()) && self.signs.was_steady_yesterday()
+    }
+
+    /// Whether the next break is not overdue, and the pod has not been removed. Kubernetes waits up to five minutes before a restart.
+    fn goes_on(&self, breaks: &[Break]) -> bool {
+        let minutes = self.is_profiled.len();
+        let calm = breaks.last().map_or(minutes, |last| minutes - last.minute);
+        let end = self.is_profiled.iter().rposition(|it| *it).map_or(0, |last| last + 1);
+        let is_successor = |other: &Pod| other.life().start + RECENT > end && other.life().start > self.born;
+        let is_replaced = end + RECENT <= minutes && self.signs.main.pods.values().any(is_successor);
+        calm as f64 <= (CLEAR * measure_spacing(breaks)).max(YOUNG as f64) && end + YOUNG > minutes && !is_replaced
+    }
+
+    /// Returns the known sizes of the heap in some minutes.
+    fn list_heaps(&self, minutes: Range<usize>) -> Vec<f64> {
+        let pod = self.signs.find_heap().and_then(|heap| heap.pods.get(self.id));
+        let totals = pod.map_or(&[][..], |pod| &pod.totals);
+        list_known(totals.get(minutes.start..minutes.end.min(totals.len())).unwrap_or_default())
+    }
+
+    fn find_least_growth(&self) -> f64 {
+        self.signs.find_heap().map_or(f64::INFINITY, Grid::find_least_change)
+    }
+
+    /// The minute of a restart can have heaps of both processes, so its neighbours count too.
+    fn has_heap_fallen(&self, minute: usize) -> bool {
+        let last = highest(&Vec::from_iter(self.list_heaps(0..minute + 1).into_iter().rev().take(2)));
+        let first = lowest(&self.list_heaps(minute..minute + 2));
+        last >= (RISE * first).max(first + self.find_least_growth())
+    }
+
+    /// Whether the heap was still climbing at the end of a process's `life`, or had grown far beyond that of a healthy process.
+    fn has_heap_climbed(&self, life: Range<usize>, earlier: &[Break]) -> bool {
+        let sizes = self.list_heaps(life.clone());
+        let last = highest(&sizes[sizes.len().saturating_sub(2)..]);
+        let healthy = median(self.list_heaps(self.find_healthy_minutes(earlier, life.end))).unwrap_or(f64::INFINITY);
+        let least = self.find_least_growth().max(NOTABLE * healthy);
+        let has_outgrown = last >= (CLEAR * healthy).max(healthy + least) && (1.0 + NOTABLE) * last >= highest(&sizes);
+
+        let before_death = &sizes[..sizes.len().saturating_sub(1)];
+        let climb = Climb::measure(before_death, measure_jitter(before_death));
+        let is_cache = levels_off([(&climb, life.len() as i64 * MINUTE_MS)], FILLING as i64 * MINUTE_MS);
+        has_outgrown || climb.keeps_rising(least) && !is_cache
+    }
+
+    /// Returns the first half of the longest life before the minute `end`.
+    fn find_healthy_minutes(&self, breaks: &[Break], end: usize) -> Range<usize> {
+        let life = find_longest_run((0..end).map(|at| self.is_profiled[at] && breaks.iter().all(|it| it.minute != at)));
+        life.start..life.start + life.len().div_ceil(2)
+    }
+
+    /// Returns a verdict that compares the heap before the last death with a healthy one, if memory had a part in the `breaks`.
+    fn describe_last_heap(&self, trouble: Trouble, onset: usize, breaks: &[Break]) -> Option<Verdict> {
+        let deaths = Vec::from_iter(breaks.iter().filter(|it| it.has_climbed || it.is_out_of_memory));
+        let death = deaths.last().filter(|last| last.is_out_of_memory || deaths.len() >= REPEATS)?;
+        let heap = self.signs.find_heap()?;
+        let sizes = &heap.pods.get(self.id)?.totals;
+        let last_minutes = (0..=death.minute).rev().filter_map(|minute| Some((minute, sizes[minute]?))).take(RECENT);
+        let (fullest, _) = last_minutes.max_by(|left, right| left.1.total_cmp(&right.1))?;
+        let healthy = self.find_healthy_minutes(&self.list_breaks(), fullest);
+        let before = heap.to_stretch(self.id, healthy.start..healthy.end.min(healthy.start + YOUNG))?;
+        let reported = self.signs.last_heaps.and_then(|last| last.to_stretch(self.id, death.onset..death.onset + 1));
+        let now = reported
+            .or_else(|| heap.to_stretch(self.id, fullest..fullest + 1))
+            .filter(|now| now.total > before.total)?;
+        let mut verdict = Verdict { before: before.total, now: now.total, ..Verdict::new(trouble, heap, onset) };
+        verdict.chart = heap.draw(sizes, onset);
+        verdict.compared = Some((Baseline::Past, [before, now]));
+        Some(verdict)
+    }
+}
+
+/// Returns the mean number of minutes from one break to the next.
+fn measure_spacing(breaks: &[Break]) -> f64 {
+    match breaks {
+        [first, .., last] => (last.minute - first.minute) as f64 / (breaks.len() - 1) as f64,
+        _ => 0.0,
+    }
+}
+
+/// Names the function that holds the difference between the last heap and the healthy one. `stacks` are those of the compared stretches.
+pub fn name_leak(verdict: &mut Verdict, stacks: &[StretchStacks; 2]) {
+    let (tree, sides) = CallTree::join(stacks);
+    let cause = Chain::follow(&tree, &sides.subtract(1.0)).name_cause();
+    verdict.cause = cause.map(|(_, cause)| cause).unwrap_or_default();
+}

@@ -1,0 +1,211 @@
+//! What the detector has found, as a value. Sentences and links are made from it last.
+
+use flamelake_model::MINUTE_MS;
+use flamelake_readings::topic::ProfileCategory;
+
+use super::RECENT;
+use super::cause::Cause;
+use super::grid::{Grid, Measure, Stretch};
+use super::lead_kind::LeadKind;
+use crate::finding::{Finding, FindingChart, Release, ReleaseVerdict};
+use crate::watch::TimeSpan;
+
+/// What has happened.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Trouble {
+    /// A function has outgrown the work.
+    Rise,
+    /// A function's memory or goroutines keep climbing.
+    Climb,
+    /// The profiles of some pods keep breaking off.
+    Breaks(Restarts),
+    /// The service sends nothing.
+    Silence,
+    /// The service does almost nothing.
+    Fall,
+    /// The total has grown, and no function is to blame.
+    MoreWork {
+        /// Whether all the costliest call sites grew about as much as the total.
+        is_even: bool,
+    },
+    /// One handler has grown, alike in what it calls.
+    BusierHandler,
+    /// A new pod costs more, and that is fading.
+    WarmUp,
+}
+
+/// What is known of the breaks in the profiles of some pods.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Restarts {
+    /// The number of breaks in all these pods.
+    pub count: usize,
+    /// Whether most breaks are known to be restarts. Otherwise pushes may have failed.
+    pub are_certain: bool,
+    /// Whether a profiler has reported that its process ran out of memory.
+    pub is_out_of_memory: bool,
+}
+
+/// What a pod was compared with.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Baseline {
+    /// An earlier time, today or on another day.
+    Past,
+    /// The other pods.
+    Peers,
+    /// Another version, because the trouble began with the pod's own.
+    Version,
+}
+
+/// One incident, or one harmless reason for a higher cost.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Verdict {
+    /// What has happened.
+    pub trouble: Trouble,
+    /// The kind of measurement that shows it.
+    pub measure: Measure,
+    /// The code that it is in. Its function is empty if the verdict is about the total.
+    pub cause: Cause,
+    /// The pods that have the trouble. Empty if most have it.
+    pub pods: Vec<String>,
+    /// Whether several pods have it. The costs are then those of the worst.
+    pub is_of_several: bool,
+    /// From the onset to the moment that was judged.
+    pub span: TimeSpan,
+    /// False if the trouble is older than the profiles that were read.
+    pub is_onset_known: bool,
+    /// Whether it goes on at the end of the range.
+    pub is_ongoing: bool,
+    /// Whether it has lasted for less than three minutes.
+    pub is_spike: bool,
+    /// The usual cost of the function, or else the usual total.
+    pub before: f64,
+    /// That cost in the last minutes.
+    pub now: f64,
+    /// By which factor the work has changed.
+    pub work: f64,
+    /// The baseline and the last minutes of the pod that was judged. `None` for an outage.
+    pub compared: Option<(Baseline, [Stretch; 2])>,
+    /// The cost of the function, or else the total, before and during the trouble.
+    pub chart: FindingChart,
+    /// The functions that ran at the same time as they usually do, and were left out.
+    pub usual_jobs: Vec<String>,
+    /// The verdicts about the same trouble in other kinds of measurement.
+    pub companions: Vec<Verdict>,
+    /// The labels that have most of the growth, as `name=value`, if they have been read.
+    pub labels: Vec<String>,
+    /// The other services in which the function has grown, if they have been read.
+    pub other_services: Vec<String>,
+}
+
+impl Verdict {
+    /// Creates the verdict for a trouble from the minute `onset` to the end of the grid.
+    pub(super) fn new(trouble: Trouble, grid: &Grid, onset: usize) -> Self {
+        Self {
+            trouble,
+            measure: grid.measure.clone(),
+            cause: Cause::default(),
+            pods: Vec::new(),
+            is_of_several: false,
+            span: grid.to_span(onset..grid.count_minutes()),
+            is_onset_known: true,
+            is_ongoing: true,
+            is_spike: false,
+            before: 0.0,
+            now: 0.0,
+            work: 1.0,
+            compared: None,
+            chart: grid.draw(&grid.add_up_pods(), onset),
+            usual_jobs: Vec::new(),
+            companions: Vec::new(),
+            labels: Vec::new(),
+            other_services: Vec::new(),
+        }
+    }
+
+    /// Returns the kind of the lead that reports this verdict.
+    pub fn kind(&self) -> LeadKind {
+        match self.trouble {
+            Trouble::Rise if self.measure.category == ProfileCategory::Waiting => LeadKind::Waiting,
+            Trouble::Rise if self.is_spike => LeadKind::Spike,
+            Trouble::Rise if matches!(self.compared, Some((Baseline::Version, _))) => LeadKind::Release,
+            Trouble::Rise => LeadKind::Rise,
+            Trouble::Climb => LeadKind::Growth,
+            Trouble::Breaks(Restarts { are_certain: true, .. }) => LeadKind::Restarts,
+            Trouble::Breaks(_) | Trouble::Silence => LeadKind::Silence,
+            Trouble::Fall => LeadKind::Fall,
+            Trouble::MoreWork { .. } | Trouble::BusierHandler => LeadKind::Work,
+            Trouble::WarmUp => LeadKind::WarmUp,
+        }
+    }
+
+    /// Whether the verdict deserves a lead once it is over. A heap that has come down again was not a leak. A pod that no longer differs
+    /// from its peers had a temporary role. A short burst of waits or of requests is ordinary.
+    pub fn is_worth_recalling(&self) -> bool {
+        let is_level = !matches!(self.measure.category, ProfileCategory::Memory | ProfileCategory::Goroutines);
+        match self.is_spike {
+            true => self.kind() == LeadKind::Spike && is_level && self.span.length_ms() <= RECENT as i64 * MINUTE_MS,
+            false => self.trouble != Trouble::Climb && !matches!(self.compared, Some((Baseline::Peers, _))),
+        }
+    }
+
+    /// Stops blaming a version that the background check of `releases` has passed. The rise itself stays.
+    fn spare_passed_release(&mut self, releases: &[Release]) {
+        if let Some((baseline @ Baseline::Version, [_, now])) = &mut self.compared
+            && releases.iter().any(|it| it.version == now.pod.version && it.verdict == ReleaseVerdict::Pass)
+        {
+            *baseline = Baseline::Past;
+        }
+    }
+
+    /// Whether one of the open `findings` reports the same trouble.
+    pub fn is_told_by(&self, findings: &[Finding]) -> bool {
+        let is_held = matches!(self.measure.category, ProfileCategory::Memory | ProfileCategory::Goroutines);
+        let since_ms = self.is_onset_known.then_some(self.span.from_ms);
+        let functions = || [&self.cause.function].into_iter().chain(&self.cause.callees);
+        (is_held || !self.is_spike)
+            && findings.iter().any(|finding| finding.explains_cost(functions(), is_held, since_ms))
+    }
+
+    /// Returns the open incident among a service's `findings` that is this verdict.
+    pub fn find_incident<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
+        let is_same = |it: &&Finding| {
+            let is_now = self.span.overlaps(TimeSpan::new(it.since_ms, it.seen_ms));
+            it.kind.is_incident() && it.function == self.cause.function && is_now
+        };
+        findings.iter().find(is_same).filter(|_| self.is_ongoing && self.kind().is_fault())
+    }
+
+    /// Whether `other` has nothing to add but its kind of measurement.
+    fn explains(&self, other: &Self) -> bool {
+        let categories = [self.measure.category, other.measure.category];
+        let is_same_kind = self.measure.kind == other.measure.kind;
+        let is_same_trouble = match other.kind().is_fault() {
+            // Go records one wait for a lock in two kinds of profile, once where it waits and once where it unlocks.
+            true if categories == [ProfileCategory::Waiting; 2] && !is_same_kind => true,
+            true if self.cause.is_collector && categories[1] == ProfileCategory::Allocations => true,
+            true => self.cause.function == other.cause.function,
+            false => is_same_kind && (other.cause.function.is_empty() || self.cause.function == other.cause.function),
+        };
+        is_same_trouble && self.span.overlaps(other.span) && (self.is_ongoing || !other.is_ongoing)
+    }
+}
+
+/// Keeps one verdict for each trouble. The order is faults first, then lasting ones before spikes, then ongoing ones before ended ones. A
+/// fall comes after the faults that may have caused it.
+pub fn rank_verdicts(mut verdicts: Vec<Verdict>, releases: &[Release]) -> Vec<Verdict> {
+    verdicts.iter_mut().for_each(|verdict| verdict.spare_passed_release(releases));
+    verdicts.sort_by_key(|it| (!it.kind().is_fault(), it.is_spike, !it.is_ongoing, it.trouble == Trouble::Fall));
+    let mut ranked = Vec::<Verdict>::new();
+    for verdict in verdicts {
+        let is_of_other_kind = |known: &Verdict| known.measure.kind != verdict.measure.kind;
+        match ranked.iter_mut().find(|known| known.explains(&verdict)) {
+            Some(known) if is_of_other_kind(known) && known.companions.iter().all(is_of_other_kind) => {
+                known.companions.push(verdict)
+            }
+            Some(_) => {}
+            None => ranked.push(verdict),
+        }
+    }
+    ranked.sort_by_key(|verdict| verdict.is_spike);
+    ranked
+}

@@ -1,0 +1,70 @@
+//! Chooses the functions whose costs are read for each pod and minute.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_readings::function_table::FunctionCostTable;
+
+use super::grid::Grid;
+use super::minutes::{list_known, lowest};
+use super::{HISTORY, RECENT};
+use crate::watch::TimeSpan;
+
+/// A grid has at most this many values, unless one function alone has more. That is 27 functions for 100 pods.
+const VALUES_MAX: usize = 500_000;
+
+/// The functions that cost enough to be the cause of an incident, each with its share of the service's recent cost.
+#[derive(Debug)]
+pub struct WatchList {
+    shares: BTreeMap<String, f64>,
+    length_max: usize,
+}
+
+impl Grid {
+    /// Returns the time with the last `minutes` that have profiles. `None` if no running pod costs enough for an incident.
+    pub fn find_recent_time(&self, minutes: usize) -> Option<TimeSpan> {
+        let running = self.pods.values().filter(|pod| pod.is_running());
+        let ends = running.filter_map(|pod| {
+            let end = pod.life().end;
+            (pod.totals[end.checked_sub(1)?]? >= self.find_least_change()).then_some(end)
+        });
+        Some(self.to_span(ends.min()?.saturating_sub(minutes)..self.count_minutes()))
+    }
+}
+
+impl WatchList {
+    /// `recent` has the samples of [`Grid::find_recent_time`].
+    pub fn new(grid: &Grid, recent: &FunctionCostTable) -> Self {
+        let total = list_known(&grid.add_up_pods()).into_iter().rev().take(RECENT).fold(0.0, f64::max);
+        let of_pods = Vec::from_iter(grid.pods.values().map(|pod| lowest(&list_known(&pod.totals))));
+        let least = grid.find_least_excess(lowest(&of_pods), 1.0);
+        let large = recent.list_total_shares().filter(|(_, share)| share * total >= least);
+        Self {
+            shares: large.map(|(function, share)| (function.to_owned(), share)).collect(),
+            length_max: (VALUES_MAX / HISTORY / grid.count_pods().max(1)).max(1),
+        }
+    }
+
+    /// Whether the grid has no room for all these functions.
+    pub fn is_too_long(&self) -> bool {
+        self.shares.len() > self.length_max
+    }
+
+    /// Keeps the functions whose share has grown most over that in the whole `history`.
+    pub fn shorten(&mut self, history: &FunctionCostTable) {
+        let earlier =
+            BTreeMap::from_iter(history.list_total_shares().filter(|(name, _)| self.shares.contains_key(*name)));
+        // The gain is weighted by the relative gain, or else the noise of large callers would hide a new function in one of many pods.
+        let weigh = |(function, share): &(String, f64)| {
+            let gain = share - earlier.get(function.as_str()).copied().unwrap_or_default();
+            gain * gain.abs() / share
+        };
+        let mut ranked = Vec::from_iter(std::mem::take(&mut self.shares));
+        ranked.sort_by(|left, right| weigh(right).total_cmp(&weigh(left)));
+        self.shares = ranked.into_iter().take(self.length_max).collect();
+    }
+
+    /// Returns the names of the functions.
+    pub fn into_names(self) -> BTreeSet<String> {
+        self.shares.into_keys().collect()
+    }
+}

@@ -1,0 +1,324 @@
+//! The API responses that guide a user from an alert to a line of code (docs/design/overview.md). They are the overview of a service, the
+//! samples of a trace, and the reason for an empty result.
+//!
+//! The server writes all explanatory sentences in these responses. Each comes with a reference to the profiles that support it. Clients
+//! turn these references into links, commands or tool calls.
+//!
+//! The module [`incident`](crate::incident) finds what an overview reports. `lead` makes a mark of its verdicts, and `deviation` a band in
+//! a chart. `spread` says how far an incident reaches, and `grown` lists the functions that cost more during it. `suspects` chooses the
+//! services that a request examines, and `trouble` has the results of the background check.
+
+pub mod lead;
+pub mod trouble;
+pub mod deviation;
+pub mod spread;
+pub mod grown;
+pub mod suspects;
+
+use flamelake_readings::reading::{AggregatedProfileValue, QueryResultCaveat};
+pub use flamelake_readings::report::FunctionWithHottestLine;
+use flamelake_readings::report::SourceFileLine;
+use flamelake_readings::topic::ProfileCategory;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use self::deviation::BaselineDeviation;
+use self::lead::LeadKind;
+use crate::finding::{Finding, Release};
+
+/// The response of `/api/v1/overview`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Overview")]
+pub struct ServiceOverviewResponse {
+    /// The value of `service_name`.
+    pub service: String,
+    /// The start of the range that was read.
+    pub from_ms: i64,
+    /// The end of the range that was read.
+    pub until_ms: i64,
+    /// The service's open findings: problems such as regressions and leaks that the background checks have detected. They do not depend on
+    /// the requested range.
+    pub findings: Vec<Finding>,
+    /// The newest releases of the service, each with the result of its regression check.
+    pub releases: Vec<Release>,
+    /// What differs from usual in the range, lasting changes first. One that goes on is also stored as an incident.
+    pub leads: Vec<Lead>,
+    /// A sentence that says what was compared with what, or that nothing could be compared.
+    #[serde(default)]
+    pub compared: String,
+    /// Whether anything could be compared. If so, a service without leads and findings is calm.
+    #[serde(default)]
+    pub is_compared: bool,
+    /// One entry for each kind of measurement that the service sends, such as CPU time or memory in use.
+    pub kinds: Vec<ProfileTypeOverview>,
+    /// The costliest endpoints.
+    pub endpoints: Vec<EndpointOrPodCosts>,
+    /// The costliest pods. If the profiles have no pod label, instances or hosts are listed instead.
+    pub pods: Vec<EndpointOrPodCosts>,
+    /// Instructions for enabling the kinds of profile that the service does not send.
+    pub missing: Vec<ProfilingSetupHint>,
+    /// Caveats that help to interpret the numbers.
+    pub notes: Vec<QueryResultCaveat>,
+}
+
+impl ServiceOverviewResponse {
+    /// Leaves only the kinds of findings and leads that release 0.6.0 knows. The leads still report the incidents.
+    pub fn leave_out_incidents(&mut self) {
+        self.findings.retain(|finding| !finding.kind.is_incident());
+        for lead in self.leads.iter_mut().filter(|lead| lead.kind == LeadKind::Restarts) {
+            lead.kind = LeadKind::Silence;
+        }
+    }
+
+    /// Returns the sentences for an overview without leads.
+    pub fn describe_calm(&self) -> String {
+        let what = if self.findings.is_empty() { "Nothing" } else { "Nothing else" };
+        if self.is_compared { format!("{what} is unusual. {}", self.compared) } else { self.compared.clone() }
+    }
+}
+
+/// A reference to a set of profiles, which a client turns into a link or a command.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Destination")]
+pub struct ProfileQueryDescription {
+    /// The value of `service_name`. Empty for all services.
+    pub service: String,
+    /// The name of the kind of measurement, such as `cpu` or `memory`.
+    pub kind: String,
+    /// Additional label matchers, without braces.
+    pub labels: String,
+    /// Label matchers for the baseline of a comparison. The baseline is the same query with these matchers in place of `labels`. Empty if
+    /// the reference is not to a comparison of labels.
+    pub baseline: String,
+    /// The start of the baseline's time range, if the reference is to a comparison of two times. The baseline then has the same `labels`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baseline_from_ms: Option<i64>,
+    /// The end of the baseline's time range.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baseline_until_ms: Option<i64>,
+    /// The stack filter to apply: an expression that selects or trims call stacks, such as `own` for the service's own code.
+    pub stacks: String,
+    /// The name of the function that the client should point the user to. Empty if the reference is not about one function.
+    pub function: String,
+    /// The start of the time range, in Unix milliseconds.
+    pub from_ms: i64,
+    /// The end of the time range, in Unix milliseconds.
+    pub until_ms: i64,
+}
+
+impl ProfileQueryDescription {
+    /// Whether the reference is to a comparison, of labels or of times.
+    pub fn is_comparison(&self) -> bool {
+        !self.baseline.is_empty() || self.baseline_from_ms.is_some()
+    }
+}
+
+/// A hint for the user to investigate: a notable change in a service's cost, or a place where the service spends time waiting.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Lead {
+    /// What was noticed.
+    pub kind: LeadKind,
+    /// A few sentences of plain text that describe what was noticed. They contain the function name from `to.function`.
+    pub text: String,
+    /// The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty.
+    #[serde(default)]
+    pub change: String,
+    /// The id of the open incident that reports the same problem, if there is one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub finding: String,
+    /// When it began, if that is known.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub since_ms: Option<i64>,
+    /// The costliest line of the function in `to.function`.
+    pub place: Option<SourceFileLine>,
+    /// A reference to the profiles that show what `text` describes.
+    pub to: ProfileQueryDescription,
+}
+
+/// The overview of one kind of measurement of a service, such as its CPU time: the total, the time series and the costliest functions.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "KindOverview")]
+pub struct ProfileTypeOverview {
+    /// The category of the measurement, such as CPU, waiting or memory.
+    pub topic: ProfileCategory,
+    /// The display name of the measurement.
+    pub title: String,
+    /// The rate, average or sum over the whole range.
+    pub total: AggregatedProfileValue,
+    /// The duration of one time step of `series`, in milliseconds.
+    pub step_ms: i64,
+    /// The start of each time step of `series`, in Unix milliseconds.
+    pub timestamps: Vec<i64>,
+    /// The value in each time step, or `None` for a step without profiles.
+    pub series: Vec<Option<f64>>,
+    /// The usual value of `series`: its level in the baseline of the first deviation, or else its median. `None` if there are no profiles.
+    pub usual: Option<f64>,
+    /// The periods in which the series is unusual. Lasting ones come first.
+    pub deviations: Vec<BaselineDeviation>,
+    /// The costliest functions of the service's own code, as opposed to libraries and the runtime. Each cost includes the libraries that
+    /// the function calls. If no such function is found, all functions are considered.
+    pub functions: Vec<FunctionWithHottestLine>,
+    /// If the measurement is unusually high, the own functions whose measured cost grew most. Each has its cost in the
+    /// unusual period, and in the field `before` its cost in the baseline of that period. If only one pod is unusual, these are its costs.
+    #[serde(default)]
+    pub grown: Vec<FunctionWithHottestLine>,
+    /// A reference to all profiles of this measurement. For a wait, its stack filter keeps the frames of libraries.
+    pub to: ProfileQueryDescription,
+}
+
+impl ProfileTypeOverview {
+    /// Returns the functions that deserve a look first: those that grew, or else the costliest.
+    pub fn choose_functions(&self) -> &[FunctionWithHottestLine] {
+        if self.grown.is_empty() { &self.functions } else { &self.grown }
+    }
+}
+
+/// The costs of one endpoint or pod.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "LabelCosts")]
+pub struct EndpointOrPodCosts {
+    /// The label value that identifies the endpoint or pod.
+    pub value: String,
+    /// The cost of the endpoint or pod in each kind of measurement that has samples of it. The order is that of `kinds` in the overview.
+    pub costs: Vec<EndpointOrPodCostShare>,
+}
+
+/// The cost of an endpoint or a pod in one kind of measurement.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "KindCost")]
+pub struct EndpointOrPodCostShare {
+    /// The cost, in the same unit as the total of its kind of measurement.
+    #[serde(default)]
+    pub value: f64,
+    /// `value` formatted for display.
+    pub text: String,
+    /// The share of the service's cost, from 0 to 1.
+    pub share: f64,
+    /// A reference to the profiles that have this cost.
+    pub to: ProfileQueryDescription,
+}
+
+/// A kind of profile that a service does not send.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MissingKind")]
+pub struct ProfilingSetupHint {
+    /// The value of `service_name`.
+    pub service: String,
+    /// The category of measurement, such as waiting or memory, for which the service has no profiles.
+    pub topic: ProfileCategory,
+    /// How to enable these profiles in the service's SDK. Backticks enclose code.
+    pub text: String,
+}
+
+/// The response of `/api/v1/overview/marks`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "MarkList")]
+pub struct FirstLeadList {
+    /// The services that have a lead at the end of the range, those with a fault first.
+    pub marks: Vec<FirstLead>,
+    /// The faults among the marks that this request has computed, as findings without an id. `/api/v1/findings` lists the stored ones.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub findings: Vec<Finding>,
+    /// Caveats, such as services that were not examined.
+    pub notes: Vec<QueryResultCaveat>,
+}
+
+/// The first lead of a service's overview that lasts and still goes on. The overview may show a finding in its place.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Mark")]
+pub struct FirstLead {
+    /// The value of `service_name`.
+    pub service: String,
+    /// The service's tenant, if the request is for several tenants.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tenant: Option<String>,
+    /// The kind of the lead, or `pod` for a rise of one pod.
+    pub kind: String,
+    /// Whether something is wrong. It is false for more work and for a warm-up.
+    #[serde(default)]
+    pub is_fault: bool,
+    /// The first sentences of the lead, with the figures and the cause, as plain text. Those of a second fault follow.
+    pub text: String,
+    /// What has changed, in a few words, such as `more traffic` or `CPU 0.580 → 1.60 cores`.
+    #[serde(default)]
+    pub change: String,
+    /// The function that `text` blames. It can be empty.
+    #[serde(default)]
+    pub function: String,
+}
+
+/// The response of `/api/v1/traces`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct TraceReport {
+    /// The requested trace, or the trace of the requested span. Empty if it is unknown.
+    pub trace_id: String,
+    /// The requested span. Empty if a trace was requested.
+    pub span_id: String,
+    /// A summary of the samples, or the reason why none were found.
+    pub summary: String,
+    /// The samples of the request, with one entry per service and kind of measurement. Entries for CPU time come first. Within a kind, the
+    /// largest entry comes first.
+    pub parts: Vec<ServiceTraceSummary>,
+    /// What the pods that served the request were waiting for during the request. If the request has no samples, this lists what the
+    /// services waited for in the whole range.
+    pub waits: Vec<Lead>,
+    /// The services among those examined that do not record waiting time.
+    pub missing: Vec<ProfilingSetupHint>,
+    /// Caveats that help to interpret the result.
+    pub notes: Vec<QueryResultCaveat>,
+}
+
+impl TraceReport {
+    /// Names the id that the report is about: `trace 4bf9…` or `span 00f0…`.
+    pub fn describe_id(&self) -> String {
+        if self.span_id.is_empty() { format!("trace {}", self.trace_id) } else { format!("span {}", self.span_id) }
+    }
+}
+
+/// The samples of a request in one service and one kind of measurement.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "TracePart")]
+pub struct ServiceTraceSummary {
+    /// The display name of the kind of measurement.
+    pub title: String,
+    /// The endpoint of most of the samples. It can be empty.
+    pub endpoint: String,
+    /// The pod in which the samples were taken. It can be empty.
+    pub pod: String,
+    /// The span to which the samples belong. It can be empty.
+    pub span_id: String,
+    /// When the first profile with such samples began.
+    pub first_ms: i64,
+    /// The sum of the samples, formatted for display.
+    pub text: String,
+    /// The unit of the values in `functions`, such as `nanoseconds`.
+    #[serde(default)]
+    pub value_unit: String,
+    /// The costliest functions of the service's own code, as opposed to libraries and the runtime.
+    pub functions: Vec<FunctionWithHottestLine>,
+    /// A reference to the profiles with these samples.
+    pub to: ProfileQueryDescription,
+}
+
+/// The response of `/api/v1/readings/why-empty`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "EmptyReason")]
+pub struct EmptyResultReason {
+    /// A code for why the query result is empty: `no_type`, `no_label`, `no_match` or `no_samples`. The code is empty in two cases: the
+    /// service has no profiles at all in the range, or the query does match profiles.
+    pub reason: String,
+    /// The reason in a few sentences of plain text. Backticks enclose code.
+    pub text: String,
+    /// Suggested alternative queries, the best first.
+    pub steps: Vec<SuggestedQuery>,
+}
+
+/// A suggested query to try after an empty result.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "NextStep")]
+pub struct SuggestedQuery {
+    /// The suggestion, as an instruction to the user.
+    pub text: String,
+    /// A reference to the suggested profiles.
+    pub to: ProfileQueryDescription,
+}
