@@ -330,10 +330,15 @@ recipes() {
   perf --version >/dev/null 2>&1 || (apt_install linux-perf) || apt_install "linux-tools-$(uname -r)"
   FLAMELAKE_TOOLS_VENV="$venv" wheels py-spy py-spy==0.4.4
 }
+# Links a program of the system into our folder, which is the only place in which the scripts look for it.
+link_installed() {
+  local bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}" program
+  program="$(type -P "$1")" && mkdir -p "$bin" && ln -sf "$program" "$bin/$1"
+}
 # Unpacked and not installed: the package would start a service on the default port.
 etcd_server() {
   local folder="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
-  if command -v etcd >/dev/null || [ -x "$folder/etcd" ]; then return; fi
+  if [ -x "$folder/etcd" ] || link_installed etcd; then return; fi
   say "unpacking etcd (Debian's etcd-server) into $folder"
   local scratch
   scratch="$(mktemp -d)"
@@ -348,7 +353,7 @@ etcd_server() {
 # For the commands of the runbooks. Debian's, unpacked and not installed, as etcd.
 etcd_client() {
   local bin="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}" scratch
-  if command -v etcdctl >/dev/null || [ -x "$bin/etcdctl" ]; then return; fi
+  if [ -x "$bin/etcdctl" ] || link_installed etcdctl; then return; fi
   say "unpacking etcdctl (Debian's etcd-client) into $bin"
   scratch="$(mktemp -d)"
   (cd "$scratch" && apt_download etcd-client && dpkg-deb -x etcd-client_*.deb . && install -D usr/bin/etcdctl "$bin/etcdctl") \

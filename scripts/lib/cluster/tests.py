@@ -29,8 +29,8 @@ class RealCluster(unittest.TestCase):
     def setUp(self) -> None:
         if not HAS_TOOLS:
             reason = f"etcd or an S3 server is not in {TOOLS}"
-            # scripts/lib/install-tools.sh unpacks etcd only if none is on PATH, and builds versitygw with Go if it cannot get MinIO.
-            is_installable = shutil.which("apt-get") and shutil.which("go") and not shutil.which("etcd")
+            # scripts/lib/install-tools.sh builds versitygw with Go if it cannot get MinIO.
+            is_installable = shutil.which("apt-get") and shutil.which("go")
             skips.report("tool" if is_installable else "machine", self.id(), reason)
             self.skipTest(reason)
 
