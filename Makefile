@@ -53,8 +53,8 @@ local: tools page ## Build the server and command line as `run` and `test` do: o
 	cargo build $(LOCAL) -p flamelake
 
 dev: tools page ## Like `run`, but without any optimisation: for trying out an edit.
-	cargo build --locked --profile quick -p flamelake
-	exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
+	cargo build --locked -p flamelake
+	exec $(CARGO_TARGET_DIR)/debug/flamelake $(SERVER_ARGS)
 
 server: tools page ## Build the fully optimised server and command line, for production and benchmarks.
 	@[ -x $(OPTIMISED_BIN) ] || echo "Compiling the optimised server. The first build takes about 30 minutes on two free cores; later ones compile only what has changed."
