@@ -12,6 +12,8 @@ const MACHINE_PROFILERS: [&str; 2] = ["ebpf", "parca-agent"];
 const CPU_LABELS: [&str; 2] = ["cpu.logical_number", "cpu_logical_number"];
 /// The prefix of the service names that Alloy's eBPF component uses by default.
 const ALLOY_SERVICE_PREFIX: &str = "ebpf/";
+/// The label and value with which Grafana's chart k8s-monitoring marks that component. Before version 1.18, Alloy does not name itself.
+const ALLOY_SOURCE: (&str, &str) = ("source", "alloy/pyroscope.ebpf");
 
 /// What kind of profiler has sent a series.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -40,7 +42,8 @@ impl SenderKind {
         let has = |name: &str| !value_of(name).is_empty();
         let is_machine = has(label_name::MACHINE_PROFILER_LABEL)
             || has(label_name::LABEL_MARKING_OTLP_ORIGIN) && CPU_LABELS.into_iter().any(has)
-            || value_of(label_name::SERVICE_NAME).starts_with(ALLOY_SERVICE_PREFIX);
+            || value_of(label_name::SERVICE_NAME).starts_with(ALLOY_SERVICE_PREFIX)
+            || value_of(ALLOY_SOURCE.0) == ALLOY_SOURCE.1;
         if is_machine {
             return Self::Machine;
         }
@@ -64,6 +67,7 @@ mod tests {
             "otel.scope.name=com.grafana.alloy/pyroscope.ebpf",
             "pyroscope_spy=ebpfspy",
             "service_name=ebpf/shop/cart",
+            "source=alloy/pyroscope.ebpf",
         ] {
             assert_eq!(kind(machine), SenderKind::Machine, "{machine}");
         }
@@ -71,6 +75,8 @@ mod tests {
             "__otel__=true process.pid=7 thread.name=main",
             "otel.scope.name=com.grafana.alloy/pyroscope.scrape",
             "service_name=ebpf-loader pyroscope_spy=gospy",
+            "source=alloy/pyroscope.java",
+            "source=ebpf-events",
         ] {
             assert_eq!(kind(process), SenderKind::Process, "{process}");
         }

@@ -150,3 +150,12 @@ async fn a_label_that_is_cut_inside_a_character_is_repaired() -> anyhow::Result<
     ensure!(report["groups"][0]["labels"]["comm"] == "pool-a\u{fffd}", "{report}");
     Ok(())
 }
+
+#[tokio::test]
+async fn an_alloy_that_only_its_chart_names_has_cores() -> anyhow::Result<()> {
+    let machine = Machine::start(10).await?;
+    // An empty value removes the label with which newer versions name themselves.
+    let labels = [("service_name", "shop"), (ALLOY.0, ""), ("source", "alloy/pyroscope.ebpf")];
+    machine.push(&labels, 0.5, 0..40).await?;
+    machine.expect_cores("shop", [0, 10], 0.5).await
+}
