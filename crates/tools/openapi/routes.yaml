@@ -160,7 +160,7 @@ tags:
     routes:
       GET /api/v1/readings/types: {id: list_kinds, summary: Lists the kinds of a selection, query: ReadingsParameters, only: [query, from, until], form: true, returns: KindList}
     description: |
-      Agents store one measurement under different types. The names `cpu`, `wall`, `memory`, `alloc`, `goroutines`, `mutex`, `block`, `inuse_objects` and
+      Agents store one measurement under different types. The names `cpu`, `wall`, `memory`, `alloc`, `goroutines`, `mutex`, `block`, `off_cpu`, `inuse_objects` and
       `alloc_objects` cover all types of the selection that have this meaning and unit. If a process stores two of them at the same time, only one is read for its
       service. The note `other_types` names related types that were left out. A name that matches nothing gives an empty `profile_types`, and that note lists the
       choices. An ambiguous name is `invalid_argument`. If no type measures bytes in use, as in most JFR recordings, `memory` means the allocated bytes, and that note says so.

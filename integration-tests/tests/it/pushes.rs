@@ -5,6 +5,7 @@ mod datadog;
 mod debuginfo;
 mod debuginfod;
 mod everyday_input;
+mod kinds;
 mod files;
 mod ingest;
 pub(crate) mod otlp;

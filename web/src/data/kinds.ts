@@ -28,6 +28,7 @@ const LABELS = new Map([
   ['goroutines', 'Goroutines'],
   ['mutex', 'Mutex delay'],
   ['block', 'Block delay'],
+  ['off_cpu', 'Time off the CPU'],
   ['inuse_objects', 'Objects in use'],
   ['alloc_objects', 'Objects allocated'],
 ]);

@@ -182,7 +182,14 @@ fn measures(
             };
             let is_tracepoint = event.contains(':') && periods.is_none();
             let mut out = vec![("perf", head(if is_tracepoint { &own } else { &samples }), events, 1)];
-            out.extend(periods.map(|periods| ("perf", head(&own), periods, 1)));
+            // `perf record --off-cpu` writes the nanoseconds of a wait as its period.
+            let (name, head_of_periods) = if event == "offcpu-time" {
+                let off_cpu = SuffixProfileType::from_suffix(event)?;
+                (off_cpu.name, off_cpu.exact_head(source))
+            } else {
+                ("perf", head(&own))
+            };
+            out.extend(periods.map(|periods| (name, head_of_periods, periods, 1)));
             Ok(out)
         }
     }

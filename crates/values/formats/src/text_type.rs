@@ -17,6 +17,7 @@ pub(crate) struct SuffixProfileType {
     pub(crate) scaled: Option<&'static str>,
 }
 
+const OFF_CPU: &str = "off_cpu";
 const CPU: SuffixProfileType =
     SuffixProfileType { name: "process_cpu", kind: "samples", unit: "count", scaled: Some("cpu") };
 
@@ -42,6 +43,7 @@ impl SuffixProfileType {
         match suffix {
             "cpu" | "itimer" => timed("process_cpu", "cpu"),
             "wall" | "seconds" | "milliseconds" | "microseconds" | "nanoseconds" => timed("wall", "wall"),
+            "off_cpu" | "off-cpu" | "offcpu" | "offcpu-time" => timed(OFF_CPU, OFF_CPU),
             "inuse_objects" => plain("memory", "inuse_objects", "count"),
             "alloc_objects" => plain("memory", "alloc_objects", "count"),
             "inuse_space" => plain("memory", "inuse_space", "bytes"),
@@ -81,8 +83,11 @@ impl SuffixProfileType {
         let mut head = ProfileHeader { sample_types, ..source.head() };
         let Some((scaled, period)) = self.scaled.zip(scale) else { return (head, 1) };
         head.sample_types = vec![(scaled.to_owned(), "nanoseconds".to_owned())];
-        head.period_type = ("cpu".to_owned(), "nanoseconds".to_owned());
-        head.period = period;
+        // Time off the CPU has no period in OTLP. Without one here, all formats give it the same type ID.
+        if scaled != OFF_CPU {
+            head.period_type = ("cpu".to_owned(), "nanoseconds".to_owned());
+            head.period = period;
+        }
         (head, period)
     }
 

@@ -17,35 +17,29 @@ struct Known {
     usual: &'static str,
     /// The sample types that belong to this kind of measurement, such as `alloc_space`. They are written with `_` in place of `-`.
     sample_types: &'static [&'static str],
-    /// If true, the first part of a profile type ID must also equal the name of this kind of measurement. This separates `mutex` from
-    /// `block`, because both have the sample type `delay`.
-    is_named: bool,
     /// Patterns for profile types that measure something similar to this kind, such as CPU samples for CPU time. Each has the form
     /// `name:sample_type`, and both parts match as prefixes. For example, `process_cpu:sample` matches `process_cpu:samples:count`.
     family: &'static [&'static str],
 }
 
 /// The known kinds, in the order in which they are listed to users.
-const KNOWN: [Known; 9] = [
+const KNOWN: [Known; 10] = [
     Known {
         names: &["cpu"],
         usual: "process_cpu:cpu:nanoseconds:cpu:nanoseconds",
         sample_types: &["cpu", "cpu_time"],
-        is_named: false,
         family: &[":cpu", "process_cpu:sample", "cpu:sample"],
     },
     Known {
         names: &["wall"],
         usual: "wall:wall:nanoseconds:wall:nanoseconds",
         sample_types: &["wall", "wall_time", "wallclock", "wall_clock"],
-        is_named: false,
         family: &[":wall", "wall:sample"],
     },
     Known {
         names: &["memory", "mem", "heap"],
         usual: "memory:inuse_space:bytes:space:bytes",
-        sample_types: &["inuse_space", "space", "heap_space", "heap_live_size"],
-        is_named: false,
+        sample_types: &["inuse_space", "space", "heap_space", "heap_live_size", "inuse_bytes"],
         // A JVM profile of live objects covers only a small sample of the heap. So it counts as related to memory in use, but not as the
         // same measurement.
         family: &[":live_bytes", ":inuse_space", ":inuse_bytes"],
@@ -62,44 +56,45 @@ const KNOWN: [Known; 9] = [
             "alloc_sample_bytes",
             "allocations",
             "allocated_memory",
+            "alloc_bytes",
         ],
-        is_named: false,
         family: &[":alloc_space", ":alloc_bytes", ":malloc_bytes", ":allocations"],
     },
     Known {
         names: &["goroutines", "goroutine"],
         usual: "goroutines:goroutine:count:goroutine:count",
         sample_types: &["goroutine", "goroutines"],
-        is_named: false,
         family: &[],
     },
     Known {
         names: &["mutex"],
         usual: "mutex:delay:nanoseconds:contentions:count",
-        sample_types: &["delay"],
-        is_named: true,
         // The profilers for .NET, and Datadog's for Python, send the waiting for locks in the same profile as their other types.
+        sample_types: &["delay", "mutex_duration", "lock_time", "lock_acquire_wait"],
         family: &["mutex:", "contentions:delay", ":lock_time", ":lock_acquire_wait"],
     },
     Known {
         names: &["block"],
         usual: "block:delay:nanoseconds:contentions:count",
-        sample_types: &["delay"],
-        is_named: true,
+        sample_types: &["delay", "block_duration"],
         family: &["block:", "contentions:delay"],
+    },
+    Known {
+        names: &["off_cpu", "off-cpu", "offcpu", "offcpu-time"],
+        usual: "off_cpu:off_cpu:nanoseconds::",
+        sample_types: &["off_cpu", "offcpu", "off_cpu_time", "offcpu_time"],
+        family: &[":off_cpu", ":offcpu", "off_cpu:", "offcpu:"],
     },
     Known {
         names: &["inuse_objects"],
         usual: "memory:inuse_objects:count:space:bytes",
         sample_types: &["inuse_objects", "objects", "heap_live_samples"],
-        is_named: false,
         family: &[],
     },
     Known {
         names: &["alloc_objects"],
         usual: "memory:alloc_objects:count:space:bytes",
         sample_types: &["alloc_objects", "alloc_samples", "allocations", "allocs"],
-        is_named: false,
         family: &[":alloc_in_new_tlab_objects", ":alloc_outside_tlab_objects", ":alloc_sample_objects"],
     },
 ];
@@ -137,7 +132,9 @@ impl Known {
     fn rank(&self, id: &str) -> Option<usize> {
         let [name, sample_type, unit] = parts(id);
         let sample_type = normalise(sample_type);
-        let fits = unit == parts(self.usual)[2] && (!self.is_named || name == self.names[0]);
+        // Both `mutex` and `block` have the sample type `delay`, so the name of the profile decides between them.
+        let has_right_name = sample_type != "delay" || name == self.names[0];
+        let fits = unit == parts(self.usual)[2] && has_right_name;
         // tcmalloc uses the same sample type for allocations and for memory in use, so the sample type alone cannot tell them apart. Only
         // memory in use is a snapshot. So also require that `id` is a snapshot type exactly if this kind's usual type is one.
         self.sample_types
@@ -265,6 +262,11 @@ pub fn resolve_profile_types(
                 .collect(),
         }),
     }
+}
+
+/// Whether `name` is that of a well-known kind of measurement, such as `memory`. Such a name has a meaning even without stored profiles.
+pub fn is_well_known_kind(name: &str) -> bool {
+    Known::named(name).is_some()
 }
 
 /// Returns the profile type ID that most agents use for the kind of measurement `measurement_name`, such as `memory`. If the name is

@@ -9,7 +9,7 @@ use flamelake_testkit::ProfileBuilder;
 const SECOND: i64 = 1_000_000_000;
 
 /// Runs a command against the server, and returns all that it prints.
-fn run(server: &Server, arguments: &[&str]) -> anyhow::Result<String> {
+pub(super) fn run(server: &Server, arguments: &[&str]) -> anyhow::Result<String> {
     let output = flamelake_command()?.args(arguments).args(["--url", &server.url()]).output()?;
     let text = String::from_utf8([output.stdout, output.stderr].concat())?;
     ensure!(output.status.success(), "{arguments:?}: {text}");
@@ -17,7 +17,12 @@ fn run(server: &Server, arguments: &[&str]) -> anyhow::Result<String> {
 }
 
 /// Pushes a file, and returns what `flamelake push` and then `flamelake top` print.
-fn push_and_read(server: &Server, service: &str, content: &[u8], flags: &[&str]) -> anyhow::Result<[String; 2]> {
+pub(super) fn push_and_read(
+    server: &Server,
+    service: &str,
+    content: &[u8],
+    flags: &[&str],
+) -> anyhow::Result<[String; 2]> {
     let file = tempfile::NamedTempFile::new()?;
     std::fs::write(&file, content)?;
     let label = format!("service_name={service}");

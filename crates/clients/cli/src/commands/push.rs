@@ -59,7 +59,7 @@ pub(crate) struct Push {
     /// Format of the files. Default: recognised from their contents.
     #[arg(long, ignore_case = true, value_parser = format_parser())]
     format: Option<ProfileFileFormat>,
-    /// What the files measure, for formats that do not state it: cpu (the default), wall, alloc_space, inuse_space,
+    /// What the files measure, for formats that do not state it: cpu (the default), wall, off_cpu, alloc_space, inuse_space,
     /// mutex_duration, … (docs/ingest.md). Block and mutex profiles of Go look the same: specify `block` or `mutex`, otherwise the
     /// file name decides.
     #[arg(long, alias = "type")]

@@ -12,7 +12,7 @@ use flamelake_model::sample_ids::CorrelationIdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{FrameGranularity, StackFilter};
 use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, is_gauge_profile_type, label_name};
-use flamelake_readings::kind::EquivalentProfileTypes;
+use flamelake_readings::kind::{EquivalentProfileTypes, is_well_known_kind};
 use flamelake_readings::reading::{AggregatedProfileValue, TimeSteps};
 use flamelake_readings::report::GroupByResultRow;
 use flamelake_readings::topic::{
@@ -179,7 +179,9 @@ impl QueryApi {
         selection: &Selection,
     ) -> Result<KindProfiles<'a>, StatusError> {
         let whole = widen_to_service(selection);
-        let typed = self.resolve_types(request, name_for_queries(&kind), &whole).await?.selections;
+        // The selection can have further services, whose profilers store this kind under other types.
+        let name = if is_well_known_kind(&kind.name) { &kind.name } else { name_for_queries(&kind) };
+        let typed = self.resolve_types(request, name, &whole).await?.selections;
         let mut label_names = BTreeSet::new();
         for one in &typed {
             label_names.append(&mut self.execute(request, Query::new(one.clone(), kind::LabelNames)).await?);

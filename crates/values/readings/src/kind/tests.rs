@@ -189,3 +189,24 @@ fn mutex_finds_locks_that_share_a_profile_with_other_types() {
         assert_eq!(resolve_profile_types("mutex", &stored), Ok(vec![time.to_owned()]));
     }
 }
+
+#[test]
+fn the_locks_of_all_runtimes_are_one_kind() {
+    let locks = [GO_MUTEX, JAVA_MUTEX, "wall:lock_time:nanoseconds::", "process_cpu:lock-acquire-wait:nanoseconds::"];
+    let stored = [&locks[..], &[BLOCK, CPU]].concat();
+    assert_eq!(resolve("mutex", &stored), Ok(owned(&locks)));
+    assert_eq!(resolve("wall:lock_time", &stored), Ok(owned(&[locks[2]])));
+}
+
+#[test]
+fn each_name_of_time_off_the_cpu_finds_all_its_types() {
+    let waits = ["off_cpu:off_cpu:nanoseconds::", "offcpu:offcpu:nanoseconds::", "process_cpu:off-cpu:nanoseconds::"];
+    let stored = [&waits[..], &[CPU]].concat();
+    for name in ["off_cpu", "off-cpu", "offcpu", "offcpu-time"] {
+        assert_eq!(resolve(name, &stored), Ok(owned(&waits)), "{name}");
+    }
+    assert_eq!(resolve("cpu", &waits), Ok(Vec::new()));
+    // Releases up to 0.7.0 have stored perf's event as a count.
+    let counted = ["perf:offcpu-time:count:offcpu-time:count", "perf:samples:count:offcpu-time:count"];
+    assert_eq!(resolve("off_cpu", &counted), Ok(owned(&counted[..1])));
+}

@@ -36,9 +36,12 @@ const EXTENSIONS: [&str; 22] = [
 ];
 /// Words in file names that indicate what a profile measures, each with the matching value of `--kind`. For example, `heap` means
 /// `inuse_space`. A word with an empty value is only stripped from the file name.
-const KIND_WORDS: [(&str, &str); 21] = [
+const KIND_WORDS: [(&str, &str); 24] = [
     ("cpu", "cpu"),
     ("wall", "wall"),
+    ("off_cpu", "off_cpu"),
+    ("off-cpu", "off_cpu"),
+    ("offcpu", "off_cpu"),
     ("heap", "inuse_space"),
     ("memory", "inuse_space"),
     ("mem", "inuse_space"),
@@ -180,7 +183,7 @@ fn strip_kind_and_time<'a>(stem: &'a str, kind: &mut Option<&'static str>) -> &'
     if stem.is_empty() {
         return stem;
     }
-    let (rest, word) = stem.rsplit_once(['-', '_', '.', '@']).unwrap_or(("", stem));
+    let (rest, word) = split_last_word(stem);
     match kind_of_word(word) {
         Some(found) => *kind = kind.or(Some(found).filter(|found| !found.is_empty())),
         None if is_time(word) => {}
@@ -191,6 +194,15 @@ fn strip_kind_and_time<'a>(stem: &'a str, kind: &mut Option<&'static str>) -> &'
         None => return stem,
     }
     strip_kind_and_time(rest, kind)
+}
+
+/// Splits a file name before its last word. A kind such as `off_cpu` is one word, or it would be read as `cpu`.
+fn split_last_word(stem: &str) -> (&str, &str) {
+    const SEPARATORS: [char; 4] = ['-', '_', '.', '@'];
+    let Some((rest, last)) = stem.rsplit_once(SEPARATORS) else { return ("", stem) };
+    let (start, previous) = rest.rsplit_once(SEPARATORS).unwrap_or(("", rest));
+    let last_two = &stem[rest.len() - previous.len()..];
+    if kind_of_word(last_two).is_some() { (start, last_two) } else { (rest, last) }
 }
 
 fn kind_of_word(word: &str) -> Option<&'static str> {

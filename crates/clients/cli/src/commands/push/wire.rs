@@ -144,7 +144,7 @@ pub(super) fn kind(push: &Push, format: ProfileFileFormat) -> anyhow::Result<Opt
     };
     if let Some(unknown) = kind.filter(|kind| !is_short_profile_type_name(kind)) {
         bail!(
-            "--kind {unknown:?} is unknown: {} files measure cpu, wall, inuse_space, alloc_space, mutex_duration, block_duration or \
+            "--kind {unknown:?} is unknown: {} files measure cpu, wall, off_cpu, inuse_space, alloc_space, mutex_duration, block_duration or \
              another kind listed in docs/ingest.md",
             format.name()
         );
