@@ -163,7 +163,8 @@ tags:
       Agents store one measurement under different types. The names `cpu`, `wall`, `memory`, `alloc`, `goroutines`, `mutex`, `block`, `off_cpu`, `inuse_objects` and
       `alloc_objects` cover all types of the selection that have this meaning and unit. If a process stores two of them at the same time, only one is read for its
       service. The note `other_types` names related types that were left out. A name that matches nothing gives an empty `profile_types`, and that note lists the
-      choices. An ambiguous name is `invalid_argument`. If no type measures bytes in use, as in most JFR recordings, `memory` means the allocated bytes, and that note says so.
+      choices. If the selection has CPU time, that holds only for the names above, and any other is `invalid_argument` with the same list.
+      So is an ambiguous name. If no type measures bytes in use, as in most JFR recordings, `memory` means the allocated bytes, and that note says so.
       If no type measures allocated bytes, `alloc` means the allocated objects.
 
       ```sh

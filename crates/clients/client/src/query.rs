@@ -19,7 +19,7 @@ use flamelake_api::types::v1::{
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{HOUR_MS, label_name};
 use flamelake_readings::joined_report::join_consecutive_reports;
-use flamelake_readings::kind::{group_equivalent_profile_types, resolve_profile_types};
+use flamelake_readings::kind::{group_equivalent_profile_types, is_well_known_kind, resolve_profile_types};
 use flamelake_readings::report::AggregatedProfileReport;
 use flamelake_readings::type_name::is_full_profile_type_id;
 use flamelake_runtime::boxed;
@@ -247,6 +247,12 @@ impl QueryClient {
             // different type for each.
             let kind = group_equivalent_profile_types(&self.resolve_profile_type_ids().await?).pop();
             complete.profile_type = kind.map_or_else(|| "cpu".to_owned(), |kind| kind.name);
+        }
+        // The server refuses a name that it does not find in one of the pieces, but it accepts every type ID.
+        if !is_well_known_kind(&complete.profile_type)
+            && let [id] = &self.resolve_profile_type_ids().await?[..]
+        {
+            complete.profile_type.clone_from(id);
         }
         if complete.include.contains(&ProfileReportSection::Series)
             && !complete.include.contains(&ProfileReportSection::Sums)

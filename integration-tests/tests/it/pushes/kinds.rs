@@ -60,3 +60,28 @@ async fn the_locks_of_dotnet_are_ranked_beside_those_of_go() -> anyhow::Result<(
     push_time(&server, "channels", ["block", "delay"]).await?;
     expect_ranked(&server, "mutex", &["go", "dotnet"]).await
 }
+
+#[tokio::test]
+async fn a_kind_that_the_service_lacks_is_never_cpu_time() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new()).await?;
+    push_time(&server, "shop", ["process_cpu", "cpu"]).await?;
+    let commands = ["top shop", "flamegraph shop", "callers reserve shop", "query series shop"];
+    for kind in ["off_cpu", "bananas"] {
+        for command in commands {
+            let words = Vec::from_iter(command.split(' ').chain(["-t", kind]));
+            let outcome = run(&server, &words).map_err(|error| error.to_string());
+            ensure!(outcome.as_ref().is_err_and(|text| text.contains("process_cpu:cpu")), "{outcome:?}");
+        }
+    }
+
+    let side = json!({"query": "{}", "from": "now-1h"});
+    let request = json!({"profile_type": "bananas", "baseline": side, "candidate": side});
+    let (_, comparison) = server.client().json("api/v1/compare", &request).await?;
+    for answer in [rank_services(&server, "bananas").await?, comparison] {
+        ensure!(answer["code"] == "invalid_argument", "{answer}");
+        ensure!(answer["message"].to_string().contains("has cpu (process_cpu:"), "{answer}");
+    }
+    let absent = rank_services(&server, "off_cpu").await?;
+    ensure!(absent["total"]["sum"] == 0 && absent["notes"].to_string().contains("has cpu ("), "{absent}");
+    Ok(())
+}

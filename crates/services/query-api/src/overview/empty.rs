@@ -8,7 +8,8 @@ use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
 use flamelake_readings::kind::{
-    EquivalentProfileTypes, conventional_profile_type_id, group_equivalent_profile_types, resolve_profile_types,
+    EquivalentProfileTypes, conventional_profile_type_id, group_equivalent_profile_types, is_well_known_kind,
+    resolve_profile_types,
 };
 use flamelake_readings::topic::{ProfileCategory, group_types_for_overview, profile_kind_title};
 use flamelake_readings::type_name::is_full_profile_type_id;
@@ -96,9 +97,7 @@ impl QueryApi {
         let (sources, missing) = self.list_sources(request, selection).await?;
         let id = if is_full_profile_type_id(name) { name } else { conventional_profile_type_id(name) };
         let wanted = group_equivalent_profile_types(&[id.to_owned()]).remove(0);
-        // Check whether `name` is a known profile type. `wanted` comes from `conventional_profile_type_id`, which returns the CPU type for any
-        // unknown name. So if `wanted` is the CPU type, `name` is known only if it is `cpu` or a full profile type id.
-        let is_known = is_full_profile_type_id(name) || wanted.name != "cpu" || name == "cpu";
+        let is_known = is_full_profile_type_id(name) || is_well_known_kind(name);
         let mut text = format!(
             "There are no {} profiles in this range.",
             profile_kind_title(if is_known { &wanted.name } else { name })

@@ -8,7 +8,7 @@ use flamelake_model::{Labels, ProfileType, StatusError, is_gauge_profile_type, l
 use flamelake_readings::kind::{
     EquivalentProfileTypes, allocation_fallback_warning, are_equivalent_profile_types, are_related_profile_types,
     conventional_profile_type_id, default_profile_type_if_absent, group_equivalent_profile_types,
-    is_preferred_over_duplicate, resolve_profile_types,
+    is_preferred_over_duplicate, is_well_known_kind, resolve_profile_types,
 };
 use flamelake_readings::reading::note_cpu_time_from_wall_clock;
 use flamelake_readings::reading::{AggregationMethod, ProfileAggregator, QueryResultCaveat};
@@ -121,11 +121,8 @@ impl QueryApi {
         }
         let ids = resolve_profile_types(&name, &stored.ids()).map_err(|error| ambiguous(&name, &error.candidates))?;
         if ids.is_empty() {
-            let kinds = group_equivalent_profile_types(&stored.ids());
-            let text = || format!("No profile type matches {name:?}. The selection has {}.", choices(&kinds));
-            let notes =
-                (!kinds.is_empty()).then(|| QueryResultCaveat::new("other_types", text())).into_iter().collect();
-            return Ok(StoredSelections { selections: vec![typed(presumed_type(&name)?)], is_stored: false, notes });
+            let presumed = typed(presumed_type(&name)?);
+            return self.resolve_absent_kind(request, &name, presumed, &stored).await;
         }
         let mut selections = Vec::new();
         let mut notes = Vec::from_iter(stored.left_out(&ids));
@@ -157,6 +154,28 @@ impl QueryApi {
             selections.extend(repeats.select_namesakes(&whole)?);
         }
         Ok(StoredSelections { selections, is_stored: true, notes })
+    }
+
+    /// Handles a name that matches no stored type. `presumed` has the type that gives the empty answer its unit.
+    async fn resolve_absent_kind(
+        &self,
+        request: &Request,
+        name: &str,
+        presumed: Selection,
+        stored: &StoredTypes,
+    ) -> Result<StoredSelections, StatusError> {
+        let kinds = group_equivalent_profile_types(&stored.ids());
+        let choices = if kinds.is_empty() { "no samples".to_owned() } else { choices(&kinds) };
+        // An unknown name is presumed to have the type of CPU time, whose profiles must not be shown under that name. Without such
+        // profiles the answer is empty, and programs rely on getting it.
+        let is_unknown = !name.is_empty() && !is_well_known_kind(name);
+        if is_unknown && self.read_coverage_of(request, presumed.clone()).await?.total().profiles > 0 {
+            let message = format!("no profile type is called {name:?}: the selection has {choices}");
+            return Err(StatusError::invalid_argument(message));
+        }
+        let text = format!("No profile type matches {name:?}. The selection has {choices}.");
+        let note = (!kinds.is_empty()).then(|| QueryResultCaveat::new("other_types", text));
+        Ok(StoredSelections { selections: vec![presumed], is_stored: false, notes: Vec::from_iter(note) })
     }
 
     /// Lists the kinds of measurement of the series that match a selector.
