@@ -119,7 +119,7 @@ fn measurements<'a>(file: &File<'_>, thread: &'a Thread<'_>, kind: &str) -> Resu
     let weighted =
         |table: &'a Samples<'_>, factor| Measurement { stacks: &table.stack.0, values: &table.weight.0, factor };
     let (own_kind, factor) = match &*samples.weight_type.0 {
-        "" | "samples" => ("wall", samples.measure_interval_ms(file.interval_ms()) * NS_PER_MS),
+        "" | "samples" => ("wall", samples.measure_interval_ms(file) * NS_PER_MS),
         "tracing-ms" => ("wall", NS_PER_MS),
         // Vernier weighs by bytes only the objects that are still retained at the end.
         "bytes" if file.is_of_vernier() => ("inuse_space", 1.0),

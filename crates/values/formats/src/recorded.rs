@@ -30,7 +30,8 @@ const EXPECTED: [(&str, &str, i64, &str, i64); 19] = [
     ("go-panic.txt", GOROUTINES, 4, "main.main", 1),
     ("jemalloc.heap", IN_USE, 53_361_344, "shop!0x119e", 45_978_442),
     ("jemalloc.heap", "memory:alloc_objects:count", 71_051, "shop!0x119e", 42),
-    ("samply.json.gz", WALL, 114_114_114, "", 0),
+    // The 113 gaps between its 114 samples take 155.92 ms.
+    ("samply.json.gz", WALL, 157_303_328, "", 0),
     ("samply.json.gz", "process_cpu:cpu:nanoseconds", 114_114_000, "", 0),
     ("chrome.json.gz", WALL, 481_779_000, "resize", 104_814_000),
 ];

@@ -9,6 +9,11 @@ use serde::{Deserialize, Deserializer};
 
 use crate::json::{Number, Text};
 
+/// A gap of more than this many intervals is a pause of the profiler. A shorter one means that a sample came late.
+const LATE_INTERVALS_MAX: f64 = 50.0;
+/// The stated interval is kept if the measured one differs by less than this share, so that totals equal those of the Firefox Profiler.
+const INTERVAL_TOLERANCE: f64 = 0.01;
+
 /// A column of numbers. `null` is NaN, and a column that is missing or `null` is empty.
 #[derive(Debug, Default)]
 pub(super) struct Column(pub(super) Vec<f64>);
@@ -186,25 +191,41 @@ impl Samples<'_> {
         self.time.0.iter().copied().chain(sums)
     }
 
-    /// Returns the real sampling interval. The file states the requested interval, which is used
-    /// unless the sample times differ from it by more than 20%.
-    pub(super) fn measure_interval_ms(&self, stated: f64) -> f64 {
+    /// Returns the mean time between samples. The file states only the requested interval, which a busy machine does not keep.
+    pub(super) fn measure_interval_ms(&self, file: &File<'_>) -> f64 {
+        let stated = file.interval_ms();
         let times = Vec::from_iter(self.times());
-        let weight = |at: usize| self.weight.0.get(at).copied().unwrap_or(1.0);
         let Some(last) = times.len().checked_sub(1).filter(|last| *last >= 3) else { return stated };
-        // The mean interval is the time from the first to the last sample, divided by the number of intervals in that time. A sample with
-        // the weight 3 stands for 3 intervals. Some profilers put the timestamp at the start of those intervals, others at the end. So only
-        // one of the first and the last sample counts, and the one with the smaller weight is chosen.
-        let mean = (times[last] - times[0]) / ((1..last).map(weight).sum::<f64>() + weight(0).min(weight(last)));
-        let mut gaps = Vec::from_iter((0..last).map(|at| (times[at + 1] - times[at]) / weight(at).max(weight(at + 1))));
-        // If the profiler omitted samples while the thread was idle, the mean time between samples is too long. So if the mean is not below
-        // the stated interval, use the median, kept between those two values.
-        let real = if mean < stated {
-            mean
-        } else {
-            gaps.select_nth_unstable_by(last / 2, f64::total_cmp).1.min(mean).max(stated)
+        // A sample with the weight 3 stands for 3 intervals. Some profilers put the timestamp at the start of those intervals, others at
+        // the end. So only one of the first and the last sample counts, and the one with the smaller weight is chosen.
+        let inner_intervals: f64 = (1..last).map(|at| self.weight_at(at)).sum();
+        let intervals = inner_intervals + self.weight_at(0).min(self.weight_at(last));
+        let real = self.sum_sampled_ms(&times, file) / intervals;
+        let differs = (real / stated - 1.0).abs() > INTERVAL_TOLERANCE;
+        if real > 0.0 && real.is_finite() && differs { real } else { stated }
+    }
+
+    /// Adds up the gaps between at least two `times`. It leaves out pauses, because some profilers take no samples of an idle thread.
+    fn sum_sampled_ms(&self, times: &[f64], file: &File<'_>) -> f64 {
+        let gap_before = |at: usize| times[at] - times[at - 1];
+        let intervals_before = |at: usize| self.weight_at(at - 1).max(self.weight_at(at));
+        let mut lengths = Vec::from_iter((1..times.len()).map(|at| gap_before(at) / intervals_before(at)));
+        let middle = lengths.len() / 2;
+        let (_, median, _) = lengths.select_nth_unstable_by(middle, f64::total_cmp);
+        let usual = median.max(file.interval_ms());
+        let cpu_unit_ms = file.cpu_unit_ns().unwrap_or_default() / 1e6;
+        let sampled_before = |at: usize| {
+            let gap = gap_before(at);
+            let expected = usual * intervals_before(at);
+            let running = self.cpu.0.get(at).map_or(0.0, |cpu| cpu * cpu_unit_ms);
+            let is_pause = gap > LATE_INTERVALS_MAX * expected;
+            if is_pause { expected.max(running).min(gap) } else { gap }
         };
-        if real > 0.0 && real.is_finite() && (real / stated - 1.0).abs() > 0.2 { real } else { stated }
+        (1..times.len()).map(sampled_before).sum()
+    }
+
+    fn weight_at(&self, at: usize) -> f64 {
+        self.weight.0.get(at).copied().unwrap_or(1.0)
     }
 }
 

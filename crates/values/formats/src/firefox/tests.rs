@@ -63,6 +63,19 @@ fn weights_have_the_unit_that_the_file_states() {
 }
 
 #[test]
+fn late_samples_count_as_wall_clock_time_and_pauses_do_not() {
+    // The stated interval is 0.5 ms. The first sample has no gap before it, and counts as the mean of the others.
+    for (gap_ms, cpu_us, total_us) in
+        [(0.5, 500, 2500), (0.7, 700, 2750), (2.5, 0, 5000), (98.5, 98_500, 125_000), (98.5, 0, 2500)]
+    {
+        let columns = format!(r#""timeDeltas":[9,0.5,0.5,{gap_ms},0.5],"threadCPUDelta":[0,0,0,{cpu_us},0]"#);
+        let text = file(&format!(r#""samples":{{"stack":[0,0,0,0,0],{columns}}}"#));
+        let costs = own_costs(&decode_any_format(text).unwrap().series);
+        assert_eq!(costs["wall:wall:nanoseconds"]["main"], total_us * 1000, "{columns}");
+    }
+}
+
+#[test]
 fn vernier_has_retained_bytes_and_counts_its_allocations() {
     for (thread, expected) in [
         (r#""samples":{"stack":[0],"weight":[64],"weightType":"bytes"}"#, "s memory:inuse_space:bytes\n  main 64\n"),
