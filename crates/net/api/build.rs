@@ -27,9 +27,9 @@ const PACKAGES: &[&str] = &[
     ".version.v1",
 ];
 
-/// The messages with strings that agents push, each with its package.
-const PUSHED_MESSAGES: [(&str, &str); 3] =
-    [("types.v1", "LabelPair"), ("types.v1", "ProfileAnnotation"), ("push.v1", "RawSample")];
+/// The messages with strings that agents push or profilers write, each with its package.
+const PUSHED_MESSAGES: [(&str, &str); 4] =
+    [("types.v1", "LabelPair"), ("types.v1", "ProfileAnnotation"), ("push.v1", "RawSample"), ("google.v1", "Profile")];
 
 fn main() -> Result<()> {
     // Read `CARGO_MANIFEST_DIR` at run time and not with `env!`. Several checkouts may share one target folder, and so one compiled copy of

@@ -108,8 +108,8 @@ enum Command {
 
 impl CliCommand {
     /// Parses the arguments after `flamelake`. Exits the process if they are invalid or request help.
-    pub fn parse_or_exit(arguments: &[String]) -> Self {
-        Self::parse_from(std::iter::once("flamelake").chain(arguments.iter().map(String::as_str)))
+    pub fn parse_or_exit(arguments: &[std::ffi::OsString]) -> Self {
+        Self::parse_from(std::iter::once("flamelake".into()).chain(arguments.iter().cloned()))
     }
 
     /// Lists the names of all commands.

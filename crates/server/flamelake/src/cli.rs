@@ -1,5 +1,6 @@
 //! Dispatches the command line: `flamelake [flags]` starts the server, and `flamelake COMMAND …` runs a command.
 
+use std::ffi::OsString;
 use std::path::PathBuf;
 
 use anyhow::{Context as _, bail};
@@ -26,13 +27,14 @@ fn sorted_letters(word: &str) -> Vec<char> {
 }
 
 /// Runs the server or the command that the arguments select.
-pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
-    if let Some((first, rest)) = arguments.split_first()
+pub(crate) fn run(raw_arguments: &[OsString]) -> anyhow::Result<()> {
+    if let Some((first, rest)) = raw_arguments.split_first()
         && first == "help"
     {
         // `help top` means `top --help`, and `help` alone means `--help`.
-        return run(&[rest, &["--help".to_owned()]].concat());
+        return run(&[rest, &["--help".into()]].concat());
     }
+    let arguments = &Vec::from_iter(raw_arguments.iter().map(|raw| raw.to_string_lossy().into_owned()))[..];
     let word = arguments.first().map(String::as_str).filter(|first| !first.starts_with('-'));
     // Some admin commands use a server. The others and `sql` read the bucket directly.
     let is_offline = word == Some("sql")
@@ -50,7 +52,12 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
                 near.as_deref().unwrap_or("; see flamelake --help")
             )));
         }
-        return runtime(1)?.block_on(CliCommand::parse_or_exit(arguments).run(server_for_files::command));
+        return runtime(1)?.block_on(CliCommand::parse_or_exit(raw_arguments).run(server_for_files::command));
+    }
+    // Settings are text. A path with replaced characters would silently name another folder.
+    if let Some(raw) = raw_arguments.iter().find(|raw| raw.to_str().is_none()) {
+        let message = format!("the argument {} is not valid UTF-8: if it is a path, rename it", raw.display());
+        bail!(ErrorWithExitCode::Usage(message));
     }
     if arguments.first().is_some_and(|first| first == "admin") {
         let (mut words, flags) = offline::split(&arguments[1..]);

@@ -59,7 +59,7 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 fn main() -> ExitCode {
     BuildInfo::set_revision_and_branch(env!("FLAMELAKE_BUILD_REVISION"), env!("FLAMELAKE_BUILD_BRANCH"));
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
+    let arguments = Vec::from_iter(std::env::args_os().skip(1));
     match cli::run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {

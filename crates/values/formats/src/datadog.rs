@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use flamelake_model::label_meaning::{OUT_OF_MEMORY_LABEL, WellKnownLabelKind};
 use flamelake_model::label_name;
+use flamelake_model::text_repair::repair_text;
 use serde::Deserialize;
 
 use crate::multipart::Part;
@@ -114,7 +115,7 @@ pub(crate) fn series(
 fn add_tags(event: &Event, parts: &[Part], mut source: IngestQueryParams) -> Result<IngestQueryParams, FormatError> {
     let mut tags = event.tags_profiler.clone();
     for part in parts.iter().filter(|part| part.name == "tags[]") {
-        tags.extend([",", &String::from_utf8_lossy(&part.content)]);
+        tags.extend([",", &repair_text(&part.content)]);
     }
     if tags.len() > TAGS_BYTES_MAX {
         return Err(FormatError::malformed(format!(

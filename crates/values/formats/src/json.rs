@@ -157,7 +157,7 @@ mod tests {
         for body in ["{ü}".as_bytes(), "\u{feff}{ü}".as_bytes(), &le, &be] {
             assert_eq!(text(body), "{ü}");
         }
-        assert_eq!(text(b"a\xffb"), "a\u{fffd}b");
+        assert_eq!(text(b"a\xffb"), "a%FFb");
     }
 
     #[test]

@@ -5,6 +5,7 @@
 
 use std::collections::HashMap;
 
+use flamelake_model::text_repair::repair_text;
 use flamelake_model::{is_gauge_profile_type, label_name};
 use flamelake_pprof::inflate::GzipDecompressor;
 use flamelake_pprof::reader::{ProtobufErrorMessage, ProtobufReader, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT};
@@ -175,7 +176,7 @@ impl<'a> ProfileFields<'a> {
 
     /// Derives `__name__` from the display names of the sample types.
     fn name(&self, types: Option<&SampleTypes>) -> String {
-        let texts: Vec<_> = self.sample_types.iter().map(|at| String::from_utf8_lossy(self.text(*at))).collect();
+        let texts: Vec<_> = self.sample_types.iter().map(|at| repair_text(self.text(*at))).collect();
         if texts.iter().any(|text| text == "wall") || self.text(self.period_type) == b"wallclock" {
             return "wall".to_owned();
         }
@@ -188,7 +189,7 @@ impl<'a> ProfileFields<'a> {
         let mut is_cumulative =
             source.app.labels.get(label_name::CONVERT_TO_DELTAS_LABEL).is_some_and(|delta| delta == "true");
         let mut states = Vec::new();
-        for kind in self.sample_types.iter().map(|at| String::from_utf8_lossy(self.text(*at))) {
+        for kind in self.sample_types.iter().map(|at| repair_text(self.text(*at))) {
             let Some(declared) = types.and_then(|types| types.get(&*kind)) else { continue };
             if declared.aggregation.as_deref().is_some_and(is_average_aggregation) {
                 states.push(sanitise_profile_type_part(&kind).into_owned());

@@ -2,30 +2,26 @@
 
 use std::borrow::Cow;
 
+use flamelake_model::text_repair::repair_text;
+
 /// Number of leading bytes that are inspected to decide whether a body without a byte-order mark is
 /// text, and in which encoding.
 const INSPECTED_BYTES: usize = 4096;
 /// Minimum number of code units for detecting UTF-16. Fewer could match by accident.
 const UTF16_UNITS_MIN: usize = 3;
 
-/// Decodes a file as text. Invalid bytes become U+FFFD.
+/// Decodes a file as text. Invalid bytes are replaced.
 pub(crate) fn text(body: &[u8]) -> Cow<'_, str> {
     match body {
         [0xff, 0xfe, 0, 0, rest @ ..] => utf32(rest, u32::from_le_bytes),
         [0, 0, 0xfe, 0xff, rest @ ..] => utf32(rest, u32::from_be_bytes),
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] => utf8(rest),
+        [0xef, 0xbb, 0xbf, rest @ ..] => repair_text(rest),
         _ if is_utf16(body, u16::from_le_bytes) => utf16(body, u16::from_le_bytes),
         _ if is_utf16(body, u16::from_be_bytes) => utf16(body, u16::from_be_bytes),
-        _ => utf8(body),
+        _ => repair_text(body),
     }
-}
-
-/// Decodes UTF-8, replacing invalid bytes. Tries the faster `from_utf8` first, because most input
-/// is valid.
-fn utf8(body: &[u8]) -> Cow<'_, str> {
-    std::str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Cow::Borrowed)
 }
 
 /// Whether a body is text in a supported encoding. Binary formats have zeros or other control characters in their first length fields.
@@ -122,7 +118,7 @@ mod tests {
             assert!(is_text(&body), "{body:?}");
             assert_eq!(text(&body), TEXT, "{body:?}");
         }
-        assert_eq!(text(b"caf\xe9;a 1"), "caf\u{fffd};a 1");
+        assert_eq!(text(b"caf\xe9;a 1"), "caf%E9;a 1");
         assert_eq!(text(&with_mark("a", true)[..3]), "\u{fffd}");
     }
 

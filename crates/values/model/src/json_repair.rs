@@ -5,13 +5,14 @@
 
 use std::borrow::Cow;
 
+use crate::text_repair::repair_text;
+
 /// The length of an escape such as `\ud83d`.
 const ESCAPE_BYTES: usize = 6;
 
-/// Replaces invalid UTF-8 and unpaired surrogates by U+FFFD.
+/// [Repairs](repair_text) invalid UTF-8, and replaces unpaired surrogates by U+FFFD.
 pub fn repair_json(json: &[u8]) -> Cow<'_, str> {
-    // `from_utf8` is several times faster than `from_utf8_lossy`.
-    replace_unpaired_surrogates(str::from_utf8(json).map_or_else(|_| String::from_utf8_lossy(json), Cow::Borrowed))
+    replace_unpaired_surrogates(repair_text(json))
 }
 
 /// Replaces each escape of an unpaired surrogate by that of U+FFFD.
@@ -46,7 +47,7 @@ mod tests {
     #[test]
     fn broken_characters_are_replaced_and_whole_ones_stay() {
         for (json, text) in [
-            (&b"\"pool-\xe8\xae\""[..], "pool-\u{fffd}"),
+            (&b"\"pool-\xe8\xae\""[..], "pool-%E8%AE"),
             (br#""a\ud83d""#, "a\u{fffd}"),
             (br#""\uDCE8\ud83d\ud83d\ude00""#, "\u{fffd}\u{fffd}\u{1f600}"),
             (br#""C:\\ud83d\u00e4""#, "C:\\ud83dä"),

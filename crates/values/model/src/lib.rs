@@ -18,6 +18,7 @@ pub mod empty_profile;
 mod profile_id;
 mod sorted;
 pub mod quotes;
+pub mod text_repair;
 pub mod json_repair;
 pub mod selector;
 pub mod sample_ids;

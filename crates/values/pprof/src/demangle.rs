@@ -5,6 +5,8 @@
 
 use std::fmt;
 
+use flamelake_model::text_repair::repair_text;
+
 /// Maximum length of a demangled name.
 const NAME_BYTES_MAX: usize = 16 << 10;
 
@@ -20,7 +22,7 @@ pub(crate) fn demangle(name: &[u8]) -> Option<String> {
     let encoded = std::str::from_utf8(encoded).ok()?;
     let mut out = BoundedString(String::new());
     demangle_rust(encoded, &mut out).or_else(|| demangle_cpp(encoded, &mut out))?;
-    out.0.push_str(&String::from_utf8_lossy(rest));
+    out.0.push_str(&repair_text(rest));
     Some(out.0)
 }
 

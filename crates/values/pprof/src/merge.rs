@@ -9,6 +9,7 @@
 //! result does not depend on how the input was divided into parts.
 
 use flamelake_model::query::kind::GoPgoOptions;
+use flamelake_model::text_repair::repair_text;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileType, TimestampMs};
 use hashbrown::{HashMap, HashTable};
@@ -425,7 +426,7 @@ impl<'a> Merge<'a> {
     fn new(profile: &'a ScannedProfile, bytes: &'a [u8], into: &mut PprofBuilder) -> Self {
         let text = |at: i64| {
             let span = usize::try_from(at).ok().and_then(|at| profile.strings.get(at)).copied().unwrap_or_default();
-            String::from_utf8_lossy(&bytes[span.start as usize..(span.start + span.len) as usize])
+            repair_text(&bytes[span.start as usize..(span.start + span.len) as usize])
         };
         let functions: Vec<u32> = profile
             .functions

@@ -8,6 +8,7 @@
 use std::borrow::Cow;
 
 use flamelake_model::function_series::FunctionRegex;
+use flamelake_model::text_repair::repair_text;
 use hashbrown::HashMap;
 
 use crate::demangle::demangle;
@@ -54,7 +55,7 @@ fn cut_locations(
         *known.entry(row.name).or_insert_with(|| {
             let span = usize::try_from(row.name).ok().and_then(|at| strings.get(at)).copied().unwrap_or_default();
             let text = texts.get(span);
-            let name = demangle(text).map_or_else(|| String::from_utf8_lossy(text), Cow::Owned);
+            let name = demangle(text).map_or_else(|| repair_text(text), Cow::Owned);
             !name.is_empty() && is_dropped(without_arguments(&name))
         })
     };

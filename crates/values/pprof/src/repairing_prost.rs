@@ -8,8 +8,9 @@ pub use prost::{DecodeError, Message, alloc, bytes};
 pub mod encoding {
     pub use prost::encoding::*;
 
-    /// The functions for strings. Invalid bytes become U+FFFD.
+    /// The functions for strings. Invalid bytes are replaced.
     pub mod string {
+        use flamelake_model::text_repair::repair_text;
         use prost::DecodeError;
         use prost::bytes::Buf;
         pub use prost::encoding::string::{encode, encode_repeated, encoded_len, encoded_len_repeated};
@@ -35,8 +36,7 @@ pub mod encoding {
                 }
                 None => bytes::merge(wire_type, &mut raw, input, context)?,
             }
-            *value =
-                String::from_utf8(raw).unwrap_or_else(|error| String::from_utf8_lossy(error.as_bytes()).into_owned());
+            *value = String::from_utf8(raw).unwrap_or_else(|error| repair_text(error.as_bytes()).into_owned());
             Ok(())
         }
 

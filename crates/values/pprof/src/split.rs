@@ -9,11 +9,12 @@ use std::collections::HashMap;
 
 use flamelake_model::label_name;
 use flamelake_model::sample_ids::{CorrelationId, CorrelationIdLabel};
+use flamelake_model::text_repair::repair_text;
 
 use crate::error::DecodeError;
 use crate::normalise::NormalisedSamples;
 use crate::scan::ScannedProfile;
-use crate::texts::{StringBuffers, repair_text};
+use crate::texts::StringBuffers;
 
 pub(crate) mod frames;
 mod rebase;

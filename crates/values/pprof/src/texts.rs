@@ -3,6 +3,8 @@
 
 use std::borrow::Cow;
 
+use flamelake_model::text_repair::repair_text;
+
 use crate::scan::Span;
 
 /// The two buffers that hold a profile's strings: the pprof message, and the strings that were added or rewritten.
@@ -29,13 +31,6 @@ impl<'a> StringBuffers<'a> {
     pub(crate) fn str(&self, span: Span) -> Cow<'a, str> {
         repair_text(self.get(span))
     }
-}
-
-/// Reads bytes as UTF-8, and replaces the invalid ones.
-#[inline]
-pub(crate) fn repair_text(bytes: &[u8]) -> Cow<'_, str> {
-    // `from_utf8` is several times faster than `from_utf8_lossy`, which checks one character at a time.
-    std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }
 
 /// Adds a string to a profile and returns its index. `None` if the buffers would exceed 4 GiB.

@@ -1,6 +1,6 @@
 //! Input that people's tools write every day is understood, or the answer says what is doubtful about it.
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::server::flamelake_command;
 use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request};
@@ -86,5 +86,44 @@ async fn a_line_of_spring_boot_finds_the_samples_of_its_span() -> anyhow::Result
     let line = format!("WARN 8 --- [shop] [nio-8080-exec-5] [0af7651916cd43dd8448eb211c80319c-{SPAN}] Cart : slow");
     let text = run(&server, &["trace", &line, "shop"])?;
     ensure!(text.contains("price") && !text.contains("idle"), "{text}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn two_names_in_windows_1251_stay_two_functions() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new()).await?;
+    let folded = "main;AAAA 1\nmain;BBBB 2\n";
+    let pprof = ProfileBuilder::cpu().time_ns(now_ns()).folded_stacks(folded).encode_uncompressed();
+    // With `--now`, the command encodes the profile again.
+    for (service, mut file, flags) in
+        [("folded", Vec::from(folded), &[][..]), ("pprof", pprof.clone(), &[]), ("moved", pprof, &["--now"])]
+    {
+        for (placeholder, name) in [(b"AAAA", b"\xf6\xe5\xed\xe0"), (b"BBBB", b"\xe4\xe0\xf2\xe0")] {
+            let at = file.windows(4).position(|window| window == placeholder).context("a placeholder")?;
+            file[at..at + 4].copy_from_slice(name);
+        }
+        let [_, table] = push_and_read(&server, service, &file, flags)?;
+        ensure!(table.contains("%F6%E5%ED%E0") && table.contains("%E4%E0%F2%E0"), "{service}: {table}");
+    }
+    Ok(())
+}
+
+// The file system of macOS does not allow such a name.
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn a_file_name_in_latin_1_is_pushed_and_other_such_arguments_are_explained() -> anyhow::Result<()> {
+    use std::os::unix::ffi::OsStrExt as _;
+
+    let server = Server::start(ServerOptions::new()).await?;
+    let folder = tempfile::tempdir()?;
+    let file = folder.path().join(std::ffi::OsStr::from_bytes(b"gr\xf6\xdfe.folded"));
+    std::fs::write(&file, "main;price 3")?;
+    for (words, code) in [("push -l service_name=shop", 0), ("top", 2), ("--config.check --config.file", 2)] {
+        let mut command = flamelake_command()?;
+        let output = command.args(words.split(' ')).arg(&file).env("FLAMELAKE_URL", server.url()).output()?;
+        let text = String::from_utf8_lossy(&output.stderr);
+        ensure!(output.status.code() == Some(code) && (code == 0 || text.contains("UTF-8")), "{words}: {text}");
+    }
+    ensure!(run(&server, &["top", "shop"])?.contains("price"));
     Ok(())
 }

@@ -118,8 +118,8 @@ fn nanoseconds(unit: &str) -> Option<i64> {
     let times: u32 = if word.len() == unit.len() { 1 } else { unit[..unit.len() - word.len()].parse().ok()? };
     let length = match &*word.to_lowercase() {
         "ns" | "nanoseconds" => 1,
-        // U+FFFD is what the micro sign becomes if the file is encoded in Latin-1.
-        "us" | "microseconds" | "\u{b5}s" | "\u{3bc}s" | "\u{fffd}s" => 1_000,
+        // The micro sign of Latin-1 is read as `%B5`, unless an editor has already replaced it by U+FFFD.
+        "us" | "microseconds" | "\u{b5}s" | "\u{3bc}s" | "%b5s" | "\u{fffd}s" => 1_000,
         "ms" | "milliseconds" => 1_000_000,
         "s" | "seconds" => 1_000_000_000,
         _ => return None,

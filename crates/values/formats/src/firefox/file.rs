@@ -247,7 +247,7 @@ impl File<'_> {
             "ms" => Some(1e6),
             // Treat any other short unit as microseconds, because editors often corrupt the micro
             // sign in `µs`.
-            unit if unit.ends_with('s') && unit.chars().count() <= 3 => Some(1e3),
+            unit if unit.ends_with('s') && unit.chars().count() <= "%B5s".len() => Some(1e3),
             _ => None,
         }
     }

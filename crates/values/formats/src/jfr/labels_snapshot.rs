@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use flamelake_model::text_repair::repair_text;
 use flamelake_pprof::reader::{ProtobufErrorMessage, ProtobufReader, WIRE_TYPE_LENGTH_DELIMITED, WIRE_TYPE_VARINT};
 
 use crate::FormatError;
@@ -75,7 +76,7 @@ impl LabelsSnapshot {
                 }
                 (2, WIRE_TYPE_LENGTH_DELIMITED) => {
                     let (key, text) = entry(reader.bytes()?)?;
-                    let mut text = String::from_utf8_lossy(&text[..text.len().min(TEXT_BYTES_MAX)]).into_owned();
+                    let mut text = repair_text(&text[..text.len().min(TEXT_BYTES_MAX)]).into_owned();
                     text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
                     snapshot.strings.insert(key, text);
                 }

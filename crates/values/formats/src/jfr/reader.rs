@@ -2,6 +2,8 @@
 
 use std::borrow::Cow;
 
+use flamelake_model::text_repair::repair_text;
+
 use crate::FormatError;
 
 /// A cursor over a chunk, event or constant pool. It limits how many values may be read.
@@ -120,7 +122,7 @@ impl<'a> Reader<'a> {
             2 => Text::Pooled(self.varint()?),
             3 => {
                 let bytes = self.count()?;
-                Text::Inline(lossy(self.take(bytes)?))
+                Text::Inline(repair_text(self.take(bytes)?))
             }
             4 => {
                 let units = self.count()?;
@@ -133,7 +135,7 @@ impl<'a> Reader<'a> {
                 let bytes = self.take(bytes)?;
                 // Encoding 5 is Latin-1. A pure ASCII string is also valid UTF-8 and needs no copy.
                 let latin = || bytes.iter().map(|byte| char::from(*byte)).collect::<String>();
-                Text::Inline(if bytes.is_ascii() { lossy(bytes) } else { latin().into() })
+                Text::Inline(if bytes.is_ascii() { repair_text(bytes) } else { latin().into() })
             }
             _ => return invalid_recording("a string has an unknown encoding"),
         })
@@ -157,12 +159,6 @@ impl<'a> Reader<'a> {
         }
         Ok(())
     }
-}
-
-/// Decodes UTF-8, replacing invalid bytes. Tries `from_utf8` first,
-/// which is several times faster than the character-by-character lossy conversion.
-fn lossy(bytes: &[u8]) -> Cow<'_, str> {
-    std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
 }
 
 /// An inline string, or an id in the string pool.

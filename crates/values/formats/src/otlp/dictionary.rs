@@ -7,6 +7,7 @@ use std::borrow::Cow;
 use std::ops::Range;
 
 use bytes::Bytes;
+use flamelake_model::text_repair::repair_text;
 use flamelake_pprof::reader::{ProtobufErrorMessage, ProtobufReader};
 use prost::Message;
 
@@ -99,9 +100,7 @@ impl<'a> Dictionary<'a> {
             FUNCTION_TABLE => scan_function(entry).map(|function| tables.function_table.push(function)),
             STACK_TABLE => tables.scan_stack(entry),
             STRING_TABLE => {
-                let text =
-                    str::from_utf8(entry.rest).map_or_else(|_| String::from_utf8_lossy(entry.rest), Cow::Borrowed);
-                tables.string_table.push(text);
+                tables.string_table.push(repair_text(entry.rest));
                 Ok(())
             }
             _ => Ok(()),

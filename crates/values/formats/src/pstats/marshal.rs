@@ -7,6 +7,8 @@
 use std::borrow::Cow;
 use std::collections::HashMap;
 
+use flamelake_model::text_repair::repair_text;
+
 /// The index of the empty string in [`Document::texts`].
 pub(super) const EMPTY_TEXT: usize = 0;
 /// Maximum number of Python values in a pstats file. The entry of a function takes 10 values, plus 6 to 9 for each of its callers.
@@ -163,7 +165,7 @@ impl<'a> Reader<'a> {
         let bytes = self.take(length)?;
         let texts = &mut self.document.texts;
         Ok(Value::Text(*self.known.entry(bytes).or_insert_with(|| {
-            texts.push(String::from_utf8_lossy(bytes));
+            texts.push(repair_text(bytes));
             texts.len() - 1
         })))
     }

@@ -1,6 +1,8 @@
 //! The string table of a normalised profile (`ProfileFrame`) while it is being built. UTF-8 is validated once at the end, which is several
 //! times faster than validating each string.
 
+use flamelake_model::text_repair::repair_text;
+
 use super::{StringRef, StringTable};
 
 /// Concatenated strings that may not be valid UTF-8.
@@ -38,7 +40,7 @@ impl UncheckedStrings {
         let mut table = StringTable::default();
         let mut start = 0;
         for end in ends {
-            table.push(&String::from_utf8_lossy(&bytes[start..end as usize]));
+            table.push(&repair_text(&bytes[start..end as usize]));
             start = end as usize;
         }
         table
@@ -60,7 +62,7 @@ mod tests {
     #[test]
     fn each_text_is_utf8_by_itself() {
         check(&[b"", "größe".as_bytes(), b"a"], &["", "größe", "a"]);
-        check(&[b"a\xff", b"b"], &["a\u{fffd}", "b"]);
-        check(&[b"a\xc3", b"\xb6b"], &["a\u{fffd}", "\u{fffd}b"]);
+        check(&[b"a\xff", b"b"], &["a%FF", "b"]);
+        check(&[b"a\xc3", b"\xb6b"], &["a\u{fffd}", "%B6b"]);
     }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_model::text_repair::repair_text;
 use flamelake_model::{ProfileId, label_name};
 use hashbrown::HashMap;
 
@@ -17,7 +18,7 @@ use crate::frame::{
 use crate::id_map::ABSENT;
 use crate::normalise::{NormalisedSamples, StubLocation, add_values};
 use crate::scan::{RawFunction, ScannedProfile};
-use crate::texts::{StringBuffers, repair_text};
+use crate::texts::StringBuffers;
 
 /// The sorted labels of a stored series, except those that derive from its sample type.
 type Labels<'a> = Vec<(&'a str, &'a str)>;

@@ -128,7 +128,7 @@ pub(crate) struct Function {
 
 impl Profile {
     pub(crate) fn text(&self, at: i64) -> String {
-        String::from_utf8_lossy(&self.string_table[at as usize]).into_owned()
+        flamelake_model::text_repair::repair_text(&self.string_table[at as usize]).into_owned()
     }
 
     /// Samples of a written pprof as `root;…;leaf value`, sorted. Every id must be dense from 1.

@@ -6,6 +6,7 @@ use std::path::{Component, Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use flamelake_formats::is_short_profile_type_name;
 use flamelake_model::label_name::SERVICE_NAME;
+use flamelake_model::text_repair::repair_text;
 
 /// Maximum number of files. A folder with more was probably given by mistake.
 const FILES_MAX: usize = 100_000;
@@ -74,7 +75,7 @@ pub(super) struct FolderFile {
 /// Lists the files below a folder, with the labels and kind that their paths imply.
 pub(super) fn files(root: &Path) -> anyhow::Result<Vec<FolderFile>> {
     let whole = std::fs::canonicalize(root).with_context(|| root.display().to_string())?;
-    let own_name = whole.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let own_name = repair_text(whole.file_name().unwrap_or_default().as_encoded_bytes()).into_owned();
     let describe = |path: PathBuf| {
         let (labels, kind) = parse_path(path.strip_prefix(root).unwrap_or(&path), &own_name);
         FolderFile { path, labels, kind }
@@ -115,7 +116,7 @@ fn parse_path(path: &Path, root: &str) -> (Vec<(String, String)>, Option<String>
     let parts: Vec<String> = path
         .components()
         .filter_map(|part| match part {
-            Component::Normal(name) => Some(name.to_string_lossy().into_owned()),
+            Component::Normal(name) => Some(repair_text(name.as_encoded_bytes()).into_owned()),
             _ => None,
         })
         .collect();
