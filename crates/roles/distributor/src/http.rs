@@ -30,7 +30,7 @@ use crate::file::decode_profile_file;
 use crate::limits::decode_limits;
 use crate::refusals::DiscardReport;
 use crate::report::PushReport;
-use crate::split::{Recipient, Sender, SplitRequest};
+use crate::split::{OuterLabels, Recipient, Sender, SplitRequest};
 use crate::workers::estimate_unpacked;
 
 /// The routes of `/ingest` for the public port.
@@ -76,20 +76,28 @@ impl Distributor {
         // Parse the query string a first time, only to learn the service name and the labels. If the body is refused, the refusal is
         // reported under that service. Errors in the query string are reported later.
         let named = query::parse(parts.uri.query().unwrap_or_default(), content_type(&parts.headers), 0);
-        let (service, labels) =
+        let (service, mut labels) =
             named.map(|(source, _)| (source.service_name().to_owned(), source.app.labels)).unwrap_or_default();
         if has_labels_in_body(&parts) {
-            return self.ingest_as(sender, sender.tenant, service, &parts, body).await;
+            return self.ingest_as(sender, sender.tenant, Some(OuterLabels::OfSeries), service, &parts, body).await;
         }
-        let Recipient { tenant, lives } = self.choose_for_whole_request(sender, &service, &labels).await?;
-        let work = pin!(self.ingest_as(sender, &tenant, service, &parts, body));
+        labels.insert(label_name::SERVICE_NAME.to_owned(), service.clone());
+        let labels = Vec::from_iter(labels);
+        if self.chooses_by_profile_name(sender) {
+            let split_by = Some(OuterLabels::OfRequest(labels));
+            return self.ingest_as(sender, sender.tenant, split_by, service, &parts, body).await;
+        }
+        let Recipient { tenant, lives } = self.choose_for_whole_request(sender, &service, labels).await?;
+        let work = pin!(self.ingest_as(sender, &tenant, None, service, &parts, body));
         lives.run_while_tenants_exist(work).await?
     }
 
+    /// Reads the body under the limits of `tenant`. Its series go to that tenant, unless `split_by` lets their labels choose.
     async fn ingest_as(
         &self,
         sender: Sender<'_>,
         tenant: &TenantId,
+        split_by: Option<OuterLabels>,
         service: String,
         parts: &Parts,
         body: Body,
@@ -117,9 +125,9 @@ impl Distributor {
         let DecodedRequestBody { series, idle, skipped, mut warnings, .. } =
             self.decode_body(tenant, source, format, content_type, body, &limits).await?;
         let stored: usize = series.iter().map(|series| series.profiles.len()).sum();
-        let mut request = match has_labels_in_body(parts) {
-            true => self.split(sender, series, idle).await,
-            false => SplitRequest::whole(self.limits.for_tenant(sender.tenant), tenant, series, idle),
+        let mut request = match &split_by {
+            Some(outer) => self.split(sender, outer, series, idle).await,
+            None => SplitRequest::whole(self.limits.for_tenant(sender.tenant), tenant, series, idle),
         };
         warnings.extend(self.report_cumulative_parts(&request).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());

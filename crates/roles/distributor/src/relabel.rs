@@ -44,6 +44,12 @@ impl PushRules {
         self.series.iter().all(|rules| rules.apply_to_incomplete(labels) == RelabelOutcome::Kept)
     }
 
+    /// Whether the value of `label` can depend on the name of the profile, which is the label `__name__`.
+    pub(crate) fn may_derive_from_profile_name(&self, label: &str) -> bool {
+        label == label_name::NAME
+            || self.series.iter().any(|rules| rules.may_derive(label, &[label_name::NAME, NAME_REPLACED]))
+    }
+
     /// Relabels a series whose labels are sorted. Returns `false` if a rule drops it.
     pub(crate) fn relabel_series<T: LabelText>(&self, labels: &mut Vec<(T, T)>) -> bool {
         if self.has_only_defaults && !may_be_renamed_by_default(labels::get(labels, label_name::NAME)) {

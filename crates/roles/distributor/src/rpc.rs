@@ -12,7 +12,7 @@ use prost::Message as _;
 use crate::error::{DiscardReason, PushError};
 use crate::refusals::DiscardReport;
 use crate::report::PushReport;
-use crate::split::Sender;
+use crate::split::{OuterLabels, Sender};
 use crate::turn::share_turns;
 use crate::{Distributor, IncomingSeries, ProfileContent, PushBatch, UnvalidatedProfile, otlp};
 
@@ -38,7 +38,7 @@ pub fn register_push_methods(router: RpcRouter, distributor: Arc<Distributor>, b
                     return Err(StatusError::from_error_with_code(&PushError::NoProfiles));
                 }
                 let sender = Sender { tenant, permit: context.push_permit.as_ref() };
-                let request = distributor.split(sender, series, Vec::new()).await;
+                let request = distributor.split(sender, &OuterLabels::OfSeries, series, Vec::new()).await;
                 // Record the services that send cumulative values. Ignore the returned warning for the client, because `PushResponse` has
                 // no field for it, unlike the OTLP response.
                 distributor.report_cumulative_parts(&request);
@@ -95,7 +95,9 @@ async fn export(
         let report = DiscardReport { reason, profiles: *profiles as u64, bytes: *bytes as u64, service, message };
         distributor.metrics.record_discarded(tenant, report);
     }
-    let request = distributor.split(Sender { tenant, permit: context.push_permit.as_ref() }, series, idle).await;
+    let request = distributor
+        .split(Sender { tenant, permit: context.push_permit.as_ref() }, &OuterLabels::OfSeries, series, idle)
+        .await;
     let warning = distributor.report_cumulative_parts(&request);
     let (refused, cause) = distributor.push_parts(request).await?.into_partial_result()?.unzip();
 

@@ -37,6 +37,23 @@ pub(crate) struct Recipient {
     pub(crate) lives: TenantRemovalDetector,
 }
 
+/// Where the labels are that the sender has put around its profiles. Only those may choose a tenant.
+#[derive(Debug)]
+pub(crate) enum OuterLabels {
+    /// They are the labels of each series.
+    OfSeries,
+    /// They are those of the parameter `name`. A series adds only its `__name__`, because its other labels can come from the file.
+    OfRequest(LabelPairs),
+}
+
+impl OuterLabels {
+    fn list_for(&self, series: &IncomingSeries) -> LabelPairs {
+        let Self::OfRequest(labels) = self else { return series.labels.clone() };
+        let name = (label_name::NAME.to_owned(), series.label(label_name::NAME).to_owned());
+        labels.iter().cloned().chain([name]).collect()
+    }
+}
+
 /// A request whose series are assigned to their tenants.
 #[derive(Debug)]
 pub(crate) struct SplitRequest {
@@ -106,6 +123,7 @@ impl Distributor {
     pub(crate) async fn split(
         &self,
         sender: Sender<'_>,
+        outer: &OuterLabels,
         series: Vec<IncomingSeries>,
         idle: Vec<IncomingSeries>,
     ) -> SplitRequest {
@@ -113,11 +131,12 @@ impl Distributor {
         let Some(label) = self.find_choosing_label(sender, &limits) else {
             return SplitRequest::whole(limits, sender.tenant, series, idle);
         };
-        let has_label = |one: &IncomingSeries| !one.profiles.is_empty() && !label.list_values(&one.labels).is_empty();
+        let has_label =
+            |one: &IncomingSeries| !one.profiles.is_empty() && !label.list_values(outer.list_for(one)).is_empty();
         if !series.iter().chain(&idle).any(has_label) {
             return SplitRequest::whole(limits, sender.tenant, series, idle);
         }
-        let groups = group_by_label(series, idle, &label);
+        let groups = group_by_label(series, idle, outer, &label);
         let choices = Vec::from_iter(groups.keys().map(|values| choose_tenant(sender, &limits, values)));
         let choices = join_all(choices).await;
         // One entry per request is enough to find the agent, and many namespaces then cannot displace other senders from the list.
@@ -144,18 +163,22 @@ impl Distributor {
         })
     }
 
+    /// Whether the tenant can depend on `__name__`, which `/ingest` learns only from the body.
+    pub(crate) fn chooses_by_profile_name(&self, sender: Sender<'_>) -> bool {
+        let label = self.find_choosing_label(sender, &self.limits.for_tenant(sender.tenant));
+        label.is_some_and(|label| label.rules.may_derive_from_profile_name(&label.name))
+    }
+
     /// Chooses the tenant of a request that has one set of labels, before its body is read. `labels` are those of its parameter `name`.
     pub(crate) async fn choose_for_whole_request(
         &self,
         sender: Sender<'_>,
         service: &str,
-        labels: &BTreeMap<String, String>,
+        labels: LabelPairs,
     ) -> Result<Recipient, StatusError> {
         let limits = self.limits.for_tenant(sender.tenant);
         let Some(label) = self.find_choosing_label(sender, &limits) else { return Ok(sender.to_recipient()) };
-        let mut labels = labels.clone();
-        labels.insert(label_name::SERVICE_NAME.to_owned(), service.to_owned());
-        let values = label.list_values(&Vec::from_iter(labels));
+        let values = label.list_values(labels);
         choose_tenant(sender, &limits, &values).await.map_err(|error| {
             sender.record_refusal(&error);
             self.record_refused_tenant(sender.tenant, &error, service, 1, 0);
@@ -257,8 +280,8 @@ struct ChoosingLabel {
 impl ChoosingLabel {
     /// Returns the different values that the label has after the rules. A series that they drop has none, so it creates no tenant. It
     /// stays with the sender, where the same rules drop and count it.
-    fn list_values(&self, sent: &LabelPairs) -> Vec<String> {
-        let mut labels = labels::normalise(sent.clone(), 0);
+    fn list_values(&self, sent: LabelPairs) -> Vec<String> {
+        let mut labels = labels::normalise(sent, 0);
         if !self.rules.relabel_outer(&mut labels) {
             return Vec::new();
         }
@@ -269,16 +292,17 @@ impl ChoosingLabel {
 fn group_by_label(
     series: Vec<IncomingSeries>,
     idle: Vec<IncomingSeries>,
+    outer: &OuterLabels,
     label: &ChoosingLabel,
 ) -> BTreeMap<Vec<String>, Part> {
     let mut groups = BTreeMap::<_, Part>::new();
     for (position, one) in series.into_iter().enumerate().filter(|(_, one)| !one.profiles.is_empty()) {
-        let part = groups.entry(label.list_values(&one.labels)).or_default();
+        let part = groups.entry(label.list_values(outer.list_for(&one))).or_default();
         part.series.push(one);
         part.positions.push(position);
     }
     for one in idle {
-        groups.entry(label.list_values(&one.labels)).or_default().idle.push(one);
+        groups.entry(label.list_values(outer.list_for(&one))).or_default().idle.push(one);
     }
     groups
 }

@@ -158,6 +158,24 @@ impl RelabelRules {
         let kept = self.0.iter().all(|rule| rule.apply(labels) || rule.reads_missing_label(labels));
         if kept { RelabelOutcome::Kept } else { RelabelOutcome::Dropped }
     }
+
+    /// Whether the value that the rules give the label `target` can depend on one of the labels `sources`, also through other labels.
+    pub fn may_derive(&self, target: &str, sources: &[&str]) -> bool {
+        let mut derived = Vec::from_iter(sources.iter().map(|name| (*name).to_owned()));
+        for rule in self.0.iter() {
+            let config = &rule.config;
+            if config.action == RelabelAction::LabelMap {
+                let copies = Vec::from_iter(derived.iter().filter_map(|name| rule.expand(name, &config.replacement)));
+                derived.extend(copies);
+            } else if config.source_labels.iter().any(|name| derived.contains(name)) {
+                derived.push(config.target_label.clone());
+            }
+            derived.sort();
+            derived.dedup();
+        }
+        // A name with a capture group, such as `$1`, can become any name.
+        derived.iter().any(|name| name == target || name.contains('$'))
+    }
 }
 
 fn check(config: &RelabelConfig) -> Result<(), &'static str> {

@@ -6,7 +6,7 @@ use flamelake_integration_tests::{now_ns, push_request};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::json;
 
-use super::ways_in::{AGENT, VALUE, WAYS, send};
+use super::ways_in::{AGENT, VALUE, WAYS, export, send};
 use super::{Platform, get};
 
 #[tokio::test]
@@ -71,5 +71,29 @@ async fn what_the_sender_leaves_out_is_left_out_for_every_team() -> anyhow::Resu
             get(&platform.client("operator", "ns-shop"), "/pyroscope/label-values", &[("label", label)]).await?;
         ensure!(values == json!([]), "{label}: {values}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_rule_that_reads_the_name_of_the_profile_chooses_on_every_way_in() -> anyhow::Result<()> {
+    let limits = [
+        "pods:",
+        "  tenant_from_label: team",
+        "  tenant_prefix: ns-",
+        "  ingestion_relabeling_rules:",
+        "  - {source_labels: [__name__], target_label: measured}",
+        "  - {source_labels: [measured, namespace], regex: 'process_cpu;(.+)', target_label: team}",
+    ];
+    let platform = Platform::start(&limits, &[("agent", "pods,ns-shop,ns-inner", "push")]).await?;
+    let agent = platform.client("agent", "pods");
+    for (rounds, way) in (1..).zip(WAYS) {
+        ensure!(send(&agent, way, "shop").await? == "ok", "{way:?}");
+        ensure!(send(&agent, way, "bank").await? == "permission_denied", "{way:?}");
+        ensure!(platform.stored("ns-shop").await? == rounds * VALUE, "{way:?}");
+    }
+    // The other labels of an uploaded file still do not choose.
+    let file = export(&["shop"], now_ns()).to_string().into();
+    ensure!(agent.post("/ingest?name=web", &[], file).await?.0 == 200);
+    ensure!(platform.stored("pods").await? == VALUE);
     Ok(())
 }

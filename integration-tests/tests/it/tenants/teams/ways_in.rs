@@ -36,7 +36,7 @@ pub(super) const WAYS: [Way; 9] = [
 ];
 
 /// Builds an OTLP request with one resource for each namespace. Its samples claim to be of the namespace `inner`.
-fn export(namespaces: &[&str], time_ns: i64) -> Value {
+pub(super) fn export(namespaces: &[&str], time_ns: i64) -> Value {
     let mut export = export_json("web");
     export["dictionary"]["stringTable"].as_array_mut().expect("a list").push("namespace".into());
     export["dictionary"]["attributeTable"] = json!([{}, {"keyStrindex": 7, "value": {"stringValue": "inner"}}]);
