@@ -176,6 +176,15 @@ fn list_labels(meanings: &[WellKnownLabelKind]) -> Vec<String> {
 }
 
 impl Limits {
+    /// Returns a warning if a value of `tenant_from_label` is probably a selector, a list or a template. It is not refused, because the
+    /// name of a label may have any characters.
+    pub fn warn_of_tenant_label(name: &str) -> Option<String> {
+        let odd = name.chars().find(|c| !c.is_alphanumeric() && !"_./-".contains(*c))?;
+        Some(format!(
+            "tenant_from_label is {name:?}, but {odd:?} is unusual in a label name, so all profiles probably stay with the sender: write only the name of one label, such as namespace"
+        ))
+    }
+
     /// The age at which individual profiles are replaced by one summed profile per service and hour. `None` if the tenant does not use such
     /// hourly sums.
     pub fn profile_age_for_hourly_sums(&self) -> Option<Duration> {

@@ -1,7 +1,7 @@
 //! Resolves the limits of each tenant from three layers: the configured defaults, the runtime configuration file, and the values set
 //! through the admin API. Later layers override earlier ones.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError, RwLock};
 
@@ -196,8 +196,18 @@ impl TenantLimits {
         named.chain(state.of_file.list_patterns().map(|(pattern, limits)| (pattern.to_string(), limits))).collect()
     }
 
-    /// Returns a warning for each line of the file that probably applies to other tenants than its author has meant.
+    /// Returns a warning for each setting that probably does not do what its author has meant.
     pub fn list_warnings(&self) -> Vec<String> {
+        let lines = self.list_overrides_and_patterns();
+        let all = lines.iter().map(|(_, limits)| limits).chain([&self.defaults]);
+        let labels = BTreeSet::from_iter(all.map(|limits| limits.tenant_from_label.as_str()));
+        let mut warnings = self.warn_of_tenant_names();
+        warnings.extend(labels.into_iter().filter_map(Limits::warn_of_tenant_label));
+        warnings
+    }
+
+    /// Returns a warning for each line of the file that probably applies to other tenants than its author has meant.
+    fn warn_of_tenant_names(&self) -> Vec<String> {
         let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let of_names = state.of_file.list_named_tenants().filter_map(TenantSelector::warn_of_star);
         let of_patterns = state.of_file.list_patterns().filter_map(|(pattern, _)| pattern.warn_of_regex());

@@ -2,6 +2,7 @@
 
 use anyhow::ensure;
 use flamelake_integration_tests::pushes::push;
+use flamelake_integration_tests::server::flamelake_command;
 use flamelake_integration_tests::{now_ns, push_request};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::json;
@@ -95,5 +96,22 @@ async fn a_rule_that_reads_the_name_of_the_profile_chooses_on_every_way_in() -> 
     let file = export(&["shop"], now_ns()).to_string().into();
     ensure!(agent.post("/ingest?name=web", &[], file).await?.0 == 200);
     ensure!(platform.stored("pods").await? == VALUE);
+    Ok(())
+}
+
+#[tokio::test]
+async fn text_that_is_no_label_name_is_accepted_with_a_warning() -> anyhow::Result<()> {
+    const WARNING: &str = "is unusual in a label name";
+    let limits = ["pods: {tenant_from_label: 'namespace,team'}", "nodes: {tenant_from_label: k8s.namespace.name}"];
+    let platform = Platform::start(&limits, &[]).await?;
+    let log = platform.server.log();
+    let warnings = Vec::from_iter(log.lines().filter(|line| line.contains(WARNING)));
+    ensure!(matches!(warnings[..], [only] if only.contains("namespace,team")), "{log}");
+
+    let mut command = flamelake_command()?;
+    command.args(["admin", "tenants", "create", "jobs", "tenant_from_label=$team"]);
+    command.env("FLAMELAKE_URL", platform.server.url()).env("FLAMELAKE_TOKEN", &platform.tokens["operator"]);
+    let output = command.output()?;
+    ensure!(output.status.success() && String::from_utf8_lossy(&output.stderr).contains(WARNING), "{output:?}");
     Ok(())
 }

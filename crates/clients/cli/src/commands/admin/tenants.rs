@@ -158,6 +158,10 @@ impl Settings {
                 .ok_or_else(|| ErrorWithExitCode::Usage(format!("{pair} has no value: write LIMIT=VALUE")))?;
             limits.insert(name.trim().to_owned(), value.trim().into());
         }
+        let label = limits.get("tenant_from_label").and_then(Value::as_str);
+        if let Some(warning) = label.and_then(flamelake_config::Limits::warn_of_tenant_label) {
+            print_to_stderr(&format!("warning: {warning}"));
+        }
         Ok(json!(TenantPatch { title: self.title.clone(), limits }))
     }
 }
