@@ -50,6 +50,7 @@ pub use error::{DiscardReason, PushError};
 pub use file::decode_profile_file;
 pub use flamelake_formats::{IncomingSeries, ProfileContent, UnvalidatedProfile};
 pub use http::{decode_ingest_body, ingest_routes};
+pub use otlp::explain_old_otlp_path;
 pub use reports::routes_for_push_statistics;
 pub use route::{IngesterRouter, IngesterRouterDeps};
 pub use rpc::{decode_otlp_export, register_push_methods};

@@ -66,6 +66,14 @@ pub(crate) fn check_version(headers: &HeaderMap) -> Result<(), StatusError> {
     }
 }
 
+/// Explains why there is no route for `path`, if it is one of OTLP's first version of profiles, over gRPC or HTTP.
+pub fn explain_old_otlp_path(path: &str) -> Option<String> {
+    const ADVICE: &str = "this request has the version v1experimental of OTLP profiles, which is not supported: upgrade the profiler or \
+                          collector to one that sends v1development of opentelemetry-proto 1.7 or later";
+    let is_old = path.contains(".profiles.v1experimental.") || path.ends_with("/v1experimental/profiles");
+    is_old.then(|| ADVICE.to_owned())
+}
+
 /// Whether the request has a version header. If so, it uses the newest message layout, and the decoder need not detect it.
 pub(crate) fn has_version_header(headers: &HeaderMap) -> bool {
     headers.contains_key(HEADER)

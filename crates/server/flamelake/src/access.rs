@@ -74,6 +74,10 @@ const PATHS: &[(&str, RequiredAccess)] = &[
     ("/push.v1.PusherService/", PUSH),
     ("/pyroscope/ingest", PUSH),
     ("/v1development/profiles", PUSH),
+    // The next three paths have no route. An agent's token must be enough to learn that its version of OTLP is too old.
+    ("/opentelemetry.proto.collector.profiles.v1experimental.ProfilesService/", PUSH),
+    ("/otlp/v1experimental/profiles", PUSH),
+    ("/v1experimental/profiles", PUSH),
     ("/api/v1/cardinality", QUERY),
     ("/api/v1/costs", QUERY),
     ("/api/v1/discarded", QUERY),

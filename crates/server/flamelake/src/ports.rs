@@ -10,6 +10,7 @@ use flamelake_api::{FILE_DESCRIPTOR_SET, METHODS};
 use flamelake_auth::AccessGuard;
 use flamelake_cluster::ProcessLifecycle;
 use flamelake_config::ConfiguredValues;
+use flamelake_distributor::explain_old_otlp_path;
 use flamelake_ring::ClusterRole;
 use flamelake_rpc::peer::PEER_FRAME_BYTES_MAX;
 use flamelake_rpc::{
@@ -178,7 +179,9 @@ impl Ports {
         let has_public_deletes = settings.admin_listen_port == 0 || !settings.auth_tokens_file.is_empty();
         let roles = process.roles.clone();
         let public = public.with_missing_route_advice(move |path| {
-            explain_missing_role(&roles, path).or_else(|| explain_wrong_port(path).filter(|_| !has_public_deletes))
+            explain_old_otlp_path(path)
+                .or_else(|| explain_missing_role(&roles, path))
+                .or_else(|| explain_wrong_port(path).filter(|_| !has_public_deletes))
         });
         let roles = process.roles.clone();
         let operators = operators.with_missing_route_advice(move |path| explain_missing_role(&roles, path));

@@ -32,6 +32,18 @@ const FIREFOX_BINARY: FormatDetectionError = FormatDetectionError::Foreign {
     what: "a binary profile of the Firefox Profiler",
     advice: "save it as JSON, for example with `samply record -o profile.json.gz`",
 };
+const VTUNE: FormatDetectionError = FormatDetectionError::Foreign {
+    what: "a report of Intel VTune",
+    advice: "write its report top-down as CSV, and fold that with inferno-collapse-vtune",
+};
+const VISUAL_STUDIO: FormatDetectionError = FormatDetectionError::Foreign {
+    what: "a report of Visual Studio's profiler",
+    advice: "export its call tree as CSV, and fold that with stackcollapse-vsprof.pl or inferno-collapse-vsprof",
+};
+pub(super) const GHC: FormatDetectionError = FormatDetectionError::Foreign {
+    what: "a profile or an event log of GHC",
+    advice: "open the file that `+RTS -pj` writes in speedscope, and send what speedscope exports",
+};
 
 /// Number of leading bytes that [`binary`] needs to recognise memray and heaptrack files.
 pub(super) const MAGIC_BYTES: usize = 64;
@@ -46,6 +58,7 @@ pub(super) fn binary(body: &[u8]) -> Option<FormatDetectionError> {
     let is_archive = body.starts_with(b"PK\x03\x04") || body.get(257..262) == Some(b"ustar");
     match () {
         () if body.starts_with(b"memray\0") => Some(MEMRAY),
+        () if body.starts_with(b"hdrbhetb") => Some(GHC),
         () if is_heaptrack(body) => Some(HEAPTRACK),
         () if is_archive && mentions(body, ".trace/") => Some(UNSUPPORTED_APPLE_INSTRUMENTS_FORMAT_ERROR),
         () if body.starts_with(b"bplist00") && mentions(body, "com.apple.xray") => {
@@ -79,6 +92,9 @@ pub(super) fn text(text: &str) -> Option<FormatDetectionError> {
     if is_heaptrack(text.as_bytes()) {
         return Some(HEAPTRACK);
     }
+    if let Some(report) = head().find_map(recognise_heading) {
+        return Some(report);
+    }
     if !first.starts_with("desc:") && !first.starts_with("cmd:") {
         return None;
     }
@@ -87,4 +103,20 @@ pub(super) fn text(text: &str) -> Option<FormatDetectionError> {
         return Some(MASSIF);
     }
     (has("events: Ir") && !has("positions:") && !text.contains("calls=")).then_some(CACHEGRIND)
+}
+
+/// Recognises the title of a report, or the names of its columns.
+fn recognise_heading(line: &str) -> Option<FormatDetectionError> {
+    // A function can have any name, but a folded stack ends in its count.
+    if line.ends_with(|c: char| c.is_ascii_digit()) {
+        return None;
+    }
+    let line = line.trim_start_matches('"');
+    match () {
+        () if line.starts_with("Function") && line.contains("CPU Time") => Some(VTUNE),
+        () if line.starts_with("Level") && line.contains("Function Name") => Some(VISUAL_STUDIO),
+        () if line.starts_with("Function Name") && line.contains("Total CPU") => Some(VISUAL_STUDIO),
+        () if line.contains("Time and Allocation Profiling Report") || line.starts_with("SAMPLE_UNIT \"") => Some(GHC),
+        () => None,
+    }
 }

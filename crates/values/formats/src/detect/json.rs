@@ -6,6 +6,7 @@ use std::fmt;
 use serde::de::{Deserializer as _, Error as _, IgnoredAny, MapAccess, Visitor};
 
 use super::FormatDetectionError;
+use super::captures::GHC;
 use crate::{ProfileFileFormat, cpuprofile};
 
 const TRACE: FormatDetectionError = FormatDetectionError::Foreign {
@@ -63,7 +64,7 @@ fn skip_comments(text: &str) -> &str {
 }
 
 /// The keys that distinguish the formats.
-const KNOWN: [&str; 20] = [
+const KNOWN: [&str; 21] = [
     "$schema",
     "shared",
     "profiles",
@@ -84,6 +85,7 @@ const KNOWN: [&str; 20] = [
     "snapshot",
     "meta",
     "threads",
+    "cost_centres",
 ];
 
 #[derive(Debug, Default)]
@@ -120,6 +122,7 @@ impl Keys {
             None if self.has("$schema") || self.has("shared") || self.has("profiles") => {
                 Ok(ProfileFileFormat::Speedscope)
             }
+            None if self.has("cost_centres") => Err(GHC),
             // Old Chrome files have their tree under `head`. Debuggers save the whole response, which has the key `profile`.
             None if self.has("head") || self.has("profile") => Ok(ProfileFileFormat::CpuProfile),
             None if self.has("dictionary") => Ok(ProfileFileFormat::OtlpJson),

@@ -88,6 +88,7 @@ fn a_word_or_an_odd_line_changes_nothing() {
         "<module> (app.py:1);work 3\n",
         "[unknown];work 3\n",
         "\u{feff}main;work 3\n",
+        "Function;CPU Time 3\n",
         &long,
     ] {
         assert_eq!(is(text.as_bytes()), Some("folded"), "{text}");
@@ -108,6 +109,14 @@ fn what_is_no_profile_is_called_by_its_name() {
         (b"PK\x03\x04\x14\0", "a ZIP archive"),
         (b"\x04\x08{\x0e:\x0cversionf\x081.2", "convert it with `stackprof --json`"),
         (b"Nettrace\x14\0\0\0!FastSerialization.1", "dotnet-trace convert"),
+        (b"Function Stack,CPU Time:Self,Module\nTotal,0.0,[Unknown]\n price,0.5,shop\n", "Intel VTune"),
+        (b"vtune: Using result path\nFunction  CPU Time  Module\nprice  0.5s  shop\n", "Intel VTune"),
+        (b"\xef\xbb\xbfLevel,Function Name,Inclusive Samples,\r\n1,\"price\",7,\r\n", "Visual Studio"),
+        (b"\"Function Name\",\"Total CPU [unit, %]\"\n\"price\",\"7 (100%)\"\n", "Visual Studio"),
+        (b"\tMon Jan  4 10:00 2027 Time and Allocation Profiling Report  (Final)\nshop\nMAIN 0.0\nprice 99.0\n", "GHC"),
+        (br#"{"program":"shop","cost_centres":[],"profile":{"id":1,"ticks":7}}"#, "GHC"),
+        (b"JOB \"shop\"\nDATE \"today\"\nSAMPLE_UNIT \"seconds\"\nBEGIN_SAMPLE 0.00\n", "GHC"),
+        (b"hdrbhetbetb\0", "GHC"),
         (b"go 1.22 trace\0\0\0", "a Go execution trace"),
         (b"main;work,3\nmain;idle,2\n", "a table of stacks and counts"),
         (b"\"main;work\";\"3\"\n", "a table of stacks and counts"),

@@ -256,3 +256,19 @@ async fn a_hundred_tenants_wait_for_the_log_together() -> anyhow::Result<()> {
     ensure!(total(&server.tenant("~n*")).await? == 200 && total(&server.tenant("n7")).await? == 2);
     Ok(())
 }
+
+#[tokio::test]
+async fn an_agent_with_the_first_version_of_otlp_is_told_to_upgrade() -> anyhow::Result<()> {
+    const ADVICE: &str = "sends v1development";
+    let platform = Platform::start(&[SPLIT], &[AGENT]).await?;
+    let agent = platform.client("agent", "pods");
+    for path in ["v1experimental/profiles", "otlp/v1experimental/profiles"] {
+        let (status, answer) = agent.json(path, &json!({})).await?;
+        ensure!(status == 404 && answer.to_string().contains(ADVICE), "{path}: {status} {answer}");
+    }
+    let method = "opentelemetry.proto.collector.profiles.v1experimental.ProfilesService/Export";
+    let answer: Result<PushResponse, _> = agent.call(Protocol::Grpc, method, &request(&[], 0)).await?;
+    let error = answer.err().context("an error")?;
+    ensure!(error.code == "unimplemented" && error.message.contains(ADVICE), "{error:?}");
+    Ok(())
+}
