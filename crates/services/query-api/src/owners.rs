@@ -1,5 +1,5 @@
-//! Finds out whose service a request of several tenants means. Two teams' services of the same name are different programs, so an
-//! overview or a comparison never judges them as one.
+//! Finds out whose service a request of several tenants means. If several tenants have it, each counts as an environment of that service.
+//! A note says so, because two teams may also use one name for different programs.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +8,7 @@ use flamelake_model::label_name::{SERVICE_NAME, TENANT_ID};
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{DAY_MS, Labels, StatusError, TimeRange, TimestampMs};
+use flamelake_readings::reading::QueryResultCaveat;
 
 use crate::QueryApi;
 use crate::check::FunctionSeriesInput;
@@ -22,18 +23,22 @@ struct Owners {
     tenants: BTreeSet<String>,
 }
 
+/// A request without the tenants that it does not need.
+pub(crate) struct NarrowedRequest {
+    pub(crate) request: Request,
+    /// Names the tenants if several have the service.
+    pub(crate) note: Option<QueryResultCaveat>,
+}
+
 impl Owners {
-    /// Fails if one name stands for the services of several tenants. A selection of many services is meant as a sum, so it passes.
-    fn refuse_namesakes(&self) -> Result<(), StatusError> {
-        match self.services.first() {
-            Some(service) if self.services.len() == 1 && self.tenants.len() > 1 => {
-                Err(StatusError::invalid_argument(format!(
-                    "several tenants have a service {service:?}, and these cannot be judged as one. Name one of them as the tenant, or select it by the label {TENANT_ID}: {}",
-                    join_first_names(&Vec::from_iter(&self.tenants))
-                )))
-            }
-            _ => Ok(()),
-        }
+    /// Returns a note if one name stands for the services of several tenants. A selection of many services is meant as a sum anyway.
+    fn note_namesakes(&self) -> Option<QueryResultCaveat> {
+        let service = self.services.first().filter(|_| self.services.len() == 1 && self.tenants.len() > 1)?;
+        let tenants = join_first_names(&Vec::from_iter(&self.tenants));
+        let text = format!(
+            "Several tenants have a service {service:?}, and each counts as an environment of it: {tenants}. If these are different programs, select one by the label {TENANT_ID}."
+        );
+        Some(QueryResultCaveat::new("several_tenants", text))
     }
 
     fn only_tenant(&self) -> Option<&String> {
@@ -48,25 +53,28 @@ impl Owners {
 }
 
 impl QueryApi {
-    /// Returns the selector of an overview with a matcher on the one tenant that has the service. The overview's links keep that matcher.
-    pub(crate) async fn add_owner_to_selector(
+    /// Returns the request and the selector of an overview. If one tenant has the service, the selector gets a matcher on that tenant,
+    /// which the overview's links keep.
+    pub(crate) async fn narrow_overview(
         &self,
         request: &Request,
         selector: &str,
         (start, end): (i64, i64),
-    ) -> Result<String, StatusError> {
+    ) -> Result<(NarrowedRequest, String), StatusError> {
         if !request.shows_tenant {
-            return Ok(selector.to_owned());
+            return Ok((NarrowedRequest { request: request.clone(), note: None }, selector.to_owned()));
         }
         let mut owners = self.find_owners(request, selector, start, end).await?;
         // The overview also reports a service that has fallen silent.
         if owners.tenants.is_empty() {
             owners = self.find_owners(request, selector, start.saturating_sub(DAY_MS), end).await?;
         }
-        owners.refuse_namesakes()?;
-        let Some(tenant) = owners.only_tenant() else { return Ok(selector.to_owned()) };
+        let request = request.keep_tenants(|own| owners.tenants.contains(own.tenant.as_str()));
+        let narrowed = NarrowedRequest { request, note: owners.note_namesakes() };
+        let Some(tenant) = owners.only_tenant() else { return Ok((narrowed, selector.to_owned())) };
         let others = owners.selector.matchers().iter().filter(|matcher| matcher.name() != TENANT_ID);
-        Ok(Selector::from_matchers(others.cloned().collect()).with_equal(TENANT_ID, tenant).to_string())
+        let selector = Selector::from_matchers(others.cloned().collect()).with_equal(TENANT_ID, tenant);
+        Ok((narrowed, selector.to_string()))
     }
 
     /// Returns the request with which two sides are compared. If one tenant has both, that is the tenant's own request.
@@ -74,27 +82,26 @@ impl QueryApi {
         &self,
         request: &Request,
         sides: [&[FunctionSeriesInput]; 2],
-    ) -> Result<Request, StatusError> {
+    ) -> Result<NarrowedRequest, StatusError> {
         if !request.shows_tenant {
-            return Ok(request.clone());
+            return Ok(NarrowedRequest { request: request.clone(), note: None });
         }
         let before = self.find_owners_of_side(request, sides[0]).await?;
         let after = self.find_owners_of_side(request, sides[1]).await?;
-        before.refuse_namesakes()?;
-        after.refuse_namesakes()?;
         let both = Owners {
             services: &before.services | &after.services,
             tenants: &before.tenants | &after.tenants,
             ..Owners::default()
         };
         // Two times or two versions are meant to be of one program. Other labels, such as the namespace, choose two tenants on purpose.
-        if before.list_matchers_without_version() == after.list_matchers_without_version() {
-            both.refuse_namesakes()?;
-        }
-        Ok(match both.only_tenant() {
+        let is_one_program = before.list_matchers_without_version() == after.list_matchers_without_version();
+        let note = both.note_namesakes().filter(|_| is_one_program);
+        let note = note.or_else(|| after.note_namesakes()).or_else(|| before.note_namesakes());
+        let request = match both.only_tenant() {
             Some(tenant) => request.of_tenant(tenant),
             None => request.narrow_to_any(&[before.selector.to_string(), after.selector.to_string()]),
-        })
+        };
+        Ok(NarrowedRequest { request, note })
     }
 
     async fn find_owners_of_side(

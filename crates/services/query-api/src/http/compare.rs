@@ -15,6 +15,7 @@ use super::{Params, Routes, answer, json, time};
 use crate::QueryApi;
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::notices::RequestHead;
+use crate::owners::NarrowedRequest;
 use crate::request::Request;
 
 /// The maximum size of the request body.
@@ -86,8 +87,10 @@ async fn compare_by_owner(
     sides: [&[FunctionSeriesInput]; 2],
     options: ProfileComparisonOptions,
 ) -> Result<Comparison, StatusError> {
-    let request = Box::pin(api.narrow_comparison(request, sides)).await?;
-    Box::pin(api.compare(&request, sides, options)).await
+    let NarrowedRequest { request, note } = Box::pin(api.narrow_comparison(request, sides)).await?;
+    let mut comparison = Box::pin(api.compare(&request, sides, options)).await?;
+    comparison.notes.splice(0..0, note);
+    Ok(comparison)
 }
 
 /// Parses the request body. Malformed input gives an error with an example of a valid request.

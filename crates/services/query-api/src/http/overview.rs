@@ -20,6 +20,7 @@ use super::{Params, Routes, json};
 use crate::QueryApi;
 use crate::notices::RequestHead;
 use crate::overview::{SharedFirstLeads, StoredFindings};
+use crate::owners::NarrowedRequest;
 use crate::request::Request;
 
 impl QueryApi {
@@ -75,7 +76,7 @@ async fn overview(
     json(overview.map(|overview| move || Ok(overview))).await
 }
 
-/// Reads the overview in the one tenant that has the service.
+/// Reads the overview in the tenants that have the service.
 async fn read_overview(
     api: &QueryApi,
     request: &Request,
@@ -83,9 +84,9 @@ async fn read_overview(
     range: (i64, i64),
     findings: &dyn StoredFindings,
 ) -> Result<ServiceOverviewResponse, StatusError> {
-    let selector = api.add_owner_to_selector(request, selector, range).await?;
-    let request = request.narrow_to_all(&[&selector]);
+    let (NarrowedRequest { request, note }, selector) = api.narrow_overview(request, selector, range).await?;
     let mut overview = Box::pin(api.overview(&request, &selector, range.0, range.1, findings)).await?;
+    overview.notes.splice(0..0, note);
     if let [owner] = request.shown_tenants() {
         overview.findings.iter_mut().for_each(|finding| finding.tenant = owner.tenant.to_string());
         overview.releases.iter_mut().for_each(|release| release.set_tenant(owner.tenant.as_str()));

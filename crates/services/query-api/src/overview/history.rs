@@ -10,7 +10,7 @@ use flamelake_detection::incident::watch_list::WatchList;
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
 use flamelake_model::label_meaning::WellKnownLabelKind;
-use flamelake_model::{MINUTE_MS, StatusError};
+use flamelake_model::{MINUTE_MS, StatusError, label_name};
 use flamelake_readings::reading::TimeSteps;
 use flamelake_readings::topic::ProfileCategory;
 use flamelake_runtime::query_memory::MemoryReservation;
@@ -45,10 +45,13 @@ impl KindProfiles<'_> {
         let limits = self.request.tenants.iter().map(|tenant| self.api.tenant_limits(tenant));
         let mut versions = limits.flat_map(|limits| limits.findings_version_labels.clone());
         let find = |kind: WellKnownLabelKind| self.find_label(kind.label_names().iter().copied()).map(str::to_owned);
+        let places = WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS.into_iter().filter_map(find);
+        // Each tenant is an environment of its own, so the pods of two tenants are not peers.
+        let tenant = (self.request.tenants.len() > 1).then(|| label_name::TENANT_ID.to_owned());
         PodLabels {
             name: self.find_pod_label().map(str::to_owned),
             version: versions.find(|label| self.label_names.contains(label)),
-            location: WellKnownLabelKind::DEPLOYMENT_LOCATION_KINDS.into_iter().filter_map(find).collect(),
+            location: places.chain(tenant).collect(),
         }
     }
 

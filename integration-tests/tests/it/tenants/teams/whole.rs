@@ -101,7 +101,7 @@ async fn equal_findings_name_their_tenants_and_have_their_own_links() -> anyhow:
 }
 
 #[tokio::test]
-async fn services_of_the_same_name_are_not_judged_as_one() -> anyhow::Result<()> {
+async fn a_note_names_the_tenants_that_have_a_service_of_the_same_name() -> anyhow::Result<()> {
     let platform = Platform::start(&[SPLIT], &[PLATFORM]).await?;
     for (tenant, service, version) in [("ns-shop", "web", "1"), ("ns-bank", "web", "2"), ("ns-bank", "vault", "1")] {
         let labels = [("__name__", "process_cpu"), ("service_name", service), ("version", version)];
@@ -110,7 +110,9 @@ async fn services_of_the_same_name_are_not_judged_as_one() -> anyhow::Result<()>
     }
     let client = platform.client("platform", "");
     let overview = async |query| get(&client, "/api/v1/overview", &[("query", query)]).await;
-    expect_refusal(overview(r#"{service_name="web"}"#).await, "ns-bank, ns-shop")?;
+    let has_note = |answer: &Value| answer["notes"].to_string().contains("environment of it: ns-bank, ns-shop");
+    let both = overview(r#"{service_name="web"}"#).await?;
+    ensure!(has_note(&both) && both["kinds"][0]["total"]["sum"] == 2, "{both}");
     for query in [r#"{service_name="vault"}"#, r#"{service_name="web",__tenant_id__="ns-bank"}"#] {
         let cpu = overview(query).await?["kinds"][0].take();
         ensure!(cpu["total"]["sum"] == 1 && cpu["to"]["labels"] == r#"__tenant_id__="ns-bank""#, "{cpu}");
@@ -125,9 +127,31 @@ async fn services_of_the_same_name_are_not_judged_as_one() -> anyhow::Result<()>
         )
         .await
     };
-    expect_refusal(compare("", "").await, "ns-bank, ns-shop")?;
-    expect_refusal(compare(r#",version="1""#, r#",version="2""#).await, "ns-bank, ns-shop")?;
-    compare(r#",__tenant_id__="ns-shop""#, r#",__tenant_id__="ns-bank""#).await?;
+    ensure!(has_note(&compare("", "").await?));
+    ensure!(has_note(&compare(r#",version="1""#, r#",version="2""#).await?));
+    ensure!(!has_note(&compare(r#",__tenant_id__="ns-shop""#, r#",__tenant_id__="ns-bank""#).await?));
+    Ok(())
+}
+
+#[tokio::test]
+async fn an_overview_finds_the_trouble_of_a_small_region_beside_a_large_one() -> anyhow::Result<()> {
+    let platform = Platform::start(&["~*: {findings_enabled: false}"], &[]).await?;
+    let end_ns = now_ns();
+    for (tenant, usual_cores, recent_cores) in [("eu", 1, 4), ("us", 60, 60)] {
+        let profiles = (1..120).map(|minutes_ago| {
+            let cores = if minutes_ago < 15 { recent_cores } else { usual_cores };
+            let profile = ProfileBuilder::cpu().time_ns(end_ns - minutes_ago * MINUTE_NS).duration_ns(MINUTE_NS);
+            let profile = profile.add_sample("main.main;main.list", &[MINUTE_NS]);
+            (profile.add_sample("main.main;main.price", &[cores * MINUTE_NS]).gzip(), "")
+        });
+        let labels = [("__name__", "process_cpu"), ("service_name", "shop"), ("pod", "shop-0")];
+        push(&platform.client("operator", tenant), &push_request(&labels, profiles.collect())).await??;
+    }
+    let client = platform.client("operator", "eu|us");
+    let overview = get(&client, "/api/v1/overview", &[("query", r#"{service_name="shop"}"#)]).await?;
+    let [lead] = Vec::from_iter(items(&overview["leads"]))[..] else { anyhow::bail!("not one lead: {overview}") };
+    ensure!(lead["to"]["function"] == "main.price", "{lead}");
+    ensure!(lead["to"]["labels"].as_str().is_some_and(|labels| labels.contains(r#"__tenant_id__="eu""#)), "{lead}");
     Ok(())
 }
 
