@@ -15,9 +15,16 @@ const OTHER: &str = "other";
 /// The costs of all services, by tenant.
 #[derive(Debug)]
 pub(crate) struct Costs {
-    /// The totals by service name. The field `ServiceIngestionTotals::service_name` stays empty here, and is filled in when the costs are
-    /// listed.
-    tenants: PerTenant<HashMap<String, ServiceIngestionTotals, foldhash::fast::RandomState>>,
+    /// The entries by service name.
+    tenants: PerTenant<HashMap<String, Entry, foldhash::fast::RandomState>>,
+}
+
+#[derive(Debug, Default)]
+struct Entry {
+    /// The field `service_name` stays empty here, and is filled in when the costs are listed.
+    totals: ServiceIngestionTotals,
+    /// Whether a delete may have removed all profiles of the service since its last push.
+    is_hidden: bool,
 }
 
 impl Costs {
@@ -30,23 +37,30 @@ impl Costs {
         let mut services = services.lock();
         let name = if services.len() < SERVICES_MAX || services.contains_key(service) { service } else { OTHER };
         if !services.contains_key(name) {
-            services.insert(name.to_owned(), ServiceIngestionTotals::default());
+            services.insert(name.to_owned(), Entry::default());
         }
-        let Some(cost) = services.get_mut(name) else { return };
+        let Some(Entry { totals: cost, is_hidden }) = services.get_mut(name) else { return };
+        *is_hidden = false;
         cost.profiles += 1;
         cost.bytes += bytes;
         cost.samples += samples;
         cost.decode_seconds += took.as_secs_f64();
     }
 
+    /// Hides services until they push again. Their totals stay, because most deletes remove only a part of a service.
+    pub(crate) fn hide_services(&self, tenant: &TenantId, is_affected: impl Fn(&str) -> bool) {
+        let Some(services) = self.tenants.get(tenant) else { return };
+        for (name, entry) in services.lock().iter_mut() {
+            entry.is_hidden |= is_affected(name);
+        }
+    }
+
     /// The costs of a tenant's services, sorted by bytes in descending order.
     pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<ServiceIngestionTotals> {
         let Some(services) = self.tenants.get(tenant) else { return Vec::new() };
-        let named = |(name, cost): (&String, &ServiceIngestionTotals)| ServiceIngestionTotals {
-            service_name: name.clone(),
-            ..*cost
-        };
-        let costs = services.lock().iter().map(named).collect();
+        let named =
+            |(name, entry): (&String, &Entry)| ServiceIngestionTotals { service_name: name.clone(), ..entry.totals };
+        let costs = services.lock().iter().filter(|(_, entry)| !entry.is_hidden).map(named).collect();
         sum_by_service(costs)
     }
 }

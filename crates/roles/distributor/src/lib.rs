@@ -10,6 +10,7 @@ mod rpc;
 mod otlp;
 mod http;
 mod reports;
+mod deletes;
 mod cardinality;
 mod file;
 mod batch;
@@ -45,6 +46,7 @@ mod error;
 
 pub use batch::PushBatch;
 pub use config::DistributorConfig;
+pub use deletes::PushStatisticsEraser;
 pub use distributors::DistributorCountFn;
 pub use error::{DiscardReason, PushError};
 pub use file::decode_profile_file;

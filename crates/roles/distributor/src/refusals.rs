@@ -129,8 +129,18 @@ impl Refusals {
 
     /// The refusals of a tenant, newest first.
     pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<Refusal> {
-        let kept = self.tenants.lock().entries.get(&self.lives.current(tenant)).map(|(_, kept)| Arc::clone(kept));
-        kept.map_or_else(Vec::new, |kept| kept.lock().iter().rev().cloned().collect())
+        self.find_entries(tenant).map_or_else(Vec::new, |kept| kept.lock().iter().rev().cloned().collect())
+    }
+
+    /// Removes the refusals of some services, whose messages can quote the labels of deleted profiles.
+    pub(crate) fn remove_services(&self, tenant: &TenantId, is_affected: impl Fn(&str) -> bool) {
+        if let Some(kept) = self.find_entries(tenant) {
+            kept.lock().retain(|refusal| !is_affected(&refusal.service_name));
+        }
+    }
+
+    fn find_entries(&self, tenant: &TenantId) -> Option<Entries> {
+        self.tenants.lock().entries.get(&self.lives.current(tenant)).map(|(_, kept)| Arc::clone(kept))
     }
 }
 

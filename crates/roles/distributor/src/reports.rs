@@ -12,6 +12,7 @@ use flamelake_api::roles::inquiry::{
     ClusterBroadcastHandler, ClusterBroadcastTopic, ClusterBroadcaster, decode_cluster_message_from_json,
     encode_cluster_message_as_json,
 };
+use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{HttpError, TenancyMode};
@@ -26,29 +27,39 @@ use crate::costs::sum_by_service;
 use crate::limits::PushLimits;
 use crate::refusals::{REFUSALS_MAX, Refusal, summarise};
 
-#[derive(Clone, Copy, Serialize, Deserialize)]
-enum Report {
+/// What a process requests from all distributors. It is sent together with a list of tenants.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Inquiry {
     Discarded,
     Costs,
     Cardinality,
+    /// Takes the services that the selector of a delete can match out of the reports.
+    Erase {
+        selector: String,
+    },
 }
 
 #[async_trait]
 impl ClusterBroadcastHandler for Distributor {
     /// Returns this distributor's part of a report, with one entry for each requested tenant.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
-        let (report, names): (Report, Vec<String>) = decode_cluster_message_from_json(request)?;
+        let (inquiry, names): (Inquiry, Vec<String>) = decode_cluster_message_from_json(request)?;
         let tenants = names.iter().flat_map(|name| TenantId::parse(name));
         let sample =
             |tenant: TenantId| self.series.sample(&tenant, PushLimits::from(&*self.limits.for_tenant(&tenant)).series);
-        Ok(match report {
-            Report::Discarded => encode_cluster_message_as_json(&Vec::from_iter(
+        Ok(match inquiry {
+            Inquiry::Discarded => encode_cluster_message_as_json(&Vec::from_iter(
                 tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant)),
             )),
-            Report::Costs => encode_cluster_message_as_json(&Vec::from_iter(
+            Inquiry::Costs => encode_cluster_message_as_json(&Vec::from_iter(
                 tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant)),
             )),
-            Report::Cardinality => encode_cluster_message_as_json(&Vec::from_iter(tenants.map(sample))),
+            Inquiry::Cardinality => encode_cluster_message_as_json(&Vec::from_iter(tenants.map(sample))),
+            Inquiry::Erase { selector } => {
+                let selector = Selector::parse(&selector)?;
+                tenants.for_each(|tenant| self.erase_from_reports(&tenant, &selector));
+                encode_cluster_message_as_json(&())
+            }
         })
     }
 }
@@ -79,14 +90,14 @@ impl Reports {
     /// that did not answer.
     async fn respond<T: DeserializeOwned, R: Serialize>(
         &self,
-        report: Report,
+        inquiry: Inquiry,
         headers: &HeaderMap,
         join: impl FnOnce(Vec<Vec<T>>, usize) -> R + Send + 'static,
     ) -> Result<Response, HttpError> {
         let names = Vec::from_iter(self.tenancy.tenants(headers)?.iter().map(TenantId::to_string));
         let answers = self
             .members
-            .ask_in_json(ClusterBroadcastTopic::Pushes, encode_cluster_message_as_json(&(report, names)))
+            .ask_in_json(ClusterBroadcastTopic::Pushes, encode_cluster_message_as_json(&(inquiry, names)))
             .await;
         let encode = move || {
             let parts = Vec::from_iter(
@@ -108,7 +119,7 @@ async fn discarded(State(reports): State<Reports>, headers: HeaderMap) -> Result
         all.truncate(REFUSALS_MAX);
         RefusalList { discarded: all, recent, distributors_missing }
     };
-    reports.respond(Report::Discarded, &headers, join).await
+    reports.respond(Inquiry::Discarded, &headers, join).await
 }
 
 async fn costs(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
@@ -116,9 +127,9 @@ async fn costs(State(reports): State<Reports>, headers: HeaderMap) -> Result<Res
         services: sum_by_service(parts.concat().concat()),
         distributors_missing,
     };
-    reports.respond(Report::Costs, &headers, join).await
+    reports.respond(Inquiry::Costs, &headers, join).await
 }
 
 async fn cardinality(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
-    reports.respond(Report::Cardinality, &headers, crate::cardinality::merge_samples).await
+    reports.respond(Inquiry::Cardinality, &headers, crate::cardinality::merge_samples).await
 }

@@ -158,6 +158,10 @@ async fn roles_of_a_cluster_delete_everything_of_a_tenant() -> anyhow::Result<()
     ensure!(receipt["profiles"] == 8, "{receipt}");
     ensure!(query_cpu_tree(&of("front-0", "gone"), "{}", TimeRange::around_now()).await?.is_empty());
     ensure!(query_cpu_tree(&of("front-0", "stays"), "{}", TimeRange::around_now()).await?.contains_key("main;b"));
+    for (tenant, is_listed) in [("gone", false), ("stays", true)] {
+        let costs = of("front-0", tenant).get_text("/api/v1/costs").await?;
+        ensure!(costs.contains("s0") == is_listed, "{tenant}: {costs}");
+    }
     cluster.expect_no_errors()
 }
 
@@ -182,4 +186,26 @@ async fn deletes_that_race_on_two_compactors_are_final() -> anyhow::Result<()> {
     }
     ensure!(tree_total(&query_cpu_tree(&front, "{}", TimeRange::around_now()).await?) == 4);
     cluster.expect_no_repairs()
+}
+
+#[tokio::test]
+async fn after_the_receipt_the_reports_on_pushes_do_not_name_the_service() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new().flags(FLAGS)).await?;
+    let client = server.client();
+    for service in ["secret", "shop"] {
+        push_cpu(&client, service, "main;work 1", now_ns()).await?;
+        let refused = client.post(&format!("/ingest?name={service}"), &[], b"<html>".to_vec()).await?;
+        ensure!(refused.0 == 422);
+    }
+    let id = delete(&client, r#"{service_name="secret"}"#).await?;
+    wait_for_receipt(&client, &id).await?;
+    for route in ["/api/v1/costs", "/api/v1/discarded"] {
+        let answer = client.get_text(route).await?;
+        ensure!(answer.contains("shop") && !answer.contains("secret"), "{route}: {answer}");
+    }
+
+    push_cpu(&client, "secret", "main;work 1", now_ns()).await?;
+    let costs: Value = serde_json::from_str(&client.get_text("/api/v1/costs").await?)?;
+    ensure!(costs["services"][0]["service_name"] == "secret" && costs["services"][0]["profiles"] == 2, "{costs}");
+    Ok(())
 }

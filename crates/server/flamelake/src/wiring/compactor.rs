@@ -9,6 +9,7 @@ use flamelake_compactor::{
     Compactor, CompactorDeps, CompactorIndexAndCount, TenantOwnership, compactor_status_grpc_service,
     compactor_status_routes, delete_api_routes,
 };
+use flamelake_distributor::PushStatisticsEraser;
 use flamelake_findings::FindingStore;
 use flamelake_model::TenantId;
 use flamelake_ring::ClusterRole;
@@ -43,8 +44,10 @@ pub(super) async fn build(
         },
     );
     let compactor = if deps.settings.has_peers() { compactor } else { compactor.with_retention_by_size().await };
+    let push_statistics = PushStatisticsEraser(Arc::clone(&deps.inquiries) as _);
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
-    let compactor = Arc::new(compactor.with_removal_listener(Arc::new(findings)).with_removal_listener(admin));
+    let compactor = compactor.with_removal_listener(Arc::new(findings)).with_removal_listener(admin);
+    let compactor = Arc::new(compactor.with_removal_listener(Arc::new(push_statistics)));
     deps.inquiries.register_topic_handler(ClusterBroadcastTopic::StoredBytes, &compactor);
     let contribution = Contribution {
         operators: RouterBuilder::new().with_http_routes(compactor_status_routes(Arc::clone(&compactor))),

@@ -1,0 +1,44 @@
+//! Takes the names of deleted services out of the reports that each distributor keeps in memory (docs/design/deletes.md#no-answer).
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use flamelake_api::roles::ProfileRemovalListener;
+use flamelake_api::roles::inquiry::{ClusterBroadcastTopic, ClusterBroadcaster, MemberResponse};
+use flamelake_model::selector::Selector;
+use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange, label_name};
+
+use crate::Distributor;
+use crate::reports::Inquiry;
+
+/// Passes a delete from the compactor on to all distributors.
+pub struct PushStatisticsEraser(pub Arc<dyn ClusterBroadcaster>);
+
+#[async_trait]
+impl ProfileRemovalListener for PushStatisticsEraser {
+    async fn erase(&self, tenant: &TenantId, _: &str, selector: &Selector, _: TimeRange) -> Result<(), StatusError> {
+        let request = (Inquiry::Erase { selector: selector.to_string() }, [tenant.as_str()]);
+        for MemberResponse { member, result } in self.0.broadcast::<()>(ClusterBroadcastTopic::Pushes, &request).await {
+            // A member of an earlier release must not hold up the delete. It loses its reports when it is upgraded.
+            if let Some(error) = result.err().filter(|error| error.code != ErrorCode::Unimplemented) {
+                return Err(StatusError::new(error.code, format!("distributor {member}: {}", error.message)));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl std::fmt::Debug for PushStatisticsEraser {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("PushStatisticsEraser")
+    }
+}
+
+impl Distributor {
+    /// The reports know only the names of services, so every service that the selector can match is affected.
+    pub(crate) fn erase_from_reports(&self, tenant: &TenantId, selector: &Selector) {
+        let is_affected = |service: &str| selector.may_match_series_with_label(label_name::SERVICE_NAME, service);
+        self.metrics.costs.hide_services(tenant, is_affected);
+        self.metrics.refusals.remove_services(tenant, is_affected);
+    }
+}
