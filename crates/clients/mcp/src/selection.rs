@@ -6,7 +6,8 @@ use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_readings::kind::{
-    AmbiguousProfileType, allocation_fallback_warning, group_equivalent_profile_types, resolve_profile_types,
+    AmbiguousProfileType, allocation_fallback_warning, group_equivalent_profile_types, is_well_known_kind,
+    resolve_profile_types,
 };
 use flamelake_readings::type_name::short_profile_type_name;
 use schemars::JsonSchema;
@@ -93,6 +94,14 @@ pub(crate) struct FilteredArgs {
 }
 
 impl FilteredArgs {
+    /// Returns the name of what `profiles` measure. Unlike their type ID, it also finds the types of other profilers.
+    pub(crate) fn name_kind(&self, profiles: &Profiles) -> String {
+        let given = self.which.profile_type.trim();
+        let default = group_equivalent_profile_types(&profiles.stored_types).pop().filter(|_| given.is_empty());
+        let name = default.map_or_else(|| given.to_owned(), |kind| kind.name);
+        if is_well_known_kind(&name) { name } else { profiles.type_id.clone() }
+    }
+
     /// Resolves the tool's arguments to a selection of profiles with [`SelectionArgs::resolve_profiles`], and adds the stack filter from
     /// the argument `stacks`.
     pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ToolError> {

@@ -23,6 +23,14 @@ async fn rank_services(server: &Server, kind: &str) -> anyhow::Result<Value> {
     Ok(serde_json::from_str(&server.client().get_text(&path).await?)?)
 }
 
+async fn call_tool(server: &Server, name: &str, arguments: Value) -> anyhow::Result<Value> {
+    let call =
+        json!({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": {"name": name, "arguments": arguments}});
+    let headers = [("content-type", "application/json"), ("accept", "application/json, text/event-stream")];
+    let (_, _, answer) = server.client().post("/mcp", &headers, call.to_string().into()).await?;
+    Ok(serde_json::from_slice::<Value>(&answer)?["result"].take())
+}
+
 /// Fails unless exactly these services have three seconds each.
 async fn expect_ranked(server: &Server, kind: &str, services: &[&str]) -> anyhow::Result<()> {
     let report = rank_services(server, kind).await?;
@@ -53,11 +61,14 @@ async fn time_off_the_cpu_is_one_kind_on_every_way_in() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
-async fn the_locks_of_dotnet_are_ranked_beside_those_of_go() -> anyhow::Result<()> {
+async fn the_locks_of_dotnet_are_ranked_and_compared_with_those_of_go() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     push_time(&server, "go", ["mutex", "delay"]).await?;
     push_time(&server, "dotnet", ["wall", "lock_time"]).await?;
     push_time(&server, "channels", ["block", "delay"]).await?;
+    let arguments = json!({"service": "go", "profile_type": "mutex", "against": r#"service_name="dotnet""#});
+    let compared = call_tool(&server, "compare", arguments).await?;
+    ensure!(compared["structuredContent"]["before"].to_string().contains("3.00s"), "{compared}");
     expect_ranked(&server, "mutex", &["go", "dotnet"]).await
 }
 
@@ -71,6 +82,10 @@ async fn a_kind_that_the_service_lacks_is_never_cpu_time() -> anyhow::Result<()>
             let words = Vec::from_iter(command.split(' ').chain(["-t", kind]));
             let outcome = run(&server, &words).map_err(|error| error.to_string());
             ensure!(outcome.as_ref().is_err_and(|text| text.contains("process_cpu:cpu")), "{outcome:?}");
+        }
+        for tool in ["find_hotspots", "flame_graph", "cost_over_time", "compare"] {
+            let answer = call_tool(&server, tool, json!({"service": "shop", "profile_type": kind})).await?;
+            ensure!(answer["isError"] == true && answer.to_string().contains("process_cpu:cpu"), "{tool}: {answer}");
         }
     }
 

@@ -62,8 +62,8 @@ impl ToolCall for Compare {
             ProfileComparisonOptions { by, limit, same_load: self.same_load, ..ProfileComparisonOptions::default() };
         let [baseline, candidate] = [&before, &after]
             .map(|side| ComparisonSide { selector: side.selector.clone(), ranges_ms: vec![side.range] });
-        let compared =
-            context.client.fetch_profile_comparison(&after.type_id, &baseline, &candidate, &after.stacks, &options);
+        let kind = self.which.name_kind(&after);
+        let compared = context.client.fetch_profile_comparison(&kind, &baseline, &candidate, &after.stacks, &options);
         let (found, locations) = futures::join!(compared, context.locations(&after));
         let found = found?;
         let mut page = Page::new(self.max_bytes, link(&before, &after, by, self.same_load).to_url(&context.site));
