@@ -29,10 +29,20 @@ async fn a_change_reaches_what_a_read_has_shown_or_is_refused() -> anyhow::Resul
             let client = platform.client(token, header);
             ensure!(total(&client).await? == 11, "{token} reads {header:?}");
             for (path, body) in &changes {
-                expect_refusal(post(&client, path, body).await, ": ns-shop, ns-shop-jobs")?;
+                let outcome = post(&client, path, body).await;
+                let goes_to_named_tenant = token == "lead" && header.is_empty() && *path != "api/v1/delete";
+                if goes_to_named_tenant {
+                    outcome?;
+                } else {
+                    expect_refusal(outcome, ": ns-shop, ns-shop-jobs")?;
+                }
             }
         }
         expect_refusal(platform.admin(token, "delete create web"), "ns-shop, ns-shop-jobs; specify the tenant")?;
+    }
+    for (tenant, is_set) in [("ns-shop", true), ("ns-shop-jobs", false)] {
+        let settings = post(&platform.client("lead", tenant), "settings.v1.SettingsService/Get", &json!({})).await?;
+        ensure!(settings.to_string().contains("colour") == is_set, "{tenant}: {settings}");
     }
     for (path, body) in &changes {
         post(&platform.client("bank", ""), path, body).await?;

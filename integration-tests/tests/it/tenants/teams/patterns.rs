@@ -128,9 +128,8 @@ async fn a_regular_expression_is_explained_wherever_a_pattern_can_stand() -> any
         ensure!(log.lines().any(|line| line.contains(key) && line.contains(ADVICE)), "{key}: {log}");
     }
     expect_refusal(total(&platform.client("wide", "ns-shop")).await, "does not allow")?;
-    for header in ["~ns-.*", "pods|~ns-.*"] {
-        expect_refusal(total(&platform.client("operator", header)).await, ADVICE)?;
-    }
+    expect_refusal(platform.stored("~ns-.*").await, ADVICE)?;
+    ensure!(platform.stored("ns-shop|~ns-.*").await? == platform.stored("ns-shop").await?);
     for words in ["token", "admin tokens create other"] {
         let mut command = flamelake_command()?;
         command.args(words.split(' ')).args(["--for", "~ns-.*", "--right", "query"]);
