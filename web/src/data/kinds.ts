@@ -70,3 +70,14 @@ export function chosenKind(kinds: readonly Kind[], wanted: string): Kind | undef
     kindOf(kinds, (wanted && closestType(ids, wanted)) || preferredType(ids))
   );
 }
+
+/**
+ * Finds the type under which a service with the kinds `own` stores `wanted`, which is the name of a kind or a type of
+ * the kinds `others`. Returns '' if there is none.
+ */
+export function typeOfSameKind(own: readonly Kind[], others: readonly Kind[], wanted: string): string {
+  const ids = own.flatMap(({ types }) => types);
+  if (ids.includes(wanted)) return wanted;
+  const kindName = kindOf(others, wanted)?.name ?? wanted;
+  return own.find(({ name }) => name === kindName)?.id ?? closestType(ids, wanted);
+}

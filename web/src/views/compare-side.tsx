@@ -3,7 +3,7 @@
 import { useCallback, useEffect, useMemo, useState } from 'react';
 import type { Query } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
-import { kindLabel, kindOf, kindsOf, NO_KINDS, typeFields, type Kind } from '../data/kinds';
+import { kindLabel, kindOf, kindsOf, NO_KINDS, typeFields, typeOfSameKind, type Kind } from '../data/kinds';
 import { chartOf } from '../data/lines';
 import { readings, type Reading } from '../data/readings';
 import { queryKey } from '../data/selection';
@@ -11,7 +11,7 @@ import { selector, serviceLabel } from '../data/selector';
 import { sideRange, type SideQuery, type Which } from '../data/sides';
 import { usePage } from '../data/state';
 import { describeRange, fixedRange, type Instants } from '../data/time';
-import { closestType, parseType, typeLabel } from '../data/types';
+import { parseType, typeLabel } from '../data/types';
 import { processesText, readingText } from '../data/units';
 import { sideRangeOf, type Side } from '../data/url';
 import { useQuery } from '../data/use-query';
@@ -174,16 +174,14 @@ function SidePanel(props: PanelProps) {
 
 /** Chooses the service, the profile type and the labels of a side. */
 function SideChoices({ which, chosen: { query, kinds }, other, shared: { whole, services } }: PanelProps) {
-  const { state } = usePage();
+  const { state, kinds: common } = usePage();
   const side = state[which];
   const title = TITLES[which];
   const set = useSetSide(which);
   const known = kinds ?? NO_KINDS;
   // Another service can have another profiler, which calls the type differently. The page resolves this only for its
   // own service.
-  const storedTypes = known.flatMap(({ types }) => types);
-  const ofKind = known.find(({ name }) => name === query.type)?.id;
-  const closest = side.type || side.service ? (ofKind ?? closestType(storedTypes, query.type)) : '';
+  const closest = side.type || side.service ? typeOfSameKind(known, common ?? NO_KINDS, query.type) : '';
   useEffect(() => {
     if (closest && closest !== query.type) set({ type: closest }, 'replace');
     // eslint-disable-next-line react-hooks/exhaustive-deps -- `set` is new at each render
