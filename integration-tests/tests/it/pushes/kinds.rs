@@ -76,7 +76,7 @@ async fn the_locks_of_dotnet_are_ranked_and_compared_with_those_of_go() -> anyho
 async fn a_kind_that_the_service_lacks_is_never_cpu_time() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
     push_time(&server, "shop", ["process_cpu", "cpu"]).await?;
-    let commands = ["top shop", "flamegraph shop", "callers reserve shop", "query series shop"];
+    let commands = ["top shop", "flamegraph shop", "callers shop reserve", "list shop reserve", "query series shop"];
     for kind in ["off_cpu", "bananas"] {
         for command in commands {
             let words = Vec::from_iter(command.split(' ').chain(["-t", kind]));
