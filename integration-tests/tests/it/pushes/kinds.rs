@@ -83,7 +83,7 @@ async fn a_kind_that_the_service_lacks_is_never_cpu_time() -> anyhow::Result<()>
             let outcome = run(&server, &words).map_err(|error| error.to_string());
             ensure!(outcome.as_ref().is_err_and(|text| text.contains("process_cpu:cpu")), "{outcome:?}");
         }
-        for tool in ["find_hotspots", "flame_graph", "cost_over_time", "compare"] {
+        for tool in ["find_hotspots", "explore_flame_graph", "cost_over_time", "compare"] {
             let answer = call_tool(&server, tool, json!({"service": "shop", "profile_type": kind})).await?;
             ensure!(answer["isError"] == true && answer.to_string().contains("process_cpu:cpu"), "{tool}: {answer}");
         }
