@@ -133,7 +133,7 @@ mod tests {
             let words =
                 text.split(|char: char| !char.is_ascii_lowercase() && char != '_').filter(|word| word.contains('_'));
             for word in words.filter(|word| !known.contains(word)) {
-                let is_type = ["alloc_space", "inuse_space", "process_cpu"].contains(&word);
+                let is_type = ["alloc_space", "inuse_space", "off_cpu", "process_cpu"].contains(&word);
                 assert!(is_type || tools.iter().any(|tool| tool == word), "{word} is no tool");
             }
         }
