@@ -92,6 +92,9 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
     warnings.extend(retention_size::check(settings, values)?);
     membership::check(settings)?;
     check_internal_port(settings)?;
+    if settings.peers.tls.optional {
+        warnings.push("rpc.tls-optional leaves the internal port open: remove it when all members use TLS".to_owned());
+    }
     check_clients(settings)?;
     settings.sign_on.validate(!settings.auth_tokens_file.is_empty())?;
     Tls::open(settings)?;
@@ -208,13 +211,13 @@ fn check_folder(settings: &ServerSettings) -> anyhow::Result<()> {
 
 /// The internal port serves every tenant. If the public port requires tokens, the internal port must therefore require client certificates.
 fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
-    let is_mutual = ListenerTlsFiles::for_internal_port(&settings.grpc_tls)?
+    let is_mutual = ListenerTlsFiles::for_internal_port(&settings.grpc_tls, &settings.peers.tls)?
         .is_some_and(|files| files.requires_client_certificate());
     let is_open = settings.has_peers() && !settings.auth_tokens_file.is_empty() && !is_mutual;
     ensure!(
         !is_open || settings.peers.allow_insecure,
         "unsafe configuration: auth.tokens-file requires tokens, but the internal port (server.grpc-listen-port) serves every tenant's data without one. Set \
-         server.grpc-tls-client-auth=require and give each Flamelake process a certificate (docs/security.md). If only Flamelake \
+         server.grpc-tls-client-auth=require without rpc.tls-optional, and give each Flamelake process a certificate (docs/security.md). If only Flamelake \
          processes can reach that port, set rpc.allow-insecure=true instead"
     );
     Ok(())

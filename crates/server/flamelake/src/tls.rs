@@ -23,7 +23,7 @@ impl Tls {
         };
         Ok(Self {
             http: port(ListenerTlsFiles::for_public_port(&settings.http_tls)?)?,
-            grpc: port(ListenerTlsFiles::for_internal_port(&settings.grpc_tls)?)?,
+            grpc: port(ListenerTlsFiles::for_internal_port(&settings.grpc_tls, &settings.peers.tls)?)?,
             admin: port(ListenerTlsFiles::for_admin_port(&settings.admin_tls)?)?,
             peers: PeerTlsConnector::open(&settings.peers.tls)?.map(Arc::new),
         })

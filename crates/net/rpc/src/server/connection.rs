@@ -13,6 +13,7 @@ use hyper::server::conn::{http1, http2};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use tokio::net::TcpStream;
 use tokio::time::Sleep;
+use tokio_util::either::Either;
 use tracing::debug;
 
 use super::client::{Client, EVICTION_GRACE, Port};
@@ -85,7 +86,8 @@ async fn shake_hands(client: &Client, tls: &ListenerTlsAcceptor, socket: TcpStre
         () = client.port.shutdown.cancelled() => return None,
     };
     match accepted {
-        Ok(stream) => Some(Box::new(stream)),
+        Ok(Either::Left(encrypted)) => Some(Box::new(encrypted)),
+        Ok(Either::Right(plain)) => Some(Box::new(plain)),
         Err(error) => {
             debug!(%error, "the TLS handshake with a client failed");
             client.port.metrics.handshakes_failed().inc();

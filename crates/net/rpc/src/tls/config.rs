@@ -67,6 +67,9 @@ flamelake_config::section! {
         "rpc.tls-key-path" => pub key_path: String = String::new(),
         /// Name that the certificates of all other processes must contain. Empty: the host under which each of them is called.
         "rpc.tls-server-name" => pub server_name: String = String::new(),
+        /// If true, the internal port also accepts plain text, and processes without TLS are called in plain text. The port is then open to
+        /// every client, so set this only while you turn TLS on or off in a running cluster.
+        "rpc.tls-optional" => pub optional: bool = false,
     }
 }
 
@@ -89,12 +92,13 @@ pub struct ListenerTlsFiles {
     pub(super) key: PathBuf,
     pub(super) client_ca: Option<PathBuf>,
     pub(super) client_auth: ClientAuth,
+    pub(super) accepts_plain_text: bool,
 }
 
 impl ListenerTlsFiles {
     /// Whether the port accepts only clients with a certificate from one of its CAs.
     pub fn requires_client_certificate(&self) -> bool {
-        self.client_auth == ClientAuth::Require
+        self.client_auth == ClientAuth::Require && !self.accepts_plain_text
     }
 
     /// Returns the files of the public port, or `None` if it uses plain text.
@@ -104,9 +108,10 @@ impl ListenerTlsFiles {
     }
 
     /// Returns the files of the internal port, or `None` if it uses plain text.
-    pub fn for_internal_port(config: &GrpcTlsConfig) -> Result<Option<Self>, TlsError> {
+    pub fn for_internal_port(config: &GrpcTlsConfig, peers: &PeerTlsConfig) -> Result<Option<Self>, TlsError> {
         let GrpcTlsConfig { cert_path, key_path, client_ca, client_auth } = config;
-        Self::from_keys("server.grpc-tls", [cert_path, key_path, client_ca], client_auth)
+        let files = Self::from_keys("server.grpc-tls", [cert_path, key_path, client_ca], client_auth)?;
+        Ok(files.map(|files| Self { accepts_plain_text: peers.optional, ..files }))
     }
 
     /// Returns the files of the admin port, or `None` if it uses plain text.
@@ -144,7 +149,7 @@ impl ListenerTlsFiles {
             };
         }
         let client_ca = (!client_ca.is_empty()).then(|| client_ca.into());
-        Ok(Some(Self { prefix, cert: cert.into(), key: key.into(), client_ca, client_auth }))
+        Ok(Some(Self { prefix, cert: cert.into(), key: key.into(), client_ca, client_auth, accepts_plain_text: false }))
     }
 }
 

@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
 
 use super::config::{ClientAuth, ListenerTlsFiles};
 use super::files::{Pem, Reloadable, TlsError, provider};
@@ -59,18 +60,26 @@ impl ListenerTlsAcceptor {
             .collect()
     }
 
-    /// Performs the handshake and returns the encrypted connection. Calls `on_begin` when the client has begun the handshake.
-    pub(crate) async fn accept(&self, stream: TcpStream, on_begin: impl FnOnce()) -> io::Result<TlsStream<TcpStream>> {
+    /// Performs the handshake and returns the encrypted connection. Calls `on_begin` when the client has begun the handshake. If the port
+    /// also accepts plain text and the client sends that, it returns the connection as it is.
+    pub(crate) async fn accept(
+        &self,
+        stream: TcpStream,
+        on_begin: impl FnOnce(),
+    ) -> io::Result<Either<TlsStream<TcpStream>, TcpStream>> {
         let handshake = async {
             // Wait for the first byte before taking one of the limited handshake slots, so that a silent client cannot block other
             // handshakes.
             let mut first = [0];
             if stream.peek(&mut first).await? == 1 && first[0] != HANDSHAKE_RECORD {
+                if self.files.accepts_plain_text {
+                    return Ok(Either::Right(stream));
+                }
                 return Err(refuse_plain_text(stream, first[0]).await);
             }
             on_begin();
             let _permit = self.handshakes.acquire().await.map_err(io::Error::other)?;
-            TlsAcceptor::from(self.current.get()).accept(stream).await
+            TlsAcceptor::from(self.current.get()).accept(stream).await.map(Either::Left)
         };
         let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
         tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?

@@ -7,10 +7,11 @@ use std::path::PathBuf;
 use http::Uri;
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::{ClientConfig, InvalidMessage, RootCertStore};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use tokio_util::either::Either;
 
 use super::config::PeerTlsConfig;
 use super::files::{Pem, Reloadable, TlsError, provider};
@@ -21,6 +22,7 @@ pub struct PeerTlsConnector {
     files: Files,
     current: Reloadable<ClientConfig>,
     server_name: Option<ServerName<'static>>,
+    is_optional: bool,
 }
 
 #[derive(Debug)]
@@ -33,7 +35,7 @@ struct Files {
 impl PeerTlsConnector {
     /// Reads the files at startup. Returns `None` if calls use plain text, and fails if a file is invalid.
     pub fn open(config: &PeerTlsConfig) -> Result<Option<Self>, TlsError> {
-        let PeerTlsConfig { enabled, ca_path, cert_path, key_path, server_name } = config;
+        let PeerTlsConfig { enabled, ca_path, cert_path, key_path, server_name, optional } = config;
         let wrong = |problem: &str| TlsError::Config { problem: problem.to_owned() };
         if cert_path.is_empty() != key_path.is_empty() {
             return Err(wrong("rpc.tls-cert-path and rpc.tls-key-path must be set together"));
@@ -49,7 +51,7 @@ impl PeerTlsConnector {
         };
         let read = files.read()?;
         let config = files.config(&read)?;
-        Ok(Some(Self { current: Reloadable::new(read, config), files, server_name }))
+        Ok(Some(Self { current: Reloadable::new(read, config), files, server_name, is_optional: *optional }))
     }
 
     /// Reloads the files for new connections, and returns whether they have changed. On an error, the last valid version stays in use.
@@ -69,17 +71,38 @@ impl PeerTlsConnector {
     }
 
     /// Opens a TLS connection. A failed handshake is reported as `ConnectionRefused`, which tells callers that no request was sent.
-    pub(crate) async fn connect(&self, uri: Uri) -> io::Result<TokioIo<TlsStream<TcpStream>>> {
+    ///
+    /// If TLS is optional and the peer does not speak it, the connection is in plain text. A wrong certificate remains an error, so that
+    /// the operator sees it before TLS is required.
+    pub(crate) async fn connect(&self, uri: Uri) -> io::Result<TokioIo<Either<TlsStream<TcpStream>, TcpStream>>> {
         let host = uri.host().unwrap_or_default().trim_start_matches('[').trim_end_matches(']').to_owned();
         let name = match &self.server_name {
             Some(name) => name.clone(),
             None => ServerName::try_from(host.clone()).map_err(io::Error::other)?,
         };
-        let stream = TcpStream::connect((host.as_str(), uri.port_u16().unwrap_or(443))).await?;
-        stream.set_nodelay(true)?;
-        let connected = TlsConnector::from(self.current.get()).connect(name, stream).await;
-        connected.map(TokioIo::new).map_err(|error| io::Error::new(io::ErrorKind::ConnectionRefused, error))
+        let port = uri.port_u16().unwrap_or(443);
+        let socket = connect_tcp(&host, port).await?;
+        let stream = match TlsConnector::from(self.current.get()).connect(name, socket).await {
+            Ok(encrypted) => Either::Left(encrypted),
+            Err(error) if self.is_optional && is_plain_text_answer(&error) => {
+                Either::Right(connect_tcp(&host, port).await?)
+            }
+            Err(error) => return Err(io::Error::new(io::ErrorKind::ConnectionRefused, error)),
+        };
+        Ok(TokioIo::new(stream))
     }
+}
+
+async fn connect_tcp(host: &str, port: u16) -> io::Result<TcpStream> {
+    let socket = TcpStream::connect((host, port)).await?;
+    socket.set_nodelay(true)?;
+    Ok(socket)
+}
+
+/// A port without TLS responds to a handshake with HTTP's status 400, whose first byte is not the type of any TLS record.
+fn is_plain_text_answer(error: &io::Error) -> bool {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+    matches!(cause, Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)))
 }
 
 impl Files {

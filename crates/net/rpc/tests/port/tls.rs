@@ -9,7 +9,9 @@ use std::time::Duration;
 use flamelake_config::{ConfigSection as _, ConfiguredValues};
 use flamelake_rpc::TenancyMode;
 use flamelake_rpc::peer::{PeerChannels, PeerConfig};
-use flamelake_rpc::tls::{HttpTlsConfig, ListenerTlsAcceptor, ListenerTlsFiles, PeerTlsConfig, PeerTlsConnector};
+use flamelake_rpc::tls::{
+    GrpcTlsConfig, HttpTlsConfig, ListenerTlsAcceptor, ListenerTlsFiles, PeerTlsConfig, PeerTlsConnector,
+};
 use flamelake_testkit::certificates::{CertificateFiles, TestCertificateAuthority};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -220,4 +222,44 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
             .unwrap()
             .is_none()
     );
+}
+
+#[tokio::test]
+async fn a_member_with_optional_tls_works_with_members_before_and_after_the_switch() {
+    let Some(authority) = TestCertificateAuthority::new("tls port") else { return };
+    let own = authority.issue_certificate("member");
+    let [ca_path, cert_path, key_path] =
+        [&authority.certificate_path(), &own.certificate, &own.key].map(|path| text(path));
+    let port = GrpcTlsConfig {
+        cert_path: cert_path.clone(),
+        key_path: key_path.clone(),
+        client_ca: ca_path.clone(),
+        client_auth: "require".into(),
+    };
+    let required = PeerTlsConfig { ca_path, cert_path, key_path, ..PeerTlsConfig::default() };
+    let optional = PeerTlsConfig { optional: true, ..required.clone() };
+    let mut servers = vec![TestServer::start(TenancyMode::Single).await];
+    for config in [&optional, &required] {
+        let files = ListenerTlsFiles::for_internal_port(&port, config).unwrap().unwrap();
+        assert_eq!(files.requires_client_certificate(), !config.optional);
+        let tls = Arc::new(ListenerTlsAcceptor::open(files).unwrap());
+        servers.push(TestServer::start_with_tls(TenancyMode::Single, tls).await);
+    }
+    let wrong_name = PeerTlsConfig { server_name: "another".to_owned(), ..optional.clone() };
+    // Whether each caller reaches a member without TLS, one with optional TLS, and one that requires it.
+    for (caller, expected) in [
+        (PeerTlsConfig::default(), [true, true, false]),
+        (optional, [true, true, true]),
+        (required, [false, true, true]),
+        (wrong_name, [true, false, false]),
+    ] {
+        let tls = PeerTlsConnector::open(&caller).unwrap().map(Arc::new);
+        let peers = PeerChannels::new(PeerConfig::default()).with_tls(tls);
+        let mut reached = Vec::new();
+        for server in &servers {
+            let channel = peers.channel(&server.address.to_string()).unwrap();
+            reached.push(HealthClient::new(channel).check(HealthCheckRequest::default()).await.is_ok());
+        }
+        assert_eq!(reached, expected, "{caller:?}");
+    }
 }
