@@ -4,6 +4,8 @@
 //! default, each profile is read again an hour later. By then it has moved from the memory of an ingester into a block, and perhaps into a
 //! merged block.
 
+mod closed_ports;
+
 use std::collections::VecDeque;
 use std::future::ready;
 use std::time::Duration;
@@ -62,6 +64,10 @@ pub(crate) struct Canary {
     /// End after one profile, with exit code 1 if the query did not find it.
     #[arg(long)]
     once: bool,
+    /// Push nothing, and test a firewall instead. Every address of the host in --url must accept a connection on the port of that URL, and
+    /// on none of these ports. The exit code is 1 if that is not so within --wait.
+    #[arg(long, value_delimiter = ',', value_name = "PORTS")]
+    closed_ports: Vec<u16>,
     /// Send an empty POST request to this URL at the end, for example to stop the sidecar proxy of a service mesh.
     #[arg(long, value_name = "URL")]
     then_post: Option<String>,
@@ -108,6 +114,10 @@ impl Canary {
     }
 
     async fn rounds(&self, prober: &Prober) -> anyhow::Result<()> {
+        if !self.closed_ports.is_empty() {
+            let count = closed_ports::check(&self.target.url, &self.closed_ports, self.wait, &prober.clock).await?;
+            return print_to_stdout(&format!("the ports are closed on every server ({count} checked)\n"));
+        }
         if self.once {
             let deadline = prober.deadline();
             let pushed = prober.push(deadline).await?;
