@@ -739,6 +739,56 @@ def a_network_policy_knows_what_is_configured():
         [{"namespaceSelector": {}, "podSelector": {"matchLabels": {"app.kubernetes.io/name": "prometheus"}}}]]
 
 
+def the_chart_can_be_a_dependency() -> None:
+    with tempfile.TemporaryDirectory() as parent:
+        shutil.copytree(CHART, f"{parent}/charts/flamelake")
+        dependency = {"name": "flamelake", "version": "*", "condition": "flamelake.enabled"}
+        pathlib.Path(parent, "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}))
+        for is_enabled in (True, False):
+            assert ("kind: StatefulSet" in helm("template", "all", parent, values={"flamelake": ALL_ON | {"enabled": is_enabled}})) == is_enabled
+
+
+def only_secret_addresses_are_refused() -> None:
+    first, second, chat = "http://a:1/alertmanager/api/v2/alerts", "http://[fd00::1]:2/api/v2/alerts", "https://chat.example/hooks/secret"
+    for urls in (f"{first} {second}", f"{first},{second}", f"{first}, {second}", f"{first}\n{second}\n", [first, second]):
+        found, _ = egress(flamelake={"structuredConfig": {"findings": {"webhook-url": urls, "prometheus-url": "http://mimir:3/prometheus"}},
+                                     "tenantOverrides": {"a": {"findings_webhook_url": urls}}})
+        assert {(None, 1), (None, 2), (None, 3)} <= found and (None, 9093) not in found, (urls, found)
+    for urls in (chat, f"{chat},{first}", [first, chat], f"{first}?key=secret", first.replace("//", "//user:secret@")):
+        told = helm("template", "fl", str(CHART), values={"flamelake": {"tenantOverrides": {"a": {"findings_webhook_url": urls}}}}, ok=False)
+        assert "would be readable" in told, told
+
+
+def receivers_keep_their_secrets_and_are_reachable() -> None:
+    def policy(*receivers: dict[str, str], ok: bool = True) -> str:
+        values = {"networkPolicy": {"enabled": True}, "flamelake": {"tenantOverrides": {"a": {"findings_receivers": receivers}}}}
+        return helm("template", "fl", str(CHART), "--skip-schema-validation", "--show-only=templates/networkpolicy.yaml", values=values, ok=ok)
+
+    mimir = {"url": "http://mimir:8081/alertmanager/api/v2/alerts", "token_file": "/alerts/token"}
+    assert "{port: 443}" not in policy(mimir)
+    for chat in ({"url": "${CHAT}"}, {"url_file": "/alerts/chat"}):
+        assert {"8081", "443"} <= set(re.findall(r"port: (\d+)", policy(mimir, chat)))
+    assert "findings-receivers.url would be readable" in policy(mimir, {"url": "https://chat.example/hooks/secret"}, ok=False)
+
+
+def a_webhook_comes_from_a_secret(server: str) -> None:
+    objects = render(values={"flamelake": {
+        "extraEnvFrom": [{"secretRef": {"name": "alerts"}}],
+        "extraVolumes": [{"name": "alerts", "secret": {"secretName": "alerts"}}], "extraVolumeMounts": [{"name": "alerts", "mountPath": "/alerts"}],
+        "tenantOverrides": {"a": {"findings_webhook_url": "${CHAT_A}"}, "b": {"findings_webhook_url_file": "/alerts/CHAT_B"}}}})
+    spec = of(objects, "StatefulSet")[0]["spec"]["template"]["spec"]
+    [container] = spec["containers"]
+    [overrides] = [each["data"]["overrides.yaml"] for each in of(objects, "ConfigMap") if "overrides.yaml" in each["data"]]
+    for missing in ("", "CHAT_A", "CHAT_B"):
+        secrets = {"alerts": {key: b"http://127.0.0.1/hooks/secret" for key in ("CHAT_A", "CHAT_B") if key != missing}}
+        with tempfile.TemporaryDirectory() as scratch:
+            file = pathlib.Path(scratch, "overrides.yaml")
+            file.write_text(overrides.replace("/alerts", mounted(spec, container, secrets, file.parent)["/alerts"]))
+            done = subprocess.run([server, f"--runtime-config.file={file}", "--config.check"], capture_output=True, text=True,
+                                  env=secrets[container["envFrom"][0]["secretRef"]["name"]])
+        assert (done.returncode != 0) == bool(missing) and missing in done.stderr, done.stderr
+
+
 def an_etcd_with_certificates():
     on = {"externalEtcd": {"endpoints": []}, "etcd": {"enabled": True, "tls": {"existingSecret": "mine"}}}
     objects = render("values-microservices.yaml", on)
@@ -1311,6 +1361,7 @@ def main():
                  the_values_of_every_release_render, services_keep_their_names, rights_in_one_namespace_are_enough, the_notes_give_advice_that_works,
                  the_tag_of_a_role_is_reported_and_can_be_removed, the_manual_gives_the_requests_of_each_size, a_restore_has_all_that_the_backup_has,
                  numbers_arrive_as_they_were_typed, every_rule_of_the_route_has_a_timeout, the_route_has_no_timeouts_on_gke, alloy_follows_no_redirect,
+                 the_chart_can_be_a_dependency, only_secret_addresses_are_refused, receivers_keep_their_secrets_and_are_reachable,
                  dependabot_can_update_every_image_and_strings_still_work):
         check(test.__name__, test)
 
@@ -1331,7 +1382,7 @@ def main():
     refused("readable in the CronJob", {"backup": {"enabled": True, "to": {"s3.secret-access-key": "x"}}}, "values-microservices.yaml")
     refused("bucketName", {"storage": {"backend": "s3"}})
     for key in (CHART / "files/secret-keys.txt").read_text().split():
-        nested = "https://hooks.example/secret"
+        nested = "https://user:secret@hooks.example"
         for level in reversed(key.split(".")):
             nested = {level: nested}
         refused("use existingSecret", {"flamelake": {"structuredConfig": nested}})
@@ -1372,6 +1423,7 @@ def main():
             check(f"{shipped}: every pod's configuration is good", lambda: configurations_are_good(shipped, server, ALL_ON))
         for shipped in ENVIRONMENTS:
             check(f"{shipped}: every pod's configuration is good", lambda: configurations_are_good(shipped, server))
+        check("a webhook comes from a Secret", lambda: a_webhook_comes_from_a_secret(server))
         check("the rendered configuration serves", lambda: rendered_configuration_serves_and_the_test_tests(server))
         check("with TLS and tokens too", lambda: rendered_configuration_serves_and_the_test_tests(server, SECURE))
     else:

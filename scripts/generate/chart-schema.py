@@ -21,6 +21,7 @@ TYPES = {
     "list": {"type": ["array", "string"]},
     "rules": {"type": ["array", "string"]},
     "recording rules": {"type": ["array", "string"]},
+    "receivers": {"type": ["array", "string"]},
     "groups": {"type": ["object", "string"]},
     "sampling": {"type": ["object", "string"]},
 }
@@ -41,7 +42,14 @@ def keys() -> Iterator[tuple[str, str, str | None]]:
 
 
 def limits() -> dict[str, Any]:
-    return spellings({short.replace("_", "-"): TYPES.get(kind, SCALAR) for _, kind, short in keys() if short})
+    shapes = {short: type_of(key, kind) for key, kind, short in keys() if short}
+    files = {f"{short}_file": SCALAR for _, kind, short in keys() if short and kind == "secret"}
+    return spellings({name.replace("_", "-"): shape for name, shape in (shapes | files).items()})
+
+
+def type_of(key: str, kind: str) -> object:
+    # A webhook can be the list of an Alertmanager's replicas.
+    return {"type": [*SCALAR["type"], "array"]} if key.endswith("webhook-url") else TYPES.get(kind, SCALAR)
 
 
 def spellings(properties: dict[str, Any]) -> dict[str, Any]:
@@ -58,7 +66,7 @@ def server_keys() -> dict[str, Any]:
         *levels, leaf = key.split(".")
         for level in levels:
             at = at.setdefault(level, {})
-        at[leaf] = TYPES.get(kind, SCALAR)
+        at[leaf] = type_of(key, kind)
     tree["limits"] = None
     # Pyroscope's configuration files have this key at the top level.
     tree["multitenancy-enabled"] = TYPES["bool"]
@@ -153,6 +161,8 @@ def schema() -> dict[str, Any]:
                 "components": obj({name: {"$ref": "#/definitions/workload"} for name in names}),
                 "serviceAccount": SERVICE_ACCOUNT, "imagePullSecrets": OBJECTS, "nameOverride": TEXT, "fullnameOverride": TEXT,
             })}} | obj({
+        # Helm passes on the value that a parent chart uses in its `condition`.
+        "enabled": BOOL,
         "defaultsOf": TEXT, "nameOverride": TEXT, "fullnameOverride": TEXT,
         "global": {"type": "object", "properties": {"imageRegistry": TEXT, "imagePullSecrets": OBJECTS}},
         "architecture": obj({"microservices": obj({"enabled": BOOL}), "stopped": BOOL, "zones": {"type": "array", "items": ZONE},

@@ -244,15 +244,20 @@ unless `own` has its own. */}}
 {{- end -}}
 {{- end }}
 
-{{/* Fails for a secret key of the server with a plain value. A variable holds no secret, and neither does the bare address of an Alertmanager or a
-Prometheus. Called with {root, place, path, value}. */}}
+{{/* Fails for a secret key of the server with a plain value. A variable holds no secret, and neither does the address of an Alertmanager or a
+Prometheus without user and parameters. The path of any other webhook is its password. Called with {root, place, path, value}. */}}
 {{- define "flamelake.refuseSecrets" -}}
 {{- if kindIs "map" .value -}}
 {{- range $key, $value := .value -}}
 {{- include "flamelake.refuseSecrets" (dict "root" $.root "place" $.place "path" (printf "%s.%s" $.path $key | trimPrefix "." | replace "_" "-") "value" $value) -}}
 {{- end -}}
-{{- else if and .value .path (has .path (.root.Files.Lines "files/secret-keys.txt")) (not (regexMatch `\$[{(]|^(https?://[^/@? ]+(/api/v2/alerts)?/? *)+$` (toString .value))) -}}
+{{- else if kindIs "slice" .value -}}
+{{- range .value }}{{ include "flamelake.refuseSecrets" (dict "root" $.root "place" $.place "path" $.path "value" .) }}{{ end -}}
+{{- else if and .value .path (or (has .path (.root.Files.Lines "files/secret-keys.txt")) (regexMatch `findings.*receivers\.(url|token)$` .path)) -}}
+{{- $urlPath := ternary `/[^@?,\s]*` `(/[^@?,\s]*)?/api/v2/alerts` (hasSuffix "prometheus-url" .path) -}}
+{{- if not (regexMatch (printf `\$[{(]|^(https?://[^/@? ]+(%s)?/?[,\s]*)+$` $urlPath) (toString .value)) -}}
 {{- fail (printf "%s: %s would be readable in the manifest: use existingSecret, %s-file with a mounted Secret, or a variable from one" .place .path .path) -}}
+{{- end -}}
 {{- end -}}
 {{- end }}
 

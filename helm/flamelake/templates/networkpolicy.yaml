@@ -12,10 +12,12 @@
 {{- $calls := list (dig "tracing" "otlp-endpoint" "" $config) (dig "recording-rules" "remote-write-url" "" $config) (dig "auth" "oidc" "issuer-url" "" $config) (dig "self-profiling" "push-url" "" $config) }}
 {{- /* The chart cannot read an address in a file or a variable, so it opens the usual ports. Add any other to extraEgress. */}}
 {{- range $section := concat (list (dig "findings" dict $config) (dig "limits" dict $config)) (values .Values.flamelake.tenantOverrides) }}
-{{- range $key, $urls := $section }}
-{{- if and $urls (regexMatch "(webhook|prometheus).url(.file)?$" $key) }}
-{{- $usual := ternary ":80 :443 :9093" ":80 :443 :9090" (contains "webhook" $key) }}
-{{- $calls = concat $calls (splitList " " (ternary $usual $urls (or (hasSuffix "file" $key) (hasPrefix "${" $urls)))) | sortAlpha }}
+{{- range $key, $value := $section }}
+{{- if and $value (regexMatch "((webhook|prometheus).url|receivers)(.file)?$" $key) }}
+{{- $text := dict $key $value | toJson }}
+{{- $calls = concat $calls (regexFindAll `https?://[^/?,"\\ ]+` $text -1) }}
+{{- if regexMatch `(url|receivers).file|[", ]\$\{` $text }}{{ $calls = concat $calls (list ":80" ":443" (ternary ":9090" ":9093" (contains "prometheus" $key))) }}{{ end }}
+{{- $calls = sortAlpha $calls }}
 {{- end }}
 {{- end }}
 {{- end }}
