@@ -60,14 +60,14 @@ services:
     volumes: ["./prometheus.yaml:/etc/prometheus/prometheus.yml:ro", "../alerts:/etc/prometheus/alerts:ro"]
 
   agent:
-    image: grafana/alloy:v1.11.0
+    image: grafana/alloy:v1.20.0
     restart: unless-stopped
     command: [run, /etc/alloy/agent.alloy]
     volumes: ["./agent.alloy:/etc/alloy/agent.alloy:ro"]
     depends_on: [front, prometheus]
 
   grafana:
-    image: grafana/grafana:12.0.0
+    image: grafana/grafana:13.2.3
     restart: unless-stopped
     ports: ["127.0.0.1:3000:3000"]
     environment: {GF_AUTH_ANONYMOUS_ENABLED: "true", GF_AUTH_ANONYMOUS_ORG_ROLE: Admin}

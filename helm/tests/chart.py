@@ -425,7 +425,7 @@ def alloy_scrapes_each_address_once():
         ]
         found = sorted((each["__address__"], each.get("container"), each.get("version")) for each in scraped(config, kind, node))
         assert found == sorted([
-            *((f"{ip}:6060", "shop", "1.4") for ip in ("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "[fd00::2]")),
+            *((f"{ip}:6060", "shop", "1.4@sha256:00") for ip in ("10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "[fd00::2]")),
             *((f"{ip}:6060", None, None) for ip in ("10.0.0.11", "10.0.0.12", "[fd00::1]")),
             ("10.0.0.13:6060", None, "7"), ("10.0.0.21:6060", "shop", "2")]), found
         assert len(scraped(config, kind, node[4:5])) == 1, "no pod of the node declares its port"
@@ -463,6 +463,22 @@ def both_agents_give_a_pod_the_same_service():
     target = labels_of({f"profiles.grafana.com/{key}": value for key, value in source.items()}, {"team.example/owner": "cart", "namespace": "x"})
     assert (source | {"team_example_owner": "cart", "namespace": "prod"}).items() <= target.items(), target
     assert set(source) < {rule["tag_name"] for rule in extract["annotations"]}
+
+
+def alloy_derives_the_version_as_the_collector_does() -> None:
+    _, config = alloy_of()
+    for name in ("shop", "r.example:5000/acme/shop"):
+        for suffix, version in (("", None), (":1.4", "1.4"), ("@sha256:00", "sha256:00"), (":1.4@sha256:00", "1.4@sha256:00")):
+            pod = Pod("10.0.0.1", [Container("shop", {"debug": 6060}, name + suffix)], {"profiles.grafana.com/memory.scrape": "true"})
+            assert [target.get("version") for target in scraped(config, "memory", [pod])] == [version], name + suffix
+
+
+def the_notes_warn_of_a_profiler_that_cannot_work() -> None:
+    own = {"enabled": True, "offCpu": {"enabled": True}}
+    warnings = lambda more: re.findall("extension offcpu|probabilistic_threshold", notes({"profiler": own | more}))
+    assert warnings({}) == []
+    assert warnings({"image": {"tag": "0.162.0"}}) == ["extension offcpu"]
+    assert warnings({"config": {"receivers": {"profiling": {"probabilistic_threshold": 50}}}}) == ["probabilistic_threshold"]
 
 
 def a_configuration_of_the_user_runs_as_in_the_chart_of_alloy():
@@ -1362,6 +1378,7 @@ def main():
                  the_tag_of_a_role_is_reported_and_can_be_removed, the_manual_gives_the_requests_of_each_size, a_restore_has_all_that_the_backup_has,
                  numbers_arrive_as_they_were_typed, every_rule_of_the_route_has_a_timeout, the_route_has_no_timeouts_on_gke, alloy_follows_no_redirect,
                  the_chart_can_be_a_dependency, only_secret_addresses_are_refused, receivers_keep_their_secrets_and_are_reachable,
+                 alloy_derives_the_version_as_the_collector_does, the_notes_warn_of_a_profiler_that_cannot_work,
                  dependabot_can_update_every_image_and_strings_still_work):
         check(test.__name__, test)
 

@@ -74,7 +74,10 @@ discovery.relabel "pods" {
   {{- range list "service_repository" "service_git_ref" "service_root_path" }}
   {{- include "flamelake.alloyRule" (dict "to" . "from" (list (print $pod "_annotation_profiles_grafana_com_" .))) }}
   {{- end }}
-  {{- include "flamelake.alloyRule" (dict "to" "version" "from" (list (print $pod "_container_image")) "regex" "[^@]*:([^:/@]+)(@.*)?") }}
+  {{- /* OpenTelemetry's convention, which the Collector follows: DIGEST, TAG or TAG@DIGEST. */}}
+  {{- range list "[^@]*@(.+)" "[^@]*:([^:/@]+(@.+)?)" }}
+  {{- include "flamelake.alloyRule" (dict "to" "version" "from" (list (print $pod "_container_image")) "regex" .) }}
+  {{- end }}
   {{- include "flamelake.alloyVersion" . }}
   {{- include "flamelake.alloyService" . }}
 }
