@@ -3,7 +3,7 @@
 # Values have the same names as in the Pyroscope chart where they mean the same. `pyroscope:` is accepted in place of `flamelake:`.
 
 # Do not set this. It shows the templates whether `helm upgrade --reuse-values` has kept the defaults of an earlier release.
-defaultsOf: 0.7.0-1b1987fb
+defaultsOf: 0.7.0-df9262d1
 
 nameOverride: ""
 fullnameOverride: ""
@@ -272,12 +272,20 @@ tls:
   public: {existingSecret: "", keys: {cert: tls.crt, key: tls.key, ca: ca.crt, clientCa: ""}, clientAuth: none}
   # The admin port, which probes and monitors also use.
   admin: {existingSecret: "", keys: {cert: tls.crt, key: tls.key}}
-  # Calls between members, with mutual TLS. Each process uses this certificate as a server and as a client, and trusts keys.ca.
-  # The certificate must contain serverName, or the address of every pod.
-  internal: {existingSecret: "", keys: {cert: tls.crt, key: tls.key, ca: ca.crt}, serverName: ""}
+  # Calls between members, with mutual TLS. Use it for every cluster in production.
+  internal:
+    # If enabled, cert-manager creates the certificate, with a CA that only this release uses.
+    certManager: {enabled: false}
+    # Or your own Secret. Each process uses its certificate as a server and as a client, and admits every certificate of keys.ca.
+    # The certificate must contain serverName, or the address of every pod.
+    existingSecret: ""
+    keys: {cert: tls.crt, key: tls.key, ca: ca.crt}
+    serverName: ""
+    # If true, members also accept plain text. Set it only while a running cluster turns TLS on or off (docs/operations/kubernetes.md#turn-on-mutual-tls).
+    optional: false
 
 # A Secret with the file of request tokens (docs/security.md). Changes need no restart. Empty: no token is required.
-# With tokens, a cluster also needs tls.internal or networkPolicy, because its internal port does not check tokens.
+# With tokens, a cluster also needs tls.internal, or at least an enforced networkPolicy, because its internal port does not check tokens.
 tokens:
   existingSecret: {name: "", key: tokens}
 
@@ -338,12 +346,13 @@ authProxy:
   bodySizeMax: 64m
   resources: {requests: {cpu: 100m, memory: 64Mi}, limits: {memory: 256Mi}}
 
+# Closes the admin port and the internal port to other pods, but only if the network plugin enforces policies. `helm test` checks that.
 networkPolicy:
   enabled: false
   # Who may call the public port. Empty: everybody.
   clients: []
   # Who may scrape the admin port, e.g. [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]
-  # Empty: with serviceMonitor or podMonitor, the Prometheus pods of the Prometheus operator; otherwise none.
+  # Empty: with serviceMonitor or podMonitor, pods of any namespace with the label app.kubernetes.io/name=prometheus; otherwise none.
   metrics: []
   # Ports of the bucket and of etcd. Empty: those of the configured endpoints. If a service leads to pods, use the ports of the pods. `to` limits the
   # addresses. If the pods use an identity, they can also reach the addresses that issue it.
@@ -382,7 +391,7 @@ dashboards:
   annotations: {}
 
 tests:
-  # `helm test` pushes a profile and reads it back. It uses the image of the server.
+  # `helm test` pushes a profile and reads it back, and checks the network policy. It uses the image of the server.
   enabled: true
   tenant: helm-test
   podAnnotations: {}

@@ -293,7 +293,7 @@ def zones_are_rolled_one_after_the_other():
     assert own_pods["resourceNames"] == [f"{name}-0" for name in names]
     assert revisions(render("values-zones.yaml")) == revisions(objects), "scaling must not restart a pod"
     assert not set(revisions(render("values-zones.yaml", {"flamelake": {"image": {"tag": "next"}}}))) & set(revisions(objects))
-    assert [each["spec"]["containers"][0]["args"][-1] for each in of(objects, "Pod")][1:] == [f"statefulset/{name}" for name in names]
+    assert [each["spec"]["containers"][0]["args"][-1] for each in of(objects, "Pod")][2:] == [f"statefulset/{name}" for name in names]
     none = render("values-zones.yaml", {"flamelake": {"components": {"ingester": {"replicaCount": 0}}}})
     assert not of(none, "Job") and [rule["resources"] for rule in of(none, "Role")[0]["rules"]] == [["statefulsets"]]
     for off, strategy in (({"architecture": {"zoneRollout": {"enabled": False}}}, "RollingUpdate"), ({"flamelake": {"updateStrategy": "OnDelete"}}, "OnDelete")):
@@ -734,7 +734,7 @@ def a_network_policy_knows_what_is_configured():
     dns = lambda **own: [rule.get("to") for policy in of(render(values={"networkPolicy": {"enabled": True} | own, "alloy": {"enabled": True}}), "NetworkPolicy")
                          for rule in policy["spec"]["egress"] if {"port": 53, "protocol": "UDP"} in rule.get("ports", [])]
     resolver = [{"ipBlock": {"cidr": "169.254.20.10/32"}}]
-    assert dns() == [None, None] and dns(dns={"to": resolver}) == [resolver, resolver], "Cloud DNS and EKS Auto Mode answer outside of pods"
+    assert dns() == [None] * 3 and dns(dns={"to": resolver}) == [resolver] * 3, "Cloud DNS and EKS Auto Mode answer outside of pods"
     found, _ = egress(storage=minio, flamelake={"structuredConfig": {
         "tracing": {"otlp_endpoint": "http://collector:4317"}, "recording-rules": {"remote-write-url": "http://prometheus:9090/api/v1/write"}}})
     assert {(None, 4317), (None, 9090)} <= found, found
@@ -884,6 +884,20 @@ def the_runbooks_fit_every_example() -> None:
     the_runbooks_forward_to_ports_that_exist("values-microservices.yaml", {"flamelake": {"components": groups}})
 
 
+def values_on_eks() -> tuple[dict, dict]:
+    """The values that the page for EKS gives to one process, and to a cluster."""
+    files = re.findall(r"^cat > [\w-]+.yaml <<END\n(.*?)^END", (ROOT / "docs/operations/eks.md").read_text(), re.S | re.M)
+    single, added = (yaml.safe_load(re.sub(r"\$[A-Z]+", "example", text)) for text in files)
+    return single, single | added
+
+
+def the_page_for_eks_begins_small_and_closes_the_cluster() -> None:
+    single, cluster = values_on_eks()
+    objects = render(values=single)
+    assert of(objects, "NetworkPolicy") and not of(objects, "StatefulSet") + of(objects, "Certificate") and "ring" not in server_config(objects)
+    assert server_config(render("values-small.yaml", cluster))["server"]["grpc-tls-client-auth"] == "require"
+
+
 def the_addresses_of_the_manual_exist() -> None:
     def addresses(shipped: str, values: dict | None = None) -> set[str]:
         text = helm("template", "flamelake", str(CHART), "--namespace=profiling", f"--values={CHART / shipped}", values=values)
@@ -893,8 +907,8 @@ def the_addresses_of_the_manual_exist() -> None:
     def named(page: str) -> set[str]:
         return set(re.findall(r"http://flamelake[\w.-]*:\d+", (ROOT / "docs" / page).read_text()))
 
-    [values] = re.findall(r"^cat > my-values.yaml <<END\n(.*?)^END", (ROOT / "docs/operations/eks.md").read_text(), re.S | re.M)
-    on_eks = addresses("values-small.yaml", yaml.safe_load(re.sub(r"\$[A-Z]+", "example", values)))
+    single, cluster = values_on_eks()
+    on_eks = addresses("values.yaml", single) | addresses("values-small.yaml", cluster)
     assert named("operations/eks.md") <= on_eks
     assert named("grafana.md") <= on_eks | addresses("values.yaml")
 
@@ -989,6 +1003,37 @@ def a_network_policy_stands_in_for_certificates_of_members():
     assert "allow-insecure" not in rpc(tls={"internal": {"existingSecret": "internal"}}, networkPolicy={"enabled": True})
 
 
+def one_value_gives_the_members_certificates() -> None:
+    def cluster(**more: object) -> list[dict]:
+        internal = {"certManager": {"enabled": True}} | more
+        return render("values-microservices.yaml", {"tokens": SECURE["tokens"], "tests": SECURE["tests"], "tls": {"internal": internal}})
+
+    objects = cluster()
+    [certificate] = [each["spec"] for each in of(objects, "Certificate") if not each["spec"].get("isCA")]
+    rpc = server_config(objects)["rpc"]
+    assert certificate["dnsNames"] == [rpc["tls-server-name"]] and not {"allow-insecure", "tls-optional"} & set(rpc), rpc
+    volume = {"name": "tls-internal", "secret": {"secretName": certificate["secretName"]}}
+    assert all((volume in pod["spec"].get("volumes", [])) == (kind != "Job") for _, kind, pod in pods(objects))
+    assert server_config(cluster(optional=True))["rpc"] == rpc | {"allow-insecure": True, "tls-optional": True}
+    assert not of(cluster(existingSecret="mine"), "Certificate")
+
+
+def the_notes_say_what_other_pods_can_do() -> None:
+    safe = values_on_eks()[1] | {"tokens": SECURE["tokens"], "tests": SECURE["tests"], "profiler": {}, "flamelake": ALL_ON["flamelake"] | values_on_eks()[0]["flamelake"]}
+    assert "WARNING" not in notes(safe)
+    for words, change in {
+        "unless your network plugin enforces .* internal port": {"tls": {}},
+        "optional=false": {"tls": {"internal": {"existingSecret": "mine", "optional": True}}},
+        "without networkPolicy.enabled.* admin port.* bypass authProxy": {"tokens": {}, "networkPolicy": {}, "authProxy": ALL_ON["authProxy"]},
+        "Name your Prometheus": {"tokens": {}, "podMonitor": {"enabled": True}},
+        "etcd without a user": {"etcd": {}, "externalEtcd": {"endpoints": ["etcd:2379"]}},
+        "etcd admits every certificate": {"etcd": {"enabled": True, "tls": {"certManager": {"enabled": True, "issuerRef": {"name": "company"}}}}},
+        "clientAuth has no effect": {"tls": {"public": {"clientAuth": "require"}}},
+        "published without tokens": {"tokens": {}, "ingress": ALL_ON["ingress"]},
+    }.items():
+        assert re.search(words, notes(safe | change), re.S), words
+
+
 def the_backup_runs_with_the_configuration_of_the_servers() -> None:
     values = {"backup": {"enabled": True, "tenants": ["a"], "to": {"backend": "s3", "s3.bucket-name": "copy"}, "existingSecret": {"name": "keys"}}}
     valid("values-microservices.yaml", VERSIONS[-1], values)
@@ -1016,8 +1061,8 @@ def only_the_backup_reaches_its_place() -> None:
         values = {"backup": {"enabled": True} | job, "networkPolicy": {"enabled": True} | policy}
         valid("values-microservices.yaml", VERSIONS[-1], values)
         objects = render("values-microservices.yaml", values)
-        shared, *own = of(objects, "NetworkPolicy")
-        assert [shared] == of(render("values-microservices.yaml", {"networkPolicy": {"enabled": True}}), "NetworkPolicy")
+        shared, *own, of_test = of(objects, "NetworkPolicy")
+        assert [shared, of_test] == of(render("values-microservices.yaml", {"networkPolicy": {"enabled": True}}), "NetworkPolicy")
         labels = of(objects, "CronJob")[0]["spec"]["jobTemplate"]["spec"]["template"]["metadata"]["labels"]
         assert all(each["spec"]["podSelector"]["matchLabels"] == labels for each in own)
         return [port["port"] for each in own for rule in each["spec"]["egress"] for port in rule["ports"]]
@@ -1379,6 +1424,7 @@ def main():
                  numbers_arrive_as_they_were_typed, every_rule_of_the_route_has_a_timeout, the_route_has_no_timeouts_on_gke, alloy_follows_no_redirect,
                  the_chart_can_be_a_dependency, only_secret_addresses_are_refused, receivers_keep_their_secrets_and_are_reachable,
                  alloy_derives_the_version_as_the_collector_does, the_notes_warn_of_a_profiler_that_cannot_work,
+                 one_value_gives_the_members_certificates, the_notes_say_what_other_pods_can_do, the_page_for_eks_begins_small_and_closes_the_cluster,
                  dependabot_can_update_every_image_and_strings_still_work):
         check(test.__name__, test)
 
@@ -1411,6 +1457,7 @@ def main():
     refused("belong together", {"tls": {"public": {"existingSecret": "public", "clientAuth": "require"}}})
     refused("helm test needs a token", {"tokens": {"existingSecret": {"name": "tokens"}}})
     refused("tls.internal.existingSecret", {"tokens": SECURE["tokens"], "tests": SECURE["tests"], "networkPolicy": {"enabled": False}}, "values-microservices.yaml")
+    refused("without tls.internal.optional", SECURE | {"tls": {"internal": {"existingSecret": "mine", "optional": True}}, "networkPolicy": {"enabled": False}}, "values-microservices.yaml")
     refused("helm test needs a certificate", {"tls": SECURE["tls"]})
     refused("cannot forward client certificates", SECURE | {"gateway": {"enabled": True}}, "values-microservices.yaml")
     refused("authProxy needs", {"authProxy": {"enabled": True}})

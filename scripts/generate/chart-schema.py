@@ -191,7 +191,7 @@ def schema() -> dict[str, Any]:
                          "resources": RESOURCES}),
             "s3": obj({"enabled": BOOL, "image": OTHER_IMAGE, "bucketName": TEXT, "persistence": obj(DISK), "resources": RESOURCES})}),
         "tls": obj({"public": port(["ca", "clientCa"], clientAuth=enum("none", "request", "require")), "admin": port([]),
-                    "internal": port(["ca"], serverName=TEXT)}),
+                    "internal": port(["ca"], serverName=TEXT, certManager=obj({"enabled": BOOL}), optional=BOOL)}),
         "tokens": obj({"existingSecret": secret("key")}),
         "serviceAccount": SERVICE_ACCOUNT,
         "ingress": obj({"enabled": BOOL, "className": TEXT, "annotations": TEXT_MAP, "labels": TEXT_MAP,

@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.7.0-1b1987fb
+defaultsOf: 0.7.0-df9262d1
 nameOverride: ""
 fullnameOverride: ""
 architecture:
@@ -202,7 +202,12 @@ trial:
 tls:
   public: {existingSecret: "", keys: {cert: tls.crt, key: tls.key, ca: ca.crt, clientCa: ""}, clientAuth: none}
   admin: {existingSecret: "", keys: {cert: tls.crt, key: tls.key}}
-  internal: {existingSecret: "", keys: {cert: tls.crt, key: tls.key, ca: ca.crt}, serverName: ""}
+  internal:
+    certManager: {enabled: false}
+    existingSecret: ""
+    keys: {cert: tls.crt, key: tls.key, ca: ca.crt}
+    serverName: ""
+    optional: false
 tokens:
   existingSecret: {name: "", key: tokens}
 serviceAccount:

@@ -9,7 +9,7 @@
   "log" (dict "level" .Values.flamelake.log.level "format" .Values.flamelake.log.format)
   "runtime-config" (dict "file" "/etc/flamelake/overrides/overrides.yaml") -}}
 {{- range $port, $prefix := dict "public" "http" "admin" "admin" "internal" "grpc" -}}
-{{- $own := get $.Values.tls $port -}}
+{{- $own := include "flamelake.tlsOf" (dict "root" $ "port" $port) | fromJson -}}
 {{- if $own.existingSecret -}}
 {{- $server := $config.server -}}{{- $folder := printf "/etc/flamelake/tls-%s" $port -}}
 {{- $_ := set $server (printf "%s-tls-cert-path" $prefix) (printf "%s/%s" $folder $own.keys.cert) -}}
@@ -19,6 +19,7 @@
 {{- $_ := set $server "grpc-tls-client-auth" "require" -}}
 {{- $rpc := dict "tls-ca-path" (printf "%s/%s" $folder $own.keys.ca) "tls-cert-path" (printf "%s/%s" $folder $own.keys.cert) "tls-key-path" (printf "%s/%s" $folder $own.keys.key) -}}
 {{- with $own.serverName }}{{ $_ := set $rpc "tls-server-name" . }}{{ end -}}
+{{- if $own.optional }}{{ $_ := set $rpc "tls-optional" true }}{{ end -}}
 {{- $_ := set $config "rpc" $rpc -}}
 {{- else if and (eq $port "public") (ne $own.clientAuth "none") -}}
 {{- $_ := set $server "http-tls-client-ca" (printf "%s/%s" $folder $own.keys.clientCa) -}}
@@ -27,8 +28,8 @@
 {{- end -}}
 {{- end -}}
 {{- if .Values.tokens.existingSecret.name }}{{ $_ := set $config.auth "tokens-file" (printf "/etc/flamelake/tokens/%s" .Values.tokens.existingSecret.key) }}{{ end -}}
-{{- /* Without certificates for members, the network policy is what keeps others away from the internal port. */ -}}
-{{- if and $etcd .Values.tokens.existingSecret.name .Values.networkPolicy.enabled (not .Values.tls.internal.existingSecret) }}{{ $_ := set $config "rpc" (dict "allow-insecure" true) }}{{ end -}}
+{{- /* Without certificates for members, the network policy is what keeps others away from the internal port. `helm test` checks that it does. */ -}}
+{{- if and $etcd .Values.tokens.existingSecret.name .Values.networkPolicy.enabled (not (include "flamelake.requiresMemberCertificates" $config)) }}{{ $_ := merge $config (dict "rpc" (dict "allow-insecure" true)) }}{{ end -}}
 {{- if and .Values.backup.enabled .Values.backup.ageMax }}{{ $_ := set $config "compactor" (dict "backup-age-max" .Values.backup.ageMax) }}{{ end -}}
 {{- $storage := dict "backend" $backend -}}
 {{- with .Values.storage.prefix }}{{ $_ := set $storage "prefix" . }}{{ end -}}

@@ -19,6 +19,13 @@ app.kubernetes.io/name: {{ include "flamelake.name" . }}
 app.kubernetes.io/instance: {{ .Release.Name }}
 {{- end }}
 
+{{/* The pod that tests the network policy. With another name, the policy does not take it for one of the release's pods. */}}
+{{- define "flamelake.outsiderSelector" -}}
+app.kubernetes.io/name: {{ include "flamelake.name" . }}-outsider
+app.kubernetes.io/instance: {{ .Release.Name }}
+app.kubernetes.io/component: test
+{{- end }}
+
 {{- define "flamelake.labels" -}}
 {{ include "flamelake.selector" . }}
 app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
@@ -224,8 +231,8 @@ unless `own` has its own. */}}
 {{- if and .Values.authProxy.enabled (not $isMulti) }}{{ fail "authProxy sets the tenant: it needs flamelake.multitenancyEnabled" }}{{ end -}}
 {{- if and .Values.authProxy.enabled .Values.tls.public.existingSecret }}{{ fail "authProxy speaks plain text to the pods: leave tls.public out" }}{{ end -}}
 {{- if and .Values.tls.public.existingSecret (eq (ne .Values.tls.public.clientAuth "none") (eq .Values.tls.public.keys.clientCa "")) }}{{ fail "tls.public.clientAuth (request or require) and tls.public.keys.clientCa belong together" }}{{ end -}}
-{{- $isClosed := or (dig "rpc" "allow-insecure" "" $config) (dig "server" "grpc-tls-client-auth" "" $config) -}}
-{{- if and $etcd .Values.tokens.existingSecret.name (not $isClosed) }}{{ fail "tokens in a cluster: the internal port would give every tenant's data without one, so set tls.internal.existingSecret (certificates for the members), or close the port to others by networkPolicy.enabled" }}{{ end -}}
+{{- $isClosed := or (dig "rpc" "allow-insecure" "" $config) (and (dig "server" "grpc-tls-client-auth" "" $config) (not .Values.tls.internal.optional)) -}}
+{{- if and $etcd .Values.tokens.existingSecret.name (not $isClosed) }}{{ fail "tokens in a cluster: the internal port would give every tenant's data without one, so set tls.internal.certManager.enabled or tls.internal.existingSecret, without tls.internal.optional, or close the port to others by networkPolicy.enabled" }}{{ end -}}
 {{- if and .Values.tests.enabled .Values.tokens.existingSecret.name (not .Values.tests.token.existingSecret.name) }}{{ fail "helm test needs a token: set tests.token.existingSecret.name, or tests.enabled=false" }}{{ end -}}
 {{- if and .Values.tests.enabled .Values.tls.public.existingSecret (eq .Values.tls.public.clientAuth "require") (not .Values.tests.clientCertificate.existingSecret.name) }}{{ fail "helm test needs a certificate: set tests.clientCertificate.existingSecret.name, or tests.enabled=false" }}{{ end -}}
 {{- if and .Values.canary.enabled .Values.tokens.existingSecret.name (not .Values.canary.token.existingSecret.name) }}{{ fail "the canary needs a token that may push and query: set canary.token.existingSecret.name" }}{{ end -}}

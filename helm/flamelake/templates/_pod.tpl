@@ -137,7 +137,7 @@ spec:
         - {name: etcd-tls, mountPath: /etc/flamelake/etcd-tls, readOnly: true}
         {{- end }}
         {{- range $port := list "public" "admin" "internal" }}
-        {{- if (get $root.Values.tls $port).existingSecret }}
+        {{- if (include "flamelake.tlsOf" (dict "root" $root "port" $port) | fromJson).existingSecret }}
         - {name: tls-{{ $port }}, mountPath: /etc/flamelake/tls-{{ $port }}, readOnly: true}
         {{- end }}
         {{- end }}
@@ -163,7 +163,7 @@ spec:
     - {name: etcd-tls, secret: {secretName: {{ . }}}}
     {{- end }}
     {{- range $port := list "public" "admin" "internal" }}
-    {{- with (get $root.Values.tls $port).existingSecret }}
+    {{- with (include "flamelake.tlsOf" (dict "root" $root "port" $port) | fromJson).existingSecret }}
     - {name: tls-{{ $port }}, secret: {secretName: {{ . }}}}
     {{- end }}
     {{- end }}

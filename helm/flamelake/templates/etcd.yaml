@@ -191,59 +191,8 @@ spec:
       app.kubernetes.io/component: {{ $component }}
 {{- end }}
 {{- if and $isTls .Values.etcd.tls.certManager.enabled (not .Values.etcd.tls.existingSecret) }}
-{{- $issuer := .Values.etcd.tls.certManager.issuerRef }}
-{{- if not $issuer }}
-{{- $issuer = dict "name" (printf "%s-ca" $name) "kind" "Issuer" }}
----
-apiVersion: cert-manager.io/v1
-kind: Issuer
-metadata:
-  name: {{ $name }}-root
-  namespace: {{ .Release.Namespace }}
-  labels: {{- include "flamelake.labels" . | nindent 4 }}
-spec: {selfSigned: {}}
----
-apiVersion: cert-manager.io/v1
-kind: Certificate
-metadata:
-  name: {{ $name }}-ca
-  namespace: {{ .Release.Namespace }}
-  labels: {{- include "flamelake.labels" . | nindent 4 }}
-spec:
-  isCA: true
-  commonName: {{ $name }}
-  secretName: {{ $name }}-ca
-  # Members read an authority at their start only.
-  duration: 87600h
-  privateKey: {algorithm: ECDSA, size: 256}
-  issuerRef: {name: {{ $name }}-root, kind: Issuer}
----
-apiVersion: cert-manager.io/v1
-kind: Issuer
-metadata:
-  name: {{ $name }}-ca
-  namespace: {{ .Release.Namespace }}
-  labels: {{- include "flamelake.labels" . | nindent 4 }}
-spec: {ca: {secretName: {{ $name }}-ca}}
-{{- end }}
----
-apiVersion: cert-manager.io/v1
-kind: Certificate
-metadata:
-  name: {{ $name }}
-  namespace: {{ .Release.Namespace }}
-  labels: {{- include "flamelake.labels" . | nindent 4 }}
-spec:
-  secretName: {{ include "flamelake.etcdTls" . }}
-  commonName: {{ $name }}
-  privateKey: {algorithm: ECDSA, size: 256}
-  # Members show it to each other, and Flamelake's processes to them.
-  usages: [digital signature, server auth, client auth]
-  dnsNames:
-    - {{ $name }}
-    {{- range $i := until (int $own.replicaCount) }}
-    - {{ $name }}-{{ $i }}.{{ $name }}
-    {{- end }}
-  issuerRef: {{- toYaml $issuer | nindent 4 }}
+{{- $dnsNames := list $name }}
+{{- range $i := until (int $own.replicaCount) }}{{ $dnsNames = append $dnsNames (printf "%s-%d.%s" $name $i $name) }}{{ end }}
+{{- include "flamelake.certificate" (dict "root" . "name" $name "commonName" $name "secret" (include "flamelake.etcdTls" .) "dnsNames" $dnsNames "issuerRef" $own.tls.certManager.issuerRef) }}
 {{- end }}
 {{- end }}

@@ -55,6 +55,11 @@ spec:
       ports: [{port: 4040}]
     {{- end }}
     {{- end }}
+    {{- if .Values.tests.enabled }}
+    # An open port shows the test of this policy that it has a route to the closed ones.
+    - from: [{podSelector: {matchLabels: {{ include "flamelake.outsiderSelector" . | fromYaml | toJson }}}}]
+      ports: [{port: 4040}]
+    {{- end }}
     {{- if $metrics }}
     - from: {{- toYaml $metrics | nindent 8 }}
       ports: [{port: 4041}{{ if .Values.canary.enabled }}, {port: 4043}{{ end }}{{ if .Values.etcd.enabled }}, {port: 2381}{{ end }}]

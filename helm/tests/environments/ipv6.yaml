@@ -7,4 +7,5 @@ externalEtcd: {endpoints: ["[fd00:10::1]:2379", "[fd00:10::2]:2379", "[fd00:10::
 flamelake:
   structuredConfig:
     server: {http-listen-address: "::", grpc-listen-address: "::", admin-listen-address: "::"}
+tls: {internal: {certManager: {enabled: true}}}
 networkPolicy: {enabled: true}
