@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the chart on a real Kubernetes node (scripts/lib/kube-node.sh), and runs the scenarios of kubernetes/installations.py.
-# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler, teams.
+# Arguments, or the variable SCENARIOS, select scenarios: manual, upgrade, single, trial, cluster, profiler, teams, policy, mtls.
 # FLAMELAKE_BIN: the server, which goes into the image. FLAMELAKE_PREVIOUS: the server of the last release, which is otherwise built.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
@@ -22,7 +22,7 @@ scripts/lib/install-tools.sh prometheus
 scripts/lib/install-tools.sh gateway
 tools="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
 versitygw="$tools/versitygw"
-if is_selected manual upgrade trial cluster; then
+if is_selected manual upgrade trial cluster policy mtls; then
   scripts/lib/install-tools.sh s3
   [ -x "$versitygw" ] || exec python3 scripts/lib/skips.py report tool kubernetes-test "versitygw is missing, and building it requires Go"
 fi
@@ -71,6 +71,13 @@ if is_selected profiler teams; then
   $node image "$registry/otel/opentelemetry-collector-ebpf-profiler:0.165.0" '"Entrypoint": ["otelcol"]' "$tools/otelcol"
   $node image "$registry/acme/shop:1.4.2" '"User": "65532:65532", "Entrypoint": ["sleep", "3600"]' busybox
   CGO_ENABLED=0 go -C integration-tests/clients/collector build -buildvcs=false -o "$named/report" ./report
+fi
+if is_selected mtls; then
+  $node image "$registry/acme/curl:1" '"User": "65532:65532", "Entrypoint": ["sleep", "3600"]' curl busybox
+  cert_manager=github.com/cert-manager/cert-manager@v1.21.3
+  go mod download $cert_manager
+  CERT_MANAGER_CRDS="$(go env GOMODCACHE)/$cert_manager/deploy/crds"
+  export CERT_MANAGER_CRDS
 fi
 $node run env "FLAMELAKE_BIN=$server" "REGISTRY=$registry" "REPORT=$named/report" "PREVIOUS_CHECKOUT=$previous" PREVIOUS_TAG=$previous_tag \
   PYTHONPATH=scripts/lib:scripts/drill python3 -u scripts/real/kubernetes/installations.py "$@"

@@ -1,5 +1,6 @@
 """Tests several installations of the chart on a real node, and checks in each that no acknowledged push is lost. ../kubernetes-test.sh runs this
 file."""
+import contextlib
 import json
 import pathlib
 import subprocess
@@ -9,6 +10,8 @@ import traceback
 from collections.abc import Callable
 
 from chart_runbooks import RULES, environment, manual_block, run_runbooks
+from closed_ports import mtls, policy
+from controllers import enforced_policies
 from helm_release import CHART, POOL, Release, prepare_node, require, run, wait_until
 from manual_stories import manual, upgrade
 from profiler import profiler
@@ -147,7 +150,7 @@ def lose_etcd_volumes(release: Release, ledger: Ledger) -> None:
 
 
 def main() -> int:
-    scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in (manual, upgrade, single, trial, cluster, profiler, teams)}
+    scenarios: dict[str, Callable[[Release], None]] = {scenario.__name__: scenario for scenario in (manual, upgrade, single, trial, cluster, profiler, teams, policy, mtls)}
     names = sys.argv[1:] or list(scenarios)
     if unknown := set(names) - set(scenarios):
         sys.exit(f"unknown scenarios {sorted(unknown)}: use {', '.join(scenarios)}")
@@ -157,7 +160,9 @@ def main() -> int:
         with tempfile.TemporaryDirectory() as folder:
             release = Release(name, pathlib.Path(folder))
             try:
-                scenarios[name](release)
+                # These scenarios run `helm test` with a network policy.
+                with enforced_policies(release) if scenarios[name] in (manual, upgrade, cluster) else contextlib.nullcontext():
+                    scenarios[name](release)
                 release.say("passed")
             except Exception:
                 failed = True
