@@ -94,8 +94,14 @@ def call_queries(call: Api) -> None:
     assert call("get_function_series", groupBy="version", **by_id)["functions"]
     assert call("compare", {**COMPARISON, "all_functions": True})["changed"][0]["function"] == "main.pay"
     finding = wait_for_finding(call)
-    for name in ("dismiss_finding", "restore_finding"):
-        call(name, id=finding)
+    dismissal = call("dismiss_finding", id=finding, duration="2h", reason="known")["dismissal"]
+    assert (dismissal["until_ms"] - dismissal["since_ms"], dismissal["reason"]) == (7_200_000, "known") and "operator" in dismissal["by"], dismissal
+    call("dismiss_finding", None, 400, id=finding, duration="soon")
+    assert [event["kind"] for event in call("restore_finding", id=finding)["events"]] == ["opened", "dismissed", "restored"]
+    assert call("dismiss_service", service="shop", duration="1d")["dismissals"] and not call("list_findings")["findings"]
+    assert call("restore_service", service="shop")["findings"]
+    assert call("dismiss_service", service="shpo")["notes"][-1]["kind"] == "unknown_service"
+    assert "url_file" in call("test_receivers")["receivers"][0]["answer"]
     call("refresh_findings")
     assert call("list_releases", service="shop", version="2")["releases"]
     exercised.ask(call.url + "/ingest?name=old&from=1&until=2", "POST", b"a;b 1", {"Authorization": f"Bearer {call.token}", "X-Scope-OrgID": TENANT})

@@ -23,7 +23,8 @@ def start_server() -> Iterator[tuple[str, str]]:
     token, line = subprocess.run([exercised.binary(), "token", "--for=*", "--name=operator", *rights], check=True, capture_output=True, text=True).stdout.splitlines()
     with tempfile.TemporaryDirectory() as folder:
         pathlib.Path(folder, "tokens").write_text(line + "\n")
-        with exercised.server(f"--auth.tokens-file={folder}/tokens", "--auth.multitenancy-enabled=true") as url:
+        # A receiver without a URL gives the routes of findings a mistake to report.
+        with exercised.server("--findings.receivers=[{name: chat}]", f"--auth.tokens-file={folder}/tokens", "--auth.multitenancy-enabled=true") as url:
             yield url, token
 
 

@@ -2,7 +2,7 @@
 """Plays a real recording in simulated time against a cluster with two queriers, with the default settings of findings.
 
 After a day of healthy profiles with deploys, which must send nothing, an incident begins. A real Alertmanager must have it within five minutes,
-and later its end. Slack must get it once, although both queriers are killed meanwhile. Requires Debian's package prometheus-alertmanager.
+and later its end. Slack must get each once, although both queriers are killed meanwhile. Requires Debian's package prometheus-alertmanager.
 FLAMELAKE_BIN is the path of the server binary."""
 import argparse
 import contextlib
@@ -18,7 +18,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import Any
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
@@ -167,6 +167,11 @@ def run_alertmanager(folder: pathlib.Path) -> Iterator[str]:
             process.kill()
 
 
+def eventually(holds: Callable[[], object]) -> bool:
+    """Receivers get the news a moment after the check."""
+    return any(holds() for _ in exercised.attempts())
+
+
 def expect(what: str, holds: bool, seen: object) -> None:
     if not holds:
         sys.exit(f"NOT {what}: {seen}")
@@ -184,6 +189,7 @@ def play(service: Service, alertmanager: str, messages: list[str]) -> None:
     expect(f"{(service.now - start) // 60} healthy minutes send nothing", not any([*states, list_alerts(), messages]), (states, messages))
 
     service.run(4, is_faulty=True)
+    eventually(lambda: list_alerts() and messages)
     alerts = list_alerts()
     expect("Alertmanager has the incident within five minutes", len(alerts) == 1 and CAUSE in alerts[0]["annotations"]["summary"], alerts)
     print("   ", alerts[0]["annotations"]["summary"])
@@ -202,8 +208,8 @@ def play(service: Service, alertmanager: str, messages: list[str]) -> None:
     states = [service.list_states(tenant) for tenant in TENANTS]
     expect("the finding is resolved when the incident ends", states == [["resolved"]] * len(TENANTS), states)
     service.run(10)
-    expect("Alertmanager gets the end", not list_alerts(), list_alerts())
-    expect("Slack has got it once", len(messages) == 1 and CAUSE in messages[0], messages)
+    expect("Alertmanager gets the end", eventually(lambda: not list_alerts()), list_alerts())
+    expect("Slack has got it once, and its end", eventually(lambda: len(messages) == 2) and CAUSE in messages[0] and "Resolved" in messages[1], messages)
 
 
 def main() -> None:

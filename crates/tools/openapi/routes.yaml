@@ -297,8 +297,11 @@ tags:
     routes:
       GET /api/v1/findings: {id: list_findings, summary: Lists findings, query: FindingParameters, only: [state, kind, service, limit], returns: FindingList}
       POST /api/v1/findings/refresh: {id: refresh_findings, summary: "Lists findings after it has [judged a range](findings.md#operate-the-checks). A querier runs one refresh per tenant at a time", query: FindingParameters, only: [state, kind, service, limit, from, until], returns: FindingList}
-      POST /api/v1/findings/dismiss: {id: dismiss_finding, summary: Hides a finding, query: FindingParameters, only: [id], returns: Finding}
+      POST /api/v1/findings/dismiss: {id: dismiss_finding, summary: "[Hides](findings.md#dismiss-a-finding-or-a-service) a finding", query: FindingParameters, only: [id, duration, reason], returns: Finding}
       POST /api/v1/findings/restore: {id: restore_finding, summary: Shows a finding again, query: FindingParameters, only: [id], returns: Finding}
+      POST /api/v1/findings/dismiss-service: {id: dismiss_service, summary: "Hides the present and future findings of a service, and lists its dismissed ones", query: FindingParameters, only: [service, duration, reason], returns: FindingList}
+      POST /api/v1/findings/restore-service: {id: restore_service, summary: "Ends the dismissal of a service, and lists its open findings", query: FindingParameters, only: [service], returns: FindingList}
+      POST /api/v1/findings/test-receivers: {id: test_receivers, summary: "Sends each [receiver](alerts.md) a test message, and returns their answers", returns: ReceiverTest}
       GET /api/v1/releases: {id: list_releases, summary: "Lists releases with their [verdicts](findings.md#regressions)", query: FindingParameters, only: [service, version, limit], returns: ReleaseList}
     description: |
       ```sh

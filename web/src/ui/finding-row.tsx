@@ -19,6 +19,8 @@ const KINDS: Record<Finding['kind'], string> = {
   advice: 'Advice',
 };
 
+const ENDINGS = { recovered: 'resolved', pods_gone: 'pods gone', new_normal: 'accepted as the new normal' };
+
 /** Says since when a finding lasts, and how it ended. */
 export function timeText(finding: Finding, now: number): string {
   // A server of an earlier release does not send this field.
@@ -26,7 +28,7 @@ export function timeText(finding: Finding, now: number): string {
   const start = `${since} ${momentText(finding.since_ms, now)}`;
   if (finding.state === 'dismissed') return `${start}, dismissed`;
   if (finding.state === 'resolved' && finding.resolved_ms)
-    return `${start}, resolved ${momentText(finding.resolved_ms, now)}`;
+    return `${start}, ${ENDINGS[finding.ending ?? 'recovered']} ${momentText(finding.resolved_ms, now)}`;
   return start;
 }
 

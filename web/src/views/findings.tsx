@@ -60,7 +60,7 @@ function FindingRows({ findings }: { findings: StartFindings }) {
         </Notice>
       ))}
       <Rows key={state.findings} rows={rows} label={what} />
-      <Notes notes={markList?.notes} />
+      <Notes notes={[...(list?.notes ?? []), ...(markList?.notes ?? [])]} />
     </Card>
   );
 }
@@ -118,10 +118,8 @@ function Card({ isStale, status, children }: { isStale: boolean; status: ReactNo
 /**
  * Rewrites the times in a sentence of the server, which are in UTC, in the time zone of all other times on the page.
  */
-const inLocalTime = (text: string, now: number): string =>
-  text.replace(/(\d{4}-\d\d-\d\d) (\d\d:\d\d) UTC/g, (_, day: string, time: string) =>
-    momentText(Date.parse(`${day}T${time}Z`), now),
-  );
+const inLocalTime = ({ summary, summary_times: times }: FindingList['checked'], now: number): string =>
+  Object.entries(times ?? {}).reduce((text, [inUtc, time]) => text.replaceAll(inUtc, momentText(time, now)), summary);
 
 /** One short line. With a `list`, it unfolds to what was checked, without which an empty list means little. */
 function Status({ line, list }: { line: string; list?: FindingList }) {
@@ -130,7 +128,7 @@ function Status({ line, list }: { line: string; list?: FindingList }) {
   return (
     <details className="muted">
       <summary>{line}</summary>
-      {inLocalTime(list.checked.summary, now)}
+      {inLocalTime(list.checked, now)}
     </details>
   );
 }

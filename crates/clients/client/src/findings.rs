@@ -5,6 +5,7 @@ use flamelake_config::mask_url_credentials;
 use flamelake_detection::finding::{Finding, FindingList, ReleasesResponse};
 use flamelake_runtime::boxed;
 use flamelake_wire::parameters::{FindingsApiParameters, to_urlencoded_form};
+use flamelake_wire::receivers::ReceiverTest;
 use reqwest::Method;
 use serde::de::DeserializeOwned;
 
@@ -26,6 +27,15 @@ pub struct FindingsRequest {
     pub all: bool,
     /// The maximum number of findings.
     pub limit: usize,
+}
+
+/// How long and why something is dismissed. Both can be empty.
+#[derive(Clone, Debug, Default)]
+pub struct DismissalTerms {
+    /// A time such as `2h`.
+    pub duration: String,
+    /// The user's words.
+    pub reason: String,
 }
 
 /// The name and the value of one parameter in a URL's query string. The value is not percent-encoded.
@@ -72,15 +82,32 @@ impl Client {
         .await
     }
 
-    /// Dismisses a finding, or restores a dismissed one.
-    pub async fn set_finding_dismissed(&self, finding_id: &str, is_dismissed: bool) -> Result<Finding, CallError> {
-        let route = if is_dismissed { "findings/dismiss" } else { "findings/restore" };
-        self.fetch_findings(
-            Method::POST,
-            route,
-            FindingsApiParameters { id: finding_id.to_owned(), ..Default::default() },
-        )
-        .await
+    /// Dismisses a finding on these `terms`. Without them, restores it.
+    #[boxed]
+    pub async fn set_finding_dismissed(&self, id: &str, terms: Option<DismissalTerms>) -> Result<Finding, CallError> {
+        let route = if terms.is_some() { "findings/dismiss" } else { "findings/restore" };
+        let DismissalTerms { duration, reason } = terms.unwrap_or_default();
+        let parameters = FindingsApiParameters { id: id.to_owned(), duration, reason, ..Default::default() };
+        self.fetch_findings(Method::POST, route, parameters).await
+    }
+
+    /// Dismisses all findings of a service on these `terms`. Without them, ends that dismissal.
+    #[boxed]
+    pub async fn set_service_dismissed(
+        &self,
+        service: &str,
+        terms: Option<DismissalTerms>,
+    ) -> Result<FindingList, CallError> {
+        let route = if terms.is_some() { "findings/dismiss-service" } else { "findings/restore-service" };
+        let DismissalTerms { duration, reason } = terms.unwrap_or_default();
+        let parameters = FindingsApiParameters { service: service.to_owned(), duration, reason, ..Default::default() };
+        self.fetch_findings(Method::POST, route, parameters).await
+    }
+
+    /// Makes the server send a test message to each receiver of findings.
+    #[boxed]
+    pub async fn test_receivers(&self) -> Result<ReceiverTest, CallError> {
+        self.fetch_findings(Method::POST, "findings/test-receivers", FindingsApiParameters::default()).await
     }
 
     /// Lists the releases of a service. If `only_version` is given, the list contains only the release with that version.

@@ -10,7 +10,7 @@ use flamelake_model::recording_rule::ConfiguredRecordingRules;
 use flamelake_model::relabel::RelabelRules;
 use flamelake_model::usage_group::{UsageGroupSamplingRules, UsageGroups};
 
-use crate::{BuiltInRelabelRulesPosition, ByteSize, Secret, TenantPrefix};
+use crate::{BuiltInRelabelRulesPosition, ByteSize, ReceiverConfig, Secret, TenantPrefix};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -148,6 +148,9 @@ crate::section! {
         /// URL that is notified of the tenant's findings, in place of `findings.webhook-url`. A URL that ends with `/api/v2/alerts` gets
         /// Alertmanager alerts, and any other URL gets messages for Slack.
         "findings.tenant-webhook-url" => pub findings_webhook_url: Secret = Secret::default(),
+        /// Chats and Alertmanagers that get the tenant's findings besides the webhook, each with a `name`, a `url` and the `kinds` that
+        /// it wants.
+        "findings.receivers" => pub findings_receivers: Vec<ReceiverConfig> = Vec::new(),
         /// PromQL query that returns the requests per second of a service. `$service` in it stands for the service's name. Without this
         /// query, a uniform slowdown of all code looks like more requests, and is not reported as a regression.
         "findings.requests-query" => pub findings_requests_query: String = String::new(),

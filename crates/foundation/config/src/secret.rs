@@ -3,10 +3,11 @@
 use std::fmt;
 
 /// A password or key. `Debug` and `Display` print asterisks, and only [`Secret::expose`] reveals it.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq, serde::Deserialize)]
+#[serde(transparent)]
 pub struct Secret(String);
 
-const MASK: &str = "********";
+pub(crate) const MASK: &str = "********";
 
 impl Secret {
     /// Wraps `text` as a secret.

@@ -15,7 +15,7 @@ pub mod inquiry;
 pub mod meter;
 
 pub use self::budget::{Budget, CoreUser};
-pub use self::derived::{BlockThatMayLoseProfiles, ProfileRemovalListener};
+pub use self::derived::{BlockThatMayLoseProfiles, DeletedProfiles, ProfileRemovalListener};
 pub use self::ingester::{
     AppendRequest, FlushedBlock, IngesterAdminApi, IngesterApi, IngesterAppendApi, IngesterDiscoveryForDeletes,
     IngesterMembershipSnapshot, IngesterQuery, IngesterQueryApi, ProfileToAppend, PushRouter, QueryIngesterLocator,

@@ -57,6 +57,10 @@ impl RequestTransportInfo for RoutedRequest<'_> {
 #[derive(Clone, Debug)]
 pub struct AdminCaller(pub String);
 
+/// The name of the person or the token that changes a tenant's settings, if it has one. It is stored in the request's extensions.
+#[derive(Clone, Debug)]
+pub struct CallerName(pub String);
+
 /// The tenants whose access tokens the caller may manage. The value is stored in the request's extensions.
 #[derive(Clone, Debug)]
 pub enum ManageableTenants {
@@ -126,6 +130,9 @@ pub(crate) async fn check<F: Future<Output = Response<Body>>>(
         let actor = AdminCaller(format!("{name} at {}", RoutedRequest(&request).address()));
         request.extensions_mut().insert(actor);
         request.extensions_mut().insert(own_tenants.map_or(ManageableTenants::All, ManageableTenants::Only));
+    }
+    if let (RequiredAccess::Needs(AccessRight::WriteSettings), Some(name)) = (access, caller_name.as_deref()) {
+        request.extensions_mut().insert(CallerName(name.to_owned()));
     }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
     // Without a tenant, a handler that needs one returns 401. That would suggest a bad token, so the code below replaces the response

@@ -48,7 +48,7 @@ pub use context::{RequestContext, ResponseWithHeaders};
 pub use flamelake_auth::{
     PushPermit, RequestTenants, TENANT_HEADER, TENANT_PATTERN_HEADER, TenancyMode, TenantRemovalDetector,
 };
-pub use guard::{AdminCaller, ManageableTenants};
+pub use guard::{AdminCaller, CallerName, ManageableTenants};
 pub use health::ServiceHealth;
 pub use host::AllowedHosts;
 pub use http_error::HttpError;

@@ -16,6 +16,7 @@ mod notices;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use flamelake_api::roles::DeletedProfiles;
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::StoredDeleteRequest;
@@ -134,9 +135,14 @@ impl Compactor {
         // Check such blocks before the delete request is reported as done.
         let suspects = |state: &CatalogState| rewritten.suspects(&fence, state);
         let state = self.rewrite_until_clean(tenant, &folder, &predicate, suspects).await?;
+        let deleted = DeletedProfiles {
+            id: id.to_string(),
+            selector: predicate.selector.clone(),
+            range: predicate.range,
+            services: folder.list_affected_services().await?,
+        };
         for data in &self.derived {
-            let erased = data.erase(tenant, &id.to_string(), &predicate.selector, predicate.range).await;
-            erased.map_err(ProfileDeletionError::Derived)?;
+            data.erase(tenant, &deleted).await.map_err(ProfileDeletionError::Derived)?;
         }
         let remaining = match rewritten.knows_remaining {
             true => rewritten.remaining.clone(),

@@ -23,7 +23,7 @@ mod slices;
 mod unknown_data;
 mod uploads;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
@@ -84,7 +84,7 @@ impl MergedBlock {
 }
 
 /// Counts of the rows that a merge read from its source blocks.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MergeCounts {
     pub(crate) profiles: u64,
     pub(crate) samples: u64,
@@ -93,6 +93,8 @@ pub(crate) struct MergeCounts {
     /// Profiles that were dropped by a delete. `deleted_samples` counts their samples.
     pub(crate) deleted_profiles: u64,
     pub(crate) deleted_samples: u64,
+    /// The hashes of the services of the deleted profiles.
+    pub(crate) deleted_services: BTreeSet<u32>,
 }
 
 /// The data of one service (a partition) in one source block of a merge.

@@ -13,6 +13,7 @@ use flamelake_config::{
     ByteSize, ConfigSection as _, ConfiguredValues, Limits, NumberSpellings, SHORTEST_PLAUSIBLE_RETENTION_PERIOD,
     TenantLimits, format_duration, parse_duration,
 };
+use flamelake_findings::FindingsService;
 use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
 use flamelake_ring::{ClusterRole, EtcdUniqueNameRegistry};
@@ -113,6 +114,16 @@ pub(crate) fn check_settings(settings: &ServerSettings, values: &ConfiguredValue
             warnings.extend(warn_of_retention(&format!("retention_period of tenant {tenant}"), own));
         }
     }
+    // Only queriers have the files of the receivers.
+    if Roles::parse(&settings.target, settings.has_peers())?.has(ClusterRole::Querier) {
+        let of_defaults = FindingsService::list_receiver_mistakes(limits.defaults());
+        for (tenant, own) in &lines {
+            let mistakes =
+                FindingsService::list_receiver_mistakes(own).into_iter().filter(|it| !of_defaults.contains(it));
+            warnings.extend(mistakes.map(|mistake| format!("in tenant {tenant}, {mistake}")));
+        }
+        warnings.extend(of_defaults);
+    }
     let mut all = lines.iter().map(|(_, own)| &**own).chain([limits.defaults()]);
     if settings.tenancy() == TenancyMode::Single && all.any(|own| !own.tenant_from_label.is_empty()) {
         warnings
@@ -131,7 +142,7 @@ fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
     // configuration file, but gives these clients' secrets only to queriers.
     if Roles::parse(&settings.target, settings.has_peers())?.has(ClusterRole::Querier) {
         SourceCodeService::new(&settings.vcs, SourceCodeServiceDeps { clock, registry: Registry::new() })?;
-        flamelake_findings::FindingsService::validate_config(&settings.findings)?;
+        FindingsService::validate_config(&settings.findings)?;
         if settings.recording_rules.enabled {
             RecordingRules::validate_config(&settings.recording_rules)?;
         }

@@ -34,7 +34,7 @@ Explore profiles
   mcp           Let a coding assistant query profiles
 Compare
   diff          Show the functions that cost more or less than before
-  findings      List regressions, leaks, outliers and known inefficiencies
+  findings      List or dismiss incidents, regressions, leaks and other findings
   release       Show whether a release costs more than the version before it
   gate          Fail a CI job if the new build is slower
 Operate

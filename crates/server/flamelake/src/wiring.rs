@@ -5,7 +5,6 @@ mod store;
 mod removed_tenants;
 mod ingester;
 mod store_gateway;
-mod findings;
 mod querier;
 mod compactor;
 mod distributor;

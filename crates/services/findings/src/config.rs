@@ -3,11 +3,15 @@
 use std::time::Duration;
 
 use flamelake_config::Secret;
+use reqwest::Url;
+
+use crate::error::FindingsConfigError;
 
 flamelake_config::section! {
     /// Findings: incidents, regressions, leaks and outliers that queriers find by themselves.
     pub struct FindingsConfig {
-        /// How often queriers check new releases for regressions, and send open alerts again. Incidents are checked every minute.
+        /// How often queriers check new releases for regressions. Incidents are checked every minute. A value below one minute
+        /// also shortens the pause between two messages to a chat, and between two repeats of an alert.
         "findings.interval" => pub interval: Duration = Duration::from_secs(300),
         /// URL to which the findings of all tenants are posted, except advice. Incidents need `findings.notify-incidents`. Separate the replicas of an Alertmanager with spaces. Empty:
         /// no webhook.
@@ -25,4 +29,10 @@ flamelake_config::section! {
         /// URL of the web UI, to which the webhook's messages and the Markdown of failed releases link. Empty: no link.
         "findings.link-url" => pub link_url: String = String::new(),
     }
+}
+
+/// Parses the HTTP URL that is the value of `key`. Returns `None` if the value is empty.
+pub(crate) fn parse_url(key: &'static str, text: &str) -> Result<Option<Url>, FindingsConfigError> {
+    let url = Url::parse(text.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
+    if url.is_none() && !text.trim().is_empty() { Err(FindingsConfigError::Url { key }) } else { Ok(url) }
 }

@@ -1,4 +1,4 @@
-//! Errors in the configuration of findings, which prevent the start. Failed requests use `StatusError` instead.
+//! Errors in the configuration of findings. Failed requests use `StatusError` instead.
 
 /// Why the configuration of findings is invalid.
 #[derive(Debug, thiserror::Error)]
@@ -16,10 +16,20 @@ pub enum FindingsConfigError {
         key: &'static str,
     },
     /// The format of the webhook is unknown.
-    #[error("findings.webhook-format is {format:?}: set it to slack or alertmanager")]
+    #[error("{key} is {format:?}: set it to slack or alertmanager")]
     Format {
+        /// The configuration key.
+        key: &'static str,
         /// The configured format.
         format: String,
+    },
+    /// An entry of `findings.receivers` cannot be used.
+    #[error("the receiver {name:?} in findings.receivers is invalid: {problem}")]
+    Receiver {
+        /// The name of the entry.
+        name: String,
+        /// What is wrong with it.
+        problem: String,
     },
     /// The HTTP client could not be created.
     #[error("cannot create the HTTP client for findings.webhook-url")]

@@ -1,37 +1,23 @@
-//! The background checks of each tenant's profiles: every minute for incidents, and less often for regressions, leaks, outliers and
-//! known waste. This crate stores the findings and posts them to a webhook (docs/design/findings.md).
+//! Finds what is wrong with each tenant's services, and tells people once (docs/design/life.md). That takes four steps:
 //!
-//! The rules are pure functions in `flamelake_detection`. This crate does not depend on the querier: it reads profiles through
-//! [`ProfileQueryRunner`].
+//! 1. `check` reads profiles, and gives *verdicts*. Its rules are pure functions in `flamelake_detection`.
+//! 2. `keep` applies verdicts and dismissals to the stored *findings*.
+//! 3. `send` brings chats and Alertmanagers up to date with the findings.
+//! 4. `serve` answers the HTTP API.
 
 mod config;
+mod service;
+mod check;
+mod keep;
+mod send;
+mod serve;
 mod error;
 mod metrics;
-mod document;
-mod incidents;
-mod store;
-mod expiry;
-mod reader;
-mod requests;
-mod inspection;
-mod webhook;
-mod service;
-mod waves;
-mod delivery;
-mod round;
-mod newcomers;
-mod watch;
-mod incident_job;
-mod answers;
-mod joined;
-mod http;
 #[cfg(test)]
 mod tests;
 
-#[cfg(doc)]
-use flamelake_api::roles::ProfileQueryRunner;
-
+pub use self::check::minute::MinuteCheck;
 pub use self::config::FindingsConfig;
 pub use self::error::FindingsConfigError;
-pub use self::service::{FindingsService, FindingsServiceDeps, IncidentFinder, ListTenantsFn, ShouldCheckTenantFn};
-pub use self::store::FindingStore;
+pub use self::keep::store::FindingStore;
+pub use self::service::{FindingsService, FindingsServiceDeps, ListTenantsFn, ShouldCheckTenantFn};

@@ -18,7 +18,9 @@ flamelake_runtime::metrics! {
         incidents_checked: IntGauge = "flamelake_findings_incidents_checked_timestamp_seconds",
             "End of the last minute that this querier has checked for incidents, as a Unix time. 0 before the first check.";
         notifications: IntCounterVec = "flamelake_findings_notifications_total",
-            "Findings posted to the webhook, by outcome: sent, failed, unknown.", &["outcome"];
+            "Findings posted to receivers, by outcome: sent, failed, unknown.", &["outcome"];
+        receivers_failing: IntGauge = "flamelake_findings_receivers_failing",
+            "Chats and replicas of Alertmanager for which this querier has findings, and whose last request failed.";
     }
 }
 

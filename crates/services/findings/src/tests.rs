@@ -1,7 +1,12 @@
 //! Tests the bookkeeping with two processes on one bucket. `integration-tests/tests/it/causes/findings.rs` tests the background check with
 //! real profiles.
 
+mod receiver;
+mod life;
 mod incidents;
+mod sending;
+mod upgrade;
+mod model;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,35 +14,45 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use axum::Json;
-use axum::http::StatusCode;
 use bytes::Bytes;
 use flamelake_api::roles::{
-    ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery, ProfileTotalsReader,
-    QueryPriority, SeriesGroupAggregate,
+    DeletedProfiles, ProfileAbsenceQuery, ProfileQueryRunner, ProfileRemovalListener as _, ProfileTotalsQuery,
+    ProfileTotalsReader, QueryPriority, SeriesGroupAggregate,
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore};
 use flamelake_config::{Limits, Secret};
-use flamelake_detection::finding::{Finding, FindingKind, FindingState, Release, ReleaseVerdict};
-use flamelake_detection::overview::trouble::{FindServiceFn, TenantTrouble};
+use flamelake_detection::finding::{
+    Dismissal, Ending, Finding, FindingKind, FindingState, Release, ReleaseVerdict, TroubleKind,
+};
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::coverage::Coverage;
 use flamelake_model::process::SampleLabelNamesByService;
 use flamelake_model::query::{PartialResult, Query, Selection};
 use flamelake_model::selector::Selector;
-use flamelake_model::{DAY_MS, HOUR_MS, PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange, TimestampMs};
-use flamelake_object_storage::Bucket;
+use flamelake_model::{
+    DAY_MS, HOUR_MS, MINUTE_MS, PossiblyIncompleteAnswer, StatusError, TenantId, TimeRange, TimestampMs,
+};
+use flamelake_object_storage::faulty::{FaultyStore, StorageFaults};
+use flamelake_object_storage::{Bucket, BucketDependencies, RetryPolicy};
 use flamelake_testkit::FakeClock;
+use futures::future::join_all;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use serde_json::Value;
 
-use crate::document::{DocumentChange, FindingsDocument, StoredFinding, StoredRelease, finding_id};
-use crate::watch::WatchState;
-use crate::{FindingsConfig, FindingsService, FindingsServiceDeps, IncidentFinder};
+use self::receiver::{ALERTS, Mood, TestReceiver};
+use crate::check::minute::{CheckMinute, MinuteTask, TenantMemory, TenantVerdicts};
+use crate::check::round_schedule::WatchState;
+use crate::check::verdict::{Clues, Fault, Verdict};
+use crate::keep::document::{FindingsDocument, StoredRelease, finding_id};
+use crate::serve::answers::FindingFilter;
+use crate::{FindingsConfig, FindingsService, FindingsServiceDeps, MinuteCheck};
 
 const NOW_MS: i64 = 1_800_000_000_000;
 const DAY: Duration = Duration::from_secs(24 * 3600);
+const MINUTE: Duration = Duration::from_secs(60);
+const EVERYTHING: FindingFilter<'static> =
+    FindingFilter { state: None, kind: None, service: None, limit: 1000, has_incidents: true };
 
 /// A querier without profiles, which counts its queries.
 #[derive(Default)]
@@ -78,29 +93,39 @@ impl ProfileQueryRunner for EmptyQuerier {
     }
 }
 
-/// A detector that finds what a test has prepared, and counts its searches.
-#[derive(Default)]
+/// A check that finds what a test has prepared, and sees the recovery of all other incidents.
+#[derive(Debug, Default)]
 struct ScriptedFinder {
-    troubles: Mutex<BTreeMap<TenantId, TenantTrouble>>,
+    troubles: Mutex<BTreeMap<TenantId, Vec<Fault>>>,
+    is_failing: AtomicBool,
     searches: AtomicUsize,
-    /// While a test holds this lock, no search ends.
+    /// While a test holds this lock, no check of the tenant `shop` ends.
     brake: tokio::sync::Mutex<()>,
 }
 
 #[async_trait]
-impl IncidentFinder for ScriptedFinder {
-    async fn search(&self, tenant: &TenantId, _: FindServiceFn<'_>) -> Result<TenantTrouble, StatusError> {
+impl CheckMinute for ScriptedFinder {
+    async fn check(&self, task: MinuteTask<'_>, _: &mut TenantMemory) -> Result<TenantVerdicts, StatusError> {
         self.searches.fetch_add(1, Ordering::Relaxed);
-        let _released = self.brake.lock().await;
-        Ok(self.troubles.lock().get(tenant).cloned().unwrap_or_default())
+        let faults = self.troubles.lock().get(task.tenant).cloned().unwrap_or_default();
+        if task.tenant.as_str() == "shop" {
+            drop(self.brake.lock().await);
+        }
+        let mut found = TenantVerdicts { services: 300, ..TenantVerdicts::default() };
+        if self.is_failing.load(Ordering::Relaxed) {
+            found.failures.insert("cart".to_owned(), "down".to_owned());
+            return Ok(found);
+        }
+        found.verdicts.extend(faults.into_iter().map(|fault| Verdict::Fault(Box::new(fault))));
+        found.verdicts.extend(task.known.list_incidents().map(|it| Verdict::recovered(&it.finding, task.until_ms)));
+        Ok(found)
     }
-
-    fn retain_tenants(&self, _: &dyn Fn(&TenantId) -> bool) {}
 }
 
 struct World {
     finder: Arc<ScriptedFinder>,
     bucket: Bucket,
+    faults: StorageFaults,
     clock: FakeClock,
     querier: Arc<EmptyQuerier>,
     tenant: TenantId,
@@ -110,7 +135,10 @@ impl World {
     fn new() -> Self {
         let clock = FakeClock::at_unix_nanos(NOW_MS * 1_000_000);
         let tenant = TenantId::parse("shop").unwrap();
-        Self { finder: Arc::default(), bucket: Bucket::in_memory(), clock, querier: Arc::default(), tenant }
+        let faults = StorageFaults::default();
+        let store = FaultyStore::new(Arc::new(object_store::memory::InMemory::new()), faults.clone());
+        let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::single_attempt(), BucketDependencies::default());
+        Self { finder: Arc::default(), bucket, faults, clock, querier: Arc::default(), tenant }
     }
 
     fn start(&self, webhook_url: &str, is_owner: bool) -> FindingsService {
@@ -122,7 +150,7 @@ impl World {
         let catalog = CatalogStore::new(self.bucket.clone(), clock, CatalogConfig::default(), &Registry::new());
         let finder = Arc::clone(&self.finder);
         let deps = FindingsServiceDeps {
-            incidents: Arc::clone(&finder) as Arc<dyn IncidentFinder>,
+            incidents: MinuteCheck(Arc::clone(&finder) as Arc<dyn CheckMinute>),
             list_unflushed_tenants: Arc::new(move || {
                 Box::pin(std::future::ready(finder.troubles.lock().keys().cloned().collect()))
             }),
@@ -142,7 +170,7 @@ impl World {
         .unwrap()
     }
 
-    async fn store(&self, findings: &FindingsService, changes: &[DocumentChange]) -> FindingsDocument {
+    async fn store(&self, findings: &FindingsService, changes: &[Verdict]) -> FindingsDocument {
         let known = findings.store.load(&self.tenant).await.unwrap();
         findings.commit(&self.tenant, &known, changes, |_| ()).await.unwrap()
     }
@@ -156,7 +184,7 @@ impl World {
     }
 }
 
-fn found(kind: FindingKind, service: &str, function: &str, seen_ms: i64) -> DocumentChange {
+fn found(kind: FindingKind, service: &str, function: &str, seen_ms: i64) -> Verdict {
     let finding = Finding {
         id: finding_id(kind, service, function),
         kind,
@@ -169,33 +197,58 @@ fn found(kind: FindingKind, service: &str, function: &str, seen_ms: i64) -> Docu
         found_ms: seen_ms,
         ..Finding::default()
     };
-    DocumentChange::Found(Box::new(StoredFinding { finding, ..StoredFinding::default() }))
+    Verdict::fault(finding)
 }
 
-/// Starts a receiver that refuses its first request. Returns its URL and the bodies that it has accepted.
-async fn start_receiver() -> (String, Arc<Mutex<Vec<Value>>>) {
-    let bodies = Arc::<Mutex<Vec<Value>>>::default();
-    let is_up = Arc::new(AtomicBool::new(false));
-    let own = Arc::clone(&bodies);
-    let receive = move |Json(body): Json<Value>| {
-        let is_accepted = is_up.swap(true, Ordering::Relaxed);
-        own.lock().extend(is_accepted.then_some(body));
-        std::future::ready(if is_accepted { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE })
+/// Returns a rise in `function`, or a silence if that is empty.
+fn incident(service: &str, function: &str, since_ms: i64, seen_ms: i64) -> Fault {
+    let finding = Finding {
+        kind: FindingKind::Incident,
+        trouble: if function.is_empty() { TroubleKind::Silence } else { TroubleKind::Cost },
+        service: service.to_owned(),
+        title: service.to_owned(),
+        function: function.to_owned(),
+        change: "CPU 1 → 2 cores".to_owned(),
+        summary: "It rose.".to_owned(),
+        amount: 1.0,
+        since_ms,
+        is_onset_known: true,
+        seen_ms,
+        found_ms: seen_ms,
+        ..Finding::default()
     };
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    tokio::spawn(async move { axum::serve(listener, axum::Router::new().fallback(receive)).await });
-    (url, bodies)
+    let mark = if function.is_empty() { "silence" } else { "rise" }.to_owned();
+    Fault { finding, clues: Clues { mark, ..Clues::default() } }
+}
+
+/// Returns a delete whose selector could match any service, and which has removed rows of one.
+fn delete_from(id: &str, service: &str) -> DeletedProfiles {
+    DeletedProfiles {
+        id: id.to_owned(),
+        selector: Selector::parse(r#"{customer="acme"}"#).unwrap(),
+        range: TimeRange::since(TimestampMs(i64::MIN)),
+        services: Some([DeletedProfiles::hash_service(service)].into()),
+    }
+}
+
+/// Gives each queue that is due its turn.
+async fn send(findings: &FindingsService) {
+    join_all(findings.begin_turns()).await;
+}
+
+fn asking_for_incidents() -> Limits {
+    Limits { findings_notify_incidents: true, ..Limits::default() }
 }
 
 #[tokio::test]
 async fn two_owners_tell_a_finding_once_and_names_stay_text() {
     let world = World::new();
-    let (url, bodies) = start_receiver().await;
-    let one = world.start(&url, true);
-    let other = world.start(&url, true);
+    let chat = TestReceiver::start().await;
+    chat.set(Mood::Down);
+    let one = world.start(&chat.url, true);
+    let other = world.start(&chat.url, true);
     let changes = [
-        found(FindingKind::Leak, "cart", "<!channel>\n&", NOW_MS),
+        found(FindingKind::Leak, "cart", "<!channel>\n& @all [a](b)", NOW_MS),
         found(FindingKind::Advice, "cart", "advised", NOW_MS),
         found(FindingKind::Leak, "cart", "imported", NOW_MS - 2 * DAY_MS),
     ];
@@ -203,61 +256,65 @@ async fn two_owners_tell_a_finding_once_and_names_stay_text() {
         tokio::join!(world.store(&one, &changes), world.store(&other, &changes));
         let (first, second) = tokio::join!(one.watch_tenant(&world.tenant), other.watch_tenant(&world.tenant));
         assert_eq!([first.unwrap().findings.len(), second.unwrap().findings.len()], [3, 3]);
+        tokio::join!(send(&one), send(&other));
+        chat.set(Mood::Up);
+        world.clock.advance(MINUTE);
     }
-    let texts: Vec<Value> = bodies.lock().iter().map(|body| body["text"].clone()).collect();
-    assert_eq!(texts, ["Flamelake found something in tenant shop:\n• cart: keeps more in &lt;!channel&gt; &amp;"]);
+    assert_eq!(
+        chat.list_messages(),
+        [
+            "Flamelake found something in tenant shop:\n• cart: keeps more in &lt;!channel&gt; &amp; @\u{200b}all [a]\u{200b}(b)"
+        ]
+    );
 }
 
 #[tokio::test]
 async fn every_alertmanager_gets_an_alert_until_it_ends() {
     let world = World::new();
-    let (url, bodies) = start_receiver().await;
-    let (replica, of_replica) = start_receiver().await;
-    let findings = world.start(&format!("{url}/api/v2/alerts, {replica}/api/v2/alerts"), true);
-    world.store(&findings, &[found(FindingKind::Outlier, "cart", "f", NOW_MS)]).await;
-    // The tenant sends no profiles, but the background check keeps posting until the receiver has been notified that the alert
-    // ended.
-    let mut agenda = WatchState::default();
-    let id = finding_id(FindingKind::Outlier, "cart", "f");
-    findings.visit_owned_tenants(&mut agenda).await.unwrap();
-    for round in 0..6 {
-        findings.set_dismissed(&world.tenant, &id, round >= 3).await.unwrap();
-        findings.visit_owned_tenants(&mut agenda).await.unwrap();
-        world.clock.advance(Duration::from_secs(300));
+    let replicas = [TestReceiver::start().await, TestReceiver::start().await];
+    let urls = format!("{}{ALERTS}, {}{ALERTS}", replicas[0].url, replicas[1].url);
+    world.store(&world.start("", false), &[found(FindingKind::Outlier, "cart", "f", NOW_MS)]).await;
+    // The tenant sends no profiles, and another querier has stored the finding.
+    let findings = world.start(&urls, true);
+    findings.visit_owned_tenants(&mut WatchState::default()).await.unwrap();
+    for round in 0..9 {
+        if round == 2 {
+            let id = finding_id(FindingKind::Outlier, "cart", "f");
+            world.start("", false).dismiss(&world.tenant, &id, &Dismissal::default()).await.unwrap();
+        }
+        send(&findings).await;
+        world.clock.advance(5 * MINUTE);
     }
-    let bodies = bodies.lock();
-    assert_eq!(*bodies, *of_replica.lock());
+    let bodies = replicas[0].list_bodies();
+    assert_eq!(bodies, replicas[1].list_bodies());
     let alert = &bodies[0][0];
     assert_eq!(
         [&alert["labels"]["kind"], &alert["labels"]["service"], &alert["startsAt"]],
         ["outlier", "cart", "2027-01-15T08:00:00Z"]
     );
     let ends: Vec<&Value> = bodies.iter().map(|body| &body[0]["endsAt"]).collect();
-    assert_eq!(ends, ["2027-01-15T09:05:00Z", "2027-01-15T09:10:00Z", "2027-01-15T08:15:00Z"]);
+    assert_eq!(ends[..2], ["2027-01-15T09:00:00Z", "2027-01-15T09:05:00Z"]);
+    assert_eq!(ends[2..], ["2027-01-15T08:10:00Z"; 4]);
 }
 
 #[tokio::test]
-async fn a_finding_keeps_what_people_did_and_is_news_again_only_after_a_day() {
+async fn a_finding_keeps_what_people_did_and_is_found_anew_only_after_a_day() {
     let world = World::new();
     let findings = world.start("", true);
     let id = finding_id(FindingKind::Leak, "cart", "f");
     let seen = |hours: i64| found(FindingKind::Leak, "cart", "f", NOW_MS + hours * HOUR_MS);
+    let over =
+        |hours: i64| Verdict::Over { id: id.clone(), at_ms: NOW_MS + hours * HOUR_MS, ending: Ending::Recovered };
     let state = |document: FindingsDocument| {
         (document.findings[0].finding.state, (document.findings[0].finding.found_ms - NOW_MS) / HOUR_MS)
     };
-    world.store(&findings, &[seen(0), DocumentChange::Gone(id.clone(), NOW_MS)]).await;
+    world.store(&findings, &[seen(0), over(0)]).await;
     assert_eq!(state(world.store(&findings, &[seen(-5)]).await), (FindingState::Resolved, 0));
     assert_eq!(state(world.store(&findings, &[seen(5)]).await), (FindingState::Open, 0));
-    assert_eq!(
-        state(world.store(&findings, &[DocumentChange::Gone(id.clone(), NOW_MS), seen(30)]).await),
-        (FindingState::Open, 30)
-    );
-    findings.set_dismissed(&world.tenant, &id, true).await.unwrap();
-    assert_eq!(
-        state(world.store(&findings, &[seen(31), DocumentChange::Gone(id.clone(), NOW_MS)]).await),
-        (FindingState::Dismissed, 30)
-    );
-    assert_eq!(findings.set_dismissed(&world.tenant, &id, false).await.unwrap().state, FindingState::Resolved);
+    assert_eq!(state(world.store(&findings, &[over(5), seen(30)]).await), (FindingState::Open, 30));
+    findings.dismiss(&world.tenant, &id, &Dismissal::default()).await.unwrap();
+    assert_eq!(state(world.store(&findings, &[seen(31), over(31)]).await), (FindingState::Dismissed, 30));
+    assert_eq!(findings.restore(&world.tenant, &id, "").await.unwrap().state, FindingState::Resolved);
 }
 
 #[tokio::test]
@@ -267,20 +324,19 @@ async fn a_delete_removes_names_and_voids_a_check_that_is_under_way() {
     let changes =
         [found(FindingKind::Leak, "cart", "secret", NOW_MS), found(FindingKind::Leak, "search", "other", NOW_MS)];
     let before = world.store(&findings, &changes).await;
-    let cart = Selector::parse(r#"{service_name="cart",pod="a"}"#).unwrap();
-    let always = TimeRange::since(TimestampMs(i64::MIN));
-    findings.store.erase(&world.tenant, "later", &cart, TimeRange::since(TimestampMs(NOW_MS + 1))).await.unwrap();
+    let later = DeletedProfiles { range: TimeRange::since(TimestampMs(NOW_MS + 1)), ..delete_from("later", "cart") };
+    findings.store.erase(&world.tenant, &later).await.unwrap();
     assert!(world.has_stored("secret").await);
-    findings.store.erase(&world.tenant, "all", &cart, always).await.unwrap();
+    findings.store.erase(&world.tenant, &delete_from("all", "cart")).await.unwrap();
     assert!(findings.commit(&world.tenant, &before, &changes, |_| ()).await.is_err());
     assert!(!world.has_stored("secret").await && world.has_stored("other").await);
     // Applying the same delete again does not remove findings that were stored after it.
     world.store(&findings, &changes).await;
-    findings.store.erase(&world.tenant, "all", &cart, always).await.unwrap();
+    findings.store.erase(&world.tenant, &delete_from("all", "cart")).await.unwrap();
     assert!(world.has_stored("secret").await);
     // A damaged document does not hold up a delete.
     world.bucket.put(&format!("tenants/shop/findings/{:020}.json", 99), Bytes::from("secret")).await.unwrap();
-    findings.store.erase(&world.tenant, "again", &cart, always).await.unwrap();
+    findings.store.erase(&world.tenant, &delete_from("again", "cart")).await.unwrap();
     assert!(!world.has_stored("secret").await);
 }
 
@@ -314,10 +370,10 @@ async fn a_retention_that_is_corrected_within_the_grace_period_erases_nothing() 
     let findings = world.start("", true);
     let since_ms = NOW_MS - 10 * DAY_MS;
     let release = Release { service: "cart".to_owned(), verdict: ReleaseVerdict::Fail, since_ms, ..Release::default() };
-    let judged = DocumentChange::Judged(Box::new(StoredRelease { release, ..StoredRelease::default() }));
+    let judged = Verdict::Release(Box::new(StoredRelease { release, ..StoredRelease::default() }));
     world.store(&findings, &[found(FindingKind::Leak, "cart", "secret", since_ms), judged]).await;
     let id = finding_id(FindingKind::Leak, "cart", "secret");
-    findings.set_dismissed(&world.tenant, &id, true).await.unwrap();
+    findings.dismiss(&world.tenant, &id, &Dismissal::default()).await.unwrap();
 
     // Each run is a new process. It returns the states of the findings and the verdicts that are shown at its end.
     let run = async |retention_days: u32, hours: u32| {

@@ -38,5 +38,7 @@ mod metrics;
 #[cfg(test)]
 mod fixture;
 
-pub use overview::{IncidentSearch, StoredFindings};
+pub use overview::{
+    IncidentVerdict, LOOKS_PER_FULL_READ, MinuteVerdicts, ServiceDetector, StoredFindings, TenantMinute,
+};
 pub use service::{QueryApi, QueryApiDeps};

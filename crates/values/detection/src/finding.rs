@@ -3,6 +3,8 @@
 //! The server computes every sentence and number, and clients display them. All times are Unix milliseconds. Names come from profiles, so
 //! a client must treat them as text.
 
+mod trouble;
+mod life;
 mod row;
 mod text;
 
@@ -12,10 +14,14 @@ pub use flamelake_comparison::verdict::ReleaseVerdict;
 use flamelake_model::Labels;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_readings::money::Prices;
+use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_readings::report::SourceFileLine;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::life::{Dismissal, Ending, FindingEvent, FindingEventKind};
+pub use self::text::format_utc_minute;
+pub use self::trouble::{Trouble, TroubleKind};
 use crate::waste::CpuWaste;
 
 /// The category of a finding.
@@ -67,7 +73,7 @@ pub enum FindingState {
     /// The additional cost that the finding reports still shows in the profiles.
     #[default]
     Open,
-    /// The additional cost that the finding reported no longer shows in the profiles.
+    /// The trouble is over. The finding's `ending` says why.
     Resolved,
     /// A user has hidden the finding.
     Dismissed,
@@ -84,6 +90,8 @@ pub struct Finding {
     pub tenant: String,
     /// The category of the finding.
     pub kind: FindingKind,
+    /// What is wrong. A service has one finding for each kind of trouble and cause.
+    pub trouble: TroubleKind,
     /// Whether the finding still needs attention.
     pub state: FindingState,
     /// The value of `service_name`.
@@ -147,8 +155,17 @@ pub struct Finding {
     pub seen_ms: i64,
     /// When the server created the finding.
     pub found_ms: i64,
-    /// When the additional cost that the finding reports disappeared from the profiles.
+    /// When the trouble ended.
     pub resolved_ms: Option<i64>,
+    /// Why it ended, if that is known.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ending: Option<Ending>,
+    /// The dismissal that hides the finding.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub dismissal: Option<Dismissal>,
+    /// What has happened to the finding, the oldest event first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub events: Vec<FindingEvent>,
     /// The queries that show the problem.
     pub evidence: FindingEvidence,
 }
@@ -247,6 +264,12 @@ pub struct FindingList {
     pub price_note: String,
     /// The prices assumed for `cost_per_year`.
     pub prices: Prices,
+    /// The dismissals of whole services that are in force.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub dismissals: Vec<Dismissal>,
+    /// Warnings, such as one of the kind `receiver_failing` for each receiver that does not get its findings.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<QueryResultCaveat>,
 }
 
 /// What the server has checked so far. It shows whether an empty list of findings means "no problems" or "not checked
@@ -287,6 +310,9 @@ pub struct FindingScanProgress {
     pub leaks_ready_ms: Option<i64>,
     /// The other fields, except `until_ms`, summarised in a few sentences.
     pub summary: String,
+    /// The times that `summary` has in UTC, each as its text and in Unix milliseconds. A client can show them in another time zone.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub summary_times: BTreeMap<String, i64>,
 }
 
 /// The verdict on a release in one environment.

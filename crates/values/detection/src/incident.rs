@@ -8,8 +8,7 @@
 //! 4. `outage` finds a service that has stopped, `restarts` one that keeps restarting, and `past` the earlier moments of a range that
 //!    deserve a look.
 //! 5. The result is a `verdict`, from which `sentence` writes the text. It has a small `chart`.
-//!
-//! All thresholds are in this file.
+//! 6. `recovery` decides when an incident is over, and has its own thresholds. All others are in this file.
 
 pub(crate) mod minutes;
 pub mod grid;
@@ -30,6 +29,7 @@ pub(crate) mod lead_kind;
 mod chart;
 pub mod verdict;
 pub mod sentence;
+pub mod recovery;
 
 /// The minutes that are read before the moment that is judged.
 pub const HISTORY: usize = 180;

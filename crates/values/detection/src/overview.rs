@@ -6,10 +6,9 @@
 //!
 //! The module [`incident`](crate::incident) finds what an overview reports. `lead` makes a mark of its verdicts, and `deviation` a band in
 //! a chart. `spread` says how far an incident reaches, and `grown` lists the functions that cost more during it. `suspects` chooses the
-//! services that a request examines, and `trouble` has the results of the background check.
+//! services that a request examines.
 
 pub mod lead;
-pub mod trouble;
 pub mod deviation;
 pub mod spread;
 pub mod grown;

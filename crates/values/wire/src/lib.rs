@@ -12,6 +12,7 @@ pub mod compare;
 pub mod functions;
 pub mod pushes;
 pub mod deletes;
+pub mod receivers;
 pub mod admin;
 pub mod cluster;
 pub mod response;

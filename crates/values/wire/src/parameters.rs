@@ -155,6 +155,10 @@ pub struct FindingsApiParameters {
     pub until: String,
     /// The id of the finding to dismiss or restore.
     pub id: String,
+    /// How long a dismissal lasts, such as `2h`. Default: until it is undone.
+    pub duration: String,
+    /// Why the finding or the service is dismissed, in at most 1,000 characters.
+    pub reason: String,
 }
 
 #[cfg(test)]

@@ -1,17 +1,17 @@
-//! `flamelake findings`: lists the problems that the server has detected, dismisses a finding, or has a time range
-//! analysed again.
+//! `flamelake findings`: lists the problems that the server has detected, dismisses them, has a time range analysed again, or tests
+//! the receivers.
 
-use anyhow::bail;
-use clap::Args;
+use anyhow::{bail, ensure};
 use clap::builder::PossibleValuesParser;
+use clap::{ArgGroup, Args};
 use flamelake_client::Client;
-use flamelake_client::findings::{FINDINGS_MAX, FindingsRequest};
+use flamelake_client::findings::{DismissalTerms, FINDINGS_MAX, FindingsRequest};
 use flamelake_detection::finding::{FindingKind, FindingList};
 use flamelake_runtime::clock::SystemClock;
 
 use crate::arguments::rows;
 use crate::exit::ErrorWithExitCode;
-use crate::output::findings::{finding, finding_rows};
+use crate::output::findings::{describe_dismissal, finding, finding_rows, receiver_answers, receiver_rows};
 use crate::output::rows::CliOutputFormat;
 use crate::output::terminal::{Screen, print_drawn, print_to_stdout};
 use crate::target::Target;
@@ -24,7 +24,11 @@ const ROWS: usize = 30;
 #[command(after_help = "Examples:
   flamelake findings
   flamelake findings shop --all
-  flamelake findings --refresh 5d      judge five days of imported profiles first")]
+  flamelake findings --refresh 5d      judge five days of imported profiles first
+  flamelake findings --dismiss-service shop --for 2h --reason maintenance
+  flamelake findings --test-receivers")]
+#[command(group = ArgGroup::new("action").conflicts_with_all(["service", "kind", "all", "refresh"]))]
+#[command(group = ArgGroup::new("dismissal").args(["dismiss", "dismiss_service"]))]
 pub(crate) struct Findings {
     /// List only the findings of this service.
     service: Option<String>,
@@ -41,11 +45,26 @@ pub(crate) struct Findings {
     #[arg(long, value_name = "FROM", allow_hyphen_values = true)]
     refresh: Option<String>,
     /// Hide the finding with this ID. The ID is the parameter `finding` in the finding's link.
-    #[arg(long, value_name = "ID", conflicts_with_all = ["service", "kind", "all", "refresh", "restore"])]
+    #[arg(long, value_name = "ID", group = "action")]
     dismiss: Option<String>,
     /// Show a dismissed finding again.
-    #[arg(long, value_name = "ID", conflicts_with_all = ["service", "kind", "all", "refresh"])]
+    #[arg(long, value_name = "ID", group = "action")]
     restore: Option<String>,
+    /// Hide the present and future findings of this service, as during maintenance.
+    #[arg(long, value_name = "SERVICE", group = "action")]
+    dismiss_service: Option<String>,
+    /// End the dismissal of this service.
+    #[arg(long, value_name = "SERVICE", group = "action")]
+    restore_service: Option<String>,
+    /// How long the dismissal lasts, such as 2h or 7d. Default: until you restore it.
+    #[arg(long = "for", value_name = "DURATION", requires = "dismissal")]
+    duration: Option<String>,
+    /// Why you dismiss it. The reason is stored with the findings.
+    #[arg(long, value_name = "TEXT", requires = "dismissal")]
+    reason: Option<String>,
+    /// Send a test message to each chat and Alertmanager, and show their answers. The test alert can page somebody.
+    #[arg(long, group = "action")]
+    test_receivers: bool,
     /// Output format. JSON is the server's whole answer, as one object.
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
     output: CliOutputFormat,
@@ -59,15 +78,15 @@ pub(crate) struct Findings {
 impl Findings {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let client = self.target.client()?;
-        let list = match self.dismiss.as_ref().or(self.restore.as_ref()) {
-            Some(id) => {
-                let changed = client.set_finding_dismissed(id.trim(), self.dismiss.is_some()).await?;
-                let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
-                // Dismissing or restoring a finding does not return the resource prices on which its cost estimate is based. Request the
-                // service's list of findings to get them.
-                FindingList { findings: vec![changed], total: 1, ..client.list_findings(&request).await? }
-            }
-            None => self.list(&client).await?,
+        if self.test_receivers {
+            return self.test_receivers(&client).await;
+        }
+        let id = self.dismiss.as_ref().or(self.restore.as_ref());
+        let service = self.dismiss_service.as_ref().or(self.restore_service.as_ref());
+        let list = match (id, service) {
+            (Some(id), _) => self.change_finding(&client, id).await?,
+            (_, Some(service)) => client.set_service_dismissed(service, self.to_terms()).await?,
+            (None, None) => self.list(&client).await?,
         };
         match self.output {
             CliOutputFormat::Table => print_drawn(&self.draw(&list, &client))?,
@@ -79,6 +98,38 @@ impl Findings {
         if self.fail_if_empty && list.findings.is_empty() {
             bail!(ErrorWithExitCode::Empty("there are no findings, and --fail-if-empty is set".to_owned()));
         }
+        Ok(())
+    }
+
+    /// Returns `None` unless something is to be dismissed.
+    fn to_terms(&self) -> Option<DismissalTerms> {
+        self.dismiss.as_ref().or(self.dismiss_service.as_ref()).map(|_| DismissalTerms {
+            duration: self.duration.clone().unwrap_or_default(),
+            reason: self.reason.clone().unwrap_or_default(),
+        })
+    }
+
+    async fn change_finding(&self, client: &Client, id: &str) -> anyhow::Result<FindingList> {
+        let changed = client.set_finding_dismissed(id.trim(), self.to_terms()).await?;
+        ensure!(
+            self.duration.is_none() || changed.dismissal.is_some(),
+            "the finding is dismissed without an end, because the server is too old for --for: upgrade it, or use --restore"
+        );
+        let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
+        // Dismissing or restoring a finding does not return the resource prices on which its cost estimate is based. Request the
+        // service's list of findings to get them.
+        Ok(FindingList { findings: vec![changed], total: 1, ..client.list_findings(&request).await? })
+    }
+
+    async fn test_receivers(&self, client: &Client) -> anyhow::Result<()> {
+        let test = client.test_receivers().await?;
+        match self.output {
+            CliOutputFormat::Table => print_drawn(&receiver_answers(&test, &Screen::for_stdout()))?,
+            CliOutputFormat::Json => print_to_stdout(&(serde_json::to_string_pretty(&test)? + "\n"))?,
+            CliOutputFormat::Csv => print_to_stdout(&receiver_rows(&test).text(self.output).unwrap_or_default())?,
+        }
+        let failed = test.receivers.iter().filter(|receiver| !receiver.is_accepted).count();
+        ensure!(failed == 0, "{failed} of {} receivers did not accept the test message", test.receivers.len());
         Ok(())
     }
 
@@ -103,6 +154,8 @@ impl Findings {
         if list.total > list.findings.len() {
             parts.push(screen.more_rows(list.total - list.findings.len()));
         }
+        parts.extend(list.dismissals.iter().map(|dismissal| screen.paragraph(&describe_dismissal(dismissal, zone), 0)));
+        parts.extend(list.notes.iter().map(|note| screen.paragraph(&note.text, 0)));
         let until = list.checked.until_ms.map(|ms| format!("Checked up to {}.", zone.show_minute(ms)));
         let last = match list.findings.is_empty() {
             true if self.all => ["No findings.", &list.checked.summary],

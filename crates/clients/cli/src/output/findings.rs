@@ -1,6 +1,7 @@
 //! Formats findings and releases for the terminal. All sentences come from the server.
 
-use flamelake_detection::finding::{Finding, FindingState, Release, ReleaseVerdict};
+use flamelake_detection::finding::{Dismissal, Ending, Finding, FindingState, Release, ReleaseVerdict};
+use flamelake_wire::receivers::{ReceiverAnswer, ReceiverTest};
 use serde_json::json;
 
 use super::rows::Rows;
@@ -19,13 +20,46 @@ pub(crate) fn finding(finding: &Finding, link: &str, zone: Zone, screen: &Screen
     };
     let since = zone.show_minute(finding.since_ms);
     let row = finding.write_row(&with_tenant(&finding.tenant, &finding.title), &since);
-    let facts = [finding.kind.name(), state, &finding.cost_text].into_iter().filter(|fact| !fact.is_empty());
+    let ending = finding.ending.filter(|ending| *ending != Ending::Recovered).map_or("", Ending::describe);
+    let facts = [finding.kind.name(), state, ending, &finding.cost_text].into_iter().filter(|fact| !fact.is_empty());
     let facts = screen.escape_sentence(&Vec::from_iter(facts).join(", "));
     let mut out = format!("{} ({facts})\n", screen.paint(BOLD, &screen.escape_name(&row)));
     for text in [&finding.summary, &finding.remedy].into_iter().filter(|text| !text.is_empty()) {
         out += &screen.paragraph(text, INDENT);
     }
+    if let Some(dismissal) = finding.dismissal.as_ref().filter(|dismissal| dismissal.service.is_none()) {
+        out += &screen.paragraph(&describe_dismissal(dismissal, zone), INDENT);
+    }
     format!("{out}{:INDENT$}{link}\n", "")
+}
+
+/// Says who has dismissed a finding or a service, for how long and why.
+pub(crate) fn describe_dismissal(dismissal: &Dismissal, zone: Zone) -> String {
+    let Dismissal { service, tenant, until_ms, reason, by, .. } = dismissal;
+    let start = match service {
+        Some(service) => format!("The service {} is dismissed", with_tenant(tenant, service)),
+        None => "Dismissed".to_owned(),
+    };
+    let person = if by.is_empty() { String::new() } else { format!(" by {by}") };
+    let end = until_ms.map_or_else(|| "it is restored".to_owned(), |until_ms| zone.show_minute(until_ms));
+    format!("{start}{person} until {end}{}{reason}", if reason.is_empty() { "." } else { ": " })
+}
+
+/// Draws what the receivers have answered to a test message.
+pub(crate) fn receiver_answers(test: &ReceiverTest, screen: &Screen) -> String {
+    let draw = |ReceiverAnswer { receiver, is_accepted, answer }: &ReceiverAnswer| {
+        screen.paragraph(&format!("{receiver}: {} ({answer})", if *is_accepted { "accepted" } else { "failed" }), 0)
+    };
+    test.receivers.iter().map(draw).collect()
+}
+
+/// Returns these answers as rows for CSV.
+pub(crate) fn receiver_rows(test: &ReceiverTest) -> Rows {
+    let mut rows = Rows::new(&["receiver", "is_accepted", "answer"]);
+    for ReceiverAnswer { receiver, is_accepted, answer } in &test.receivers {
+        rows.push(vec![json!(receiver), json!(is_accepted), json!(answer)]);
+    }
+    rows
 }
 
 /// The server names the tenant only in a list of several tenants.

@@ -97,7 +97,7 @@ impl<'a> BlockRewrite<'a> {
             folder.put_emptied(&BlockEmptiedByDelete::new(self.source, self.result)).await?;
         }
         let bytes = self.source.bytes.saturating_sub(rest.as_ref().map_or(0, |meta| meta.bytes));
-        Ok((rest, RemovedRows::new(self.source, counts.deleted_profiles, counts.deleted_samples, bytes)))
+        Ok((rest, RemovedRows::new(self.source, counts, bytes)))
     }
 
     async fn write(

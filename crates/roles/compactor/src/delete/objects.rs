@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::error::ProfileDeletionError;
+use crate::merge::MergeCounts;
 
 /// An object that has a fixed name in the delete's folder.
 pub(super) trait DeleteObject: Serialize + DeserializeOwned {
@@ -52,6 +53,9 @@ pub(super) struct RemovedRows {
     pub(super) profiles: u64,
     pub(super) samples: u64,
     pub(super) bytes: u64,
+    /// The hashes of the services of these rows. Releases up to 0.7.0 do not write them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    services: Option<BTreeSet<u32>>,
 }
 
 impl DeleteObject for StoredDeleteRequest {
@@ -117,13 +121,14 @@ impl Rewritten {
 }
 
 impl RemovedRows {
-    pub(super) fn new(block: &BlockMeta, profiles: u64, samples: u64, bytes: u64) -> Self {
+    pub(super) fn new(block: &BlockMeta, counts: MergeCounts, bytes: u64) -> Self {
         Self {
             format: DELETION_RECORD_FORMAT_VERSION,
             block: block.ulid,
             sources: block.sources.clone(),
-            profiles,
-            samples,
+            profiles: counts.deleted_profiles,
+            samples: counts.deleted_samples,
+            services: Some(counts.deleted_services),
             bytes,
         }
     }
@@ -226,8 +231,7 @@ impl DeleteFolder {
         put.map_err(|source| ProfileDeletionError::Storage { key, source })
     }
 
-    /// Reads the records of the rows that the delete has removed, one for each rewritten block.
-    pub(super) async fn removed(&self) -> Result<Vec<RemovedRows>, ProfileDeletionError> {
+    async fn read_removed(&self) -> Result<Vec<RemovedRows>, ProfileDeletionError> {
         let prefix = format!("{}{REMOVED_BLOCK_RECORD_PREFIX}", self.prefix);
         // List the whole folder and filter, because some object stores list only by whole path segments.
         let entries = self.bucket.list(&self.prefix).await;
@@ -236,12 +240,25 @@ impl DeleteFolder {
         for entry in entries.iter().filter(|entry| entry.key.starts_with(&prefix)) {
             all.extend(self.read::<RemovedRows>(&entry.key[self.prefix.len()..]).await?);
         }
+        Ok(all)
+    }
+
+    /// Reads the records of the rows that the delete has removed, one for each rewritten block.
+    pub(super) async fn removed(&self) -> Result<Vec<RemovedRows>, ProfileDeletionError> {
+        let mut all = self.read_removed().await?;
         // Drop the records of rewrites that were never committed, so that no row counts twice. For example, block A is rewritten, but a
         // merge first replaces A with B, which is then rewritten too. Both records count the same rows. B's record lists A as a source, so
         // A's record is dropped.
         let lost: BTreeSet<Ulid> = all.iter().flat_map(|removed| removed.sources.clone()).collect();
         all.retain(|removed| !lost.contains(&removed.block));
         Ok(all)
+    }
+
+    /// Returns the hashes of the services from which the delete has removed rows, or `None` if a record lacks them.
+    pub(super) async fn list_affected_services(&self) -> Result<Option<BTreeSet<u32>>, ProfileDeletionError> {
+        let of_blocks: Option<Vec<_>> =
+            self.read_removed().await?.into_iter().map(|removed| removed.services).collect();
+        Ok(of_blocks.map(|of_blocks| of_blocks.into_iter().flatten().collect()))
     }
 
     pub(super) async fn status(&self) -> Result<Option<DeleteRequestStatus>, ProfileDeletionError> {

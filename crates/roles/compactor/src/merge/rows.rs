@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use flamelake_api::roles::DeletedProfiles;
 use flamelake_block::meta::RowTimeBounds;
 use flamelake_block::partition::cleared_stack_usage_mask;
 use flamelake_block::reader::BlockReader;
 use flamelake_block::writer::WriteError;
 use flamelake_model::rows::{OptionalSampleColumns, ProfileRow, ProfilesOfOneSeries, SampleBatch};
-use flamelake_model::{ProfileId, TimestampNs, hourly};
+use flamelake_model::{ProfileId, TimestampNs, hourly, label_name};
 use flamelake_symbols::SymbolSource;
 
 use super::slices::Slice;
@@ -202,6 +203,8 @@ impl<'a> SeriesBuilder<'a> {
             match outcome(&run[0]) {
                 RowOutcome::Duplicate => counts.duplicates += run.len() as u64,
                 RowOutcome::Deleted => {
+                    let service = rows.labels.value_or_empty(label_name::SERVICE_NAME);
+                    counts.deleted_services.insert(DeletedProfiles::hash_service(service));
                     let is_hourly = hourly::is_series_of_hourly_sums(&rows.labels);
                     counts.deleted_profiles +=
                         run.iter().map(|row| hourly::summarise_pushes_in_row(row, is_hourly).pushes).sum::<u64>();

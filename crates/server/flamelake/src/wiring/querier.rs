@@ -5,17 +5,16 @@ use std::sync::Arc;
 use flamelake_admin::{TenantDirectory, list_unflushed_tenants};
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::LocalRingView;
-use flamelake_findings::{FindingsService, FindingsServiceDeps, ShouldCheckTenantFn};
+use flamelake_findings::{FindingsService, FindingsServiceDeps, MinuteCheck, ShouldCheckTenantFn};
 use flamelake_model::TenantId;
 use flamelake_querier::{Querier, QuerierDeps, ShardedStoreGatewayClient};
-use flamelake_query_api::{IncidentSearch, QueryApi, QueryApiDeps};
+use flamelake_query_api::{QueryApi, QueryApiDeps};
 use flamelake_recording_rules::{RecordingRuleOwnership, RecordingRules, RecordingRulesDeps};
 use flamelake_ring::ClusterRole;
 use flamelake_rpc::RouterBuilder;
 use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, TenantSettingsService};
 use flamelake_vcs::{SourceCodeService, SourceCodeServiceDeps};
 
-use super::findings::{DetectorForFindings, FindingsForOverviews};
 use super::store::Store;
 use super::{Deps, LocalRoles};
 use crate::adhoc_formats;
@@ -31,6 +30,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &api)?;
     let for_incidents = findings.clone();
+    let for_receivers = findings.clone();
     let watched = querier.clone();
     let watched_api = api.clone();
     let catalog = Arc::clone(&store.catalog);
@@ -46,6 +46,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
         mcp_queries(deps, &api, &findings),
         Contribution::default().with_task("incidents", |stop| for_incidents.run_incident_job(stop)),
         Contribution::default().with_task("findings", |stop| findings.run(stop)),
+        Contribution::default().with_task("receivers", |stop| for_receivers.run_senders(stop)),
         recording_rules(deps, store, api)?,
         public(RouterBuilder::new().with_http_routes(flamelake_web::web_ui_routes())),
         public(RouterBuilder::new().with_rpc_methods(settings.rpc_routes())),
@@ -135,7 +136,7 @@ fn mcp_queries(deps: &Deps<'_>, api: &QueryApi, findings: &FindingsService) -> C
 
 fn plain_routes(deps: &Deps<'_>, api: &QueryApi, findings: &FindingsService) -> axum::Router {
     let tenancy = deps.settings.tenancy();
-    let stored = Arc::new(FindingsForOverviews(findings.clone()));
+    let stored = Arc::new(findings.clone());
     api.http_routes(tenancy).merge(api.overview_routes(tenancy, stored)).merge(findings.http_routes(tenancy))
 }
 
@@ -146,7 +147,7 @@ fn findings(deps: &Deps<'_>, store: &Store, api: &QueryApi) -> anyhow::Result<Fi
     let members = Arc::clone(&deps.inquiries);
     let findings_deps = FindingsServiceDeps {
         querier: Arc::new(api.clone()),
-        incidents: Arc::new(DetectorForFindings(IncidentSearch::new(api.clone(), size_own_cache(deps) as usize))),
+        incidents: MinuteCheck::new(api.clone(), size_own_cache(deps) as usize),
         list_unflushed_tenants: Arc::new(move || {
             let members = Arc::clone(&members);
             Box::pin(async move { list_unflushed_tenants(&*members).await.tenants })

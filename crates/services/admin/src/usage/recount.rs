@@ -4,10 +4,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{BlockThatMayLoseProfiles, ProfileRemovalListener};
+use flamelake_api::roles::{BlockThatMayLoseProfiles, DeletedProfiles, ProfileRemovalListener};
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::{CatalogState, CatalogStore};
-use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError, TenantId, TenantLife, TimeRange};
 use flamelake_object_storage::DocumentUpdate;
 use futures::future::try_join_all;
@@ -251,8 +250,8 @@ impl ProfileRemovalListener for AdminService {
 
     /// Erases nothing, because deleted profiles remain billed. But a crash may have prevented the count after their removal, and the delete
     /// is about to destroy the old blocks. Without that count, later pushes would take the place of the deleted ones on the bill.
-    async fn erase(&self, tenant: &TenantId, _: &str, _: &Selector, range: TimeRange) -> Result<(), StatusError> {
-        self.record_outcome("usage", self.finish_removals(tenant, range).await);
+    async fn erase(&self, tenant: &TenantId, deleted: &DeletedProfiles) -> Result<(), StatusError> {
+        self.record_outcome("usage", self.finish_removals(tenant, deleted.range).await);
         Ok(())
     }
 }

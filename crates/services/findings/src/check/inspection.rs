@@ -1,5 +1,5 @@
 //! Checks one service for findings. Each submodule fetches the profiles that one detection rule needs, and turns the rule's result into
-//! changes to the stored findings.
+//! verdicts.
 
 mod releases;
 mod regressions;
@@ -7,18 +7,27 @@ mod leaks;
 mod outliers;
 mod advice;
 
-use flamelake_detection::finding::{Finding, FindingKind, SelectorWithTimeRange, keep_routing_labels};
+use flamelake_detection::finding::{Ending, Finding, FindingKind, SelectorWithTimeRange, keep_routing_labels};
 use flamelake_detection::watch::{MeasuredResource, ProfileSelection, TimeSpan};
-use flamelake_model::{HOUR_MS, StatusError};
+use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::document::{DocumentChange, FindingsDocument, StoredFinding, finding_id};
-use crate::reader::{ProfileReader, ProfiledFleet, ServiceInventory, select_service};
+use crate::check::reader::{ProfileReader, ProfiledFleet, ServiceInventory, select_service};
+use crate::check::verdict::Verdict;
+use crate::keep::document::{FindingsDocument, finding_id};
+use crate::keep::life::StoredFinding;
 
 /// The intervals between checks for outliers, for leaks, and for known patterns of wasteful code (advice).
 const OUTLIERS_EVERY_MS: i64 = HOUR_MS;
 const LEAKS_EVERY_MS: i64 = 3 * HOUR_MS;
 pub(crate) const ADVICE_EVERY_MS: i64 = 6 * HOUR_MS;
+
+/// How often an open regression is measured.
+const FOLLOW_EVERY_MS: i64 = HOUR_MS;
+/// The pods of a finding are gone if its rule has found nothing to measure for this long. A service can rest for a weekend.
+const GONE_AFTER_MS: i64 = 2 * DAY_MS;
+/// The same for an outlier, which is a single pod.
+const OUTLIER_GONE_AFTER_MS: i64 = 3 * HOUR_MS;
 
 /// The reason why a service is being checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,18 +53,24 @@ pub(crate) struct Inspection<'a> {
 
 impl Inspection<'_> {
     /// Runs the rules that are due. A failure of one does not keep the others from running, and the first failure is returned.
-    pub(crate) async fn run(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
-        let mut results = vec![Box::pin(self.find_regressions(changes)).await];
+    pub(crate) async fn run(&self, verdicts: &mut Vec<Verdict>) -> Result<(), StatusError> {
+        let mut results = vec![(FindingKind::Regression, Box::pin(self.find_regressions(verdicts)).await)];
         if self.is_due(OUTLIERS_EVERY_MS) {
-            results.push(Box::pin(self.find_outliers(changes)).await);
+            results.push((FindingKind::Outlier, Box::pin(self.find_outliers(verdicts)).await));
         }
         if self.is_due(LEAKS_EVERY_MS) || self.awaits_leak_check() {
-            results.push(Box::pin(self.find_leaks(changes)).await);
+            results.push((FindingKind::Leak, Box::pin(self.find_leaks(verdicts)).await));
         }
         if self.is_due(ADVICE_EVERY_MS) {
-            results.push(Box::pin(self.give_advice(changes)).await);
+            results.push((FindingKind::Advice, Box::pin(self.give_advice(verdicts)).await));
         }
-        results.into_iter().collect()
+        for (kind, result) in &results {
+            let has_looked = result.is_ok() && (*kind != FindingKind::Regression || self.is_due(FOLLOW_EVERY_MS));
+            if has_looked && self.occasion != InspectionTrigger::Refresh {
+                verdicts.extend(self.unresolved(*kind).filter_map(|it| judge_unseen(&it.finding, self.span.until_ms)));
+            }
+        }
+        results.into_iter().try_for_each(|(_, result)| result)
     }
 
     /// Whether a rule with the period `every_ms` must run now. Each service has a fixed offset within the period,
@@ -100,18 +115,24 @@ impl Inspection<'_> {
         }
     }
 
-    /// Adds changes that store `findings` and resolve the service's other findings of this `kind`. A finding that was last seen after
+    /// Adds the verdicts that report `findings` and resolve the service's other findings of this `kind`. A finding that was last seen after
     /// `until_ms`, the end of the checked range, is not resolved.
-    fn replace(&self, kind: FindingKind, findings: Vec<Finding>, until_ms: i64, changes: &mut Vec<DocumentChange>) {
+    fn replace(&self, kind: FindingKind, findings: Vec<Finding>, until_ms: i64, verdicts: &mut Vec<Verdict>) {
         let is_gone = |old: &&Finding| old.seen_ms <= until_ms && findings.iter().all(|new| new.id != old.id);
         let gone = self.unresolved(kind).map(|stored| &stored.finding).filter(is_gone);
-        changes.extend(gone.map(|old| DocumentChange::Gone(old.id.clone(), until_ms)));
-        changes.extend(findings.into_iter().map(to_change));
+        verdicts.extend(gone.map(|old| Verdict::recovered(old, until_ms)));
+        verdicts.extend(findings.into_iter().map(Verdict::fault));
     }
 }
 
-fn to_change(finding: Finding) -> DocumentChange {
-    DocumentChange::Found(Box::new(StoredFinding { finding, ..StoredFinding::default() }))
+/// Returns the verdict that the pods of an unresolved finding are gone, if it has not been seen for long. The caller has looked for them.
+pub(super) fn judge_unseen(finding: &Finding, until_ms: i64) -> Option<Verdict> {
+    let Finding { kind, seen_ms, found_ms, .. } = *finding;
+    let gone_after_ms = if kind == FindingKind::Outlier { OUTLIER_GONE_AFTER_MS } else { GONE_AFTER_MS };
+    let is_gone =
+        !kind.is_incident() && finding.resolved_ms.is_none() && seen_ms.max(found_ms) + gone_after_ms < until_ms;
+    // A verdict of the same check that has seen the finding makes this one outdated.
+    is_gone.then(|| Verdict::Over { id: finding.id.clone(), at_ms: seen_ms, ending: Ending::PodsGone })
 }
 
 /// Converts a selection of profiles to the type that the API returns. The selection's end time is exclusive and the API's is inclusive, so

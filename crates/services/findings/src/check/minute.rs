@@ -1,54 +1,76 @@
-//! Runs the detector for every service of a tenant, for the check that finds incidents each minute (docs/design/findings.md#incidents).
+//! Checks the last minute of every service of a tenant for incidents (docs/design/findings.md#incidents).
 //!
-//! The search keeps the records of each service in memory. They are only a cache: a service that does not fit is read in full each time.
-//! An incident must be found within minutes, so the queries do not wait for the querier to become idle.
+//! The check keeps each service's detector in memory. That is only a cache: a service that does not fit is read in full each time.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_api::roles::QueryPriority;
-use flamelake_detection::incident::{RECENT, YOUNG};
-use flamelake_detection::overview::trouble::{FindServiceFn, KnownService, ServiceTrouble, TenantTrouble};
-use flamelake_model::query::{Query, Selection, kind};
-use flamelake_model::selector::Selector;
-use flamelake_model::{
-    DAY_MS, Labels, MINUTE_MS, StatusError, TenantId, TenantLife, TimeRange, TimestampMs, label_name,
+use async_trait::async_trait;
+use flamelake_config::Limits;
+use flamelake_detection::finding::{Finding, FindingState, FindingsOverview};
+use flamelake_detection::incident::recovery::{Course, RecentProfiles};
+use flamelake_detection::incident::{HISTORY, RECENT, YOUNG};
+use flamelake_detection::overview::FirstLead;
+use flamelake_model::{DAY_MS, MINUTE_MS, StatusError, TenantId};
+use flamelake_query_api::{
+    IncidentVerdict, LOOKS_PER_FULL_READ, MinuteVerdicts, QueryApi, ServiceDetector, TenantMinute,
 };
-use flamelake_runtime::boxed;
 use futures::{StreamExt as _, stream};
-use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::detection::Look;
-use super::history::choose_history;
-use super::incident::describe_trouble;
-use super::records::{LOOKS_PER_FULL_READ, Records};
-use super::source::{KindProfiles, KnownKind};
-use crate::QueryApi;
-use crate::request::Request;
+use super::reader::is_watched;
+use super::verdict::{Clues, Fault, Verdict};
+use crate::keep::document::FindingsDocument;
+use crate::keep::life::StoredFinding;
 
-/// Maximum number of services that are checked concurrently. Each takes one turn in its tenant's queue.
+/// Maximum number of a tenant's services that are checked concurrently. Each takes one turn in its tenant's queue.
 const SERVICES_AT_ONCE: usize = 2;
-/// The memory of a service besides its records.
+/// The memory of a service besides what its detector has read.
 const SERVICE_BYTES: usize = 4 << 10;
 
-/// The profile types that each service has sent.
-type TypesByService = BTreeMap<String, BTreeSet<String>>;
+/// The check for incidents. Cheap to clone.
+#[derive(Clone, Debug)]
+pub struct MinuteCheck(pub(crate) Arc<dyn CheckMinute>);
 
-/// What is kept from the previous check of a service.
-#[derive(Debug, Default)]
-struct ServiceMemory {
-    kinds: Vec<KnownKind>,
-    /// The types that the service was sending when `kinds` were listed. A new one can be the first sign of an incident.
-    types: BTreeSet<String>,
-    records: Records,
-    /// The share of the search's memory. `None` if the service has none, and is not kept.
-    bytes: Option<OwnedSemaphorePermit>,
+impl MinuteCheck {
+    /// Creates a check that reads through `api`, and whose cache may take `bytes_max`.
+    pub fn new(api: QueryApi, bytes_max: usize) -> Self {
+        let free_bytes = Arc::new(Semaphore::new(bytes_max.min(Semaphore::MAX_PERMITS)));
+        Self(Arc::new(ProfileCheck { api, free_bytes }))
+    }
 }
 
+/// Gives the verdicts of a minute. Tests of the later steps give their own.
+#[async_trait]
+pub(crate) trait CheckMinute: std::fmt::Debug + Send + Sync {
+    async fn check(&self, task: MinuteTask<'_>, memory: &mut TenantMemory) -> Result<TenantVerdicts, StatusError>;
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct MinuteTask<'a> {
+    pub(crate) tenant: &'a TenantId,
+    /// The end of the minute.
+    pub(crate) until_ms: i64,
+    pub(crate) limits: &'a Limits,
+    pub(crate) known: &'a FindingsDocument,
+}
+
+/// The result of one check of a tenant.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct TenantVerdicts {
+    /// The number of services that are checked.
+    pub(crate) services: usize,
+    pub(crate) verdicts: Vec<Verdict>,
+    /// The harmless reasons for a higher cost.
+    pub(crate) notes: Vec<FirstLead>,
+    /// The services that could not be judged in full, each with the reason.
+    pub(crate) failures: BTreeMap<String, String>,
+}
+
+/// What is kept from the previous check of a tenant.
 #[derive(Debug, Default)]
-struct TenantMemory {
-    rounds: u64,
+pub(crate) struct TenantMemory {
+    checks: u64,
     services: BTreeMap<String, ServiceMemory>,
     /// The services that have sent anything since the day before. They are checked even if they send nothing now.
     names: BTreeSet<String>,
@@ -56,172 +78,205 @@ struct TenantMemory {
     listed_ms: i64,
 }
 
-/// Finds the incidents of all services. Only one task may call it at a time.
 #[derive(Debug)]
-pub struct IncidentSearch {
+struct ServiceMemory {
+    detector: ServiceDetector,
+    /// The types that the service was sending at the last full read. A new one can be the first sign of an incident.
+    types: BTreeSet<String>,
+    /// The share of the check's memory.
+    bytes: Option<OwnedSemaphorePermit>,
+}
+
+/// What is stored of one service.
+#[derive(Default)]
+struct KnownService<'a> {
+    overview: FindingsOverview,
+    /// The incidents that are not resolved.
+    incidents: Vec<&'a StoredFinding>,
+    has_note: bool,
+}
+
+#[derive(Debug)]
+struct ProfileCheck {
     api: QueryApi,
-    tenants: Mutex<BTreeMap<TenantLife, TenantMemory>>,
-    /// Has one permit for each byte that is left for records.
+    /// Has one permit for each byte that is left for detectors.
     free_bytes: Arc<Semaphore>,
 }
 
-/// One search of one tenant.
-struct Round<'a> {
-    api: &'a QueryApi,
-    tenant: &'a TenantId,
-    until_ms: i64,
-    free_bytes: &'a Arc<Semaphore>,
-}
-
-/// The check of one service in a round.
-struct Check {
+/// The check of one service in one minute.
+struct ServiceCheck<'a> {
+    minute: TenantMinute<'a>,
     service: String,
-    known: KnownService,
+    known: KnownService<'a>,
     types: BTreeSet<String>,
+    /// The services that have sent profiles in the last minutes.
+    heard: &'a BTreeSet<String>,
     memory: ServiceMemory,
     is_full_read: bool,
+    verdicts: Vec<Verdict>,
 }
 
-impl IncidentSearch {
-    /// Creates a search whose records may take `bytes_max`.
-    pub fn new(api: QueryApi, bytes_max: usize) -> Self {
-        Self {
-            api,
-            tenants: Mutex::default(),
-            free_bytes: Arc::new(Semaphore::new(bytes_max.min(Semaphore::MAX_PERMITS))),
+#[async_trait]
+impl CheckMinute for ProfileCheck {
+    async fn check(&self, task: MinuteTask<'_>, memory: &mut TenantMemory) -> Result<TenantVerdicts, StatusError> {
+        let minute = TenantMinute { api: &self.api, tenant: task.tenant, until_ms: task.until_ms };
+        let mut known = list_known_services(task.known);
+        let mut services = memory.list_services(minute).await?;
+        let mut heard = BTreeSet::new();
+        let troubled = Vec::from_iter(known.iter().filter(|(_, it)| !it.incidents.is_empty()).map(|(name, _)| *name));
+        if !troubled.is_empty() {
+            heard.extend(minute.list_services(task.until_ms - (RECENT - 1) as i64 * MINUTE_MS).await?.into_keys());
+            troubled.into_iter().for_each(|service| _ = services.entry(service.to_owned()).or_default());
         }
-    }
+        services.retain(|service, _| is_watched(task.limits, service));
 
-    /// Frees the memory of the tenants that `keep` refuses.
-    pub fn retain_tenants(&self, keep: &dyn Fn(&TenantId) -> bool) {
-        self.tenants.lock().retain(|life, _| keep(&life.tenant));
-    }
-
-    /// Judges the last whole minute of each service.
-    #[boxed]
-    pub async fn search<'a>(
-        &'a self,
-        tenant: &'a TenantId,
-        find: FindServiceFn<'a>,
-    ) -> Result<TenantTrouble, StatusError> {
-        let life = self.api.list_tenant_lives(&self.api.begin_own_request(tenant)).remove(0);
-        let until_ms = choose_history(self.api.now().0.0).until_ms;
-        let listed_ms = self.tenants.lock().get(&life).map_or(0, |memory| memory.listed_ms);
-        let is_list_old = (until_ms - listed_ms).abs() >= LOOKS_PER_FULL_READ as i64 * MINUTE_MS;
-        let round = Round { api: &self.api, tenant, until_ms, free_bytes: &self.free_bytes };
-        let mut services = round.list_services(until_ms - YOUNG as i64 * MINUTE_MS).await?;
-        let is_mute = round.list_services(until_ms - (RECENT - 1) as i64 * MINUTE_MS).await?.is_empty();
-        let since_yesterday = match is_list_old {
-            true => Some(round.list_services(choose_history(until_ms).from_ms - DAY_MS).await?),
-            false => None,
-        };
-
-        let mut memory = self.tenants.lock().remove(&life).unwrap_or_default();
-        for service in since_yesterday.map_or(memory.names, |services| services.into_keys().collect()) {
-            services.entry(service).or_default();
-        }
-        memory.names = services.keys().cloned().collect();
-        memory.listed_ms = if is_list_old { until_ms } else { listed_ms };
         let mut old = std::mem::take(&mut memory.services);
-        let mut checks = Vec::new();
+        let mut runs = Vec::new();
         for (place, (service, types)) in (0..).zip(services) {
-            let Some(known) = find(&service) else { continue };
-            // The services take turns, so that each round has a part of the full reads.
-            let is_full_read = (memory.rounds + place).is_multiple_of(LOOKS_PER_FULL_READ);
-            checks.push(Check {
-                memory: old.remove(&service).unwrap_or_default(),
-                service,
-                known,
-                types,
-                is_full_read,
-            });
+            let new =
+                || ServiceMemory { detector: ServiceDetector::new(&service), types: BTreeSet::new(), bytes: None };
+            runs.push(
+                ServiceCheck {
+                    minute,
+                    known: known.remove(service.as_str()).unwrap_or_default(),
+                    memory: old.remove(&service).unwrap_or_else(new),
+                    service,
+                    types,
+                    heard: &heard,
+                    // The services take turns, so that each minute has a part of the full reads.
+                    is_full_read: (memory.checks + place).is_multiple_of(LOOKS_PER_FULL_READ),
+                    verdicts: Vec::new(),
+                }
+                .run(),
+            );
         }
         drop(old);
 
-        let mut found = TenantTrouble { until_ms, services: checks.len(), is_mute, ..TenantTrouble::default() };
-        let runs = Vec::from_iter(checks.into_iter().map(|check| round.run(check)));
+        let mut found = TenantVerdicts { services: runs.len(), ..TenantVerdicts::default() };
         let mut results = stream::iter(runs).buffered(SERVICES_AT_ONCE);
         while let Some((check, result)) = results.next().await {
+            found.verdicts.extend(check.verdicts);
             match result {
-                Ok(trouble) => found.troubles.extend(trouble),
-                Err(error) => _ = found.failures.insert(check.service.clone(), error.message),
-            }
-            if check.memory.bytes.is_some() {
-                memory.services.insert(check.service, check.memory);
+                Ok(note) => {
+                    found.notes.extend(note);
+                    memory.services.extend(self.reserve(check.memory).map(|kept| (check.service, kept)));
+                }
+                // What was read while some data was missing must not be used again.
+                Err(error) => _ = found.failures.insert(check.service, error.message),
             }
         }
-        memory.rounds += 1;
-        self.tenants.lock().insert(life, memory);
+        memory.checks += 1;
         Ok(found)
     }
 }
 
-impl Round<'_> {
-    fn select(&self, request: &Request, selector: Selector, from_ms: i64) -> Selection {
-        let all = Selection { profile_type: None, selector, range: TimeRange::since(TimestampMs(from_ms)) };
-        self.api.move_range(request, &all, from_ms, self.api.now().0.0)
+impl ProfileCheck {
+    /// Returns `None` if the cache has no room for the service.
+    fn reserve(&self, mut memory: ServiceMemory) -> Option<ServiceMemory> {
+        drop(memory.bytes.take());
+        let bytes = u32::try_from(SERVICE_BYTES + memory.detector.memory_bytes()).ok()?;
+        memory.bytes = Some(Arc::clone(&self.free_bytes).try_acquire_many_owned(bytes).ok()?);
+        Some(memory)
     }
+}
 
-    async fn list_services(&self, from_ms: i64) -> Result<TypesByService, StatusError> {
-        let request = &self.api.begin_own_request(self.tenant);
-        let names = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE].map(str::to_owned).to_vec();
-        let query = Query::new(self.select(request, Selector::all(), from_ms), kind::LabelSets { names });
-        let read = self.api.execute::<BTreeSet<Labels>>(request, query);
-        let mut services = TypesByService::new();
-        for set in Box::pin(self.api.run_complete(request, QueryPriority::Interactive, read)).await? {
-            let types = services.entry(set.value_or_empty(label_name::SERVICE_NAME).to_owned()).or_default();
-            types.extend(set.get(label_name::PROFILE_TYPE).map(str::to_owned));
+impl TenantMemory {
+    /// Lists the services since the day before, each with the profile types that it sends now.
+    async fn list_services(
+        &mut self,
+        minute: TenantMinute<'_>,
+    ) -> Result<BTreeMap<String, BTreeSet<String>>, StatusError> {
+        let until_ms = minute.until_ms;
+        let mut services = minute.list_services(until_ms - YOUNG as i64 * MINUTE_MS).await?;
+        if (until_ms - self.listed_ms).abs() >= LOOKS_PER_FULL_READ as i64 * MINUTE_MS {
+            self.names =
+                minute.list_services(until_ms - HISTORY as i64 * MINUTE_MS - DAY_MS).await?.into_keys().collect();
+            self.listed_ms = until_ms;
         }
+        self.names.extend(services.keys().cloned());
+        self.names.iter().for_each(|service| _ = services.entry(service.clone()).or_default());
         Ok(services)
     }
+}
 
-    async fn run(&self, mut check: Check) -> (Check, Result<Option<ServiceTrouble>, StatusError>) {
-        let request = &self.api.begin_own_request(self.tenant);
-        let judge = Box::pin(self.judge(request, &mut check));
-        let result = Box::pin(self.api.run_complete(request, QueryPriority::Interactive, judge)).await;
+impl ServiceCheck<'_> {
+    async fn run(mut self) -> (Self, Result<Option<FirstLead>, StatusError>) {
+        let result = Box::pin(self.give_verdicts()).await;
+        (self, result)
+    }
 
-        let memory = &mut check.memory;
-        memory.bytes = None;
-        let bytes = u32::try_from(SERVICE_BYTES + memory.records.memory_bytes()).ok();
-        memory.bytes = bytes.and_then(|bytes| Arc::clone(self.free_bytes).try_acquire_many_owned(bytes).ok());
-        // Records that were read while some data was missing must not be used again.
-        if result.is_err() || memory.bytes.is_none() {
-            *memory = ServiceMemory::default();
+    /// Adds the verdicts, and returns the service's note. The faults that were found stay even if a query has failed.
+    async fn give_verdicts(&mut self) -> Result<Option<FirstLead>, StatusError> {
+        let MinuteVerdicts { incidents, note, failure } = self.detect().await?;
+        let mut unreported = self.known.incidents.clone();
+        unreported.retain(|known| !incidents.iter().any(|new| is_named_alike(&known.finding, &new.finding)));
+        for (rank, IncidentVerdict { finding, mark, recovery }) in incidents.into_iter().enumerate() {
+            let clues = Clues { mark, rank: Some(rank), recovery: Some(recovery), ..Clues::default() };
+            self.verdicts.push(Verdict::Fault(Box::new(Fault { finding, clues })));
         }
-        (check, result)
+        if let Some(failure) = failure {
+            return Err(failure);
+        }
+        for incident in unreported {
+            let verdict = self.test_recovery(incident).await?;
+            self.verdicts.extend(verdict);
+        }
+        Ok(note)
     }
 
     /// New trouble is confirmed by a full read, so that the cache cannot cause a false alarm.
-    async fn judge(&self, request: &Request, check: &mut Check) -> Result<Option<ServiceTrouble>, StatusError> {
-        check.is_full_read |= check.memory.kinds.is_empty() || !check.types.is_subset(&check.memory.types);
-        let trouble = Box::pin(self.look(request, check)).await?;
-        let is_known =
-            |it: &ServiceTrouble| if it.mark.is_fault { check.known.has_incident } else { check.known.has_note };
-        if check.is_full_read || trouble.as_ref().is_none_or(is_known) {
-            return Ok(trouble);
+    async fn detect(&mut self) -> Result<MinuteVerdicts, StatusError> {
+        let Self { minute, known, memory, types, .. } = self;
+        if !self.is_full_read && !memory.detector.is_empty() && types.is_subset(&memory.types) {
+            let found = memory.detector.judge(*minute, &known.overview, false).await?;
+            let is_known =
+                |new: &IncidentVerdict| known.incidents.iter().any(|it| is_named_alike(&it.finding, &new.finding));
+            if found.incidents.iter().all(is_known) && (known.has_note || found.note.is_none()) {
+                return Ok(found);
+            }
         }
-        check.is_full_read = true;
-        Box::pin(self.look(request, check)).await
+        memory.types.clone_from(types);
+        memory.detector.judge(*minute, &known.overview, true).await
     }
 
-    async fn look(&self, request: &Request, check: &mut Check) -> Result<Option<ServiceTrouble>, StatusError> {
-        let Check { service, known, types, memory, is_full_read } = check;
-        let selector = Selector::all().with_equal(label_name::SERVICE_NAME, service);
-        let selection = self.select(request, selector, choose_history(self.until_ms).from_ms);
-        if *is_full_read {
-            let sources = Box::pin(self.api.list_overview_sources(request, &selection)).await?;
-            memory.kinds = sources.kinds.into_iter().map(KindProfiles::into_known).collect();
-            memory.types.clone_from(types);
-        }
-        let kinds = Vec::from_iter(memory.kinds.iter().map(|kind| kind.open(self.api, request, &selection)));
-        memory.records.begin_look(*is_full_read);
-        let look = Look { kinds: &kinds, records: &memory.records, until_ms: self.until_ms, lasting: RECENT };
-        let found = Box::pin(look.detect(&|_| true)).await?;
-        let trouble = Box::pin(describe_trouble(service, &kinds, found.verdicts, &known.findings)).await?;
-        // A failed query may have hidden a fault, so the service must not count as calm.
-        match found.failure {
-            Some(failure) if trouble.as_ref().is_none_or(|it| !it.mark.is_fault) => Err(failure),
-            _ => Ok(trouble),
+    async fn test_recovery(&self, incident: &StoredFinding) -> Result<Option<Verdict>, StatusError> {
+        let test = incident.clues.recovery.clone().unwrap_or_default();
+        let grid = self.memory.detector.read_for_recovery(self.minute, &test).await?;
+        let at_ms = self.minute.until_ms;
+        let recent = RecentProfiles {
+            until_ms: at_ms,
+            grid: grid.as_ref(),
+            is_service_heard: self.heard.contains(&self.service),
+            is_tenant_heard: !self.heard.is_empty(),
+        };
+        let id = incident.finding.id.clone();
+        Ok(match test.judge(&incident.finding, recent) {
+            Course::Lasts => Some(Verdict::Lasts { id, at_ms }),
+            Course::Over(ending) => Some(Verdict::Over { id, at_ms, ending }),
+            Course::Unknown => None,
+        })
+    }
+}
+
+fn is_named_alike(one: &Finding, other: &Finding) -> bool {
+    one.to_trouble().is_named_alike(other.to_trouble())
+}
+
+fn list_known_services(document: &FindingsDocument) -> BTreeMap<&str, KnownService<'_>> {
+    let mut services = BTreeMap::<&str, KnownService<'_>>::new();
+    for stored in document.findings.iter().filter(|stored| stored.finding.resolved_ms.is_none()) {
+        let known = services.entry(&stored.finding.service).or_default();
+        if stored.finding.kind.is_incident() {
+            known.incidents.push(stored);
+        } else if stored.finding.state == FindingState::Open {
+            known.overview.open_findings.push(stored.finding.clone());
         }
     }
+    for release in document.releases.iter().map(|stored| &stored.release) {
+        services.entry(&release.service).or_default().overview.newest_releases.push(release.clone());
+    }
+    for note in document.incident_check.iter().flat_map(|check| &check.notes) {
+        services.entry(&note.service).or_default().has_note = true;
+    }
+    services
 }

@@ -1,104 +1,170 @@
-//! Checks every tenant for incidents once a minute, stores what has changed, and posts it (docs/design/findings.md#incidents).
+//! Has every tenant checked for incidents once a minute, and stores the verdicts (docs/design/findings.md#incidents).
 //!
-//! A calm tenant costs no request to the bucket in most minutes, and an idle one none at all.
+//! Tenants are checked side by side, and a minute does not wait for the one before it. So a large tenant delays only itself.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 
 use flamelake_api::roles::ProfileAbsenceQuery;
-use flamelake_detection::finding::{FindingState, FindingsOverview};
 use flamelake_detection::incident::RECENT;
-use flamelake_detection::overview::trouble::{KnownService, TenantTrouble};
+use flamelake_detection::overview::FirstLead;
 use flamelake_model::{MINUTE_MS, SECOND_MS, StatusError, TenantId, TenantLife};
 use flamelake_runtime::boxed;
+use futures::StreamExt as _;
+use futures::future::join_all;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::delivery::Topic;
-use crate::document::{FindingsDocument, StoredFinding};
-use crate::incidents::RETURN_MS;
-use crate::reader::is_watched;
-use crate::round::LATE_MS;
-use crate::service::FindingsService;
-use crate::watch::SILENT_EVERY_MS;
-use crate::waves::{TenantIncidents, Waves};
+use super::minute::{MinuteTask, TenantMemory, TenantVerdicts};
+use super::reader::is_watched;
+use super::round::LATE_MS;
+use super::round_schedule::SILENT_EVERY_MS;
+use crate::keep::apply::RETURN_MS;
+use crate::keep::document::{CALM_CHECK_EVERY_MS, FindingsDocument, IncidentCheck};
+use crate::service::{CLOCK_POLL, FindingsService};
 
 /// A minute is judged this long after its end. The last profiles that began in it have then arrived from most agents.
 const SETTLE_MS: i64 = 20 * SECOND_MS;
-/// The wall clock can jump, so it is read this often.
-const POLL: Duration = Duration::from_secs(1);
-/// A round that takes longer is followed by a pause of this length, which leaves room for other work. The first round of a large tenant
-/// takes minutes, so a pause as long as the round would delay its incidents.
-const LONG_ROUND: Duration = Duration::from_secs(30);
+/// A check that takes longer is followed by a pause of this length, which leaves room for other work. The first check of a large tenant
+/// takes minutes, so a pause as long as the check would delay its incidents.
+const LONG_CHECK: Duration = Duration::from_secs(30);
 /// The delay before the first check. Without it, every service would seem silent after the server itself has been down.
 const START_DELAY_MS: i64 = RECENT as i64 * MINUTE_MS;
+/// Maximum number of tenants that are checked concurrently.
+const TENANTS_AT_ONCE: usize = 4;
 
-/// What the job remembers between its rounds. It is only a cache, so losing it is harmless.
+/// What the schedule remembers between minutes. It is only a cache, so losing it is harmless.
+#[derive(Debug)]
+pub(crate) struct MinuteSchedule {
+    tenants: Mutex<BTreeMap<TenantLife, Arc<ScheduledTenant>>>,
+    /// The tenants with an incident that has not ended. They are checked even if they send nothing.
+    troubled: Mutex<BTreeSet<TenantId>>,
+    turns: Semaphore,
+}
+
+impl Default for MinuteSchedule {
+    fn default() -> Self {
+        Self { tenants: Mutex::default(), troubled: Mutex::default(), turns: Semaphore::new(TENANTS_AT_ONCE) }
+    }
+}
+
 #[derive(Debug, Default)]
-pub(crate) struct IncidentJobState(BTreeMap<TenantLife, TenantState>);
+struct ScheduledTenant {
+    /// The running check holds this lock.
+    state: tokio::sync::Mutex<TenantState>,
+    /// The one check that may wait for it holds this one.
+    next: tokio::sync::Mutex<()>,
+}
 
 #[derive(Debug, Default)]
 struct TenantState {
     /// The stored document without its history. `None` if the tenant is idle, or the document must be read again.
     known: Option<FindingsDocument>,
-    is_mute: bool,
+    memory: TenantMemory,
     /// The time since which the tenant has been idle, and the time of the next query for its profiles.
     idle_since_ms: Option<i64>,
     next_ms: i64,
+    /// The end of the pause after a long check, on the monotonic clock.
+    rests_until: Duration,
 }
 
 impl FindingsService {
     /// Checks the tenants that this process is responsible for once a minute, until `stop` is cancelled.
     #[boxed]
     pub async fn run_incident_job(self, stop: CancellationToken) {
-        let clock = &self.deps.clock;
-        let rounds = async {
-            let mut state = IncidentJobState::default();
-            let start_ms = self.now_ms();
-            let mut judged_ms = None;
-            loop {
-                let started = clock.monotonic();
-                let now_ms = self.now_ms();
-                let until_ms = now_ms - now_ms.rem_euclid(MINUTE_MS);
-                let is_settled = now_ms >= until_ms + SETTLE_MS && (now_ms - start_ms).abs() >= START_DELAY_MS;
-                if is_settled && judged_ms.replace(until_ms) != Some(until_ms) {
-                    match Box::pin(self.check_for_incidents(&mut state)).await {
-                        Ok(()) => self.metrics.incidents_checked.set(until_ms / SECOND_MS),
-                        Err(error) => info!(%error, "cannot list the tenants to check for incidents; will retry"),
-                    }
-                }
-                let spent = clock.monotonic().saturating_sub(started);
-                clock.sleep(if spent > LONG_ROUND { LONG_ROUND } else { POLL }).await;
+        let start_ms = self.now_ms();
+        let mut begun_ms = None;
+        let mut minutes = FuturesUnordered::new();
+        loop {
+            let now_ms = self.now_ms();
+            let until_ms = start_of_minute(now_ms);
+            let is_settled = now_ms >= until_ms + SETTLE_MS && (now_ms - start_ms).abs() >= START_DELAY_MS;
+            if is_settled && begun_ms.replace(until_ms) != Some(until_ms) {
+                minutes.push(self.check_for_incidents());
             }
-        };
-        stop.run_until_cancelled(rounds).await;
-    }
-
-    /// Runs one round.
-    pub(crate) async fn check_for_incidents(&self, state: &mut IncidentJobState) -> Result<(), StatusError> {
-        let limits = &self.deps.limits;
-        let unflushed = (self.deps.list_unflushed_tenants)().await;
-        let mut tenants = self.list_tenants_to_check().await?;
-        tenants.extend(unflushed.iter().cloned());
-        tenants.retain(|tenant| (self.deps.owns)(tenant) && limits.for_tenant(tenant).findings_enabled);
-        let lives = limits.lives();
-        let owned = BTreeSet::from_iter(tenants.iter().map(|tenant| lives.current(tenant)));
-        state.0.retain(|life, _| owned.contains(life));
-
-        for life in owned {
-            let tenant = &life.tenant.clone();
-            let own = state.0.entry(life).or_default();
-            if !self.is_active(tenant, own, unflushed.contains(tenant)).await {
-                own.known = None;
-            } else if let Err(error) = Box::pin(self.check_tenant(tenant, own)).await {
-                warn!(%tenant, %error, "cannot check this tenant for incidents; will retry in a minute");
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => return,
+                Some(()) = minutes.next() => {}
+                () = self.deps.clock.sleep(CLOCK_POLL) => {}
             }
         }
-        let is_active =
-            |tenant: &TenantId| state.0.get(&lives.current(tenant)).is_some_and(|it| it.idle_since_ms.is_none());
-        self.deps.incidents.retain_tenants(&is_active);
-        Box::pin(self.post_incidents(state)).await;
-        Ok(())
+    }
+
+    /// Checks the last whole minute of all tenants.
+    pub(crate) async fn check_for_incidents(&self) {
+        let until_ms = start_of_minute(self.now_ms());
+        let unflushed = (self.deps.list_unflushed_tenants)().await;
+        let tenants = match self.schedule_tenants(&unflushed).await {
+            Ok(tenants) => tenants,
+            Err(error) => return info!(%error, "cannot list the tenants to check for incidents; will retry"),
+        };
+        let mut checks = Vec::new();
+        for (TenantLife { tenant, .. }, own) in &tenants {
+            checks.push(self.take_turn(tenant, own, unflushed.contains(tenant)));
+        }
+        if join_all(checks).await.into_iter().all(|has_had_turn| has_had_turn) {
+            self.metrics.incidents_checked.set(until_ms / SECOND_MS);
+        }
+    }
+
+    async fn schedule_tenants(
+        &self,
+        unflushed: &BTreeSet<TenantId>,
+    ) -> Result<BTreeMap<TenantLife, Arc<ScheduledTenant>>, StatusError> {
+        let limits = &self.deps.limits;
+        let mut tenants = BTreeSet::from_iter(self.list_tenants_to_check().await?);
+        tenants.extend(unflushed.iter().cloned());
+        tenants.retain(|tenant| (self.deps.owns)(tenant) && limits.for_tenant(tenant).findings_enabled);
+        self.minutes.troubled.lock().retain(|tenant| tenants.contains(tenant));
+        let lives = limits.lives();
+        let mut scheduled = self.minutes.tenants.lock();
+        let mut old = std::mem::take(&mut *scheduled);
+        for life in tenants.iter().map(|tenant| lives.current(tenant)) {
+            let own = old.remove(&life).unwrap_or_default();
+            scheduled.insert(life, own);
+        }
+        Ok(scheduled.clone())
+    }
+
+    /// Checks a tenant. Returns false if it has to skip this minute, because an earlier one is still waiting.
+    async fn take_turn(&self, tenant: &TenantId, own: &ScheduledTenant, has_unflushed_rows: bool) -> bool {
+        let clock = &self.deps.clock;
+        let Ok(waiting) = own.next.try_lock() else { return false };
+        let mut state = own.state.lock().await;
+        if state.rests_until > clock.monotonic() {
+            clock.sleep(state.rests_until.saturating_sub(clock.monotonic())).await;
+        }
+        let _turn = self.minutes.turns.acquire().await;
+        drop(waiting);
+
+        let started = clock.monotonic();
+        let is_troubled = self.minutes.troubled.lock().contains(tenant);
+        if !is_troubled && !self.is_active(tenant, &mut state, has_unflushed_rows).await {
+            state.known = None;
+            state.memory = TenantMemory::default();
+        } else if let Err(error) = Box::pin(self.check_tenant(tenant, &mut state)).await {
+            warn!(%tenant, %error, "cannot check this tenant for incidents; will retry in a minute");
+        }
+        if clock.monotonic().saturating_sub(started) > LONG_CHECK {
+            state.rests_until = clock.monotonic() + LONG_CHECK;
+        }
+        true
+    }
+
+    /// Remembers whether the tenant's newest `document` has an incident that must be followed.
+    pub(crate) fn note_incidents(&self, tenant: &TenantId, document: &FindingsDocument) {
+        let now_ms = self.now_ms();
+        let limits = self.deps.limits.for_tenant(tenant);
+        let mut troubled = self.minutes.troubled.lock();
+        match document.list_incidents().any(|it| !it.has_ended(now_ms) && is_watched(&limits, &it.finding.service)) {
+            true => troubled.insert(tenant.clone()),
+            false => troubled.remove(tenant),
+        };
     }
 
     /// Whether the tenant has profiles of the last hour. The longer the tenant has been idle, the less often this is queried.
@@ -120,27 +186,58 @@ impl FindingsService {
     }
 
     async fn check_tenant(&self, tenant: &TenantId, state: &mut TenantState) -> Result<(), StatusError> {
-        let mut known = match state.known.take() {
+        let known = match state.known.take() {
             Some(known) => known,
-            None => self.load_retained(tenant).await?,
+            None => {
+                // The previous owner of the tenant may have left news behind.
+                let known = self.load_retained(tenant).await?;
+                self.note_incidents(tenant, &known);
+                self.queue_news(tenant, &known).await;
+                known
+            }
         };
-        let limits = self.deps.limits.for_tenant(tenant);
-        let services = list_known_services(&known);
-        let find =
-            |service: &str| is_watched(&limits, service).then(|| services.get(service).cloned().unwrap_or_default());
-        let found = self.deps.incidents.search(tenant, &find).await?;
+        let last_delete = known.erased.last().cloned();
+        let Err(error) = Box::pin(self.check_and_store(tenant, state, known)).await else { return Ok(()) };
+        let known = self.load_retained(tenant).await?;
+        if known.erased.last() == last_delete.as_ref() {
+            return Err(error);
+        }
+        // A delete has voided the verdicts, and what was read before it.
+        state.memory = TenantMemory::default();
+        Box::pin(self.check_and_store(tenant, state, known)).await
+    }
+
+    async fn check_and_store(
+        &self,
+        tenant: &TenantId,
+        state: &mut TenantState,
+        mut known: FindingsDocument,
+    ) -> Result<(), StatusError> {
+        let until_ms = start_of_minute(self.now_ms());
+        let task = MinuteTask { tenant, until_ms, limits: &self.deps.limits.for_tenant(tenant), known: &known };
+        let found = self.deps.incidents.0.check(task, &mut state.memory).await?;
         self.report_failures(tenant, &known, &found);
 
-        // A dismissal must end an alert, so the document is also read again while one is open.
-        if known.needs_check(&found) || known.incidents.iter().any(|stored| stored.alerted.is_some()) {
-            known = self.commit(tenant, &known, &[], |document| document.apply_check(&found)).await?;
+        let check =
+            IncidentCheck { until_ms, services: found.services, failed: found.failures.len(), notes: found.notes };
+        let is_troubled = self.minutes.troubled.lock().contains(tenant);
+        if is_troubled
+            || !found.verdicts.is_empty()
+            || known.incident_check.as_ref().is_none_or(|old| differs(old, &check))
+        {
+            let finish = |document: &mut FindingsDocument| {
+                // Another querier may have stored a newer check.
+                if document.find_current_check(until_ms).is_none_or(|stored| stored.until_ms <= until_ms) {
+                    document.incident_check = Some(check.clone());
+                }
+            };
+            known = self.commit(tenant, &known, &found.verdicts, finish).await?;
         }
-        state.known = Some(without_history(known, self.now_ms()));
-        state.is_mute = found.is_mute;
+        state.known = Some(without_history(known, until_ms));
         Ok(())
     }
 
-    fn report_failures(&self, tenant: &TenantId, known: &FindingsDocument, found: &TenantTrouble) {
+    fn report_failures(&self, tenant: &TenantId, known: &FindingsDocument, found: &TenantVerdicts) {
         let failed = found.failures.len();
         self.metrics.incident_checks.with_label_values(&["ok"]).inc_by((found.services - failed) as u64);
         self.metrics.incident_checks.with_label_values(&["failed"]).inc_by(failed as u64);
@@ -149,56 +246,23 @@ impl FindingsService {
             warn!(%tenant, failed, service, error, "cannot check some services for incidents; will retry every minute");
         }
     }
-
-    /// Posts after all tenants have been checked, because one event can concern several of them.
-    async fn post_incidents(&self, state: &mut IncidentJobState) {
-        let mut by_webhook = BTreeMap::<String, Vec<(&TenantId, &mut TenantState)>>::new();
-        for (life, own) in state.0.iter_mut().filter(|(_, own)| own.known.is_some()) {
-            let limits = self.deps.limits.for_tenant(&life.tenant);
-            by_webhook.entry(limits.findings_webhook_url.expose().to_owned()).or_default().push((&life.tenant, own));
-        }
-        for tenants in by_webhook.into_values() {
-            let describe = |(tenant, own): &(&TenantId, &mut TenantState)| TenantIncidents {
-                tenant: (*tenant).clone(),
-                is_mute: own.is_mute,
-                members: own.known.iter().flat_map(|known| self.list_wave_members(tenant, known)).collect(),
-            };
-            let waves = Waves::find(&Vec::from_iter(tenants.iter().map(describe)));
-            for (tenant, own) in tenants {
-                let Some(known) = own.known.take() else { continue };
-                match self.post_findings(tenant, known, Topic::Incidents(&waves)).await {
-                    Ok(known) => own.known = Some(without_history(known, self.now_ms())),
-                    Err(error) => {
-                        warn!(%tenant, %error, "cannot store which incidents have been posted; will retry in a minute")
-                    }
-                }
-            }
-        }
-    }
 }
 
-fn list_known_services(document: &FindingsDocument) -> BTreeMap<&str, KnownService> {
-    let mut services = BTreeMap::<&str, KnownService>::new();
-    for finding in document.findings.iter().map(|stored| &stored.finding).filter(|it| it.state == FindingState::Open) {
-        services.entry(&finding.service).or_default().findings.open_findings.push(finding.clone());
-    }
-    for release in document.releases.iter().map(|stored| &stored.release) {
-        let FindingsOverview { newest_releases, .. } = &mut services.entry(&release.service).or_default().findings;
-        newest_releases.push(release.clone());
-    }
-    for finding in document.incidents.iter().map(|stored| &stored.finding).filter(|it| it.resolved_ms.is_none()) {
-        services.entry(&finding.service).or_default().has_incident = true;
-    }
-    for note in document.incident_check.iter().flat_map(|check| &check.notes) {
-        services.entry(&note.service).or_default().has_note = true;
-    }
-    services
+fn start_of_minute(at_ms: i64) -> i64 {
+    at_ms - at_ms.rem_euclid(MINUTE_MS)
+}
+
+/// Whether the `new` check of a calm tenant is worth a write.
+fn differs(old: &IncidentCheck, new: &IncidentCheck) -> bool {
+    let shown = |note: &FirstLead| (note.service.clone(), note.change.clone());
+    (new.until_ms - old.until_ms).abs() >= CALM_CHECK_EVERY_MS
+        || (old.failed == 0) != (new.failed == 0)
+        || !old.notes.iter().map(shown).eq(new.notes.iter().map(shown))
 }
 
 /// Drops what cannot matter to the next check, because the rest stays in memory.
 fn without_history(mut document: FindingsDocument, now_ms: i64) -> FindingsDocument {
-    let matters = |stored: &StoredFinding| stored.is_recent(now_ms) || stored.alerted.is_some();
-    document.retain_findings(matters);
+    document.findings.retain(|stored| stored.finding.resolved_ms.is_none());
     // Only a rise that began with a version is blamed on it, and the detector sees no further back.
     document.releases.retain(|stored| stored.release.since_ms + 2 * RETURN_MS > now_ms);
     document.leak_coverage.clear();

@@ -8,8 +8,8 @@ use flamelake_detection::watch::TimeSpan;
 use flamelake_model::{HOUR_MS, StatusError, TenantId};
 use tracing::debug;
 
-use crate::inspection::{ADVICE_EVERY_MS, Inspection, InspectionTrigger};
-use crate::reader::{is_watched, select_service};
+use crate::check::inspection::{ADVICE_EVERY_MS, Inspection, InspectionTrigger};
+use crate::check::reader::{is_watched, select_service};
 use crate::service::FindingsService;
 
 /// The maximum numbers of tenants and of new services that one request checks, and the maximum time that it spends on them. The periodic
@@ -57,18 +57,19 @@ impl FindingsService {
             return Ok(());
         }
         let known = &self.load_retained(tenant).await?;
-        let mut changes = Vec::new();
-        known.findings.iter().for_each(|stored| _ = new.remove(&stored.finding.service));
+        let mut verdicts = Vec::new();
+        let judged = known.findings.iter().filter(|stored| !stored.finding.kind.is_incident());
+        judged.for_each(|stored| _ = new.remove(&stored.finding.service));
         for name in new.iter().take(*services_left) {
             *services_left -= 1;
             for (service, inventory) in &reader.list_services(&select_service(name), span).await? {
                 Inspection { reader, known, service, inventory, span, occasion: InspectionTrigger::Refresh }
-                    .give_advice(&mut changes)
+                    .give_advice(&mut verdicts)
                     .await?;
             }
         }
-        if !changes.is_empty() {
-            self.commit(tenant, known, &changes, |_| ()).await?;
+        if !verdicts.is_empty() {
+            self.commit(tenant, known, &verdicts, |_| ()).await?;
         }
         Ok(())
     }

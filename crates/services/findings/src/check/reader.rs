@@ -26,8 +26,8 @@ use flamelake_readings::report::SourceLineCost;
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
-use crate::requests::Prometheus;
-use crate::webhook::Webhook;
+use crate::check::requests::Prometheus;
+use crate::send::post::SharedClient;
 
 /// The profile types, versions and environments that a service has within a time span.
 #[derive(Clone, Debug, Default)]
@@ -58,8 +58,7 @@ pub(crate) struct ProfileReader {
     pub(crate) urgency: QueryPriority,
     pub(crate) now_ms: i64,
     pub(crate) prometheus: Option<Prometheus>,
-    /// The webhook, whose HTTP client is also used for requests to Prometheus.
-    pub(crate) webhook: Arc<Webhook>,
+    pub(crate) http: SharedClient,
 }
 
 /// Whether the tenant's limits enable findings for a service.
@@ -93,7 +92,7 @@ impl ProfileReader {
     pub(crate) async fn read_requests(&self, service: &str, span: TimeSpan) -> Vec<RequestRateSeries> {
         let counted = match (self.limits.findings_requests_query.trim(), &self.prometheus) {
             ("", _) => Ok(Vec::new()),
-            (query, Some(source)) => source.count_requests(&self.webhook, &self.tenant, query, service, span).await,
+            (query, Some(source)) => source.count_requests(&self.http, &self.tenant, query, service, span).await,
             (_, None) => Err("findings.prometheus-url is not set, but findings.requests-query requires it".to_owned()),
         };
         counted.unwrap_or_else(|error| {

@@ -10,9 +10,9 @@ use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{StatusCode, Url};
 use serde_json::Value;
 
-use crate::config::FindingsConfig;
+use crate::config::{FindingsConfig, parse_url};
 use crate::error::FindingsConfigError;
-use crate::webhook::{Webhook, parse_url};
+use crate::send::post::SharedClient;
 
 /// Maximum size of a Prometheus response. That is enough for about 150 series that each cover one week. A service needs only one series per
 /// environment.
@@ -58,7 +58,7 @@ impl Prometheus {
     /// Queries the request rate of a service for each ten-minute interval of a time range. The error is a message for the server logs.
     pub(crate) async fn count_requests(
         &self,
-        webhook: &Webhook,
+        http: &SharedClient,
         tenant: &TenantId,
         query: &str,
         service: &str,
@@ -72,7 +72,7 @@ impl Prometheus {
             .append_pair("query", &fill_in(query, service))
             .extend_pairs(["start", "end", "step"].iter().zip(seconds));
         let failed = |error: reqwest::Error| format_error_chain(&error.without_url()).to_string();
-        let request = webhook.client().map_err(failed)?.get(url).headers(self.list_headers(tenant.as_str()));
+        let request = http.open().map_err(failed)?.get(url).headers(self.list_headers(tenant.as_str()));
         let mut response = request.send().await.map_err(failed)?;
         let body = read_body_within_limit(&mut response, ANSWER_BYTES_MAX).await.map_err(failed)?;
         parse_answer(

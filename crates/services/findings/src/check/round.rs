@@ -1,4 +1,4 @@
-//! One *round* over a tenant's services: check each of them, store the results, and send new findings to the webhook.
+//! One *round* over a tenant's services: inspect each of them, and store the verdicts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,10 +10,10 @@ use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, ErrorCode, HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use tracing::warn;
 
-use crate::delivery::Topic;
-use crate::document::{DocumentChange, FindingsDocument, ServiceCounts, service_key};
-use crate::inspection::{Inspection, InspectionTrigger};
-use crate::reader::{ProfileReader, ServiceInventory, is_watched, oldest_ms, select_service};
+use crate::check::inspection::{Inspection, InspectionTrigger, judge_unseen};
+use crate::check::reader::{ProfileReader, ServiceInventory, is_watched, oldest_ms, select_service};
+use crate::check::verdict::Verdict;
+use crate::keep::document::{FindingsDocument, ServiceCounts, service_key};
 use crate::service::FindingsService;
 
 /// The periodic checks stay this far behind the current time, because the newest profiles have not arrived yet.
@@ -52,7 +52,10 @@ impl FindingsService {
         for stored in known.releases.iter().filter(|stored| stored.release.verdict == ReleaseVerdict::Pending) {
             services.entry(stored.release.service.clone()).or_default();
         }
-        let (changes, _) = self.inspect(&reader, &known, &services, span, occasion).await?;
+        let (mut verdicts, _) = self.inspect(&reader, &known, &services, span, occasion).await?;
+        let absent =
+            known.findings.iter().map(|stored| &stored.finding).filter(|it| !services.contains_key(&it.service));
+        verdicts.extend(absent.filter_map(|finding| judge_unseen(finding, until_ms)));
         let finish = |document: &mut FindingsDocument| {
             // Never move the time of the last check backwards, because a concurrent check may have got further. Also cap it at the present,
             // in case the clock of an earlier writer was ahead.
@@ -60,10 +63,8 @@ impl FindingsService {
             if let Some((census, with_memory)) = &census {
                 document.set_census(*census, with_memory);
             }
-            document.resolve_unseen(until_ms);
         };
-        let document = self.commit(tenant, &known, &changes, finish).await?;
-        self.post_findings(tenant, document, Topic::Others).await
+        self.commit(tenant, &known, &verdicts, finish).await
     }
 
     /// Checks a time span immediately, for one service or for all. Partial results are stored even if an error is
@@ -95,7 +96,7 @@ impl FindingsService {
         let known = self.load_retained(tenant).await?;
         let services = reader.list_services(&service.map_or_else(Selector::all, select_service), span).await?;
         let census = count_services(&reader, &services, span.until_ms).filter(|_| service.is_none());
-        let (changes, failure) = self.inspect(&reader, &known, &services, span, InspectionTrigger::Refresh).await?;
+        let (verdicts, failure) = self.inspect(&reader, &known, &services, span, InspectionTrigger::Refresh).await?;
         let finish = |document: &mut FindingsDocument| {
             if let Some((census, with_memory)) = &census
                 && document.census.is_none_or(|old| old.until_ms <= census.until_ms)
@@ -103,12 +104,11 @@ impl FindingsService {
                 document.set_census(*census, with_memory);
             }
         };
-        let document = self.commit(tenant, &known, &changes, finish).await?;
-        self.post_findings(tenant, document, Topic::Others).await?;
+        self.commit(tenant, &known, &verdicts, finish).await?;
         failure.map_or(Ok(()), Err)
     }
 
-    /// Checks each service for which findings are enabled. Returns the changes that are not stored yet, and the first error, if the check
+    /// Checks each service for which findings are enabled. Returns the verdicts that are not stored yet, and the first error, if the check
     /// of a service failed.
     async fn inspect(
         &self,
@@ -117,10 +117,10 @@ impl FindingsService {
         services: &BTreeMap<String, ServiceInventory>,
         span: TimeSpan,
         occasion: InspectionTrigger,
-    ) -> Result<(Vec<DocumentChange>, Option<StatusError>), StatusError> {
+    ) -> Result<(Vec<Verdict>, Option<StatusError>), StatusError> {
         let tenant = &reader.tenant;
         let clock = &self.deps.clock;
-        let mut changes = Vec::new();
+        let mut verdicts = Vec::new();
         let mut failure = None;
         let mut stored_at = clock.monotonic();
         for (service, inventory) in services.iter().filter(|(service, _)| is_watched(&reader.limits, service)) {
@@ -129,7 +129,7 @@ impl FindingsService {
                     "this querier stopped analysing the tenant's profiles for problems such as regressions and leaks, because another querier has taken over that work. No action is needed",
                 ));
             }
-            let result = Inspection { reader, known, service, inventory, span, occasion }.run(&mut changes).await;
+            let result = Inspection { reader, known, service, inventory, span, occasion }.run(&mut verdicts).await;
             self.metrics.checks.with_label_values(&[if result.is_ok() { "ok" } else { "failed" }]).inc();
             if let Err(error) = result {
                 warn!(%tenant, service, %error, "cannot analyse this service's profiles for problems such as regressions and leaks");
@@ -137,37 +137,12 @@ impl FindingsService {
                     StatusError::new(error.code, format!("service {service:?} could not be checked: {}", error.message))
                 });
             }
-            if !changes.is_empty() && clock.monotonic().saturating_sub(stored_at) >= STORE_EVERY {
-                self.commit(tenant, known, &std::mem::take(&mut changes), |_| ()).await?;
+            if !verdicts.is_empty() && clock.monotonic().saturating_sub(stored_at) >= STORE_EVERY {
+                self.commit(tenant, known, &std::mem::take(&mut verdicts), |_| ()).await?;
                 stored_at = clock.monotonic();
             }
         }
-        Ok((changes, failure))
-    }
-
-    /// Applies the results of a check to the tenant's stored findings. `known` is what was stored when the check began.
-    pub(crate) async fn commit(
-        &self,
-        tenant: &TenantId,
-        known: &FindingsDocument,
-        changes: &[DocumentChange],
-        finish: impl Fn(&mut FindingsDocument),
-    ) -> Result<FindingsDocument, StatusError> {
-        let change = |document: &mut FindingsDocument| {
-            // Profiles were deleted after this check began. Its results may contain names from those profiles, so they must not be stored.
-            if document.erased.last() != known.erased.last() {
-                return Err(StatusError::unavailable(
-                    "the results of the analysis for problems such as regressions and leaks were discarded, because some of the tenant's profiles were deleted while it ran. Try again",
-                ));
-            }
-            changes.iter().for_each(|change| document.apply(change.clone()));
-            finish(document);
-            document.trim();
-            Ok(())
-        };
-        let (document, ()) = self.store.change(tenant, change).await?;
-        self.update_open_gauge(tenant, &document);
-        Ok(document)
+        Ok((verdicts, failure))
     }
 }
 

@@ -12,10 +12,11 @@ use flamelake_runtime::boxed;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::document::FindingsDocument;
+use crate::check::inspection::judge_unseen;
+use crate::check::reader::is_watched;
+use crate::check::round::{DELAY_MS, LATE_MS};
+use crate::keep::document::FindingsDocument;
 use crate::metrics::OpenCounts;
-use crate::reader::is_watched;
-use crate::round::{DELAY_MS, LATE_MS};
 use crate::service::FindingsService;
 
 /// A tenant that has sent no profiles for an hour is checked for new ones only this often.
@@ -46,7 +47,7 @@ struct TenantWatchState {
     /// When the tenant's stored findings were last read from the bucket. `has_work`, `has_open` and `oldest_ms` summarise the findings as
     /// of that time.
     loaded_ms: Option<i64>,
-    /// Whether a release awaits its verdict, or a finding must be posted to the webhook.
+    /// Whether a release awaits its verdict, or a dismissal its end.
     has_work: bool,
     has_open: bool,
     oldest_ms: Option<i64>,
@@ -124,9 +125,12 @@ impl FindingsService {
         let every_ms = if notes.has_open { RELOAD_OPEN_EVERY_MS } else { RELOAD_EVERY_MS };
         let is_stale = is_marked && notes.loaded_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= every_ms);
         if is_stale || self.is_expiring(tenant, notes.oldest_ms) {
-            // Resolve findings that have not been seen for a long time. `commit` writes nothing if the document is unchanged.
+            // The tenant has no profiles, so the pods of its findings may be gone. `commit` writes nothing if the document is unchanged.
             let known = self.store.load(tenant).await?;
-            let document = self.commit(tenant, &known, &[], |document| document.resolve_unseen(now_ms)).await?;
+            let watched =
+                known.findings.iter().map(|stored| &stored.finding).filter(|it| is_watched(&limits, &it.service));
+            let verdicts = Vec::from_iter(watched.filter_map(|finding| judge_unseen(finding, now_ms)));
+            let document = self.commit(tenant, &known, &verdicts, |_| ()).await?;
             let document = self.remove_overdue(tenant, document).await?;
             self.note(tenant, notes, &document);
         }
@@ -153,8 +157,11 @@ impl FindingsService {
         let mut releases = releases.filter(|release| release.since_ms >= retained_from_ms);
         let has_pending =
             releases.any(|release| release.verdict == ReleaseVerdict::Pending && is_watched(&limits, &release.service));
-        notes.has_work = has_pending || self.has_pending_notifications(tenant, document);
-        notes.has_open = document.count_open(|_| true) != OpenCounts::default();
+        let unresolved =
+            || document.findings.iter().map(|stored| &stored.finding).filter(|it| it.resolved_ms.is_none());
+        let mut dismissals = unresolved().filter_map(|finding| finding.dismissal.as_ref());
+        notes.has_work = has_pending || dismissals.any(|dismissal| dismissal.until_ms.is_some());
+        notes.has_open = unresolved().next().is_some();
         notes.loaded_ms = Some(self.now_ms());
         notes.oldest_ms = document.oldest_ms();
     }

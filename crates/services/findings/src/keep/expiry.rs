@@ -4,8 +4,8 @@
 use flamelake_catalog::{BlockRemovalCondition, CleanupOnset, Ulid};
 use flamelake_model::{StatusError, TenantId};
 
-use crate::document::FindingsDocument;
-use crate::reader::oldest_ms;
+use crate::check::reader::oldest_ms;
+use crate::keep::document::FindingsDocument;
 use crate::service::FindingsService;
 
 const CONDITION: BlockRemovalCondition = BlockRemovalCondition::ExpiredFinding;

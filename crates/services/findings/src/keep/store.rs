@@ -3,13 +3,12 @@
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use flamelake_api::roles::ProfileRemovalListener;
-use flamelake_model::selector::Selector;
-use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange};
+use flamelake_api::roles::{DeletedProfiles, ProfileRemovalListener};
+use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::{Bucket, DocumentUpdate, StorageError, VersionedTenantDocument};
 use flamelake_runtime::clock::SharedClock;
 
-use crate::document::FindingsDocument;
+use crate::keep::document::FindingsDocument;
 
 /// The name of two folders in the bucket. Within each tenant's folder, it holds the stored versions of that tenant's findings.
 ///
@@ -21,16 +20,22 @@ const FOLDER: &str = "findings";
 #[derive(Clone, Debug)]
 pub struct FindingStore {
     documents: VersionedTenantDocument<FindingsDocument>,
+    clock: SharedClock,
 }
 
 impl FindingStore {
     /// Creates the store without sending a request.
     pub fn new(bucket: Bucket, clock: SharedClock) -> Self {
-        Self { documents: VersionedTenantDocument::new(bucket, clock, FOLDER, "findings") }
+        Self { documents: VersionedTenantDocument::new(bucket, clock.clone(), FOLDER, "findings"), clock }
     }
 
     pub(crate) async fn load(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
-        Ok(self.documents.read_newest(tenant).await?.map(|(_, document)| document).unwrap_or_default())
+        let stored = self.documents.read_newest(tenant).await?.map(|(_, document)| document).unwrap_or_default();
+        Ok(self.open(stored))
+    }
+
+    fn open(&self, stored: FindingsDocument) -> FindingsDocument {
+        FindingsDocument::from_stored(stored, self.clock.unix_nanos() / 1_000_000)
     }
 
     /// Applies a change to the newest version of the document, and retries if another writer was faster. Returns the
@@ -40,7 +45,8 @@ impl FindingStore {
         tenant: &TenantId,
         change: impl Fn(&mut FindingsDocument) -> Result<T, StatusError>,
     ) -> Result<(FindingsDocument, T), StatusError> {
-        let next = move |before: FindingsDocument| {
+        let next = move |stored: FindingsDocument| {
+            let before = self.open(stored);
             let mut after = before.clone();
             let result = change(&mut after);
             async move {
@@ -50,7 +56,7 @@ impl FindingStore {
                 if before.oldest_ms().is_none() && after.oldest_ms().is_some() {
                     self.bucket().put(&format!("{FOLDER}/{tenant}"), Bytes::new()).await.map_err(to_status)?;
                 }
-                let new_content = (after != before).then(|| after.clone());
+                let new_content = (after != before).then(|| after.clone().into_stored());
                 Ok(DocumentUpdate { new_content, return_value: (after, result) })
             }
         };
@@ -88,17 +94,11 @@ impl FindingStore {
 
 #[async_trait]
 impl ProfileRemovalListener for FindingStore {
-    async fn erase(
-        &self,
-        tenant: &TenantId,
-        delete_id: &str,
-        selector: &Selector,
-        range: TimeRange,
-    ) -> Result<(), StatusError> {
+    async fn erase(&self, tenant: &TenantId, deleted: &DeletedProfiles) -> Result<(), StatusError> {
         // Record the delete request even if no findings are stored yet. A check that is under way must notice it, and discard what it has
         // read.
         let erase = |document: &mut FindingsDocument| {
-            document.erase(delete_id, selector, range);
+            document.erase(deleted);
             Ok(())
         };
         match self.change(tenant, erase).await {

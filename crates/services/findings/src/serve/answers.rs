@@ -5,16 +5,15 @@ use std::cmp::Reverse;
 
 use flamelake_api::roles::QueryPriority;
 use flamelake_detection::finding::{
-    Finding, FindingKind, FindingList, FindingScanProgress, FindingState, Release, ReleaseVerdict, ReleasesResponse,
+    Finding, FindingEventKind, FindingKind, FindingList, FindingScanProgress, FindingState, Release, ReleaseVerdict,
+    ReleasesResponse,
 };
-use flamelake_detection::overview::FirstLeadList;
 use flamelake_detection::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
-use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
-use flamelake_readings::amount::format_count_with_noun;
-use flamelake_readings::reading::QueryResultCaveat;
+use flamelake_model::{DAY_MS, StatusError, TenantId};
 
-use crate::document::{FindingsDocument, StoredFinding, finding_id};
-use crate::reader::{is_watched, select_service};
+use crate::check::reader::{is_watched, select_service};
+use crate::keep::document::{FindingsDocument, finding_id};
+use crate::keep::life::StoredFinding;
 use crate::service::FindingsService;
 
 const WEEK_MS: i64 = 7 * DAY_MS;
@@ -28,6 +27,24 @@ pub(crate) struct FindingFilter<'a> {
     pub(crate) limit: usize,
     /// Whether incidents and restarts are listed.
     pub(crate) has_incidents: bool,
+}
+
+/// Lists each incident that a regression, a leak or an outlier explains as a part of that finding.
+fn fold_incidents(findings: &mut Vec<StoredFinding>) {
+    for stored in Vec::from_iter(findings.extract_if(.., |it| it.explained_by.is_some())) {
+        let mut all = findings.iter_mut().map(|it| &mut it.finding);
+        let Some(finding) = all.find(|it| stored.explained_by.as_ref() == Some(&it.id)) else {
+            findings.push(stored);
+            continue;
+        };
+        let Finding { id, function, place, events, .. } = stored.finding;
+        finding.place = finding.place.take().or(place.filter(|_| function == finding.function));
+        finding.replaces.push(id);
+        finding.events.extend(
+            events.into_iter().filter(|it| matches!(it.kind, FindingEventKind::Sent | FindingEventKind::EndSent)),
+        );
+        finding.events.sort_by_key(|event| event.at_ms);
+    }
 }
 
 /// Merges advice into the open regression that concerns the same function, so that the cost is not counted twice. Advice is a finding that
@@ -75,9 +92,9 @@ impl FindingsService {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
         let mut document = self.load_retained(tenant).await?;
-        document.retain_findings(|stored| is_watched(&limits, &stored.finding.service));
+        document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
-        document.fold_incidents();
+        fold_incidents(&mut document.findings);
         fold_advice(&mut document.findings);
         document.findings.iter_mut().for_each(|stored| stored.finding.set_yearly_cost(&prices));
         Ok(document)
@@ -91,6 +108,9 @@ impl FindingsService {
         let document = self.load_shown(tenant).await?;
         let prices = self.prices(tenant);
         let checked = self.describe_checks(tenant, &document);
+        let notes = self.describe_failing_receivers(tenant, &document).await;
+        let mut dismissals = Vec::from_iter(document.dismissals.into_values());
+        dismissals.retain(|dismissal| filter.service.is_none() || filter.service == dismissal.service.as_deref());
         let matches = |finding: &Finding| {
             filter.state.is_none_or(|state| state == finding.state)
                 && (filter.has_incidents || !finding.kind.is_incident())
@@ -102,26 +122,15 @@ impl FindingsService {
         sort_by_urgency(&mut findings);
         let total = findings.len();
         findings.truncate(filter.limit);
-        Ok(FindingList { findings, total, checked, price_note: prices.describe_assumed_prices(), prices })
-    }
-
-    /// Returns the marks of the tenant's services at present, or `None` if they have not been checked for incidents lately.
-    pub async fn list_current_marks(&self, tenant: &TenantId) -> Result<Option<FirstLeadList>, StatusError> {
-        let limits = self.deps.limits.for_tenant(tenant);
-        if !limits.findings_enabled {
-            return Ok(None);
-        }
-        let document = self.load_retained(tenant).await?;
-        let Some(check) = document.find_current_check(self.now_ms()) else { return Ok(None) };
-        let note = || {
-            let services = format_count_with_noun(check.failed, "service");
-            QueryResultCaveat::new("leads_left_out", format!("The last check for incidents failed for {services}."))
-        };
-        Ok(Some(FirstLeadList {
-            marks: document.list_marks().filter(|mark| is_watched(&limits, &mark.service)).collect(),
-            findings: Vec::new(),
-            notes: (check.failed > 0).then(note).into_iter().collect(),
-        }))
+        Ok(FindingList {
+            findings,
+            total,
+            checked,
+            price_note: prices.describe_assumed_prices(),
+            prices,
+            dismissals,
+            notes,
+        })
     }
 
     fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> FindingScanProgress {
@@ -167,9 +176,9 @@ impl FindingsService {
             leaks_only_steep: coverages().filter(|coverage| *coverage == LeakDetectionSensitivity::Steep).count(),
             leaks_too_early: leaks_ready_ms().count(),
             leaks_ready_ms: leaks_ready_ms().max(),
-            summary: String::new(),
+            ..FindingScanProgress::default()
         };
-        checked.summary = checked.summarise();
+        checked.write_summary();
         checked
     }
 
@@ -195,7 +204,7 @@ impl FindingsService {
         }
         let note = self.prices(tenant).describe_assumed_prices();
         for release in releases.iter_mut().filter(|_| version.is_some()) {
-            let link = release.finding.as_ref().and_then(|finding| self.webhook.link_to(tenant, finding));
+            let link = release.finding.as_ref().and_then(|finding| self.outbox.link_to(tenant, finding));
             release.markdown =
                 release.to_markdown(&note) + &link.map(|link| format!("\n[Evidence](<{link}>)\n")).unwrap_or_default();
         }
@@ -243,29 +252,5 @@ impl FindingsService {
             Some(_) => release(ReleaseVerdict::Pending, "No profile has this version yet."),
         };
         Ok(Some(found).filter(|found| version.is_some() || found.verdict == ReleaseVerdict::NotJudged))
-    }
-
-    /// Hides a finding, or shows it again.
-    pub(crate) async fn set_dismissed(
-        &self,
-        tenant: &TenantId,
-        id: &str,
-        is_dismissed: bool,
-    ) -> Result<Finding, StatusError> {
-        let change = |document: &mut FindingsDocument| {
-            let missing = || format!("there is no finding with the id {:?}", id.chars().take(100).collect::<String>());
-            let stored = document.find_mut(id).filter(|stored| stored.age_ms() >= self.retained_from_ms(tenant));
-            let stored = stored.ok_or_else(|| StatusError::new(ErrorCode::NotFound, missing()))?;
-            stored.finding.state = match (is_dismissed, stored.finding.resolved_ms) {
-                (true, _) => FindingState::Dismissed,
-                (false, None) => FindingState::Open,
-                (false, Some(_)) => FindingState::Resolved,
-            };
-            Ok(stored.finding.clone())
-        };
-        let (document, mut finding) = self.store.change(tenant, change).await?;
-        self.update_open_gauge(tenant, &document);
-        finding.set_yearly_cost(&self.prices(tenant));
-        Ok(finding)
     }
 }

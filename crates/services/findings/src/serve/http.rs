@@ -2,23 +2,27 @@
 
 use axum::extract::{RawQuery, State};
 use axum::routing::{get, post};
-use axum::{Json, Router};
-use flamelake_detection::finding::{Finding, FindingKind, FindingList, FindingState, ReleasesResponse};
+use axum::{Extension, Json, Router};
+use flamelake_detection::finding::{Dismissal, Finding, FindingKind, FindingList, FindingState, ReleasesResponse};
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
-use flamelake_rpc::{HttpError, RequestTenants, TenancyMode};
-use flamelake_wire::moment::parse_time_to_unix_ms;
+use flamelake_rpc::{CallerName, HttpError, RequestTenants, TenancyMode};
+use flamelake_wire::moment::{parse_duration_ms, parse_time_to_unix_ms};
 use flamelake_wire::old_commands::knows_incidents;
 use flamelake_wire::parameters::{FindingsApiParameters, parameters_from_pairs};
+use flamelake_wire::receivers::ReceiverTest;
 use http::{HeaderMap, HeaderValue};
 
-use crate::answers::FindingFilter;
-use crate::joined::ListedTenants;
+use crate::serve::answers::FindingFilter;
+use crate::serve::joined::ListedTenants;
 use crate::service::FindingsService;
 
 const LIMIT_DEFAULT: usize = 100;
+/// Maximum number of characters of a reason, and of the name of a dismissed service.
+const TEXT_CHARS_MAX: usize = 1000;
 
 type Routes = State<(FindingsService, TenancyMode)>;
+type Caller = Option<Extension<CallerName>>;
 
 impl FindingsService {
     /// The routes on the public port.
@@ -28,6 +32,9 @@ impl FindingsService {
             .route("/api/v1/findings/refresh", post(refresh))
             .route("/api/v1/findings/dismiss", post(dismiss))
             .route("/api/v1/findings/restore", post(restore))
+            .route("/api/v1/findings/dismiss-service", post(dismiss_service))
+            .route("/api/v1/findings/restore-service", post(restore_service))
+            .route("/api/v1/findings/test-receivers", post(test_receivers))
             .route("/api/v1/releases", get(releases))
             .with_state((self.clone(), tenancy))
     }
@@ -92,6 +99,29 @@ impl Request {
         })
     }
 
+    fn dismissal(&self, caller: Caller, now_ms: i64) -> Result<Dismissal, StatusError> {
+        let parse_end = |text: &str| match parse_duration_ms(text.trim()) {
+            Some(length_ms) if length_ms > 0 => Ok(now_ms.saturating_add(length_ms)),
+            _ => Err(StatusError::invalid_argument(format!(
+                "the duration of a dismissal must be a time such as 30m, 2h or 7d, not {text:?}"
+            ))),
+        };
+        Ok(Dismissal {
+            since_ms: now_ms,
+            until_ms: given(&self.params.duration).map(parse_end).transpose()?,
+            reason: check_length("reason", self.params.reason.trim())?.to_owned(),
+            by: name_of(caller),
+            ..Dismissal::default()
+        })
+    }
+
+    fn service(&self) -> Result<&str, StatusError> {
+        let service = given(check_length("service", &self.params.service)?);
+        service.ok_or_else(|| {
+            StatusError::invalid_argument("the parameter service is missing: give the name of a service")
+        })
+    }
+
     fn id(&self) -> Result<&str, StatusError> {
         given(&self.params.id).ok_or_else(|| {
             StatusError::invalid_argument(
@@ -103,6 +133,19 @@ impl Request {
 
 fn given(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
+}
+
+fn check_length<'a>(name: &str, text: &'a str) -> Result<&'a str, StatusError> {
+    if text.chars().count() > TEXT_CHARS_MAX {
+        return Err(StatusError::invalid_argument(format!(
+            "the parameter {name} may have at most {TEXT_CHARS_MAX} characters"
+        )));
+    }
+    Ok(text)
+}
+
+fn name_of(caller: Caller) -> String {
+    caller.map(|Extension(CallerName(name))| name).unwrap_or_default()
 }
 
 fn parse_time(name: &str, text: &str, default_ms: i64, now_ms: i64) -> Result<i64, StatusError> {
@@ -140,20 +183,59 @@ async fn refresh(
 
 async fn dismiss(
     State((findings, tenancy)): Routes,
+    caller: Caller,
     headers: HeaderMap,
     query: RawQuery,
 ) -> Result<Json<Finding>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
-    Ok(Json(findings.set_dismissed(request.tenant()?, request.id()?, true).await?))
+    let dismissal = request.dismissal(caller, findings.now_ms())?;
+    Ok(Json(findings.dismiss(request.tenant()?, request.id()?, &dismissal).await?))
 }
 
 async fn restore(
     State((findings, tenancy)): Routes,
+    caller: Caller,
     headers: HeaderMap,
     query: RawQuery,
 ) -> Result<Json<Finding>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
-    Ok(Json(findings.set_dismissed(request.tenant()?, request.id()?, false).await?))
+    Ok(Json(findings.restore(request.tenant()?, request.id()?, &name_of(caller)).await?))
+}
+
+async fn dismiss_service(
+    State((findings, tenancy)): Routes,
+    caller: Caller,
+    headers: HeaderMap,
+    query: RawQuery,
+) -> Result<Json<FindingList>, HttpError> {
+    let request = Request::new(tenancy, &headers, query)?;
+    let dismissal = request.dismissal(caller, findings.now_ms())?;
+    let filter = FindingFilter { state: Some(FindingState::Dismissed), ..request.filter()? };
+    let note = findings.dismiss_service(request.tenant()?, request.service()?, &dismissal).await?;
+    let mut list = findings.list_findings(request.tenant()?, filter).await?;
+    list.notes.extend(note);
+    Ok(Json(list))
+}
+
+async fn restore_service(
+    State((findings, tenancy)): Routes,
+    caller: Caller,
+    headers: HeaderMap,
+    query: RawQuery,
+) -> Result<Json<FindingList>, HttpError> {
+    let request = Request::new(tenancy, &headers, query)?;
+    let filter = request.filter()?;
+    findings.restore_service(request.tenant()?, request.service()?, &name_of(caller)).await?;
+    Ok(Json(findings.list_findings(request.tenant()?, filter).await?))
+}
+
+async fn test_receivers(
+    State((findings, tenancy)): Routes,
+    headers: HeaderMap,
+    query: RawQuery,
+) -> Result<Json<ReceiverTest>, HttpError> {
+    let request = Request::new(tenancy, &headers, query)?;
+    Ok(Json(findings.test_receivers(request.tenants.require_single_tenant("a test message")?).await?))
 }
 
 async fn releases(

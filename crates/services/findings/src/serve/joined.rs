@@ -6,8 +6,8 @@ use flamelake_detection::finding::{
 use flamelake_model::{StatusError, TenantId};
 use futures::future::try_join_all;
 
-use crate::answers::{FindingFilter, sort_by_urgency};
-use crate::newcomers::NEW_SERVICES_MAX;
+use crate::check::newcomers::NEW_SERVICES_MAX;
+use crate::serve::answers::{FindingFilter, sort_by_urgency};
 use crate::service::FindingsService;
 
 /// The number of findings and of releases in the overview of a service.
@@ -69,7 +69,7 @@ impl FindingsService {
     }
 
     /// Returns the open findings and the newest releases of a service, for its overview.
-    pub async fn list_open_findings_and_newest_releases(
+    pub(super) async fn list_open_findings_and_newest_releases(
         &self,
         tenants: &[TenantId],
         service: &str,
@@ -94,9 +94,10 @@ impl FindingsService {
 fn join_findings(tenants: ListedTenants<'_>, mut lists: Vec<FindingList>, limit: usize) -> FindingList {
     for (tenant, list) in tenants.names.iter().zip(&mut lists).filter(|_| tenants.are_shown) {
         list.findings.iter_mut().for_each(|finding| finding.tenant = tenant.to_string());
+        list.dismissals.iter_mut().for_each(|dismissal| dismissal.tenant = tenant.to_string());
     }
     let mut all = lists.remove(0);
-    for FindingList { findings, total, checked, price_note, .. } in lists {
+    for FindingList { findings, total, checked, price_note, dismissals, notes, .. } in lists {
         let sum = |of: fn(&FindingScanProgress) -> usize| of(&all.checked) + of(&checked);
         all.checked = FindingScanProgress {
             enabled: all.checked.enabled || checked.enabled,
@@ -114,15 +115,20 @@ fn join_findings(tenants: ListedTenants<'_>, mut lists: Vec<FindingList>, limit:
             leaks_only_steep: sum(|it| it.leaks_only_steep),
             leaks_too_early: sum(|it| it.leaks_too_early),
             leaks_ready_ms: all.checked.leaks_ready_ms.max(checked.leaks_ready_ms),
-            summary: String::new(),
+            ..FindingScanProgress::default()
         };
         all.total += total;
         all.findings.extend(findings);
+        all.dismissals.extend(dismissals);
+        all.notes.extend(notes);
         if all.price_note != price_note {
             "Each cost assumes the prices of its tenant.".clone_into(&mut all.price_note);
         }
     }
-    all.checked.summary = all.checked.summarise();
+    all.checked.write_summary();
+    // Tenants that share a receiver have the same note.
+    all.notes.sort_by(|left, right| left.text.cmp(&right.text));
+    all.notes.dedup();
     sort_by_urgency(&mut all.findings);
     all.findings.truncate(limit);
     all

@@ -8,7 +8,7 @@ use flamelake_detection::incident::grid::Grid;
 use flamelake_detection::incident::outage::find_stop;
 use flamelake_detection::incident::restarts::{RestartSigns, name_leak};
 use flamelake_detection::incident::suspicion::{History, Suspicion};
-use flamelake_detection::incident::verdict::{Trouble, Verdict};
+use flamelake_detection::incident::verdict::{Symptom, Verdict};
 use flamelake_detection::incident::work::MainKind;
 use flamelake_detection::incident::{DAYS_AGO, YOUNG};
 use flamelake_detection::watch::TimeSpan;
@@ -209,7 +209,7 @@ async fn read_and_judge(
     suspicion: &Suspicion,
 ) -> Result<Vec<Verdict>, StatusError> {
     let main = &found.histories[0];
-    let fault = found.verdicts.iter().find(|it| it.trouble == Trouble::Rise && it.measure == main.today.measure);
+    let fault = found.verdicts.iter().find(|it| it.symptom == Symptom::Rise && it.measure == main.today.measure);
     let work_of_fault = fault.map(|fault| fault.work);
     let attempt = |request| async move {
         let (before, _charge) = Box::pin(kind.read_stacks(&request, &suspicion.before)).await?;

@@ -6,7 +6,6 @@ use std::collections::BTreeSet;
 use flamelake_detection::incident::RECENT;
 use flamelake_detection::overview::FirstLeadList;
 use flamelake_detection::overview::suspects::{FleetSamples, ProbeKind, SampleTime, Suspect, list_sample_times};
-use flamelake_detection::overview::trouble::ServiceTrouble;
 use flamelake_model::label_meaning::WellKnownLabelKind;
 use flamelake_model::query::{Query, Selection, kind};
 use flamelake_model::{Labels, StatusError, label_name};
@@ -16,7 +15,7 @@ use flamelake_readings::topic::{OWN_CODE_IN_HANDLERS_FILTER, group_types_for_ove
 use futures::future::try_join_all;
 
 use super::detection::Look;
-use super::incident::describe_trouble;
+use super::incident::{MarkedService, mark_service};
 use super::records::Records;
 use super::source::KindProfiles;
 use super::tenant_service::{list_key_labels, split_service_key, to_service_key};
@@ -68,8 +67,8 @@ impl QueryApi {
         let search = FirstLeadSearch { api: self, request, selection: &selection, probes: &probes, findings };
         for some in suspects.chunks(SERVICES_AT_ONCE) {
             let reads = Vec::from_iter(some.iter().map(|suspect| Box::pin(search.search_in_own_tenant(suspect))));
-            for (trouble, note) in try_join_all(reads).await? {
-                if let Some(ServiceTrouble { mark, incident }) = trouble {
+            for (marked, note) in try_join_all(reads).await? {
+                if let Some(MarkedService { mark, incident }) = marked {
                     list.marks.push(mark);
                     list.findings.extend(incident);
                 }
@@ -166,7 +165,7 @@ impl<'a> FirstLeadSearch<'a> {
     async fn search_in_own_tenant(
         &self,
         keyed: &Suspect,
-    ) -> Result<(Option<ServiceTrouble>, Option<QueryResultCaveat>), StatusError> {
+    ) -> Result<(Option<MarkedService>, Option<QueryResultCaveat>), StatusError> {
         let (tenant, service) = split_service_key(&keyed.service);
         let suspect = Suspect { service: service.to_owned(), ..keyed.clone() };
         let Some(tenant) = tenant else { return Box::pin(self.find_first_lead(&suspect)).await };
@@ -177,19 +176,19 @@ impl<'a> FirstLeadSearch<'a> {
         };
         let selection = &Selection { range, ..self.selection.clone() };
         let search = FirstLeadSearch { request, selection, ..*self };
-        let (mut trouble, note) = Box::pin(search.find_first_lead(&suspect)).await?;
-        if let Some(ServiceTrouble { mark, incident }) = &mut trouble {
+        let (mut marked, note) = Box::pin(search.find_first_lead(&suspect)).await?;
+        if let Some(MarkedService { mark, incident }) = &mut marked {
             mark.tenant = Some(tenant.to_owned());
             incident.iter_mut().for_each(|finding| tenant.clone_into(&mut finding.tenant));
         }
-        Ok((trouble, note))
+        Ok((marked, note))
     }
 
     /// Returns the mark of a suspect, if it deserves one, and a note if a query failed.
     async fn find_first_lead(
         &self,
         suspect: &Suspect,
-    ) -> Result<(Option<ServiceTrouble>, Option<QueryResultCaveat>), StatusError> {
+    ) -> Result<(Option<MarkedService>, Option<QueryResultCaveat>), StatusError> {
         let selector = self.selection.selector.clone().with_equal(label_name::SERVICE_NAME, &suspect.service);
         let selection = Selection { selector, ..self.selection.clone() };
         let kinds = Box::pin(self.api.list_overview_sources(self.request, &selection)).await?.kinds;
@@ -209,6 +208,6 @@ impl<'a> FirstLeadSearch<'a> {
         // The overview also goes on without findings that cannot be read, and says so.
         let known = self.findings.read_service(&self.request.tenants, &suspect.service).await.unwrap_or_default();
         let note = found.to_note();
-        Ok((Box::pin(describe_trouble(&suspect.service, &kinds, found.verdicts, &known)).await?, note))
+        Ok((Box::pin(mark_service(&suspect.service, &kinds, found.verdicts, &known)).await?, note))
     }
 }

@@ -7,9 +7,8 @@ use flamelake_detection::finding::{
     list_routing_label_names,
 };
 use flamelake_detection::incident::sentence::join_names;
-use flamelake_detection::incident::verdict::{Trouble, Verdict, rank_verdicts};
+use flamelake_detection::incident::verdict::{Symptom, Verdict, rank_verdicts};
 use flamelake_detection::overview::FirstLead;
-use flamelake_detection::overview::trouble::ServiceTrouble;
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::query::{Query, kind};
 use flamelake_model::{Labels, StatusError};
@@ -17,20 +16,27 @@ use flamelake_model::{Labels, StatusError};
 use super::leads::Evidence;
 use super::source::KindProfiles;
 
+/// The mark of a service that a request has judged.
+pub(super) struct MarkedService {
+    pub(super) mark: FirstLead,
+    /// The same as a finding without an id, if it is a fault.
+    pub(super) incident: Option<Finding>,
+}
+
 /// Returns what goes on in a service. `kinds` are its kinds of measurement, and `known` is what is stored of it.
-pub(super) async fn describe_trouble(
+pub(super) async fn mark_service(
     service: &str,
     kinds: &[KindProfiles<'_>],
     verdicts: Vec<Verdict>,
     known: &FindingsOverview,
-) -> Result<Option<ServiceTrouble>, StatusError> {
+) -> Result<Option<MarkedService>, StatusError> {
     let verdicts = rank_verdicts(verdicts, &known.newest_releases);
     let Some((mark, verdict)) = FirstLead::choose(service, &verdicts, &known.open_findings) else { return Ok(None) };
     let incident = if mark.is_fault { Some(Box::pin(write_finding(kinds, &mark, verdict)).await?) } else { None };
-    Ok(Some(ServiceTrouble { mark, incident }))
+    Ok(Some(MarkedService { mark, incident }))
 }
 
-async fn write_finding(
+pub(super) async fn write_finding(
     kinds: &[KindProfiles<'_>],
     mark: &FirstLead,
     verdict: &Verdict,
@@ -45,7 +51,8 @@ async fn write_finding(
     };
     let affected = evidence.kind.during(TimeSpan::new(chart.from_ms.min(verdict.span.from_ms), chart.until_ms));
     Ok(Finding {
-        kind: if matches!(verdict.trouble, Trouble::Breaks(_)) { FindingKind::Restarts } else { FindingKind::Incident },
+        kind: if matches!(verdict.symptom, Symptom::Breaks(_)) { FindingKind::Restarts } else { FindingKind::Incident },
+        trouble: verdict.trouble_kind(),
         service: mark.service.clone(),
         title: mark.service.clone(),
         version: verdict.compared.as_ref().map(|(_, [_, now])| now.pod.version.clone()).unwrap_or_default(),

@@ -1,6 +1,6 @@
 //! Turns a verdict into a lead, which links to the comparison that shows it (docs/design/overview.md#leads).
 
-use flamelake_detection::incident::verdict::{Trouble, Verdict};
+use flamelake_detection::incident::verdict::{Symptom, Verdict};
 use flamelake_detection::overview::Lead;
 use flamelake_model::StatusError;
 use flamelake_model::stack_filter::format_filter_term;
@@ -53,7 +53,7 @@ pub(super) async fn write_lead(kinds: &[KindProfiles<'_>], verdict: &Verdict) ->
     if let Some(sides) = &evidence.sides {
         to = if evidence.is_all_new() { sides.candidate.destination() } else { sides.destination() };
         to.function.clone_from(&evidence.verdict.cause.function);
-        if sides.are_times() && verdict.trouble != Trouble::WarmUp {
+        if sides.are_times() && verdict.symptom != Symptom::WarmUp {
             verdict.labels = Box::pin(list_labels_with_excess(sides)).await?;
         }
         if sides.are_times() && verdict.kind().is_fault() {

@@ -9,7 +9,7 @@ use flamelake_model::MINUTE_MS;
 use parking_lot::Mutex;
 
 /// The background check reads all totals again after this many looks. That finds profiles which have arrived very late.
-pub(super) const LOOKS_PER_FULL_READ: u64 = 15;
+pub const LOOKS_PER_FULL_READ: u64 = 15;
 /// Each look reads the totals of this time again, because profiles arrive after their start.
 const LATE_MS: i64 = 5 * MINUTE_MS;
 /// The rate of a minute depends on the profiles before it, so this much more is read.

@@ -1,6 +1,6 @@
 //! Selects the profiles that show a verdict in a comparison.
 
-use flamelake_detection::incident::verdict::{Baseline, Trouble, Verdict};
+use flamelake_detection::incident::verdict::{Baseline, Symptom, Verdict};
 use flamelake_detection::overview::ProfileQueryDescription;
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::{HOUR_MS, StatusError};
@@ -19,7 +19,7 @@ impl<'a> Sides<'a> {
         let Some((baseline, [before, now])) = &verdict.compared else { return Ok(None) };
         let labels = service.find_pod_labels();
         let service = service.in_location_of(&now.pod);
-        let is_climb = matches!(verdict.trouble, Trouble::Climb | Trouble::Breaks(_));
+        let is_climb = matches!(verdict.symptom, Symptom::Climb | Symptom::Breaks(_));
         let during = if is_climb { now.span } else { verdict.span.truncate_to_last_ms(HOUR_MS) };
         let earlier = before.span.truncate_to_last_ms(HOUR_MS);
         // A link compares either two times or two selections.

@@ -38,7 +38,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry", "wire"],
         "debuginfo" => &["api", "config", "model", "object-storage", "outgoing", "query-engine", "rpc", "runtime", "symbols"],
         "findings" => &[
-            "api", "catalog", "config", "detection", "model", "object-storage", "outgoing", "readings", "rpc", "runtime", "wire",
+            "api", "catalog", "config", "detection", "model", "object-storage", "outgoing", "query-api", "readings", "rpc", "runtime", "wire",
         ],
         "promql" => &["model", "runtime"],
         "query-api" => &[
@@ -72,7 +72,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
             "admin", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo",
-            "detection", "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier",
+            "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier",
             "query-api", "readings", "recording-rules", "ring", "rpc", "runtime", "store-gateway", "telemetry", "tenant-documents",
             "vcs", "web", "wire",
         ],

@@ -1,11 +1,6 @@
-//! The columns in which the terminal, MCP and Slack show a finding, and the rule by which one cause gets one row.
+//! The columns in which the terminal, MCP and Slack show a finding.
 
-use flamelake_model::{HOUR_MS, is_gauge_profile_type};
-
-use super::{Finding, FindingKind};
-
-/// A regression or an outlier that began this long before an incident does not explain it. Something has made it worse since.
-const EXPLAINED_WITHIN_MS: i64 = 3 * HOUR_MS;
+use super::Finding;
 
 impl Finding {
     /// Returns the cause in one line: `releases · release_json, app.py:34 · CPU 0.58 → 1.6 cores · since 14:05`. The caller formats the
@@ -17,35 +12,6 @@ impl Finding {
             Vec::from_iter([&self.function, file_and_line].into_iter().filter(|part| !part.is_empty())).join(", ");
         let since = format!("since {}{since}", if self.is_onset_known { "" } else { "before " });
         Vec::from_iter([title, &code, &self.change, &since].into_iter().filter(|column| !column.is_empty())).join(" · ")
-    }
-
-    /// Whether this regression, leak or outlier has the same cause as a stored `incident`.
-    pub fn explains(&self, incident: &Self) -> bool {
-        let functions = [&incident.function].into_iter().chain(&incident.other_functions);
-        let since_ms = incident.is_onset_known.then_some(incident.since_ms);
-        let has_outlasted =
-            self.resolved_ms.is_none_or(|at_ms| incident.resolved_ms.is_some() && at_ms >= incident.since_ms);
-        self.service == incident.service
-            && self.since_ms <= incident.seen_ms
-            && has_outlasted
-            && self.explains_cost(functions, is_gauge_profile_type(&incident.profile_type), since_ms)
-    }
-
-    /// Whether the finding explains a cost in one of the `functions`. `is_held` says whether that is memory or goroutines.
-    pub(crate) fn explains_cost<'a>(
-        &self,
-        mut functions: impl Iterator<Item = &'a String>,
-        is_held: bool,
-        since_ms: Option<i64>,
-    ) -> bool {
-        let is_named = !self.function.is_empty() && functions.any(|function| *function == self.function);
-        match self.kind {
-            FindingKind::Leak => is_held && (is_named || self.function.is_empty()),
-            FindingKind::Regression | FindingKind::Outlier => {
-                is_named && since_ms.is_none_or(|since_ms| since_ms < self.since_ms + EXPLAINED_WITHIN_MS)
-            }
-            FindingKind::Advice | FindingKind::Incident | FindingKind::Restarts => false,
-        }
     }
 }
 

@@ -6,7 +6,7 @@ use flamelake_comparison::markup::{format_code, format_words};
 use flamelake_readings::amount::format_count_with_noun;
 use flamelake_readings::money::Prices;
 
-use super::{Finding, FindingScanProgress, FindingState, Release, ReleaseVerdict};
+use super::{Ending, Finding, FindingScanProgress, FindingState, Release, ReleaseVerdict};
 
 impl Finding {
     /// Fills `cost_per_year` and `cost_text`.
@@ -20,8 +20,15 @@ impl Finding {
 }
 
 impl FindingScanProgress {
+    /// Fills `summary` and `summary_times` from the other fields.
+    pub fn write_summary(&mut self) {
+        self.summary = self.summarise();
+        let times = [self.releases_ready_ms, self.leaks_ready_ms].into_iter().flatten();
+        self.summary_times = times.map(|at_ms| (format_utc_minute(at_ms), at_ms)).collect();
+    }
+
     /// Returns a few sentences on how many releases and services were checked, and why the others were not.
-    pub fn summarise(&self) -> String {
+    fn summarise(&self) -> String {
         if !self.enabled {
             return "Findings are switched off for this tenant.".to_owned();
         }
@@ -92,14 +99,13 @@ impl FindingScanProgress {
 }
 
 fn describe_too_early(count: usize, noun: &str, ready_ms: Option<i64>) -> Option<String> {
-    let ready = DateTime::from_timestamp_millis(ready_ms?)?;
-    let date = format!("{}-{:02}-{:02}", ready.year(), ready.month(), ready.day());
-    Some(format!(
-        "too early for {} until {date} {:02}:{:02} UTC",
-        format_count_with_noun(count, noun),
-        ready.hour(),
-        ready.minute()
-    ))
+    Some(format!("too early for {} until {}", format_count_with_noun(count, noun), format_utc_minute(ready_ms?)))
+}
+
+/// Formats a time for a reader whose time zone the server does not know: `2027-01-15 08:00 UTC`.
+pub fn format_utc_minute(unix_ms: i64) -> String {
+    let time = DateTime::from_timestamp_millis(unix_ms).unwrap_or_default();
+    format!("{}-{:02}-{:02} {:02}:{:02} UTC", time.year(), time.month(), time.day(), time.hour(), time.minute())
 }
 
 impl Release {
@@ -127,15 +133,19 @@ impl Release {
 }
 
 fn describe(finding: &Finding) -> String {
-    let rest = finding.summary.strip_prefix(&finding.function).unwrap_or(&finding.summary).trim_start();
     let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", finding.cost_text) };
     let state = match finding.state {
         FindingState::Open => "",
+        FindingState::Resolved if finding.ending == Some(Ending::PodsGone) => " Its pods are gone.",
         FindingState::Resolved => " This cost has since gone away.",
         FindingState::Dismissed => " The finding was dismissed.",
     };
-    let function = if finding.function.is_empty() { String::new() } else { format_code(&finding.function) + " " };
-    format!("{function}{}{cost}.{state}", format_words(rest))
+    // The name is set as code wherever the sentence has it.
+    let sentence = match finding.summary.split_once(&finding.function).filter(|_| !finding.function.is_empty()) {
+        Some((before, after)) => format_words(before) + &format_code(&finding.function) + &format_words(after),
+        None => format_words(&finding.summary),
+    };
+    format!("{sentence}{cost}.{state}")
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::minutes::{highest, is_most, list_known, lowest};
 use super::rise::{Reference, Rise};
 use super::stacks::{CallTree, FunctionId, Sides, StretchStacks};
 use super::suspicion::{History, RisenFunction, Suspicion};
-use super::verdict::{Baseline, Trouble, Verdict};
+use super::verdict::{Baseline, Symptom, Verdict};
 use super::work::{MainKind, Work, list_votes};
 use super::{CLEAR, HUGE, MOST, NOTABLE, RECENT, RISE, YOUNG, find_least_change};
 
@@ -89,14 +89,14 @@ impl<'a> Round<'a> {
         // An excess that is spread over all code may be more work, unless the work is known.
         let (function, cause) = chain.name_cause().filter(|_| self.trial.is_work_known() || chain.has_hot_spot())?;
 
-        let (trouble, function, cause) = match self.find_busier_handler(&chain, &risen.rise) {
-            Some(handler) => (Trouble::BusierHandler, handler, Cause::from_own_function(tree.name(handler))),
+        let (symptom, function, cause) = match self.find_busier_handler(&chain, &risen.rise) {
+            Some(handler) => (Symptom::BusierHandler, handler, Cause::from_own_function(tree.name(handler))),
             None if self.is_idle_worker(&chain, function) => return Some((function, None)),
-            None if self.trial.is_warming_up(risen) => (Trouble::WarmUp, function, cause),
-            None if risen.rise.reference == Reference::Climb => (Trouble::Climb, function, cause),
-            None => (Trouble::Rise, function, cause),
+            None if self.trial.is_warming_up(risen) => (Symptom::WarmUp, function, cause),
+            None if risen.rise.reference == Reference::Climb => (Symptom::Climb, function, cause),
+            None => (Symptom::Rise, function, cause),
         };
-        let mut verdict = self.trial.describe(trouble, risen);
+        let mut verdict = self.trial.describe(symptom, risen);
         let grid = self.trial.grid;
         if let Some(costs) = grid.list_highest_costs(&cause.function).or_else(|| grid.list_highest_costs(&risen.name)) {
             verdict.chart = grid.draw(&costs, risen.rise.onset);
@@ -217,15 +217,15 @@ impl Trial<'_> {
         let largest = self.suspicion.functions.first()?;
         let growth = self.suspicion.now.total / self.suspicion.before.total;
         let growths = [votes, &[growth]].concat();
-        let trouble = match self.is_warming_up(largest) || self.is_young() && !self.work.has_grown() {
-            true => Trouble::WarmUp,
-            false => Trouble::MoreWork { is_even: growth.is_finite() && highest(&growths) <= RISE * lowest(&growths) },
+        let symptom = match self.is_warming_up(largest) || self.is_young() && !self.work.has_grown() {
+            true => Symptom::WarmUp,
+            false => Symptom::MoreWork { is_even: growth.is_finite() && highest(&growths) <= RISE * lowest(&growths) },
         };
-        (growth >= 1.0 + NOTABLE).then(|| self.describe(trouble, largest))
+        (growth >= 1.0 + NOTABLE).then(|| self.describe(symptom, largest))
     }
 
     /// Returns a verdict about the pod's total.
-    fn describe(&self, trouble: Trouble, RisenFunction { rise, pods, .. }: &RisenFunction) -> Verdict {
+    fn describe(&self, symptom: Symptom, RisenFunction { rise, pods, .. }: &RisenFunction) -> Verdict {
         let Suspicion { before, now, .. } = self.suspicion;
         let began_with_version = before.pod.version != now.pod.version && rise.onset < self.pod.life().start + RECENT;
         let baseline = match rise.reference {
@@ -243,7 +243,7 @@ impl Trial<'_> {
             before: before.total,
             now: now.total,
             compared: Some((baseline, [before.clone(), now.clone()])),
-            ..Verdict::new(trouble, self.grid, rise.onset)
+            ..Verdict::new(symptom, self.grid, rise.onset)
         }
     }
 }

@@ -4,7 +4,7 @@ use flamelake_comparison::judge::noise::quantile;
 
 use super::grid::{Grid, Pod};
 use super::minutes::{highest, is_daily, is_most, list_known, list_runs, median};
-use super::verdict::{Trouble, Verdict};
+use super::verdict::{Symptom, Verdict};
 use super::{HUGE, MOST, RECENT, REPEATS, YOUNG};
 
 /// The time for which a service has run steadily.
@@ -83,9 +83,9 @@ pub fn find_stop(today: &Grid, others: &[Grid], days: &[Grid]) -> Option<Verdict
     let now = today.find_recent_cost();
     let mut last_minutes = (0..today.count_minutes()).rev().take(RECENT - 1);
     let is_silent = !last_minutes.any(|minute| others.iter().chain([today]).any(|kind| kind.is_profiled(minute)));
-    let trouble = if is_silent { Trouble::Silence } else { Trouble::Fall };
+    let symptom = if is_silent { Symptom::Silence } else { Symptom::Fall };
     if let Some(run) = today.find_steady_run().filter(|run| today.has_stopped(run)) {
-        return Some(Verdict { before: run.usual, now, ..Verdict::new(trouble, today, run.end) });
+        return Some(Verdict { before: run.usual, now, ..Verdict::new(symptom, today, run.end) });
     }
 
     // The stop is older than the history. A single busier day may have had an incident.
@@ -96,6 +96,6 @@ pub fn find_stop(today: &Grid, others: &[Grid], days: &[Grid]) -> Option<Verdict
     let onset = last_busy.map_or(if is_silent { 0 } else { today.find_first_minute() }, |minute| minute + 1);
     let measure = days.first()?.measure.clone();
     let verdict =
-        Verdict { before, now, measure, is_onset_known: last_busy.is_some(), ..Verdict::new(trouble, today, onset) };
+        Verdict { before, now, measure, is_onset_known: last_busy.is_some(), ..Verdict::new(symptom, today, onset) };
     ((is_silent || has_fallen) && today.is_overdue(onset)).then_some(verdict)
 }

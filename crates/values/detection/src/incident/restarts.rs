@@ -12,7 +12,7 @@ use super::cause::Chain;
 use super::grid::{Grid, Pod, PodId};
 use super::minutes::{find_longest_run, highest, is_most, list_known, list_runs, lowest, median};
 use super::stacks::{CallTree, StretchStacks};
-use super::verdict::{Baseline, Restarts, Trouble, Verdict};
+use super::verdict::{Baseline, Restarts, Symptom, Verdict};
 use super::{CLEAR, FILLING, MOST, NOTABLE, RECENT, REPEATS, RISE, SEAM_SLACK_MS, YOUNG};
 use crate::climb::{Climb, levels_off, measure_jitter};
 
@@ -79,16 +79,16 @@ impl<'a> RestartSigns<'a> {
         let loops = Vec::from_iter(lives.filter_map(|life| Some((life.find_loop()?, life))));
         let breaks = || loops.iter().flat_map(|(breaks, _)| breaks);
         let onset = breaks().map(|it| it.onset).min()?;
-        let trouble = Trouble::Breaks(Restarts {
+        let symptom = Symptom::Breaks(Restarts {
             count: breaks().count(),
             are_certain: is_most(breaks().filter(|it| it.is_restart).count(), breaks().count()),
             is_out_of_memory: breaks().any(|it| it.is_out_of_memory),
         });
-        let of_heap = loops.iter().find_map(|(breaks, life)| life.describe_last_heap(trouble, onset, breaks));
+        let of_heap = loops.iter().find_map(|(breaks, life)| life.describe_last_heap(symptom, onset, breaks));
         Some(Verdict {
             pods: loops.iter().map(|(_, life)| life.id.name.clone()).filter(|name| !name.is_empty()).collect(),
             is_of_several: loops.len() > 1,
-            ..of_heap.unwrap_or_else(|| Verdict::new(trouble, self.main, onset))
+            ..of_heap.unwrap_or_else(|| Verdict::new(symptom, self.main, onset))
         })
     }
 
@@ -247,7 +247,7 @@ impl<'a> PodLife<'a> {
     }
 
     /// Returns a verdict that compares the heap before the last death with a healthy one, if memory had a part in the `breaks`.
-    fn describe_last_heap(&self, trouble: Trouble, onset: usize, breaks: &[Break]) -> Option<Verdict> {
+    fn describe_last_heap(&self, symptom: Symptom, onset: usize, breaks: &[Break]) -> Option<Verdict> {
         let deaths = Vec::from_iter(breaks.iter().filter(|it| it.has_climbed || it.is_out_of_memory));
         let death = deaths.last().filter(|last| last.is_out_of_memory || deaths.len() >= REPEATS)?;
         let heap = self.signs.find_heap()?;
@@ -260,7 +260,7 @@ impl<'a> PodLife<'a> {
         let now = reported
             .or_else(|| heap.to_stretch(self.id, fullest..fullest + 1))
             .filter(|now| now.total > before.total)?;
-        let mut verdict = Verdict { before: before.total, now: now.total, ..Verdict::new(trouble, heap, onset) };
+        let mut verdict = Verdict { before: before.total, now: now.total, ..Verdict::new(symptom, heap, onset) };
         verdict.chart = heap.draw(sizes, onset);
         verdict.compared = Some((Baseline::Past, [before, now]));
         Some(verdict)

@@ -8,7 +8,7 @@ use super::RECENT;
 use super::cause::Cause;
 use super::lead_kind::LeadKind;
 use super::suspicion::History;
-use super::verdict::{Baseline, Restarts, Trouble, Verdict};
+use super::verdict::{Baseline, Restarts, Symptom, Verdict};
 
 /// A sentence lists this many pods, callers or services, and counts the rest.
 const NAMES_MAX: usize = 3;
@@ -35,12 +35,12 @@ impl Verdict {
     /// Returns the column of a row that says what has changed, such as `CPU 0.580 → 1.60 cores`.
     pub fn describe_change(&self) -> String {
         let change = format_change(self.before, self.now, &self.measure.unit);
-        match self.trouble {
-            Trouble::Silence => "No profiles".to_owned(),
-            Trouble::Breaks(Restarts { count, are_certain: false, .. }) => {
+        match self.symptom {
+            Symptom::Silence => "No profiles".to_owned(),
+            Symptom::Breaks(Restarts { count, are_certain: false, .. }) => {
                 format!("Profiles interrupted {count} times")
             }
-            Trouble::Breaks(Restarts { count, is_out_of_memory, .. }) => {
+            Symptom::Breaks(Restarts { count, is_out_of_memory, .. }) => {
                 let restarts = format_count_with_noun(count, "restart");
                 match (is_out_of_memory, self.compared.is_some()) {
                     (true, true) => format!("{restarts}, out of memory, {change}"),
@@ -49,10 +49,10 @@ impl Verdict {
                     (false, false) => restarts,
                 }
             }
-            Trouble::MoreWork { is_even: true } | Trouble::BusierHandler => "more traffic".to_owned(),
-            Trouble::MoreWork { is_even: false } => "probably more traffic".to_owned(),
-            Trouble::WarmUp => "warming up".to_owned(),
-            Trouble::Rise | Trouble::Climb | Trouble::Fall => match self.name_threads() {
+            Symptom::MoreWork { is_even: true } | Symptom::BusierHandler => "more traffic".to_owned(),
+            Symptom::MoreWork { is_even: false } => "probably more traffic".to_owned(),
+            Symptom::WarmUp => "warming up".to_owned(),
+            Symptom::Rise | Symptom::Climb | Symptom::Fall => match self.name_threads() {
                 Some(state) => format!("{change} {state}"),
                 None => format!("{} {change}", self.measure.title),
             },
@@ -99,10 +99,10 @@ impl Verdict {
         let place = if self.cause.function.is_empty() { String::new() } else { format!(" in {}", self.cause.name()) };
         let time = self.describe_time();
         let usual = if self.before > 0.0 { format!("where {before} is usual") } else { "which is new".to_owned() };
-        match (self.trouble, &self.compared) {
-            (Trouble::Silence, _) => format!("The service sent no profiles {time}. {title}: {before} is usual."),
-            (Trouble::Breaks(restarts), _) => self.describe_restarts(restarts, &pods),
-            (Trouble::Climb, _) => format!("{title}{pods}: steady growth from {before} to {now}{place}, {time}."),
+        match (self.symptom, &self.compared) {
+            (Symptom::Silence, _) => format!("The service sent no profiles {time}. {title}: {before} is usual."),
+            (Symptom::Breaks(restarts), _) => self.describe_restarts(restarts, &pods),
+            (Symptom::Climb, _) => format!("{title}{pods}: steady growth from {before} to {now}{place}, {time}."),
             (_, Some((_, [old, new]))) if self.kind() == LeadKind::Release => {
                 let [old, new] = [old, new]
                     .map(|it| if it.pod.version.is_empty() { "the build without a version" } else { &it.pod.version });
@@ -125,17 +125,17 @@ impl Verdict {
     }
 
     fn explain(&self) -> Option<&'static str> {
-        Some(match self.trouble {
-            Trouble::Rise | Trouble::Climb | Trouble::Silence => return None,
-            Trouble::Breaks(Restarts { are_certain: true, .. }) => return None,
-            Trouble::Breaks(_) => "The processes may keep restarting, or their pushes may fail.",
-            Trouble::Fall => "It may hang, or get no requests.",
-            Trouble::MoreWork { is_even: true } => "All code grew alike, which means more work or a slower machine.",
-            Trouble::MoreWork { is_even: false } => "No function has clearly outgrown the rest.",
-            Trouble::BusierHandler => {
+        Some(match self.symptom {
+            Symptom::Rise | Symptom::Climb | Symptom::Silence => return None,
+            Symptom::Breaks(Restarts { are_certain: true, .. }) => return None,
+            Symptom::Breaks(_) => "The processes may keep restarting, or their pushes may fail.",
+            Symptom::Fall => "It may hang, or get no requests.",
+            Symptom::MoreWork { is_even: true } => "All code grew alike, which means more work or a slower machine.",
+            Symptom::MoreWork { is_even: false } => "No function has clearly outgrown the rest.",
+            Symptom::BusierHandler => {
                 "What it calls grew alike, which means more requests of this kind, or slower code."
             }
-            Trouble::WarmUp => "New processes are warming up.",
+            Symptom::WarmUp => "New processes are warming up.",
         })
     }
 }

@@ -8,7 +8,7 @@ use super::grid::{Grid, Measure, Pod, PodId};
 use super::outage::find_stop;
 use super::rise::{Reference, Rise};
 use super::suspicion::History;
-use super::verdict::{Trouble, Verdict, rank_verdicts};
+use super::verdict::{Symptom, Verdict, rank_verdicts};
 use super::{HISTORY, RECENT};
 use crate::finding::Finding;
 use crate::overview::FirstLead;
@@ -66,9 +66,9 @@ fn trouble_never_becomes_the_level_and_less_work_does() {
 
 #[test]
 fn only_a_deep_and_lasting_drop_is_a_fall() {
-    let find = |grid: Grid| find_stop(&grid, &[], &[]).map(|it| (it.trouble, it.span.length_ms() / MINUTE_MS));
+    let find = |grid: Grid| find_stop(&grid, &[], &[]).map(|it| (it.symptom, it.span.length_ms() / MINUTE_MS));
     let draw = |minutes, factor| draw_grid(ProfileCategory::Cpu, step(minutes, factor));
-    assert_eq!(find(draw(20.0, 0.02)), Some((Trouble::Fall, 20)));
+    assert_eq!(find(draw(20.0, 0.02)), Some((Symptom::Fall, 20)));
     assert_eq!(find(draw(1.0, 0.05)), None);
     assert_eq!(find(draw(40.0, 0.3)), None);
     let after_job = draw_grid(ProfileCategory::Cpu, |minute| if (-60.0..-20.0).contains(&minute) { 2.0 } else { 0.1 });
@@ -85,10 +85,10 @@ fn a_service_with_long_profiles_is_silent_only_when_the_next_one_is_overdue() {
             pod.is_profiled[minute] = minute < end;
             pod.totals[minute] = (minute < end && (end - minute).is_multiple_of(10)).then_some(1.0);
         }
-        find_stop(&grid, &[], &[]).map(|verdict| verdict.trouble)
+        find_stop(&grid, &[], &[]).map(|verdict| verdict.symptom)
     };
     assert_eq!(find(10), None);
-    assert_eq!(find(12), Some(Trouble::Silence));
+    assert_eq!(find(12), Some(Symptom::Silence));
 }
 
 #[test]
@@ -122,18 +122,18 @@ fn a_heap_that_saws_neither_climbs_nor_rises() {
 
 #[test]
 fn a_mark_is_the_first_verdict_that_goes_on_and_faults_come_first() {
-    let verdict = |trouble, category, function: &str| Verdict {
+    let verdict = |symptom, category, function: &str| Verdict {
         cause: Cause { function: function.to_owned(), ..Cause::default() },
-        ..Verdict::new(trouble, &draw_grid(category, |_| 1.0), 0)
+        ..Verdict::new(symptom, &draw_grid(category, |_| 1.0), 0)
     };
     let mark = |verdicts: &[&Verdict], findings: &[Finding]| {
         let ranked = rank_verdicts(verdicts.iter().copied().cloned().collect(), &[]);
         FirstLead::choose("shop", &ranked, findings).map(|(mark, _)| (mark.kind, mark.is_fault))
     };
-    let work = verdict(Trouble::MoreWork { is_even: true }, ProfileCategory::Cpu, "");
-    let rise = verdict(Trouble::Rise, ProfileCategory::Cpu, "loop");
+    let work = verdict(Symptom::MoreWork { is_even: true }, ProfileCategory::Cpu, "");
+    let rise = verdict(Symptom::Rise, ProfileCategory::Cpu, "loop");
     let ended = Verdict { is_ongoing: false, ..rise.clone() };
-    let waiting = verdict(Trouble::Rise, ProfileCategory::Waiting, "lock");
+    let waiting = verdict(Symptom::Rise, ProfileCategory::Waiting, "lock");
     let finding = [Finding { function: "loop".to_owned(), ..Finding::default() }];
     assert_eq!(mark(&[&ended], &[]), None);
     assert_eq!(mark(&[&ended, &work], &[]), Some(("work".to_owned(), false)));

@@ -7,12 +7,12 @@ use super::RECENT;
 use super::cause::Cause;
 use super::grid::{Grid, Measure, Stretch};
 use super::lead_kind::LeadKind;
-use crate::finding::{Finding, FindingChart, Release, ReleaseVerdict};
+use crate::finding::{Finding, FindingChart, Release, ReleaseVerdict, Trouble, TroubleKind};
 use crate::watch::TimeSpan;
 
 /// What has happened.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Trouble {
+pub enum Symptom {
     /// A function has outgrown the work.
     Rise,
     /// A function's memory or goroutines keep climbing.
@@ -60,9 +60,11 @@ pub enum Baseline {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Verdict {
     /// What has happened.
-    pub trouble: Trouble,
+    pub symptom: Symptom,
     /// The kind of measurement that shows it.
     pub measure: Measure,
+    /// Whether profilers of machines have sent the profiles.
+    pub is_from_machines: bool,
     /// The code that it is in. Its function is empty if the verdict is about the total.
     pub cause: Cause,
     /// The pods that have the trouble. Empty if most have it.
@@ -99,10 +101,11 @@ pub struct Verdict {
 
 impl Verdict {
     /// Creates the verdict for a trouble from the minute `onset` to the end of the grid.
-    pub(super) fn new(trouble: Trouble, grid: &Grid, onset: usize) -> Self {
+    pub(super) fn new(symptom: Symptom, grid: &Grid, onset: usize) -> Self {
         Self {
-            trouble,
+            symptom,
             measure: grid.measure.clone(),
+            is_from_machines: grid.is_from_machines,
             cause: Cause::default(),
             pods: Vec::new(),
             is_of_several: false,
@@ -124,17 +127,17 @@ impl Verdict {
 
     /// Returns the kind of the lead that reports this verdict.
     pub fn kind(&self) -> LeadKind {
-        match self.trouble {
-            Trouble::Rise if self.measure.category == ProfileCategory::Waiting => LeadKind::Waiting,
-            Trouble::Rise if self.is_spike => LeadKind::Spike,
-            Trouble::Rise if matches!(self.compared, Some((Baseline::Version, _))) => LeadKind::Release,
-            Trouble::Rise => LeadKind::Rise,
-            Trouble::Climb => LeadKind::Growth,
-            Trouble::Breaks(Restarts { are_certain: true, .. }) => LeadKind::Restarts,
-            Trouble::Breaks(_) | Trouble::Silence => LeadKind::Silence,
-            Trouble::Fall => LeadKind::Fall,
-            Trouble::MoreWork { .. } | Trouble::BusierHandler => LeadKind::Work,
-            Trouble::WarmUp => LeadKind::WarmUp,
+        match self.symptom {
+            Symptom::Rise if self.measure.category == ProfileCategory::Waiting => LeadKind::Waiting,
+            Symptom::Rise if self.is_spike => LeadKind::Spike,
+            Symptom::Rise if matches!(self.compared, Some((Baseline::Version, _))) => LeadKind::Release,
+            Symptom::Rise => LeadKind::Rise,
+            Symptom::Climb => LeadKind::Growth,
+            Symptom::Breaks(Restarts { are_certain: true, .. }) => LeadKind::Restarts,
+            Symptom::Breaks(_) | Symptom::Silence => LeadKind::Silence,
+            Symptom::Fall => LeadKind::Fall,
+            Symptom::MoreWork { .. } | Symptom::BusierHandler => LeadKind::Work,
+            Symptom::WarmUp => LeadKind::WarmUp,
         }
     }
 
@@ -144,7 +147,7 @@ impl Verdict {
         let is_level = !matches!(self.measure.category, ProfileCategory::Memory | ProfileCategory::Goroutines);
         match self.is_spike {
             true => self.kind() == LeadKind::Spike && is_level && self.span.length_ms() <= RECENT as i64 * MINUTE_MS,
-            false => self.trouble != Trouble::Climb && !matches!(self.compared, Some((Baseline::Peers, _))),
+            false => self.symptom != Symptom::Climb && !matches!(self.compared, Some((Baseline::Peers, _))),
         }
     }
 
@@ -157,20 +160,38 @@ impl Verdict {
         }
     }
 
-    /// Whether one of the open `findings` reports the same trouble.
+    /// Returns the kind of trouble that the verdict is about.
+    pub fn trouble_kind(&self) -> TroubleKind {
+        match (self.symptom, self.measure.category) {
+            (Symptom::Breaks(_), _) => TroubleKind::Restarts,
+            (Symptom::Silence, _) => TroubleKind::Silence,
+            (Symptom::Fall, _) => TroubleKind::Fall,
+            (_, ProfileCategory::Waiting) => TroubleKind::Waiting,
+            (_, ProfileCategory::Memory | ProfileCategory::Goroutines) => TroubleKind::Holding,
+            _ => TroubleKind::Cost,
+        }
+    }
+
+    fn to_trouble(&self) -> Trouble<'_> {
+        Trouble {
+            kind: self.trouble_kind(),
+            function: &self.cause.function,
+            callees: &self.cause.callees,
+            onset_ms: self.is_onset_known.then_some(self.span.from_ms),
+        }
+    }
+
+    /// Whether a regression, a leak or an outlier among the open `findings` accounts for this verdict.
     pub fn is_told_by(&self, findings: &[Finding]) -> bool {
-        let is_held = matches!(self.measure.category, ProfileCategory::Memory | ProfileCategory::Goroutines);
-        let since_ms = self.is_onset_known.then_some(self.span.from_ms);
-        let functions = || [&self.cause.function].into_iter().chain(&self.cause.callees);
-        (is_held || !self.is_spike)
-            && findings.iter().any(|finding| finding.explains_cost(functions(), is_held, since_ms))
+        let is_lasting = !self.is_spike || self.trouble_kind() == TroubleKind::Holding;
+        is_lasting && findings.iter().any(|finding| self.to_trouble().is_explained_by(finding))
     }
 
     /// Returns the open incident among a service's `findings` that is this verdict.
     pub fn find_incident<'a>(&self, findings: &'a [Finding]) -> Option<&'a Finding> {
         let is_same = |it: &&Finding| {
             let is_now = self.span.overlaps(TimeSpan::new(it.since_ms, it.seen_ms));
-            it.kind.is_incident() && it.function == self.cause.function && is_now
+            it.kind.is_incident() && it.to_trouble().is_same(self.to_trouble()) && is_now
         };
         findings.iter().find(is_same).filter(|_| self.is_ongoing && self.kind().is_fault())
     }
@@ -194,7 +215,7 @@ impl Verdict {
 /// fall comes after the faults that may have caused it.
 pub fn rank_verdicts(mut verdicts: Vec<Verdict>, releases: &[Release]) -> Vec<Verdict> {
     verdicts.iter_mut().for_each(|verdict| verdict.spare_passed_release(releases));
-    verdicts.sort_by_key(|it| (!it.kind().is_fault(), it.is_spike, !it.is_ongoing, it.trouble == Trouble::Fall));
+    verdicts.sort_by_key(|it| (!it.kind().is_fault(), it.is_spike, !it.is_ongoing, it.symptom == Symptom::Fall));
     let mut ranked = Vec::<Verdict>::new();
     for verdict in verdicts {
         let is_of_other_kind = |known: &Verdict| known.measure.kind != verdict.measure.kind;
@@ -208,4 +229,36 @@ pub fn rank_verdicts(mut verdicts: Vec<Verdict>, releases: &[Release]) -> Vec<Ve
     }
     ranked.sort_by_key(|verdict| verdict.is_spike);
     ranked
+}
+
+/// Lists the `ranked` verdicts that go on, the faults first. A fault that one of the `findings` explains comes last among the faults,
+/// because the start page also lists that finding.
+pub fn list_current<'a>(ranked: &'a [Verdict], findings: &[Finding]) -> Vec<&'a Verdict> {
+    let mut current = Vec::from_iter(ranked.iter().filter(|it| it.is_ongoing && !it.is_spike));
+    current.sort_by_key(|verdict| (!verdict.kind().is_fault(), verdict.is_told_by(findings)));
+    current
+}
+
+/// Groups the faults among the `current` verdicts by their trouble. No group is empty.
+pub fn group_by_trouble<'a>(current: &[&'a Verdict]) -> Vec<Vec<&'a Verdict>> {
+    let mut groups = Vec::<Vec<&Verdict>>::new();
+    let find_group = |groups: &[Vec<&Verdict>], verdict: &Verdict| {
+        groups.iter().position(|group| group.iter().any(|it| it.to_trouble().is_same(verdict.to_trouble())))
+    };
+    for verdict in current.iter().filter(|it| it.kind().is_fault()) {
+        match find_group(&groups, verdict) {
+            Some(place) => groups[place].push(verdict),
+            None => groups.push(vec![verdict]),
+        }
+    }
+    // A function that was already costly can begin to leak. The two share a lead, but the second is news.
+    for verdict in current {
+        for companion in verdict.companions.iter().filter(|it| it.trouble_kind() != verdict.trouble_kind()) {
+            let is_symptom_of_restarts = verdict.trouble_kind() == TroubleKind::Restarts;
+            if companion.kind().is_fault() && !is_symptom_of_restarts && find_group(&groups, companion).is_none() {
+                groups.push(vec![companion]);
+            }
+        }
+    }
+    groups
 }

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::incident::minutes::median;
-use crate::incident::verdict::{Trouble, Verdict};
+use crate::incident::verdict::{Symptom, Verdict};
 use crate::watch::TimeSpan;
 
 /// A period in which a time series differs from its usual level. It consists of consecutive time steps.
@@ -30,7 +30,7 @@ impl BaselineDeviation {
         let end = timestamps.partition_point(|at_ms| *at_ms < until_ms);
         let values = Vec::from_iter(series.get(first..end)?.iter().flatten());
         let value = values.iter().copied().sum::<f64>().max(0.0) / values.len().max(1) as f64;
-        let is_drawn = verdict.pods.is_empty() && verdict.trouble != Trouble::Climb;
+        let is_drawn = verdict.pods.is_empty() && verdict.symptom != Symptom::Climb;
         is_drawn.then_some(Self { from_ms, until_ms, value, is_spike: verdict.is_spike })
     }
 }

@@ -3,28 +3,30 @@
 use super::{FirstLead, FirstLeadList};
 use crate::finding::Finding;
 pub use crate::incident::lead_kind::LeadKind;
-use crate::incident::verdict::Verdict;
+use crate::incident::verdict::{Verdict, list_current};
 
 impl FirstLead {
-    /// Returns the mark for the first of the ranked `verdicts` that goes on, and that verdict. A fault that one of the `findings` reports
-    /// comes last among the faults, because the start page also lists that finding.
+    /// Returns the mark for the first of the ranked `verdicts` that goes on, and that verdict. `findings` are the service's open ones.
     pub fn choose<'a>(service: &str, verdicts: &'a [Verdict], findings: &[Finding]) -> Option<(Self, &'a Verdict)> {
-        let mut current = Vec::from_iter(verdicts.iter().filter(|it| it.is_ongoing && !it.is_spike));
-        current.sort_by_key(|verdict| (!verdict.kind().is_fault(), verdict.is_told_by(findings)));
+        let current = list_current(verdicts, findings);
         let (first, others) = current.split_first()?;
         // Profiles do not show which of two faults has caused the other.
         let second = others.first().filter(|verdict| verdict.kind().is_fault() && !verdict.is_told_by(findings));
+        Some((Self::new(service, first, second.copied()), *first))
+    }
+
+    /// Creates the mark of the verdict `first`. Its text also describes `second`.
+    pub fn new(service: &str, first: &Verdict, second: Option<&Verdict>) -> Self {
         let kind = first.kind();
-        let mark = Self {
+        Self {
             service: service.to_owned(),
             tenant: None,
             kind: if kind == LeadKind::Rise && !first.pods.is_empty() { "pod" } else { kind.name() }.to_owned(),
             is_fault: kind.is_fault(),
-            text: Vec::from_iter([first].into_iter().chain(second).map(|verdict| verdict.describe())).join(" "),
+            text: Vec::from_iter([first].into_iter().chain(second).map(Verdict::describe)).join(" "),
             change: first.describe_change(),
             function: if kind.is_fault() { first.cause.function.clone() } else { String::new() },
-        };
-        Some((mark, *first))
+        }
     }
 }
 

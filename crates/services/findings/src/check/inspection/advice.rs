@@ -7,11 +7,11 @@ use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_readings::amount::format_aggregated_value;
 
 use super::{Inspection, to_scope};
-use crate::document::DocumentChange;
-use crate::reader::{ProfiledFleet, run_blocking};
+use crate::check::reader::{ProfiledFleet, run_blocking};
+use crate::check::verdict::Verdict;
 
 impl Inspection<'_> {
-    pub(crate) async fn give_advice(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
+    pub(crate) async fn give_advice(&self, verdicts: &mut Vec<Verdict>) -> Result<(), StatusError> {
         let Some(profiled) = self.read_subject(MeasuredResource::Cpu, HOUR_MS).await? else { return Ok(()) };
         let Some(span) = profiled.fleet.span() else { return Ok(()) };
         let hour = profiled.fleet.select_profiles_in(span.truncate_to_last_ms(HOUR_MS));
@@ -31,7 +31,7 @@ impl Inspection<'_> {
             wastes = run_blocking(move || find_cpu_waste(&cpu, cores, allocations.as_ref())).await?;
         }
         let findings = wastes.into_iter().map(|waste| self.describe_waste(&profiled, &hour, waste)).collect();
-        self.replace(FindingKind::Advice, findings, span.until_ms, changes);
+        self.replace(FindingKind::Advice, findings, span.until_ms, verdicts);
         Ok(())
     }
 

@@ -1,6 +1,6 @@
 //! Looks for leaks of memory and of goroutines in the last day of a service.
 
-use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind};
+use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind, TroubleKind};
 use flamelake_detection::watch::{
     LEAK_WINDOW_MS, LeakCandidate, LeakCandidateSnapshots, LeakDetectionSensitivity, LeakDetector, LeakVerdict,
     MeasuredResource, ProfileSelection, ResourceLeak, list_leak_candidates,
@@ -8,9 +8,10 @@ use flamelake_detection::watch::{
 use flamelake_model::{HOUR_MS, StatusError};
 use flamelake_readings::amount::format_count_with_noun;
 
-use super::{Inspection, to_change, to_scope};
-use crate::document::{DocumentChange, service_key};
-use crate::reader::{ProfiledFleet, run_blocking};
+use super::{Inspection, to_scope};
+use crate::check::reader::{ProfiledFleet, run_blocking};
+use crate::check::verdict::Verdict;
+use crate::keep::document::service_key;
 
 /// Maximum number of new leak findings that one check of a service reports for each profile type.
 const LEAKS_MAX: usize = 3;
@@ -26,7 +27,7 @@ impl Inspection<'_> {
         }
     }
 
-    pub(super) async fn find_leaks(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
+    pub(super) async fn find_leaks(&self, verdicts: &mut Vec<Verdict>) -> Result<(), StatusError> {
         let has_memory = self.inventory.types.contains_key(&MeasuredResource::Memory);
         let mut coverages = Vec::new();
         for subject in [
@@ -34,17 +35,17 @@ impl Inspection<'_> {
             MeasuredResource::Goroutines,
         ] {
             if let Some(profiled) = self.read_subject(subject, LEAK_WINDOW_MS).await? {
-                coverages.push(Box::pin(self.find_rising(&profiled, changes)).await?);
+                coverages.push(Box::pin(self.find_rising(&profiled, verdicts)).await?);
             }
         }
         if let Some(profiled) = self.read_subject(MeasuredResource::LeakedGoroutines, HOUR_MS).await? {
-            self.find_blocked(&profiled, changes).await?;
+            self.find_blocked(&profiled, verdicts).await?;
             coverages.push(LeakDetectionSensitivity::All);
         }
         // Record which kinds of leaks this check had enough profiles to detect. If the service has several profile types, record the
         // weakest of their results.
         if let Some(least) = coverages.into_iter().min() {
-            changes.push(DocumentChange::LeaksChecked(service_key(self.service), least));
+            verdicts.push(Verdict::LeaksChecked(service_key(self.service), least));
         }
         Ok(())
     }
@@ -75,7 +76,7 @@ impl Inspection<'_> {
     async fn find_rising(
         &self,
         profiled: &ProfiledFleet,
-        changes: &mut Vec<DocumentChange>,
+        verdicts: &mut Vec<Verdict>,
     ) -> Result<LeakDetectionSensitivity, StatusError> {
         let fleet = profiled.fleet.clone();
         let subject = profiled.subject;
@@ -106,14 +107,12 @@ impl Inspection<'_> {
             match (plan.check_function_for_leak(&own), known.iter().find(|old| old.function == *function)) {
                 (LeakVerdict::Leaks(leak), old) if old.is_some() || new < LEAKS_MAX => {
                     new += usize::from(old.is_none());
-                    changes.push(to_change(self.describe_leak(profiled, &plan, function, *leak)));
+                    verdicts.push(Verdict::fault(self.describe_leak(profiled, &plan, function, *leak)));
                 }
                 (LeakVerdict::Unclear, Some(old)) => {
-                    changes.push(to_change(Finding { seen_ms: plan.window.until_ms, ..(*old).clone() }))
+                    verdicts.push(Verdict::Lasts { id: old.id.clone(), at_ms: plan.window.until_ms })
                 }
-                (LeakVerdict::Steady, Some(old)) => {
-                    changes.push(DocumentChange::Gone(old.id.clone(), plan.window.until_ms))
-                }
+                (LeakVerdict::Steady, Some(old)) => verdicts.push(Verdict::recovered(old, plan.window.until_ms)),
                 _ => {}
             }
         }
@@ -122,7 +121,11 @@ impl Inspection<'_> {
 
     fn new_leak(&self, profiled: &ProfiledFleet, function: &str) -> Finding {
         let subject = format!("{} {function}", profiled.profile_type.sample_type);
-        Finding { function: function.to_owned(), ..self.new_finding(FindingKind::Leak, &subject, profiled) }
+        Finding {
+            trouble: TroubleKind::Holding,
+            function: function.to_owned(),
+            ..self.new_finding(FindingKind::Leak, &subject, profiled)
+        }
     }
 
     fn describe_leak(
@@ -156,11 +159,7 @@ impl Inspection<'_> {
 
     /// Reports the goroutines in Go's goroutine leak profile. The runtime has proved that they can never run again, so
     /// no trend is needed.
-    async fn find_blocked(
-        &self,
-        profiled: &ProfiledFleet,
-        changes: &mut Vec<DocumentChange>,
-    ) -> Result<(), StatusError> {
+    async fn find_blocked(&self, profiled: &ProfiledFleet, verdicts: &mut Vec<Verdict>) -> Result<(), StatusError> {
         let Some(window) = profiled.fleet.span() else { return Ok(()) };
         let hour = profiled.fleet.select_profiles_in(window.truncate_to_last_ms(HOUR_MS));
         let mut sites = self.read_sites(profiled, &hour, profiled.fleet.count_profiles_in(hour.span)).await?;
@@ -169,14 +168,14 @@ impl Inspection<'_> {
             .known_leaks(profiled, window.until_ms)
             .into_iter()
             .filter(|old| sites.iter().all(|it| it.function != old.function));
-        changes.extend(gone.map(|old| DocumentChange::Gone(old.id.clone(), window.until_ms)));
+        verdicts.extend(gone.map(|old| Verdict::recovered(old, window.until_ms)));
         let processes = profiled.fleet.average_resource_usage_in(hour.span).processes;
         let versions = profiled.fleet.versions();
         for site in sites {
             let count = (site.own * processes).round().max(1.0);
             let blocked =
                 if count == 1.0 { "1 goroutine that is".to_owned() } else { format!("{count} goroutines that are") };
-            changes.push(to_change(Finding {
+            verdicts.push(Verdict::fault(Finding {
                 summary: format!("has {blocked} blocked for ever in {}", site.function),
                 change: format!("{} blocked for ever", format_count_with_noun(count, "goroutine")),
                 version: versions.last().map(|version| version.name.clone()).unwrap_or_default(),

@@ -1,21 +1,21 @@
 //! Looks for processes that use clearly more CPU than their peers.
 
-use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind, FindingState, keep_routing_labels};
+use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind, keep_routing_labels};
 use flamelake_detection::watch::{
     CpuOutlierProcess, MeasuredResource, RateWithUnit, USAGE_HISTORY_STEP_MS, find_cpu_outlier_processes,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, to_scope};
-use crate::document::DocumentChange;
-use crate::reader::ProfiledFleet;
+use crate::check::reader::ProfiledFleet;
+use crate::check::verdict::Verdict;
 
 /// How far back the check for outliers reads. It covers the time between two checks, the hour for which an outlier must
 /// last, and the warm-up of a process.
 const LOOK_BACK_MS: i64 = 5 * HOUR_MS / 2;
 
 impl Inspection<'_> {
-    pub(super) async fn find_outliers(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
+    pub(super) async fn find_outliers(&self, verdicts: &mut Vec<Verdict>) -> Result<(), StatusError> {
         let Some(profiled) = self.read_subject(MeasuredResource::Cpu, LOOK_BACK_MS).await? else { return Ok(()) };
         let fleet = profiled.fleet.clone();
         let until_ms = profiled.fleet.span().map_or(self.span.until_ms, |span| span.until_ms);
@@ -25,7 +25,7 @@ impl Inspection<'_> {
             .await?;
         let findings =
             outliers.into_iter().map(|outlier| self.describe_outlier(&profiled, outlier, until_ms)).collect();
-        self.replace(FindingKind::Outlier, findings, until_ms, changes);
+        self.replace(FindingKind::Outlier, findings, until_ms, verdicts);
         Ok(())
     }
 
@@ -46,7 +46,6 @@ impl Inspection<'_> {
         let is_over = span.until_ms + 2 * USAGE_HISTORY_STEP_MS < until_ms;
         let finding = self.new_finding(FindingKind::Outlier, &process, profiled);
         Finding {
-            state: if is_over { FindingState::Resolved } else { FindingState::Open },
             version,
             labels: keep_routing_labels(&labels),
             title: if process.contains(self.service) { process.clone() } else { format!("{} {process}", self.service) },

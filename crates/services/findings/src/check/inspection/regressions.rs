@@ -1,8 +1,6 @@
 //! Runs the search for regressions, and turns its results into findings.
 
-use flamelake_detection::finding::{
-    Finding, FindingEvidence, FindingKind, FindingState, SelectorWithTimeRange, keep_routing_labels,
-};
+use flamelake_detection::finding::{Finding, FindingEvidence, FindingKind, SelectorWithTimeRange, keep_routing_labels};
 use flamelake_detection::watch::{
     MeasuredResource, NoVerdictReason, ProfileSelection, REGRESSION_LOOKBACK_MS, RateWithUnit, Regression,
     RegressionCause, RegressionImpact, RegressionSearch, RolloutOutcome, TimeSpan,
@@ -10,11 +8,11 @@ use flamelake_detection::watch::{
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
 
 use super::releases::{DueRollouts, RolloutResult};
-use super::{Inspection, InspectionTrigger, to_scope};
-use crate::document::{DocumentChange, StoredFinding};
-use crate::reader::{ProfiledFleet, select_service};
+use super::{FOLLOW_EVERY_MS, Inspection, InspectionTrigger, to_scope};
+use crate::check::reader::{ProfiledFleet, select_service};
+use crate::check::verdict::{Clues, Fault, Verdict};
 
-/// How often to search for regressions that did not come with a new release. Regressions that are already open are measured every hour.
+/// How often to search for regressions that did not come with a new release.
 const SEARCH_EVERY_MS: i64 = 3 * HOUR_MS;
 /// How far into the past the search for regressions reads profiles. It includes the history with which a new version is compared. Two more
 /// hours are added, because the previous version may have stopped before the new one began.
@@ -23,20 +21,20 @@ const LOOK_BACK_MS: i64 = REGRESSION_LOOKBACK_MS + 2 * HOUR_MS;
 const DRIFT_LOOK_BACK_MS: i64 = 7 * DAY_MS;
 
 impl Inspection<'_> {
-    pub(super) async fn find_regressions(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
+    pub(super) async fn find_regressions(&self, verdicts: &mut Vec<Verdict>) -> Result<(), StatusError> {
         let mut due = self.list_due();
-        let result = self.search_all(&mut due, changes).await;
+        let result = self.search_all(&mut due, verdicts).await;
         if result.is_ok() || self.occasion != InspectionTrigger::Refresh {
-            changes.extend(self.give_verdicts(&due, result.as_ref().err()));
+            verdicts.extend(self.give_verdicts(&due, result.as_ref().err()));
         }
         result
     }
 
-    async fn search_all(&self, due: &mut DueRollouts, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
+    async fn search_all(&self, due: &mut DueRollouts, verdicts: &mut Vec<Verdict>) -> Result<(), StatusError> {
         let is_periodic = self.is_due(SEARCH_EVERY_MS);
         let is_followed = |subject: MeasuredResource| {
             let mut open = self.unresolved(FindingKind::Regression);
-            self.is_due(HOUR_MS)
+            self.is_due(FOLLOW_EVERY_MS)
                 && open.any(|stored| MeasuredResource::from_profile_type(&stored.finding.profile_type) == Some(subject))
         };
         let selector = select_service(self.service);
@@ -77,7 +75,8 @@ impl Inspection<'_> {
                     == (FindingKind::Regression, self.service, Some(subject))
                     && (it.resolved_ms.is_none() || it.seen_ms > window.from_ms)
             };
-            let known: Vec<&StoredFinding> = self.known.findings.iter().filter(|it| is_known(&it.finding)).collect();
+            let known: Vec<Fault> =
+                self.known.findings.iter().filter(|it| is_known(&it.finding)).map(|it| it.to_fault()).collect();
             let from_ms = if is_searched { self.span.from_ms - SEARCH_EVERY_MS - HOUR_MS } else { until_ms };
             let mut search = RegressionSearch {
                 subject,
@@ -89,7 +88,7 @@ impl Inspection<'_> {
                 } else {
                     Vec::new()
                 },
-                regressions: known.iter().copied().map(to_regression).collect(),
+                regressions: known.iter().map(to_regression).collect(),
                 rollouts: Vec::new(),
             };
             let fleet = profiled.fleet.clone();
@@ -101,8 +100,8 @@ impl Inspection<'_> {
             for new in &mut regressions[known.len()..] {
                 Box::pin(self.find_place(&profiled, new)).await;
             }
-            let describe = |(at, regression)| self.describe(&profiled, regression, known.get(at).copied());
-            let found: Vec<StoredFinding> = regressions.iter().enumerate().map(describe).collect();
+            let describe = |(at, regression)| self.describe(&profiled, regression, known.get(at));
+            let found: Vec<Fault> = regressions.iter().enumerate().map(describe).collect();
             for rollout in rollouts {
                 let summary = if let RolloutOutcome::Fail(at) = rollout.outcome {
                     found[at].finding.summary.clone()
@@ -113,9 +112,8 @@ impl Inspection<'_> {
                 let profile_type = profiled.profile_type.to_string();
                 due.entry(key).or_default().push(RolloutResult { subject, profile_type, rollout, summary });
             }
-            changes.extend(
-                found.into_iter().filter(|new| !known.contains(&new)).map(|new| DocumentChange::Found(Box::new(new))),
-            );
+            verdicts
+                .extend(found.into_iter().filter(|new| !known.contains(new)).map(|new| Verdict::Fault(Box::new(new))));
         }
         Ok(())
     }
@@ -133,18 +131,13 @@ impl Inspection<'_> {
     }
 
     /// Creates the finding for a new regression, or updates the size and the state of a known one.
-    fn describe(
-        &self,
-        profiled: &ProfiledFleet,
-        regression: &Regression,
-        known: Option<&StoredFinding>,
-    ) -> StoredFinding {
-        let mut stored = known.cloned().unwrap_or_else(|| self.begin_finding(profiled, regression));
-        let finding = &mut stored.finding;
+    fn describe(&self, profiled: &ProfiledFleet, regression: &Regression, known: Option<&Fault>) -> Fault {
+        let mut fault = known.cloned().unwrap_or_else(|| self.begin_finding(profiled, regression));
+        let finding = &mut fault.finding;
         let ProfiledFleet { subject, fleet, .. } = profiled;
         // Keep the stored finding if nothing was measured, or if it is more recent than the checked range.
         if regression.courses.is_empty() || finding.seen_ms > self.span.until_ms {
-            return stored;
+            return fault;
         }
         if let Some(seen_ms) = regression.courses.iter().filter_map(|course| course.seen_ms).max() {
             let total = fleet.mean_cost_rate_including_pauses(
@@ -164,11 +157,10 @@ impl Inspection<'_> {
             finding.labels = keep_routing_labels(&course.labels);
         }
         finding.resolved_ms = (!regression.is_still_present()).then_some(finding.seen_ms);
-        finding.state = if regression.is_still_present() { FindingState::Open } else { FindingState::Resolved };
-        stored
+        fault
     }
 
-    fn begin_finding(&self, profiled: &ProfiledFleet, regression: &Regression) -> StoredFinding {
+    fn begin_finding(&self, profiled: &ProfiledFleet, regression: &Regression) -> Fault {
         let Regression { function, others, versions: [previous, version], sides, since_ms, onset, basis, .. } =
             regression.clone();
         let (subject, title, names) = match onset.cause {
@@ -182,12 +174,12 @@ impl Inspection<'_> {
         let evidence = FindingEvidence { baseline, candidate, basis, ..FindingEvidence::default() };
         let new = self.new_finding(FindingKind::Regression, &subject, profiled);
         let finding = Finding { version, title, function, other_functions: others, since_ms, evidence, ..new };
-        StoredFinding { finding, onset, ..StoredFinding::default() }
+        Fault { finding, clues: Clues { onset, ..Clues::default() } }
     }
 }
 
 /// Converts a stored finding back to a regression, with the fields that the search needs to track it.
-fn to_regression(StoredFinding { finding, onset, .. }: &StoredFinding) -> Regression {
+fn to_regression(Fault { finding, clues }: &Fault) -> Regression {
     let SelectorWithTimeRange { name, from_ms, until_ms, .. } = finding.evidence.baseline.clone().unwrap_or_default();
     Regression {
         function: finding.function.clone(),
@@ -197,7 +189,7 @@ fn to_regression(StoredFinding { finding, onset, .. }: &StoredFinding) -> Regres
             ProfileSelection::default(),
         ],
         since_ms: finding.since_ms,
-        onset: onset.clone(),
+        onset: clues.onset.clone(),
         ..Regression::default()
     }
 }

@@ -10,7 +10,8 @@ use flamelake_detection::watch::{
 use flamelake_model::{MINUTE_MS, StatusError};
 
 use super::{Inspection, InspectionTrigger, to_scope};
-use crate::document::{DocumentChange, StoredRelease};
+use crate::check::verdict::Verdict;
+use crate::keep::document::StoredRelease;
 
 /// If the queries for a release fail, it is tried up to `ATTEMPTS_MAX` times, with a pause of `RETRY_MS` between
 /// attempts.
@@ -81,7 +82,7 @@ impl Inspection<'_> {
 
     /// Converts the regression results in `due` into changes to the stored releases. `failure` is the query error that interrupted the
     /// check, if any. In that case, a release in which no regression was found is checked again later, up to a limit of attempts.
-    pub(super) fn give_verdicts(&self, due: &DueRollouts, failure: Option<&StatusError>) -> Vec<DocumentChange> {
+    pub(super) fn give_verdicts(&self, due: &DueRollouts, failure: Option<&StatusError>) -> Vec<Verdict> {
         let mut releases: BTreeMap<&str, StoredRelease> = BTreeMap::new();
         for ((version, name), judged) in due {
             let stored = releases.entry(version).or_insert_with(|| self.begin_release(version, failure.is_some()));
@@ -123,7 +124,7 @@ impl Inspection<'_> {
                 .push(old.filter(|old| old.verdict.is_conclusive() && !new.verdict.is_conclusive()).unwrap_or(new));
             sum_up(release);
         }
-        releases.into_values().map(|stored| DocumentChange::Judged(Box::new(stored))).collect()
+        releases.into_values().map(|stored| Verdict::Release(Box::new(stored))).collect()
     }
 
     fn begin_release(&self, version: &str, has_failed: bool) -> StoredRelease {

@@ -1,0 +1,66 @@
+//! The receivers of findings as a configuration value: a list in YAML, or JSON in a flag.
+
+use serde::Deserialize;
+
+use crate::yaml::parse_rules;
+use crate::{ConfigValueType, Secret};
+
+/// One chat, or one Alertmanager with its replicas. The crate `flamelake_findings` checks the values.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct ReceiverConfig {
+    /// The name under which findings record what the receiver was told.
+    pub name: String,
+    /// The URLs, separated by spaces.
+    pub url: Secret,
+    /// A file that holds the URLs.
+    pub url_file: String,
+    /// `slack` or `alertmanager`. Empty: the URL decides.
+    pub format: String,
+    /// The kinds of findings that it wants. Empty: those that the webhook gets.
+    pub kinds: Vec<String>,
+    /// The value of the header `X-Scope-OrgID`, in which `$tenant` stands for the finding's tenant.
+    pub tenant: String,
+    /// A file that holds a bearer token.
+    pub token_file: String,
+    /// A file with the CA certificates to trust.
+    pub ca_file: String,
+    /// A file with a client certificate.
+    pub cert_file: String,
+    /// A file with the key of that certificate.
+    pub key_file: String,
+}
+
+impl ConfigValueType for Vec<ReceiverConfig> {
+    // A chat's URL is a password. As a secret, the list also cannot be set through the admin API, which must not name the server's files.
+    const SECRET: bool = true;
+    const STRUCTURED: bool = true;
+    const KIND: &'static str = "receivers";
+    const EXPECTED: &'static str = "a list such as [{name: pager, url: 'http://alertmanager:9093/api/v2/alerts', kinds: [incident]}], \
+        whose other fields are url_file, format, tenant, token_file, ca_file, cert_file and key_file";
+
+    fn from_text(text: &str) -> Option<Self> {
+        if text.trim().is_empty() {
+            return Some(Self::new());
+        }
+        yaml_serde::from_value(parse_rules(text, &[])?).ok()
+    }
+
+    fn to_text(&self) -> String {
+        if self.is_empty() { String::new() } else { crate::secret::MASK.to_owned() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn receivers_are_read_with_either_separator_and_never_shown() {
+        let parse = Vec::<ReceiverConfig>::from_text;
+        let receivers = parse("[{name: 1, url: 'http://chat/hidden', token-file: a, ca_file: b}]").unwrap();
+        assert_eq!([&receivers[0].name, &receivers[0].token_file, &receivers[0].ca_file], ["1", "a", "b"]);
+        assert!(!format!("{receivers:?} {}", receivers.to_text()).contains("hidden"));
+        assert_eq!(parse("[{name: chat, uri: x}]"), None);
+    }
+}

@@ -1,0 +1,174 @@
+//! Offers the detector of the overviews to the background check in `flamelake_findings`, which decides what is judged and when.
+//!
+//! An incident must be found within minutes, so these queries do not wait for the querier to become idle.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_api::roles::QueryPriority;
+use flamelake_detection::finding::{Finding, FindingsOverview};
+use flamelake_detection::incident::RECENT;
+use flamelake_detection::incident::grid::Grid;
+use flamelake_detection::incident::recovery::{RECOVERY_WINDOW_MS, RecoveryTest};
+use flamelake_detection::incident::verdict::{group_by_trouble, list_current, rank_verdicts};
+use flamelake_detection::overview::FirstLead;
+use flamelake_detection::watch::TimeSpan;
+use flamelake_model::query::{Query, Selection, kind};
+use flamelake_model::selector::Selector;
+use flamelake_model::{Labels, StatusError, TenantId, TimeRange, TimestampMs, label_name};
+use flamelake_runtime::boxed;
+
+use super::detection::Look;
+use super::history::{Moment, choose_history};
+use super::incident::write_finding;
+use super::records::Records;
+use super::source::{KindProfiles, KnownKind};
+use crate::QueryApi;
+use crate::request::Request;
+
+/// One minute of one tenant.
+#[derive(Clone, Copy, Debug)]
+pub struct TenantMinute<'a> {
+    /// Runs the queries.
+    pub api: &'a QueryApi,
+    /// Whose profiles are read.
+    pub tenant: &'a TenantId,
+    /// The end of the minute.
+    pub until_ms: i64,
+}
+
+/// Judges one service minute by minute, and keeps what it has read.
+#[derive(Debug, Default)]
+pub struct ServiceDetector {
+    service: String,
+    kinds: Vec<KnownKind>,
+    records: Records,
+}
+
+/// What the detector has found in one service.
+#[derive(Clone, Debug, Default)]
+pub struct MinuteVerdicts {
+    /// One verdict for each trouble, the most telling first.
+    pub incidents: Vec<IncidentVerdict>,
+    /// The harmless reason for a higher cost, if there is no incident.
+    pub note: Option<FirstLead>,
+    /// A failed query, which may have hidden a fault.
+    pub failure: Option<StatusError>,
+}
+
+/// The verdict that a service has one trouble.
+#[derive(Clone, Debug)]
+pub struct IncidentVerdict {
+    /// The figures, without an id.
+    pub finding: Finding,
+    /// The kind of its mark.
+    pub mark: String,
+    /// What would show that it is over.
+    pub recovery: RecoveryTest,
+}
+
+impl TenantMinute<'_> {
+    /// Lists the services that have sent profiles since `from_ms`, each with its profile types.
+    #[boxed]
+    pub async fn list_services(&self, from_ms: i64) -> Result<BTreeMap<String, BTreeSet<String>>, StatusError> {
+        let request = &self.api.begin_own_request(self.tenant);
+        let names = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE].map(str::to_owned).to_vec();
+        let query = Query::new(self.select(request, Selector::all(), from_ms), kind::LabelSets { names });
+        let read = self.api.execute::<BTreeSet<Labels>>(request, query);
+        let mut services = BTreeMap::<String, BTreeSet<String>>::new();
+        for set in Box::pin(self.api.run_complete(request, QueryPriority::Interactive, read)).await? {
+            let types = services.entry(set.value_or_empty(label_name::SERVICE_NAME).to_owned()).or_default();
+            types.extend(set.get(label_name::PROFILE_TYPE).map(str::to_owned));
+        }
+        Ok(services)
+    }
+
+    fn select(self, request: &Request, selector: Selector, from_ms: i64) -> Selection {
+        let all = Selection { profile_type: None, selector, range: TimeRange::since(TimestampMs(from_ms)) };
+        self.api.move_range(request, &all, from_ms, self.api.now().0.0)
+    }
+
+    fn select_service(self, request: &Request, service: &str) -> Selection {
+        let selector = Selector::all().with_equal(label_name::SERVICE_NAME, service);
+        self.select(request, selector, choose_history(self.until_ms).from_ms)
+    }
+}
+
+impl ServiceDetector {
+    /// Creates a detector that has read nothing yet.
+    pub fn new(service: &str) -> Self {
+        Self { service: service.to_owned(), ..Self::default() }
+    }
+
+    /// Whether it knows no profiles of its service, so that the next judgement needs a full read.
+    pub fn is_empty(&self) -> bool {
+        self.kinds.is_empty()
+    }
+
+    /// Returns the size of what it has read.
+    pub fn memory_bytes(&self) -> usize {
+        self.records.memory_bytes()
+    }
+
+    /// Judges a minute. Without `is_full_read`, only the newest profiles are read.
+    #[boxed]
+    pub async fn judge<'a>(
+        &'a mut self,
+        minute: TenantMinute<'a>,
+        known: &'a FindingsOverview,
+        is_full_read: bool,
+    ) -> Result<MinuteVerdicts, StatusError> {
+        let TenantMinute { api, tenant, until_ms } = minute;
+        let request = &api.begin_own_request(tenant);
+        let judge = Box::pin(async {
+            let selection = minute.select_service(request, &self.service);
+            if is_full_read {
+                let sources = Box::pin(api.list_overview_sources(request, &selection)).await?;
+                self.kinds = sources.kinds.into_iter().map(KindProfiles::into_known).collect();
+            }
+            let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
+            self.records.begin_look(is_full_read);
+            let look = Look { kinds: &kinds, records: &self.records, until_ms, lasting: RECENT };
+            Box::pin(write_verdicts(&self.service, look, known)).await
+        });
+        Box::pin(api.run_complete(request, QueryPriority::Interactive, judge)).await
+    }
+
+    /// Reads the costs that a `test` needs. Returns `None` if the service no longer has that kind of measurement.
+    #[boxed]
+    pub async fn read_for_recovery<'a>(
+        &'a self,
+        minute: TenantMinute<'a>,
+        test: &'a RecoveryTest,
+    ) -> Result<Option<Grid>, StatusError> {
+        let TenantMinute { api, tenant, until_ms } = minute;
+        let request = &api.begin_own_request(tenant);
+        let selection = minute.select_service(request, &self.service);
+        let kinds = Vec::from_iter(self.kinds.iter().map(|kind| kind.open(api, request, &selection)));
+        let Some(kind) = kinds.iter().find(|it| it.kind.name == test.measurement) else { return Ok(None) };
+        let read = Box::pin(async {
+            let moment = Moment { until_ms, records: &Records::default() };
+            let span = TimeSpan::new(until_ms - RECOVERY_WINDOW_MS, until_ms);
+            let Some(grid) = kind.read_grid(moment, span).await? else { return Ok(None) };
+            kind.add_functions(moment, grid, &BTreeSet::from_iter(test.function.clone())).await.map(Some)
+        });
+        Box::pin(api.run_complete(request, QueryPriority::Interactive, read)).await
+    }
+}
+
+async fn write_verdicts(
+    service: &str,
+    look: Look<'_, '_>,
+    known: &FindingsOverview,
+) -> Result<MinuteVerdicts, StatusError> {
+    let found = Box::pin(look.detect(&|_| true)).await?;
+    let ranked = rank_verdicts(found.verdicts, &known.newest_releases);
+    let current = list_current(&ranked, &known.open_findings);
+    let mut incidents = Vec::new();
+    for group in group_by_trouble(&current) {
+        let mark = FirstLead::new(service, group[0], group.get(1).copied());
+        let finding = Box::pin(write_finding(look.kinds, &mark, group[0])).await?;
+        incidents.push(IncidentVerdict { finding, mark: mark.kind, recovery: RecoveryTest::new(group[0]) });
+    }
+    let note = current.first().filter(|_| incidents.is_empty()).map(|first| FirstLead::new(service, first, None));
+    Ok(MinuteVerdicts { incidents, note, failure: found.failure })
+}

@@ -1,0 +1,94 @@
+//! What has happened to a finding, as the API sends it (docs/design/life.md).
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// One step in the life of a finding.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct FindingEvent {
+    /// When it happened.
+    pub at_ms: i64,
+    /// What happened.
+    pub kind: FindingEventKind,
+    /// The person or the token that did it, if the server knows them.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub by: String,
+    /// The name of the receiver for `sent` and `end_sent`, and the reason for `dismissed`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub detail: String,
+}
+
+/// What happened to a finding.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum FindingEventKind {
+    /// A check found the trouble, for the first time or again.
+    #[default]
+    Opened,
+    /// The trouble has become much worse.
+    Worsened,
+    /// A receiver has accepted the finding.
+    Sent,
+    /// The finding or its service was dismissed.
+    Dismissed,
+    /// The dismissal has ended, or was undone.
+    Restored,
+    /// The trouble is over.
+    Resolved,
+    /// A receiver has accepted the end.
+    EndSent,
+    /// An event that only a later release knows.
+    #[serde(other)]
+    Other,
+}
+
+/// Why a finding is over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Ending {
+    /// The profiles show the recovery.
+    Recovered,
+    /// The affected pods were replaced, or no longer send these profiles.
+    PodsGone,
+    /// The change has lasted for so long that it counts as usual.
+    NewNormal,
+}
+
+impl Ending {
+    /// Returns the ending in a few words.
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::Recovered => "recovered",
+            Self::PodsGone => "its pods are gone",
+            Self::NewNormal => "accepted as the new normal",
+        }
+    }
+}
+
+/// A user's decision not to hear of a finding, or of any finding of a service.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Dismissal {
+    /// The service, if the dismissal covers all its findings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    /// The service's tenant. It is set only if the request is for several tenants, or for a pattern.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub tenant: String,
+    /// When the dismissal began.
+    pub since_ms: i64,
+    /// When it ends, or `None` if it lasts until it is undone.
+    pub until_ms: Option<i64>,
+    /// The user's reason. It can be empty.
+    pub reason: String,
+    /// The person or the token that asked for it. Empty if the server does not know them.
+    pub by: String,
+}
+
+impl Dismissal {
+    /// Whether the dismissal has not ended yet.
+    pub fn is_in_force(&self, now_ms: i64) -> bool {
+        self.until_ms.is_none_or(|until_ms| now_ms < until_ms)
+    }
+}

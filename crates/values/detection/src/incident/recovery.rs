@@ -1,0 +1,171 @@
+//! Decides whether an incident is over when the detector no longer reports it (docs/design/life.md#the-end).
+//!
+//! The detector's silence proves nothing, because a long incident becomes its own baseline.
+
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
+use serde::{Deserialize, Serialize};
+
+use super::grid::{Grid, Pod};
+use super::minutes::{list_known, list_runs};
+use super::verdict::{Symptom, Verdict};
+use crate::finding::{Ending, Finding, TroubleKind};
+
+/// The test reads this time. It holds two profiles even of a process that sends every five minutes.
+pub const RECOVERY_WINDOW_MS: i64 = 10 * MINUTE_MS;
+/// The detector would not find an old incident again, so each such part of its age requires one calm minute.
+const AGE_PER_CALM_MINUTE_MS: i64 = 10 * MINUTE_MS;
+/// More calm minutes would only delay the end.
+const CALM_MINUTES_MAX: i64 = 3;
+/// A service works again with this share of its usual cost. That is twice the share at which it has fallen, so the two do not alternate.
+const WORKING_SHARE: f64 = 0.2;
+/// After a day, every shift of a team has seen the finding.
+const NORMAL_AFTER_MS: i64 = DAY_MS;
+/// A heap that has not climbed for this long has levelled off.
+const CLIMB_NORMAL_AFTER_MS: i64 = 30 * MINUTE_MS;
+/// The detector keeps reporting a fall that earlier days lack. Without such days, the busy time may have been the exception.
+const FALL_NORMAL_AFTER_MS: i64 = 3 * HOUR_MS;
+/// Pods that have sent nothing for this long, while other services do, are not just restarting.
+const GONE_AFTER_MS: i64 = 3 * HOUR_MS;
+
+/// What the profiles must show before an incident is over. It is stored with the finding.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RecoveryTest {
+    /// The kind of measurement to read, such as `cpu`.
+    pub measurement: String,
+    /// The function whose cost is tested. `None` for the total.
+    pub function: Option<String>,
+    goal: Goal,
+    /// Where the affected pods run, if the trouble has one location.
+    location: Option<Vec<String>>,
+    /// The affected pods. Empty if most are.
+    pods: Vec<String>,
+    is_from_machines: bool,
+    /// When the trouble becomes the new normal, unless the detector reports it again.
+    normal_ms: Option<i64>,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Goal {
+    /// The service sends profiles.
+    #[default]
+    Profiles,
+    NoGaps,
+    /// All pods together cost at least this much.
+    Above(f64),
+    /// Each pod costs less than this.
+    Below(f64),
+}
+
+/// What has arrived in the last minutes.
+#[derive(Clone, Copy, Debug)]
+pub struct RecentProfiles<'a> {
+    /// The end of these minutes.
+    pub until_ms: i64,
+    /// The test's measurement and function, if the service still has that measurement.
+    pub grid: Option<&'a Grid>,
+    /// Whether the service has sent any profile.
+    pub is_service_heard: bool,
+    /// Whether any service of its tenant has.
+    pub is_tenant_heard: bool,
+}
+
+/// The result of a [`RecoveryTest`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Course {
+    /// The profiles still show the trouble.
+    Lasts,
+    /// They show neither the trouble nor its end.
+    Unknown,
+    /// The trouble has ended.
+    Over(Ending),
+}
+
+impl RecoveryTest {
+    /// Creates the test for the fault that `verdict` reports.
+    pub fn new(verdict: &Verdict) -> Self {
+        let stretches = verdict.compared.as_ref().map(|(_, stretches)| stretches);
+        // The collector is a group of functions, so it has no costs under its own name.
+        let is_of_total = verdict.cause.is_collector || verdict.cause.function.is_empty();
+        let [before, now] = match stretches.filter(|_| is_of_total) {
+            Some([before, now]) => [before.total, now.total],
+            None => [verdict.before, verdict.now],
+        };
+        let halfway = Goal::Below(f64::midpoint(before * verdict.work.max(1.0), now).min(now));
+        let (goal, normal_after_ms) = match verdict.symptom {
+            Symptom::Silence => (Goal::Profiles, NORMAL_AFTER_MS),
+            Symptom::Breaks(_) => (Goal::NoGaps, NORMAL_AFTER_MS),
+            Symptom::Fall => (Goal::Above(WORKING_SHARE * before), FALL_NORMAL_AFTER_MS),
+            Symptom::Climb => (halfway, CLIMB_NORMAL_AFTER_MS),
+            _ => (halfway, NORMAL_AFTER_MS),
+        };
+        Self {
+            measurement: verdict.measure.kind.clone(),
+            function: (goal == halfway && !is_of_total).then(|| verdict.cause.function.clone()),
+            goal,
+            location: stretches.map(|[_, now]| now.pod.location.clone()),
+            pods: verdict.pods.clone(),
+            is_from_machines: verdict.is_from_machines,
+            normal_ms: Some(verdict.span.until_ms + normal_after_ms),
+        }
+    }
+
+    /// Keeps the goal of an `earlier` test of the same cost if that is stricter. A trouble that got worse is not over at its first level.
+    pub fn keep_stricter_goal(&mut self, earlier: &Self) {
+        let is_same_cost = self.measurement == earlier.measurement && self.function == earlier.function;
+        if let (Goal::Below(own), Goal::Below(other), true) = (self.goal, earlier.goal, is_same_cost) {
+            self.goal = Goal::Below(own.min(other));
+        }
+    }
+
+    /// Decides how the trouble of an open `incident` stands.
+    pub fn judge(&self, incident: &Finding, recent: RecentProfiles<'_>) -> Course {
+        let is_normal = recent.until_ms >= self.normal_ms.unwrap_or(incident.found_ms + NORMAL_AFTER_MS);
+        let is_long_away = recent.is_tenant_heard && recent.until_ms >= incident.seen_ms + GONE_AFTER_MS;
+        match self.observe(incident, recent) {
+            Course::Lasts if is_normal => Course::Over(Ending::NewNormal),
+            Course::Unknown if is_long_away || recent.until_ms >= incident.seen_ms + NORMAL_AFTER_MS => {
+                Course::Over(Ending::PodsGone)
+            }
+            course => course,
+        }
+    }
+
+    fn observe(&self, incident: &Finding, recent: RecentProfiles<'_>) -> Course {
+        let pods = recent.grid.iter().flat_map(|grid| &grid.pods);
+        let peers = pods.filter(|(id, _)| self.location.as_ref().is_none_or(|location| *location == id.location));
+        let running = Vec::from_iter(peers.filter(|(_, pod)| pod.is_running()));
+        let affected = running.iter().filter(|(id, _)| self.pods.is_empty() || self.pods.contains(&id.name));
+        let affected = Vec::from_iter(affected.map(|(_, pod)| *pod));
+        // Agents leave out an empty profile of waits, and the profiler of a machine leaves out an idle process.
+        let is_absence_zero = self.is_from_machines && recent.is_tenant_heard
+            || incident.trouble == TroubleKind::Waiting && recent.is_service_heard;
+        let age_ms = recent.until_ms - incident.since_ms;
+        let calm_minutes = (age_ms / AGE_PER_CALM_MINUTE_MS).clamp(1, CALM_MINUTES_MAX) as usize;
+
+        let has_recovered = match self.goal {
+            Goal::Profiles => recent.is_service_heard,
+            Goal::Below(_) if affected.is_empty() && is_absence_zero => true,
+            _ if running.is_empty() => return Course::Unknown,
+            _ if affected.is_empty() => return Course::Over(Ending::PodsGone),
+            Goal::NoGaps => affected.iter().all(|pod| list_runs(pod.is_profiled.iter().copied()).len() == 1),
+            Goal::Above(least) => affected.iter().flat_map(|pod| self.list_last_costs(pod, 1)).sum::<f64>() >= least,
+            Goal::Below(limit) => {
+                affected.iter().flat_map(|pod| self.list_last_costs(pod, calm_minutes)).all(|cost| cost < limit)
+            }
+        };
+        if has_recovered { Course::Over(Ending::Recovered) } else { Course::Lasts }
+    }
+
+    fn list_last_costs(&self, pod: &Pod, count: usize) -> impl Iterator<Item = f64> {
+        let costs = match &self.function {
+            Some(function) => list_known(&pod.list_costs(function)),
+            None => list_known(&pod.totals),
+        };
+        costs.into_iter().rev().take(count)
+    }
+}
+
+#[cfg(test)]
+mod tests;
