@@ -20,7 +20,7 @@ NOT_PORTABLE := $(if $(IS_MAC),test(/^limits::connections::/),none())
 # The Rust tests that read ../shared, which is not part of the repository. `make golden` runs these, and `make test` all others.
 GOLDEN_TESTS := \
   (binary(it) & test(/::(golden|cluster_golden|corpus)::/)) \
-  | (binary(it) & test(/what_the_node_sdk_sends|real_files_(keep|have)_their|for_the_corpus|real_profiles_are_uploaded/)) \
+  | (binary(it) & test(/what_the_node_sdk_sends|real_files_(keep|have)_their|for_the_corpus|real_profiles_are_uploaded|for_the_shared_recordings/)) \
   | (package(flamelake-pprof) & test(/^corpus::/)) \
   | (package(flamelake-formats) & test(/^real_files::|real_recordings_say_what|a_recorded_request_is_taken/)) \
   | (package(flamelake-distributor) & test(/golden_pushes|profiles_of_the_corpus/)) \
@@ -72,10 +72,8 @@ run-tests: tools page
 	@echo "Step 1 of 2: installing the programs that the tests use."
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
-	@echo "Step 2 of 2: testing the web UI, the HTTP API, the scripts and the Rust code. Each Rust test prints its number and the total."
-	@# The Rust tests come last, so that the output ends with the reasons of their failures. Their build also makes the server for the others.
-	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS) --no-run' scripts/check/api-test.py scripts/check/agents-check.py scripts/check/scorecard.py \
-	  'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests' '$(RUN_TESTS) -E "not ($(GOLDEN_TESTS))"'
+	@echo "Step 2 of 2: testing the web UI, the HTTP API, the scripts and the Rust code. Each test prints its number and the total."
+	@$(COLLECT_SKIPS) '$(RUN_TESTS) -E "not ($(GOLDEN_TESTS))"'
 
 test-release: export FLAMELAKE_FULL_TESTS = 1
 test-release: SEED = $(shell date +%Y%m%d)
@@ -144,8 +142,7 @@ else
 	@$(MAKE) --no-print-directory tools page
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
-	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile golden -E "$(GOLDEN_TESTS)"' \
-	  'scripts/check/scorecard.py --shared $(or $(FLAMELAKE_SHARED),../shared) "^(oncall|traffic)-"'
+	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile golden -E "$(GOLDEN_TESTS)"'
 endif
 
 scorecard: PROFILE = local

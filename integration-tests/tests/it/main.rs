@@ -8,4 +8,5 @@ mod limits;
 mod operations;
 mod pushes;
 mod queries;
+mod scripts;
 mod tenants;
