@@ -315,6 +315,10 @@ export interface components {
             services_with_versions: number;
             /** @description The other fields, except `until_ms`, summarised in a few sentences. */
             summary: string;
+            /** @description The times that `summary` has in UTC, each as its text and in Unix milliseconds. A client can show them in another time zone. */
+            summary_times?: {
+                [key: string]: number;
+            };
             /**
              * Format: int64
              * @description The end of the newest profiles that were checked, or `null` before the first check.
@@ -634,6 +638,27 @@ export interface components {
              */
             value: number;
         };
+        /** @description A user's decision not to hear of a finding, or of any finding of a service. */
+        Dismissal: {
+            /** @description The person or the token that asked for it. Empty if the server does not know them. */
+            by: string;
+            /** @description The user's reason. It can be empty. */
+            reason: string;
+            /** @description The service, if the dismissal covers all its findings. */
+            service?: string | null;
+            /**
+             * Format: int64
+             * @description When the dismissal began.
+             */
+            since_ms: number;
+            /** @description The service's tenant. It is set only if the request is for several tenants, or for a pattern. */
+            tenant?: string;
+            /**
+             * Format: int64
+             * @description When it ends, or `null` if it lasts until it is undone.
+             */
+            until_ms: number | null;
+        };
         /** @description A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code. */
         Doubt: {
             /** @description The function that handles these requests. */
@@ -665,6 +690,11 @@ export interface components {
             /** @description The reason in a few sentences of plain text. Backticks enclose code. */
             text: string;
         };
+        /**
+         * @description Why a finding is over. `recovered`: The profiles show the recovery. `pods_gone`: The affected pods were replaced, or no longer send these profiles. `new_normal`: The change has lasted for so long that it counts as usual.
+         * @enum {string}
+         */
+        Ending: "recovered" | "pods_gone" | "new_normal";
         /** @description The verdict on a release in one environment. */
         EnvironmentVerdict: {
             /**
@@ -753,6 +783,12 @@ export interface components {
             cost_per_year: number | null;
             /** @description `cost_per_year` formatted for display, such as `about $48 a year`. Empty if there is no price. */
             cost_text: string;
+            /** @description The dismissal that hides the finding. */
+            dismissal?: components["schemas"]["Dismissal"] | null;
+            /** @description Why it ended, if that is known. */
+            ending?: components["schemas"]["Ending"] | null;
+            /** @description What has happened to the finding, the oldest event first. */
+            events?: components["schemas"]["FindingEvent"][];
             /** @description The queries that show the problem. */
             evidence: components["schemas"]["Evidence"];
             /**
@@ -791,7 +827,7 @@ export interface components {
             replaces?: string[];
             /**
              * Format: int64
-             * @description When the additional cost that the finding reports disappeared from the profiles.
+             * @description When the trouble ended.
              */
             resolved_ms: number | null;
             /** @description For advice, the name of the rule that matched. */
@@ -816,6 +852,8 @@ export interface components {
             tenant?: string;
             /** @description The name of the affected release, service or process: `checkout 1.42.0`, `sessions` or `search-3`. */
             title: string;
+            /** @description What is wrong. A service has one finding for each kind of trouble and cause. */
+            trouble: components["schemas"]["TroubleKind"];
             /** @description The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly amounts of leaks are per process. So is the amount of an incident, which has the unit of its measurement. */
             unit: string;
             /** @description For a regression, the release that introduced it. For other findings, the first version in which they were seen. Empty if the service has no version label. */
@@ -840,6 +878,25 @@ export interface components {
             /** @description The value in each time step, or `null` for a step without profiles. */
             values: (number | null)[];
         };
+        /** @description One step in the life of a finding. */
+        FindingEvent: {
+            /**
+             * Format: int64
+             * @description When it happened.
+             */
+            at_ms: number;
+            /** @description The person or the token that did it, if the server knows them. */
+            by?: string;
+            /** @description The name of the receiver for `sent` and `end_sent`, and the reason for `dismissed`. */
+            detail?: string;
+            /** @description What happened. */
+            kind: components["schemas"]["FindingEventKind"];
+        };
+        /**
+         * @description What happened to a finding. `opened`: A check found the trouble, for the first time or again. `worsened`: The trouble has become much worse. `sent`: A receiver has accepted the finding. `dismissed`: The finding or its service was dismissed. `restored`: The dismissal has ended, or was undone. `resolved`: The trouble is over. `end_sent`: A receiver has accepted the end. `other`: An event that only a later release knows.
+         * @enum {string}
+         */
+        FindingEventKind: "opened" | "worsened" | "sent" | "dismissed" | "restored" | "resolved" | "end_sent" | "other";
         /**
          * @description The category of a finding. `regression`: A function costs more than it did, even after correcting for more or fewer requests. `leak`: Memory or goroutines keep growing. `outlier`: One process costs more than its peers. `advice`: A known pattern of wasted CPU time. Advice never triggers an alert. `incident`: For some minutes, a function has cost far more than usual, or the service has stopped. `restarts`: Processes keep restarting, or their profiles keep breaking off.
          * @enum {string}
@@ -849,8 +906,12 @@ export interface components {
         FindingList: {
             /** @description How many services and releases the server has checked for findings so far. */
             checked: components["schemas"]["Checked"];
+            /** @description The dismissals of whole services that are in force. */
+            dismissals?: components["schemas"]["Dismissal"][];
             /** @description Open findings come first. Within a state, the order is restarts, incidents, leaks, regressions, outliers and advice, each by cost. */
             findings: components["schemas"]["Finding"][];
+            /** @description Warnings, such as one of the kind `receiver_failing` for each receiver that does not get its findings. */
+            notes?: components["schemas"]["Note"][];
             /** @description A sentence that states the prices assumed for `cost_per_year`. */
             price_note: string;
             /** @description The prices assumed for `cost_per_year`. */
@@ -862,6 +923,8 @@ export interface components {
             total: number;
         };
         FindingParameters: {
+            /** @description How long a dismissal lasts, such as `2h`. Default: until it is undone. */
+            duration?: string;
             /** @description For a request to refresh the findings (the problems that the server detects by itself): the start of the time range to analyse. Default: a day before `until`. */
             from?: string;
             /** @description The id of the finding to dismiss or restore. */
@@ -873,6 +936,8 @@ export interface components {
              * @description Maximum number of entries. Default: 100.
              */
             limit?: number;
+            /** @description Why the finding or the service is dismissed, in at most 1,000 characters. */
+            reason?: string;
             service?: string;
             /** @description Lists only findings in this state: `open` (the default), `resolved`, `dismissed` or `all`. */
             state?: string;
@@ -882,7 +947,7 @@ export interface components {
             version?: string;
         };
         /**
-         * @description Whether a finding still needs attention. `open`: The additional cost that the finding reports still shows in the profiles. `resolved`: The additional cost that the finding reported no longer shows in the profiles. `dismissed`: A user has hidden the finding.
+         * @description Whether a finding still needs attention. `open`: The additional cost that the finding reports still shows in the profiles. `resolved`: The trouble is over. The finding's `ending` says why. `dismissed`: A user has hidden the finding.
          * @enum {string}
          */
         FindingState: "open" | "resolved" | "dismissed";
@@ -1683,6 +1748,19 @@ export interface components {
             /** Format: uint64 */
             samples: number;
         };
+        /** @description What one receiver has answered. */
+        ReceiverAnswer: {
+            /** @description The status and the start of the body, or why there is no response. */
+            answer: string;
+            is_accepted: boolean;
+            /** @description The receiver's name, with the number of the URL if it has several. */
+            receiver: string;
+        };
+        /** @description What the tenant's receivers have answered to a test message. */
+        ReceiverTest: {
+            /** @description One entry for each receiver, or for each of its replicas. */
+            receivers: components["schemas"]["ReceiverAnswer"][];
+        };
         /** @description A record of pushed profiles that the server refused, dropped or changed, with the time and the reason. */
         Refusal: {
             /** Format: uint64 */
@@ -2246,6 +2324,11 @@ export interface components {
             /** @description What the pods that served the request were waiting for during the request. If the request has no samples, this lists what the services waited for in the whole range. */
             waits: components["schemas"]["Lead"][];
         };
+        /**
+         * @description What is wrong with a service. `cost`: Code takes more time, or allocates more. `waiting`: Code waits more. `holding`: Code holds more memory or goroutines. `restarts`: Processes keep restarting, or their profiles keep breaking off. `silence`: The service sends nothing. `fall`: The service does almost nothing.
+         * @enum {string}
+         */
+        TroubleKind: "cost" | "waiting" | "holding" | "restarts" | "silence" | "fall";
         /** @description A function that could not be tested because there are too few profiles. */
         UntestedFunction: {
             /**
@@ -3009,9 +3092,11 @@ export type DeleteState = components['schemas']['DeleteState'];
 export type DeleteStatus = components['schemas']['DeleteStatus'];
 export type Destination = components['schemas']['Destination'];
 export type Deviation = components['schemas']['Deviation'];
+export type Dismissal = components['schemas']['Dismissal'];
 export type Doubt = components['schemas']['Doubt'];
 export type DownscaleStatus = components['schemas']['DownscaleStatus'];
 export type EmptyReason = components['schemas']['EmptyReason'];
+export type Ending = components['schemas']['Ending'];
 export type EnvironmentVerdict = components['schemas']['EnvironmentVerdict'];
 export type Evidence = components['schemas']['Evidence'];
 export type ExcludedBlock = components['schemas']['ExcludedBlock'];
@@ -3019,6 +3104,8 @@ export type Excused = components['schemas']['Excused'];
 export type Explanation = components['schemas']['Explanation'];
 export type Finding = components['schemas']['Finding'];
 export type FindingChart = components['schemas']['FindingChart'];
+export type FindingEvent = components['schemas']['FindingEvent'];
+export type FindingEventKind = components['schemas']['FindingEventKind'];
 export type FindingKind = components['schemas']['FindingKind'];
 export type FindingList = components['schemas']['FindingList'];
 export type FindingParameters = components['schemas']['FindingParameters'];
@@ -3074,6 +3161,8 @@ export type PutParameters = components['schemas']['PutParameters'];
 export type Reading = components['schemas']['Reading'];
 export type ReadingsParameters = components['schemas']['ReadingsParameters'];
 export type Receipt = components['schemas']['Receipt'];
+export type ReceiverAnswer = components['schemas']['ReceiverAnswer'];
+export type ReceiverTest = components['schemas']['ReceiverTest'];
 export type Refusal = components['schemas']['Refusal'];
 export type RefusalList = components['schemas']['RefusalList'];
 export type RefusalSummary = components['schemas']['RefusalSummary'];
@@ -3114,6 +3203,7 @@ export type TokenRequest = components['schemas']['TokenRequest'];
 export type Topic = components['schemas']['Topic'];
 export type TracePart = components['schemas']['TracePart'];
 export type TraceReport = components['schemas']['TraceReport'];
+export type TroubleKind = components['schemas']['TroubleKind'];
 export type UntestedFunction = components['schemas']['UntestedFunction'];
 export type UsageReport = components['schemas']['UsageReport'];
 export type UsageRow = components['schemas']['UsageRow'];

@@ -73,7 +73,8 @@ impl<'a> Audience<'a> {
     fn choose_for_alertmanager(self, stored: &StoredFinding) -> Option<News> {
         let is_failing = self.document.failures.contains_key(&self.receiver.title);
         match stored.find_told(&self.receiver.name) {
-            Some(told) if told.is_open => Some(if self.is_active(stored) { News::Open } else { News::End }),
+            Some(told) if told.is_open && self.is_active(stored) => Some(News::Open),
+            Some(told) if told.is_open => stored.alerted.is_some().then_some(News::End),
             _ if self.deserves_attention(stored) => Some(News::Open),
             Some(told) if self.now_ms < told.at_ms + repeat_end_for_ms(is_failing) => Some(News::End),
             _ => None,
