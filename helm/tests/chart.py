@@ -778,7 +778,7 @@ def only_secret_addresses_are_refused() -> None:
 def receivers_keep_their_secrets_and_are_reachable() -> None:
     def policy(*receivers: dict[str, str], ok: bool = True) -> str:
         values = {"networkPolicy": {"enabled": True}, "flamelake": {"tenantOverrides": {"a": {"findings_receivers": receivers}}}}
-        return helm("template", "fl", str(CHART), "--skip-schema-validation", "--show-only=templates/networkpolicy.yaml", values=values, ok=ok)
+        return helm("template", "fl", str(CHART), "--show-only=templates/networkpolicy.yaml", values=values, ok=ok)
 
     mimir = {"url": "http://mimir:8081/alertmanager/api/v2/alerts", "token_file": "/alerts/token"}
     assert "{port: 443}" not in policy(mimir)
