@@ -1,4 +1,4 @@
-//! Finds what is wrong with each tenant's services, and tells people once (docs/design/life.md). That takes four steps:
+//! Finds what is wrong with each tenant's services, and tells people once (docs/design/life.md). The `service` does that in four steps:
 //!
 //! 1. `check` reads profiles, and gives *verdicts*. Its rules are pure functions in `flamelake_detection`.
 //! 2. `keep` applies verdicts and dismissals to the stored *findings*.
@@ -7,17 +7,16 @@
 
 mod config;
 mod service;
-mod check;
-mod keep;
-mod send;
-mod serve;
+mod scope;
+mod client;
+mod blocking;
 mod error;
 mod metrics;
 #[cfg(test)]
 mod tests;
 
-pub use self::check::minute::MinuteCheck;
 pub use self::config::FindingsConfig;
 pub use self::error::FindingsConfigError;
-pub use self::keep::store::FindingStore;
+pub use self::service::check::minute::MinuteCheck;
+pub use self::service::keep::store::FindingStore;
 pub use self::service::{FindingsService, FindingsServiceDeps, ListTenantsFn, ShouldCheckTenantFn};

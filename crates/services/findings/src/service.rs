@@ -1,4 +1,9 @@
-//! The handle of the findings service, and the dependencies that its modules share.
+//! The handle of the findings service, and the dependencies that its four steps share.
+
+pub(crate) mod check;
+pub(crate) mod keep;
+mod send;
+pub(crate) mod serve;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -16,16 +21,16 @@ use futures::future::BoxFuture;
 use parking_lot::Mutex;
 use prometheus::Registry;
 
-use crate::check::minute::MinuteCheck;
-use crate::check::minute_schedule::MinuteSchedule;
-use crate::check::reader::ProfileReader;
-use crate::check::requests::Prometheus;
+use self::check::minute::MinuteCheck;
+use self::check::minute_schedule::MinuteSchedule;
+use self::check::reader::ProfileReader;
+use self::check::requests::Prometheus;
+use self::keep::store::FindingStore;
+use self::send::Outbox;
+use crate::client::SharedClient;
 use crate::config::FindingsConfig;
 use crate::error::FindingsConfigError;
-use crate::keep::store::FindingStore;
 use crate::metrics::Metrics;
-use crate::send::Outbox;
-use crate::send::post::SharedClient;
 
 /// The wall clock can jump, so a task that waits for a time of day reads it this often.
 pub(crate) const CLOCK_POLL: Duration = Duration::from_millis(250);

@@ -41,11 +41,12 @@ use prometheus::Registry;
 use serde_json::Value;
 
 use self::receiver::{ALERTS, Mood, TestReceiver};
-use crate::check::minute::{CheckMinute, MinuteTask, TenantMemory, TenantVerdicts};
-use crate::check::round_schedule::WatchState;
-use crate::check::verdict::{Clues, Fault, Verdict};
-use crate::keep::document::{FindingsDocument, StoredRelease, finding_id};
-use crate::serve::answers::FindingFilter;
+use crate::service::check::minute::{CheckMinute, MinuteTask, TenantMemory, TenantVerdicts};
+use crate::service::check::round_schedule::WatchState;
+use crate::service::keep::document::{FindingsDocument, StoredRelease, finding_id};
+use crate::service::keep::fault::{Clues, Fault};
+use crate::service::keep::verdict::Verdict;
+use crate::service::serve::answers::FindingFilter;
 use crate::{FindingsConfig, FindingsService, FindingsServiceDeps, MinuteCheck};
 
 const NOW_MS: i64 = 1_800_000_000_000;

@@ -1,0 +1,169 @@
+//! One *round* over a tenant's services: inspect each of them, and store the verdicts.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use flamelake_api::roles::QueryPriority;
+use flamelake_detection::finding::ReleaseVerdict;
+use flamelake_detection::watch::TimeSpan;
+use flamelake_model::selector::Selector;
+use flamelake_model::{DAY_MS, ErrorCode, HOUR_MS, MINUTE_MS, StatusError, TenantId};
+use tracing::warn;
+
+use super::inspection::{Inspection, InspectionTrigger, judge_unseen};
+use super::reader::{ProfileReader, ServiceInventory, select_service};
+use crate::scope::{is_watched, oldest_ms};
+use crate::service::FindingsService;
+use crate::service::keep::document::{FindingsDocument, ServiceCounts, service_key};
+use crate::service::keep::verdict::Verdict;
+
+/// The periodic checks stay this far behind the current time, because the newest profiles have not arrived yet.
+pub(crate) const DELAY_MS: i64 = MINUTE_MS;
+/// How much each periodic check overlaps the time range of the previous one, so that it also finds profiles that arrived late. A profile's
+/// timestamp is its start, and the profile may cover a long time or wait in an agent or a collector. The value equals the default of
+/// `validation.reject-older-than`.
+pub(crate) const LATE_MS: i64 = HOUR_MS;
+const REFRESH_DAYS_MAX: i64 = 31;
+/// Results are stored this often, so that a long check of many services loses little when its process is killed.
+const STORE_EVERY: Duration = Duration::from_secs(20);
+
+/// Marks a tenant as being refreshed until it is dropped.
+struct RefreshGuard<'a>(&'a FindingsService, &'a TenantId);
+
+impl Drop for RefreshGuard<'_> {
+    fn drop(&mut self) {
+        self.0.refreshing.lock().remove(self.1);
+    }
+}
+
+impl FindingsService {
+    /// Checks the tenant's profiles that are new since the last periodic check. Returns the updated findings and releases.
+    pub(crate) async fn watch_tenant(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
+        let reader = self.reader(tenant, QueryPriority::Background);
+        let known = self.load_retained(tenant).await?;
+        let until_ms = reader.now_ms - DELAY_MS;
+        let (from_ms, occasion) = known
+            .watched_ms
+            .map_or((until_ms, InspectionTrigger::FirstRound), |watched_ms| (watched_ms, InspectionTrigger::Round));
+        let span = TimeSpan::new(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
+        let recent = TimeSpan::new(span.from_ms - LATE_MS, until_ms);
+        let mut services = reader.list_services(&Selector::all(), recent).await?;
+        let census = count_services(&reader, &services, until_ms);
+        // A release that waits for its verdict is checked even if its service has no new profiles.
+        for stored in known.releases.iter().filter(|stored| stored.release.verdict == ReleaseVerdict::Pending) {
+            services.entry(stored.release.service.clone()).or_default();
+        }
+        let (mut verdicts, _) = self.inspect(&reader, &known, &services, span, occasion).await?;
+        let absent =
+            known.findings.iter().map(|stored| &stored.finding).filter(|it| !services.contains_key(&it.service));
+        verdicts.extend(absent.filter_map(|finding| judge_unseen(finding, until_ms)));
+        let finish = |document: &mut FindingsDocument| {
+            // Never move the time of the last check backwards, because a concurrent check may have got further. Also cap it at the present,
+            // in case the clock of an earlier writer was ahead.
+            document.watched_ms = document.watched_ms.max(Some(until_ms)).min(Some(reader.now_ms));
+            if let Some((census, with_memory)) = &census {
+                document.set_census(*census, with_memory);
+            }
+        };
+        self.commit(tenant, &known, &verdicts, finish).await
+    }
+
+    /// Checks a time span immediately, for one service or for all. Partial results are stored even if an error is
+    /// returned.
+    pub(crate) async fn refresh(
+        &self,
+        tenant: &TenantId,
+        service: Option<&str>,
+        span: TimeSpan,
+    ) -> Result<(), StatusError> {
+        let reader = self.reader(tenant, QueryPriority::Interactive);
+        if !reader.limits.findings_enabled {
+            let why = "findings are switched off for this tenant: set the limit findings.enabled to true";
+            return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
+        }
+        let span =
+            span.intersection(TimeSpan::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
+        if span.until_ms.saturating_sub(span.from_ms) > REFRESH_DAYS_MAX * DAY_MS {
+            return Err(StatusError::invalid_argument(format!(
+                "one request can analyse at most {REFRESH_DAYS_MAX} days of profiles for problems such as regressions and leaks: shorten the time range"
+            )));
+        }
+        if !self.refreshing.lock().insert(tenant.clone()) {
+            return Err(StatusError::resource_exhausted(
+                "a refresh of this tenant's findings is already running: wait for it to finish",
+            ));
+        }
+        let _guard = RefreshGuard(self, tenant);
+        let known = self.load_retained(tenant).await?;
+        let services = reader.list_services(&service.map_or_else(Selector::all, select_service), span).await?;
+        let census = count_services(&reader, &services, span.until_ms).filter(|_| service.is_none());
+        let (verdicts, failure) = self.inspect(&reader, &known, &services, span, InspectionTrigger::Refresh).await?;
+        let finish = |document: &mut FindingsDocument| {
+            if let Some((census, with_memory)) = &census
+                && document.census.is_none_or(|old| old.until_ms <= census.until_ms)
+            {
+                document.set_census(*census, with_memory);
+            }
+        };
+        self.commit(tenant, &known, &verdicts, finish).await?;
+        failure.map_or(Ok(()), Err)
+    }
+
+    /// Checks each service for which findings are enabled. Returns the verdicts that are not stored yet, and the first error, if the check
+    /// of a service failed.
+    async fn inspect(
+        &self,
+        reader: &ProfileReader,
+        known: &FindingsDocument,
+        services: &BTreeMap<String, ServiceInventory>,
+        span: TimeSpan,
+        occasion: InspectionTrigger,
+    ) -> Result<(Vec<Verdict>, Option<StatusError>), StatusError> {
+        let tenant = &reader.tenant;
+        let clock = &self.deps.clock;
+        let mut verdicts = Vec::new();
+        let mut failure = None;
+        let mut stored_at = clock.monotonic();
+        for (service, inventory) in services.iter().filter(|(service, _)| is_watched(&reader.limits, service)) {
+            if occasion != InspectionTrigger::Refresh && !(self.deps.owns)(tenant) {
+                return Err(StatusError::unavailable(
+                    "this querier stopped analysing the tenant's profiles for problems such as regressions and leaks, because another querier has taken over that work. No action is needed",
+                ));
+            }
+            let result = Inspection { reader, known, service, inventory, span, occasion }.run(&mut verdicts).await;
+            self.metrics.checks.with_label_values(&[if result.is_ok() { "ok" } else { "failed" }]).inc();
+            if let Err(error) = result {
+                warn!(%tenant, service, %error, "cannot analyse this service's profiles for problems such as regressions and leaks");
+                failure.get_or_insert_with(|| {
+                    StatusError::new(error.code, format!("service {service:?} could not be checked: {}", error.message))
+                });
+            }
+            if !verdicts.is_empty() && clock.monotonic().saturating_sub(stored_at) >= STORE_EVERY {
+                self.commit(tenant, known, &std::mem::take(&mut verdicts), |_| ()).await?;
+                stored_at = clock.monotonic();
+            }
+        }
+        Ok((verdicts, failure))
+    }
+}
+
+/// Counts the services for which findings are enabled. Also returns the hashed names of those whose profiles can show leaks. Returns `None`
+/// if no such service has profiles.
+fn count_services(
+    reader: &ProfileReader,
+    services: &BTreeMap<String, ServiceInventory>,
+    until_ms: i64,
+) -> Option<(ServiceCounts, BTreeSet<String>)> {
+    let watched =
+        || services.iter().filter(|(name, inventory)| is_watched(&reader.limits, name) && !inventory.types.is_empty());
+    let with_memory = BTreeSet::from_iter(
+        watched().filter(|(_, inventory)| inventory.can_show_leaks()).map(|(name, _)| service_key(name)),
+    );
+    let census = ServiceCounts {
+        until_ms,
+        services: watched().count(),
+        with_versions: watched().filter(|(_, inventory)| !inventory.rollouts.is_empty()).count(),
+        with_memory: with_memory.len(),
+    };
+    (census.services > 0).then_some((census, with_memory))
+}

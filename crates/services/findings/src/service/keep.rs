@@ -1,0 +1,12 @@
+//! Keeps each tenant's findings. `life` has the states of one finding, and `apply` finds the findings that an input concerns. Both are pure.
+
+pub(crate) mod verdict;
+pub(crate) mod fault;
+pub(crate) mod life;
+pub(crate) mod apply;
+pub(crate) mod document;
+mod erase;
+mod stored_form;
+pub(crate) mod store;
+mod commit;
+mod expiry;

@@ -1,0 +1,31 @@
+//! What a check knows about a trouble.
+
+use flamelake_detection::finding::Finding;
+use flamelake_detection::incident::recovery::RecoveryTest;
+use flamelake_detection::watch::RegressionOnset;
+use serde::{Deserialize, Serialize};
+
+/// A trouble that the profiles show.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Fault {
+    /// The figures. An incident has no id yet. `resolved_ms` is set if the profiles also show the recovery.
+    pub(crate) finding: Finding,
+    pub(crate) clues: Clues,
+}
+
+/// What is stored beside the figures, for later checks and for marks.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Clues {
+    /// How a regression began.
+    pub(crate) onset: RegressionOnset,
+    /// The kind of an incident's mark, such as `silence`.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub(crate) mark: String,
+    /// The place of an incident among those that the detector last reported in its service.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) rank: Option<usize>,
+    /// What would show that an incident is over.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) recovery: Option<RecoveryTest>,
+}

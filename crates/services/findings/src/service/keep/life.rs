@@ -1,0 +1,245 @@
+//! The state machine of one finding, which is the same for all kinds (docs/design/life.md#states).
+//!
+//! No other code changes a finding's state, and each change adds an event.
+
+use std::collections::BTreeMap;
+
+use flamelake_detection::finding::{
+    Dismissal, Ending, Finding, FindingEvent, FindingEventKind, FindingKind, FindingState,
+};
+use flamelake_model::{DAY_MS, MINUTE_MS};
+use serde::{Deserialize, Serialize};
+
+use super::fault::{Clues, Fault};
+
+/// An incident that returns within this time has only flapped, so receivers hear of its end that much later.
+pub(crate) const FLAPPING_MS: i64 = 10 * MINUTE_MS;
+/// A trouble is news again at this multiple of its known size. The traffic of a day often doubles a cost.
+const MUCH_WORSE: f64 = 3.0;
+const EVENTS_MAX: usize = 50;
+/// Stands for all receivers in the findings of 0.7.0, which had only one.
+pub(super) const EVERY_RECEIVER: &str = "*";
+
+/// A finding, with what only the server needs of it.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct StoredFinding {
+    /// The finding, without prices. Those are added when it is read, so that they follow the current settings.
+    pub(crate) finding: Finding,
+    #[serde(flatten)]
+    pub(crate) clues: Clues,
+    /// For an incident, the id of the regression, leak or outlier that accounts for it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) explained_by: Option<String>,
+    /// The amount that people know of, and how often it has become much worse.
+    pub(super) known_amount: f64,
+    pub(crate) worsenings: u32,
+    /// When receivers are to hear of the end.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) ends_ms: Option<i64>,
+    /// What each receiver was last told, by its name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) told: BTreeMap<String, Told>,
+    /// The labels of its alert, other than those that every alert has. Alertmanager knows an alert by its labels, so they must stay.
+    pub(crate) alerted: Option<BTreeMap<String, String>>,
+    /// Whether any receiver was told. Only 0.7.0 decides by this.
+    pub(super) is_told: bool,
+}
+
+/// What a receiver knows of a finding.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(crate) struct Told {
+    pub(crate) is_open: bool,
+    pub(crate) worsenings: u32,
+    pub(crate) at_ms: i64,
+}
+
+impl StoredFinding {
+    pub(super) fn open(Fault { mut finding, clues }: Fault, now_ms: i64) -> Self {
+        let resolved_ms = finding.resolved_ms.take();
+        let mut new = Self { known_amount: finding.amount, finding, clues, ..Self::default() };
+        new.record(FindingEventKind::Opened, now_ms);
+        if let Some(at_ms) = resolved_ms {
+            new.resolve(at_ms, Ending::Recovered, now_ms);
+        }
+        new
+    }
+
+    /// Takes the verdict that the trouble shows.
+    pub(super) fn renew(&mut self, fault: Fault, now_ms: i64) {
+        let Finding { seen_ms, resolved_ms, .. } = fault.finding;
+        if seen_ms < self.finding.seen_ms {
+            return;
+        }
+        let is_return = resolved_ms.is_none() && self.finding.resolved_ms.is_some();
+        let begins_anew = is_return && self.has_ended(now_ms);
+        self.take_figures(fault, begins_anew);
+        if is_return {
+            self.reopen(begins_anew, now_ms);
+        }
+        match resolved_ms {
+            Some(at_ms) => self.resolve(at_ms, Ending::Recovered, now_ms),
+            None if self.is_much_worse() => self.worsen(now_ms),
+            None => {}
+        }
+    }
+
+    /// Replaces all that a check measures, and keeps all that has happened.
+    fn take_figures(&mut self, Fault { finding: mut new, mut clues }: Fault, begins_anew: bool) {
+        let old = std::mem::take(&mut self.finding);
+        if !begins_anew && old.since_ms < new.since_ms {
+            new.since_ms = old.since_ms;
+            new.is_onset_known = old.is_onset_known;
+            new.version = old.version;
+        }
+        if let (Some(test), Some(earlier), false) = (&mut clues.recovery, &self.clues.recovery, begins_anew) {
+            test.keep_stricter_goal(earlier);
+        }
+        if old.resolved_ms.is_none_or(|at_ms| new.seen_ms <= at_ms + DAY_MS) {
+            new.found_ms = old.found_ms;
+        }
+        if new.unit != old.unit || self.known_amount <= 0.0 {
+            self.known_amount = new.amount;
+        }
+        // A regression that reaches production needs another route, and so another alert.
+        if !new.kind.is_incident() && new.labels != old.labels {
+            self.alerted = None;
+        }
+        let Finding { id, state, resolved_ms, ending, dismissal, events, .. } = old;
+        self.finding = Finding { id, state, resolved_ms, ending, dismissal, events, ..new };
+        self.clues = clues;
+    }
+
+    fn reopen(&mut self, begins_anew: bool, now_ms: i64) {
+        self.finding.resolved_ms = None;
+        self.finding.ending = None;
+        self.ends_ms = None;
+        if begins_anew {
+            self.told.remove(EVERY_RECEIVER);
+            self.alerted = None;
+        }
+        // A dismissal covers a return only up to the size that was dismissed.
+        if begins_anew && self.finding.dismissal.is_none() {
+            self.known_amount = self.finding.amount;
+        }
+        self.record(FindingEventKind::Opened, now_ms);
+    }
+
+    fn is_much_worse(&self) -> bool {
+        let Finding { kind, trouble, amount, .. } = self.finding;
+        kind != FindingKind::Advice && trouble.is_excess() && amount > 0.0 && amount >= MUCH_WORSE * self.known_amount
+    }
+
+    fn worsen(&mut self, now_ms: i64) {
+        self.known_amount = self.finding.amount;
+        self.worsenings += 1;
+        self.explained_by = None;
+        self.finding.dismissal.take_if(|dismissal| dismissal.service.is_none());
+        self.record(FindingEventKind::Worsened, now_ms);
+    }
+
+    /// Takes the verdict that the trouble lasts.
+    pub(super) fn confirm(&mut self, at_ms: i64) {
+        if self.finding.resolved_ms.is_none() && at_ms > self.finding.seen_ms {
+            self.finding.seen_ms = at_ms;
+            // The mark of a service is an incident that the detector still reports, if there is one.
+            self.clues.rank = None;
+        }
+    }
+
+    /// Takes the verdict that the trouble was over at `at_ms`.
+    pub(super) fn resolve(&mut self, at_ms: i64, ending: Ending, now_ms: i64) {
+        let Finding { kind, state, seen_ms, resolved_ms, .. } = self.finding;
+        // In the very same minute, the detector may have reported an incident under another name.
+        let is_outdated = if kind.is_incident() { at_ms <= seen_ms } else { at_ms < seen_ms };
+        if resolved_ms.is_some() || is_outdated {
+            return;
+        }
+        let may_flap = kind.is_incident() && state == FindingState::Open;
+        self.ends_ms = Some(if may_flap { at_ms + FLAPPING_MS } else { now_ms });
+        self.finding.resolved_ms = Some(at_ms);
+        self.finding.ending = Some(ending);
+        self.finding.dismissal.take_if(|dismissal| dismissal.service.is_some());
+        self.record(FindingEventKind::Resolved, now_ms);
+    }
+
+    pub(super) fn dismiss(&mut self, dismissal: &Dismissal, now_ms: i64) {
+        if dismissal.service.is_none() {
+            self.known_amount = self.known_amount.max(self.finding.amount);
+        }
+        self.ends_ms = self.ends_ms.map(|ends_ms| ends_ms.min(now_ms));
+        self.finding.dismissal = Some(dismissal.clone());
+        let event = self.record(FindingEventKind::Dismissed, now_ms);
+        event.by.clone_from(&dismissal.by);
+        event.detail.clone_from(&dismissal.reason);
+    }
+
+    pub(super) fn restore(&mut self, by: &str, now_ms: i64) {
+        if self.finding.dismissal.take().is_some() {
+            self.record(FindingEventKind::Restored, now_ms).by = by.to_owned();
+        }
+    }
+
+    /// Ends a dismissal whose time is up, and applies the one `of_service`. The finding's own dismissal comes first.
+    pub(super) fn settle(&mut self, of_service: Option<&Dismissal>, now_ms: i64) {
+        if let Some(ended) = self.finding.dismissal.as_ref().filter(|it| !it.is_in_force(now_ms)) {
+            self.restore("", ended.until_ms.unwrap_or(now_ms));
+        }
+        let Some(of_service) = of_service.filter(|_| self.finding.resolved_ms.is_none()) else { return };
+        if self.find_own_dismissal().is_none() && self.finding.dismissal.as_ref() != Some(of_service) {
+            self.dismiss(of_service, now_ms);
+        }
+    }
+
+    /// Records what a receiver has accepted.
+    pub(crate) fn note_told(&mut self, receiver: &str, told: Told) {
+        let is_known = |known: Told| known.is_open == told.is_open && known.worsenings == told.worsenings;
+        if self.find_told(receiver).is_some_and(is_known) {
+            return;
+        }
+        self.told.insert(receiver.to_owned(), told);
+        self.is_told = true;
+        let kind = if told.is_open { FindingEventKind::Sent } else { FindingEventKind::EndSent };
+        self.record(kind, told.at_ms).detail = receiver.to_owned();
+    }
+
+    /// Adds an event, and sets the state that follows from it.
+    pub(super) fn record(&mut self, kind: FindingEventKind, at_ms: i64) -> &mut FindingEvent {
+        let Finding { state, dismissal, resolved_ms, events, .. } = &mut self.finding;
+        *state = match (dismissal, resolved_ms) {
+            (Some(_), _) => FindingState::Dismissed,
+            (None, Some(_)) => FindingState::Resolved,
+            (None, None) => FindingState::Open,
+        };
+        if events.len() >= EVENTS_MAX {
+            events.remove(1);
+        }
+        events.push_mut(FindingEvent { at_ms, kind, ..FindingEvent::default() })
+    }
+
+    pub(super) fn find_own_dismissal(&self) -> Option<&Dismissal> {
+        self.finding.dismissal.as_ref().filter(|dismissal| dismissal.service.is_none())
+    }
+
+    pub(crate) fn find_told(&self, receiver: &str) -> Option<Told> {
+        self.told.get(receiver).or_else(|| self.told.get(EVERY_RECEIVER)).copied()
+    }
+
+    /// Whether the trouble is over, and has not just paused.
+    pub(crate) fn has_ended(&self, now_ms: i64) -> bool {
+        self.ends_ms.is_some_and(|ends_ms| ends_ms <= now_ms)
+    }
+
+    /// Returns the timestamp from which the finding's retention period is counted: when it began for a regression, and otherwise when it
+    /// was last seen.
+    ///
+    /// A regression contains the name of the service's previous version, so it must expire at the same time as its release.
+    pub(crate) fn age_ms(&self) -> i64 {
+        if self.finding.kind == FindingKind::Regression { self.finding.since_ms } else { self.finding.seen_ms }
+    }
+
+    pub(crate) fn to_fault(&self) -> Fault {
+        Fault { finding: self.finding.clone(), clues: self.clues.clone() }
+    }
+}

@@ -1,0 +1,36 @@
+//! What a check reports. It says only what the profiles show, and `apply` decides what that means for the findings.
+
+use flamelake_detection::finding::{Ending, Finding};
+use flamelake_detection::watch::LeakDetectionSensitivity;
+
+use super::document::StoredRelease;
+use super::fault::{Clues, Fault};
+
+/// One result of checking a service. A check that could not look gives no verdict.
+#[derive(Clone, Debug)]
+pub(crate) enum Verdict {
+    Fault(Box<Fault>),
+    /// The trouble of a finding still shows, and there are no new figures.
+    Lasts {
+        id: String,
+        at_ms: i64,
+    },
+    Over {
+        id: String,
+        at_ms: i64,
+        ending: Ending,
+    },
+    Release(Box<StoredRelease>),
+    /// Which leaks could have been found in the service with this hashed name.
+    LeaksChecked(String, LeakDetectionSensitivity),
+}
+
+impl Verdict {
+    pub(crate) fn fault(finding: Finding) -> Self {
+        Self::Fault(Box::new(Fault { finding, clues: Clues::default() }))
+    }
+
+    pub(crate) fn recovered(finding: &Finding, at_ms: i64) -> Self {
+        Self::Over { id: finding.id.clone(), at_ms, ending: Ending::Recovered }
+    }
+}

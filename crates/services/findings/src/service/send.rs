@@ -1,0 +1,61 @@
+//! Brings each receiver up to date with the findings (docs/design/life.md#sending).
+//!
+//! `receiver` lists where a tenant's findings go, and `news` what each receiver lacks. Each address has a `queue`, which is emptied in the
+//! way of a `chat` or of an `alertmanager`. Both `post` over HTTP, and store a `receipt`.
+
+mod receiver;
+mod news;
+mod queue;
+mod turn;
+mod chat;
+mod message;
+mod alertmanager;
+mod row;
+mod post;
+mod receipt;
+mod diagnosis;
+
+use std::time::Duration;
+
+use flamelake_detection::finding::Finding;
+use flamelake_model::TenantId;
+use reqwest::Url;
+
+use self::queue::Queues;
+use self::receiver::Receiver;
+use crate::config::{FindingsConfig, parse_url};
+use crate::error::FindingsConfigError;
+
+/// The pause between two messages to a chat, and between two repeats of an alert. Prometheus repeats its alerts as often.
+const PACE: Duration = Duration::from_secs(60);
+
+/// What all senders of a process share.
+#[derive(Debug)]
+pub(crate) struct Outbox {
+    /// The receivers of `findings.webhook-url`.
+    webhook: Vec<Receiver>,
+    link: Option<Url>,
+    pace: Duration,
+    queues: Queues,
+}
+
+impl Outbox {
+    pub(crate) fn new(config: &FindingsConfig) -> Result<Self, FindingsConfigError> {
+        let webhook =
+            Receiver::from_webhook("findings.webhook-url", config.webhook_url.expose(), &config.webhook_format)?;
+        if webhook.iter().any(|receiver| receiver.address.url.scheme() == "https") {
+            post::check_ca_certificates().map_err(FindingsConfigError::Client)?;
+        }
+        let link = parse_url("findings.link-url", &config.link_url)?;
+        Ok(Self { webhook, link, pace: PACE.min(config.interval), queues: Queues::default() })
+    }
+
+    /// Returns the URL at which the web UI shows the profiles behind a finding.
+    pub(crate) fn link_to(&self, tenant: &TenantId, finding: &Finding) -> Option<Url> {
+        let mut link = self.link.clone()?;
+        let pairs =
+            [("view", "finding"), ("service", &finding.service), ("finding", &finding.id), ("tenant", tenant.as_str())];
+        link.query_pairs_mut().extend_pairs(pairs);
+        Some(link)
+    }
+}

@@ -1,0 +1,185 @@
+//! Sends a chat one message with the news of all its tenants. A chat shows every repeat, so the sender claims, posts, and then stores
+//! what was told (docs/design/life.md#sending).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use flamelake_model::{MINUTE_MS, StatusError, TenantId};
+use tracing::warn;
+
+use super::message::{Entry, Message};
+use super::news::Audience;
+use super::post::Failure;
+use super::receipt::Receipt;
+use super::receiver::{Address, Receiver};
+use super::turn::{Turn, run_in_batches};
+use crate::service::FindingsService;
+use crate::service::keep::document::FindingsDocument;
+
+/// A claim outlasts a request that times out, and one retry of its receipt.
+const CLAIM_MS: i64 = 2 * MINUTE_MS;
+/// Mattermost takes 16,383 characters, and Slack cuts a message at 40,000.
+const LENGTH_MAX: usize = 16_000;
+/// Discord takes 2,000 characters, which is the lowest limit among the chats that take Slack's format.
+const LENGTH_MIN: usize = 2_000;
+/// The pause before a shorter message is tried. Slack allows one request a second.
+const SHORTER_AFTER: Duration = Duration::from_secs(1);
+/// The pause after a turn in which the bucket failed, or another querier had the claim.
+const BLOCKED_PAUSE: Duration = Duration::from_secs(10);
+
+#[derive(Debug)]
+pub(super) struct ChatSender {
+    /// The length that the chat is believed to take.
+    length_max: usize,
+    /// The receipts that the bucket has not taken yet. Their tenants get no message until it has.
+    receipts: Vec<Receipt>,
+}
+
+/// One tenant at one chat.
+#[derive(Clone, Copy)]
+struct TenantChat<'a> {
+    service: &'a FindingsService,
+    tenant: &'a TenantId,
+}
+
+impl Default for ChatSender {
+    fn default() -> Self {
+        Self { length_max: LENGTH_MAX, receipts: Vec::new() }
+    }
+}
+
+impl ChatSender {
+    pub(super) async fn send(
+        &mut self,
+        service: &FindingsService,
+        address: &Address,
+        mut tenants: BTreeSet<TenantId>,
+    ) -> Turn {
+        let mut turn = Turn::default();
+        self.store_receipts(service, &mut turn).await;
+        tenants.retain(|tenant| !turn.unfinished.contains(tenant));
+
+        // Only the tenants that fit into the message are claimed, because a claim costs two writes.
+        let (mut receivers, news) = read_news(service, address, &tenants, &mut turn).await;
+        let draft = Message::compose(news, self.length_max);
+        turn.unfinished.extend(draft.rest.iter().map(|entry| entry.tenant.clone()));
+        receivers.retain(|tenant, _| draft.entries.iter().any(|entry| entry.tenant == *tenant));
+        let waiting_elsewhere = draft.rest.iter().filter(|entry| !receivers.contains_key(&entry.tenant)).count();
+        let message = Message::compose(claim_news(service, &mut receivers, &mut turn).await, self.length_max);
+        turn.unfinished.extend(message.rest.iter().map(|entry| entry.tenant.clone()));
+        if message.entries.is_empty() {
+            turn.pause =
+                if turn.unfinished.is_empty() { Duration::ZERO } else { BLOCKED_PAUSE.min(service.outbox.pace) };
+            return turn;
+        }
+
+        let text = message.write(waiting_elsewhere);
+        let outcome = service.post_findings(address, &Message::to_body(&text), message.entries.len()).await;
+        turn.pause = if self.learn_limit(&text, &outcome) { SHORTER_AFTER } else { service.outbox.pace };
+        for (tenant, receiver) in receivers {
+            let own = message.entries.iter().filter(|entry| entry.tenant == tenant).map(|entry| entry.delivery.clone());
+            let outcome = outcome.as_ref().map(|()| own.collect()).map_err(|failure| failure.reason.clone());
+            // The finding may have ended during the request, when nobody could know that the chat needs its end.
+            turn.unfinished.insert(tenant.clone());
+            self.receipts.push(Receipt { tenant, receiver, outcome });
+        }
+        self.store_receipts(service, &mut turn).await;
+        Turn { outcome: Some(outcome), ..turn }
+    }
+
+    /// Halves the length if the chat may have refused `text` for it. Returns whether it did. Chats have no common way to state their limit.
+    fn learn_limit(&mut self, text: &str, outcome: &Result<(), Failure>) -> bool {
+        let length = text.len().min(self.length_max);
+        let is_too_long = length > LENGTH_MIN && outcome.as_ref().is_err_and(|failure| failure.blames_body);
+        if is_too_long {
+            self.length_max = (length / 2).max(LENGTH_MIN);
+        }
+        is_too_long
+    }
+
+    async fn store_receipts(&mut self, service: &FindingsService, turn: &mut Turn) {
+        let writes = Vec::from_iter(self.receipts.iter().map(|receipt| receipt.store(service)));
+        let mut are_stored = run_in_batches(writes).await.into_iter();
+        self.receipts.retain(|_| are_stored.next() != Some(true));
+        turn.unfinished.extend(self.receipts.iter().map(|receipt| receipt.tenant.clone()));
+    }
+}
+
+async fn read_news(
+    service: &FindingsService,
+    address: &Address,
+    tenants: &BTreeSet<TenantId>,
+    turn: &mut Turn,
+) -> (BTreeMap<TenantId, Receiver>, Vec<Entry>) {
+    let reads = Vec::from_iter(tenants.iter().map(|tenant| TenantChat { service, tenant }.read(address)));
+    let mut receivers = BTreeMap::new();
+    let mut news = Vec::new();
+    for (tenant, read) in tenants.iter().zip(run_in_batches(reads).await) {
+        match read {
+            Ok(Some((receiver, entries))) => {
+                receivers.insert(tenant.clone(), receiver);
+                news.extend(entries);
+            }
+            Ok(None) => {}
+            Err(error) => {
+                warn!(%tenant, %error, "cannot read the findings that are to be sent; will retry");
+                turn.unfinished.insert(tenant.clone());
+            }
+        }
+    }
+    (receivers, news)
+}
+
+/// Returns the news of the `receivers` that could be claimed, and removes the others.
+async fn claim_news(
+    service: &FindingsService,
+    receivers: &mut BTreeMap<TenantId, Receiver>,
+    turn: &mut Turn,
+) -> Vec<Entry> {
+    let claims =
+        Vec::from_iter(receivers.iter().map(|(tenant, receiver)| TenantChat { service, tenant }.claim(receiver)));
+    let news = run_in_batches(claims).await.concat();
+    let unclaimed = receivers.extract_if(.., |tenant, _| news.iter().all(|entry| entry.tenant != *tenant));
+    turn.unfinished.extend(unclaimed.map(|(tenant, _)| tenant));
+    news
+}
+
+impl TenantChat<'_> {
+    async fn read(self, address: &Address) -> Result<Option<(Receiver, Vec<Entry>)>, StatusError> {
+        let Some((receiver, document)) = Box::pin(self.service.load_for(self.tenant, address)).await? else {
+            return Ok(None);
+        };
+        let entries = self.list_entries(&receiver, &document);
+        Ok(Some((receiver, entries)))
+    }
+
+    /// Returns the news that this process alone may now post.
+    async fn claim(self, receiver: &Receiver) -> Vec<Entry> {
+        let Self { service, tenant } = self;
+        let claim = |document: &mut FindingsDocument| {
+            let now_ms = service.now_ms();
+            // A claim from a clock that was far ahead must not block the chat.
+            document.claims.retain(|_, until_ms| (now_ms + 1..=now_ms + 2 * CLAIM_MS).contains(until_ms));
+            if document.claims.contains_key(&receiver.name) {
+                return Ok(Vec::new());
+            }
+            let entries = self.list_entries(receiver, &service.without_expired(tenant, document.clone()));
+            if !entries.is_empty() {
+                document.claims.insert(receiver.name.clone(), now_ms + CLAIM_MS);
+            }
+            Ok(entries)
+        };
+        let claimed = Box::pin(service.store.change(tenant, claim)).await;
+        let claimed =
+            claimed.inspect_err(|error| warn!(%tenant, %error, "cannot prepare findings for sending; will retry"));
+        claimed.map(|(_, entries)| entries).unwrap_or_default()
+    }
+
+    fn list_entries(self, receiver: &Receiver, document: &FindingsDocument) -> Vec<Entry> {
+        let Self { service, tenant } = self;
+        let now_ms = service.now_ms();
+        let audience = Audience { receiver, limits: &service.deps.limits.for_tenant(tenant), document, now_ms };
+        let to_entry = |(news, stored)| Entry::new(tenant, news, stored, service.write_row(tenant, stored), now_ms);
+        audience.list_news().map(to_entry).collect()
+    }
+}

@@ -1,0 +1,99 @@
+//! Shows an operator whether the receivers work: in the check of the configuration, by a test message, and on the start page.
+
+use std::collections::BTreeMap;
+
+use flamelake_config::Limits;
+use flamelake_detection::finding::{Finding, FindingKind};
+use flamelake_model::{ErrorCode, MINUTE_MS, StatusError, TenantId};
+use flamelake_readings::reading::QueryResultCaveat;
+use flamelake_wire::receivers::{ReceiverAnswer, ReceiverTest};
+use futures::future::join_all;
+use serde_json::{Value, json};
+
+use super::alertmanager::{Alert, list_labels};
+use super::message::Message;
+use super::receiver::{Credentials, Format, Receiver, Receivers};
+use super::row::Row;
+use crate::client::SharedClient;
+use crate::error::FindingsConfigError;
+use crate::service::FindingsService;
+use crate::service::keep::document::FindingsDocument;
+
+/// A test alert ends by itself after this time, which is longer than the usual `group_wait` of a route.
+const TEST_ALERT_MS: i64 = 5 * MINUTE_MS;
+
+impl FindingsService {
+    /// Lists what is wrong with the receivers that `limits` set. It reads their files, and sends no request.
+    pub fn list_receiver_mistakes(limits: &Limits) -> Vec<String> {
+        let Receivers { valid, mut mistakes } = Receivers::list(limits, Vec::new(), &TenantId::anonymous());
+        let http = SharedClient::default();
+        for Receiver { name, address, .. } in
+            valid.into_iter().filter(|it| it.address.credentials != Credentials::default())
+        {
+            let problem = address.prepare_request(&http).err();
+            mistakes.extend(problem.map(|problem| FindingsConfigError::Receiver { name, problem }.to_string()));
+        }
+        mistakes.dedup();
+        mistakes
+    }
+
+    /// Returns a note for each of the tenant's receivers that is set wrongly, or whose last request has failed.
+    pub(crate) async fn describe_failing_receivers(
+        &self,
+        tenant: &TenantId,
+        document: &FindingsDocument,
+    ) -> Vec<QueryResultCaveat> {
+        let Receivers { valid, mistakes } = self.list_receivers(tenant).await;
+        let failing = valid.iter().filter_map(|receiver| document.failures.get_key_value(&receiver.title));
+        let failing = failing.map(|(title, reason)| format!("Findings do not reach the receiver {title:?}: {reason}"));
+        let invalid = mistakes.iter().map(|mistake| format!("Findings cannot be sent, because {mistake}"));
+        failing.chain(invalid).map(|text| QueryResultCaveat::new("receiver_failing", text)).collect()
+    }
+
+    /// Posts a test message to each of the tenant's receivers, past their queues.
+    pub(crate) async fn test_receivers(&self, tenant: &TenantId) -> Result<ReceiverTest, StatusError> {
+        let Receivers { valid, mistakes } = self.list_receivers(tenant).await;
+        if valid.is_empty() && mistakes.is_empty() {
+            let why = "this tenant has no receiver: set findings.webhook-url, or the limit findings_receivers";
+            return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
+        }
+        let now_ms = self.now_ms();
+        let tests = Vec::from_iter(valid.iter().map(|receiver| self.test_receiver(tenant, receiver, now_ms)));
+        let mut receivers = join_all(tests).await;
+        let forget_failures = |document: &mut FindingsDocument| {
+            document.failures.retain(|title, _| receivers.iter().any(|it| it.receiver == *title && !it.is_accepted));
+            Ok(())
+        };
+        self.store.change(tenant, forget_failures).await?;
+        let to_answer = |answer| ReceiverAnswer { receiver: "settings".to_owned(), is_accepted: false, answer };
+        receivers.extend(mistakes.into_iter().map(to_answer));
+        Ok(ReceiverTest { receivers })
+    }
+
+    async fn test_receiver(&self, tenant: &TenantId, receiver: &Receiver, now_ms: i64) -> ReceiverAnswer {
+        let result = self.post(&receiver.address, &self.write_test(tenant, receiver, now_ms)).await;
+        ReceiverAnswer {
+            receiver: receiver.title.clone(),
+            is_accepted: result.is_ok(),
+            answer: result.unwrap_or_else(|failure| failure.reason),
+        }
+    }
+
+    /// The alert has the most urgent kind that the receiver wants, so that it takes the route of a real one.
+    fn write_test(&self, tenant: &TenantId, receiver: &Receiver, now_ms: i64) -> Value {
+        let line = format!("This is a test message from Flamelake for tenant {tenant}. Nothing is wrong.");
+        if receiver.address.format == Format::Slack {
+            return Message::to_body(&line);
+        }
+        let limits = self.deps.limits.for_tenant(tenant);
+        let finding = Finding {
+            id: format!("test-{now_ms}"),
+            kind: FindingKind::ALL.into_iter().find(|kind| receiver.wants(*kind, &limits)).unwrap_or_default(),
+            service: "flamelake-test".to_owned(),
+            ..Finding::default()
+        };
+        let row = Row { line, details: None, link: self.outbox.link.clone() };
+        let alert = Alert { row, starts_ms: now_ms, ends_ms: Some(now_ms + TEST_ALERT_MS) };
+        json!([alert.to_json(&list_labels(tenant, &finding, &BTreeMap::new()), now_ms)])
+    }
+}

@@ -1,0 +1,131 @@
+//! Writes the text of a message in Slack's format, which Mattermost and Discord take too. Names from profiles stay text.
+//!
+//! Lengths are in bytes, which are never fewer than the characters that a chat counts.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use flamelake_model::TenantId;
+use serde_json::{Value, json};
+
+use super::news::News;
+use super::receipt::Delivery;
+use super::row::Row;
+use crate::service::keep::life::StoredFinding;
+
+/// The room that a message keeps for its last line, which counts what follows.
+const FOOTER_LENGTH: usize = 60;
+/// A longer link is left out, so that one finding fits into the shortest message.
+const LINK_LENGTH_MAX: usize = 600;
+
+/// The news of one finding.
+#[derive(Clone, Debug)]
+pub(super) struct Entry {
+    pub(super) tenant: TenantId,
+    pub(super) delivery: Delivery,
+    news: News,
+    is_incident: bool,
+    /// Both begin with a line break.
+    line: String,
+    details: String,
+}
+
+#[derive(Debug)]
+pub(super) struct Message {
+    pub(super) entries: Vec<Entry>,
+    /// The entries that do not fit.
+    pub(super) rest: Vec<Entry>,
+}
+
+impl Entry {
+    pub(super) fn new(tenant: &TenantId, news: News, stored: &StoredFinding, row: Row, now_ms: i64) -> Self {
+        let start = match (news, stored.finding.ending) {
+            (News::Open, _) => "•".to_owned(),
+            (News::Worse, _) => "• Much worse:".to_owned(),
+            (News::End, Some(ending)) => format!("✓ Resolved, {}:", ending.describe()),
+            (News::End, None) => "✓ Resolved:".to_owned(),
+        };
+        let link = row.link.map(|link| format!(" <{}|Evidence>", link.as_str().replace('&', "&amp;")));
+        let link = link.filter(|link| link.len() <= LINK_LENGTH_MAX).unwrap_or_default();
+        let details = row.details.filter(|_| news != News::End);
+        Self {
+            tenant: tenant.clone(),
+            delivery: Delivery { id: stored.finding.id.clone(), told: news.to_told(stored, now_ms), labels: None },
+            news,
+            is_incident: stored.finding.kind.is_incident(),
+            line: format!("\n{start} {}{link}", escape(&row.line)),
+            details: details.map(|details| format!("\n   {}", escape(&details))).unwrap_or_default(),
+        }
+    }
+}
+
+impl Message {
+    /// Chooses the most urgent entries that fit into `length_max`, and at least one. Rows take precedence over their details.
+    pub(super) fn compose(entries: Vec<Entry>, length_max: usize) -> Self {
+        let mut entries = sort_by_urgency(entries);
+        if count_fitting(&entries, length_max) < entries.len() {
+            entries.iter_mut().for_each(|entry| entry.details.clear());
+        }
+        let count = count_fitting(&entries, length_max).max(1).min(entries.len());
+        let rest = entries.split_off(count);
+        entries.sort_by(|left, right| left.tenant.cmp(&right.tenant));
+        Self { entries, rest }
+    }
+
+    /// Returns the text. `waiting_elsewhere` counts the entries of other tenants that wait for a later message.
+    pub(super) fn write(&self, waiting_elsewhere: usize) -> String {
+        let mut parts = Vec::new();
+        for entries in self.entries.chunk_by(|left, right| left.tenant == right.tenant) {
+            let lines = entries.iter().flat_map(|entry| [entry.line.as_str(), &entry.details]);
+            parts.push(write_heading(&entries[0]) + &String::from_iter(lines));
+        }
+        let waiting = self.rest.len() + waiting_elsewhere;
+        parts.extend((waiting > 0).then(|| format!("{waiting} more will follow.")));
+        parts.join("\n")
+    }
+
+    pub(super) fn to_body(text: &str) -> Value {
+        json!({"text": text, "mrkdwn": false, "unfurl_links": false, "unfurl_media": false})
+    }
+}
+
+/// Ends come last, and incidents first. Within these groups the tenants take turns, so that a large one cannot fill every message.
+fn sort_by_urgency(entries: Vec<Entry>) -> Vec<Entry> {
+    let mut counts = BTreeMap::<_, usize>::new();
+    let mut ranked = Vec::new();
+    for entry in entries {
+        let group = (entry.news == News::End, !entry.is_incident);
+        let count = counts.entry((group, entry.tenant.clone())).or_default();
+        *count += 1;
+        ranked.push(((group, *count), entry));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, entry)| entry).collect()
+}
+
+fn count_fitting(entries: &[Entry], length_max: usize) -> usize {
+    let mut tenants = BTreeSet::new();
+    let mut length = FOOTER_LENGTH;
+    for (count, entry) in entries.iter().enumerate() {
+        if tenants.insert(&entry.tenant) {
+            length += write_heading(entry).len() + 1;
+        }
+        length += entry.line.len() + entry.details.len();
+        if length > length_max {
+            return count;
+        }
+    }
+    entries.len()
+}
+
+/// Returns the line above a tenant's `first` entry.
+fn write_heading(first: &Entry) -> String {
+    let verb = if first.news == News::End { "has an update for" } else { "found something in" };
+    format!("Flamelake {verb} tenant {}:", first.tenant)
+}
+
+/// Slack has its mentions and links in angle brackets. Mattermost and Discord also act on `@channel` and `[text](url)`, and have no escape
+/// that Slack would hide. So an invisible space breaks those up.
+fn escape(text: &str) -> String {
+    let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    text.replace('@', "@\u{200b}").replace("](", "]\u{200b}(")
+}

@@ -1,0 +1,172 @@
+//! One queue for each address, and the task that empties all of them side by side.
+//!
+//! A queue holds the names of tenants, not messages. So it is bounded by the number of tenants, and its sender posts the newest state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use flamelake_model::{StatusError, TenantId};
+use flamelake_runtime::boxed;
+use flamelake_runtime::clock::SharedClock;
+use futures::StreamExt as _;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+use tracing::{info, warn};
+
+use super::alertmanager::AlertSender;
+use super::chat::ChatSender;
+use super::news::Audience;
+use super::post::Failure;
+use super::receiver::{Address, Format, Receiver, Receivers};
+use super::turn::Pause;
+use crate::service::keep::document::FindingsDocument;
+use crate::service::{CLOCK_POLL, FindingsService};
+
+/// A stopping process waits this long for its requests, so that the next one does not repeat their messages.
+const STOP_WITHIN: Duration = Duration::from_secs(3);
+
+#[derive(Debug, Default)]
+pub(super) struct Queues {
+    by_address: Mutex<BTreeMap<Address, Queue>>,
+    has_news: Notify,
+}
+
+#[derive(Debug)]
+struct Queue {
+    /// The tenants that may have news.
+    waiting: BTreeSet<TenantId>,
+    /// `None` while it sends.
+    sender: Option<Sender>,
+    pause: Pause,
+    /// The reason for which the last request failed.
+    failure: Option<String>,
+}
+
+#[derive(Debug)]
+enum Sender {
+    Chat(ChatSender),
+    Alerts(AlertSender),
+}
+
+impl Queue {
+    fn new(format: Format) -> Self {
+        let sender = match format {
+            Format::Slack => Sender::Chat(ChatSender::default()),
+            Format::Alertmanager => Sender::Alerts(AlertSender::default()),
+        };
+        Self { waiting: BTreeSet::new(), sender: Some(sender), pause: Pause::default(), failure: None }
+    }
+
+    fn is_due(&self, clock: &SharedClock) -> bool {
+        let must_repeat = matches!(&self.sender, Some(Sender::Alerts(sender)) if sender.must_repeat(clock));
+        self.pause.is_over(clock) && (must_repeat || !self.waiting.is_empty())
+    }
+
+    fn is_done(&self, clock: &SharedClock) -> bool {
+        let is_sender_done = match &self.sender {
+            Some(Sender::Chat(_)) => true,
+            Some(Sender::Alerts(sender)) => sender.is_empty(),
+            None => false,
+        };
+        is_sender_done && self.waiting.is_empty() && self.pause.is_over(clock)
+    }
+}
+
+impl FindingsService {
+    /// Queues the tenant for each receiver for which its `document` has news. This never waits for a receiver.
+    pub(crate) async fn queue_news(&self, tenant: &TenantId, document: &FindingsDocument) {
+        if document.findings.is_empty() {
+            return;
+        }
+        let Receivers { valid, mistakes } = self.list_receivers(tenant).await;
+        for mistake in mistakes {
+            self.metrics.notifications.with_label_values(&["failed"]).inc();
+            warn!(%tenant, mistake, "cannot send findings: correct the tenant's settings");
+        }
+        let limits = &self.deps.limits.for_tenant(tenant);
+        let Queues { by_address, has_news } = &self.outbox.queues;
+        for receiver in &valid {
+            let audience = Audience { receiver, limits, document, now_ms: self.now_ms() };
+            if audience.list_news().next().is_some() {
+                let new = || Queue::new(receiver.address.format);
+                by_address.lock().entry(receiver.address.clone()).or_insert_with(new).waiting.insert(tenant.clone());
+                has_news.notify_one();
+            }
+        }
+    }
+
+    /// Sends what the checks have queued, until `stop` is cancelled.
+    #[boxed]
+    pub async fn run_senders(self, stop: CancellationToken) {
+        let clock = &self.deps.clock;
+        let mut turns = FuturesUnordered::new();
+        while !stop.is_cancelled() {
+            turns.extend(self.begin_turns());
+            let has_queues = !self.outbox.queues.by_address.lock().is_empty();
+            tokio::select! {
+                () = stop.cancelled() => {}
+                Some(()) = turns.next() => {}
+                () = self.outbox.queues.has_news.notified() => {}
+                () = clock.sleep(CLOCK_POLL), if has_queues => {}
+            }
+        }
+        tokio::select! {
+            () = turns.collect::<()>() => {}
+            () = clock.sleep(STOP_WITHIN) => {}
+        }
+    }
+
+    /// Returns a turn for each queue that is due.
+    pub(crate) fn begin_turns(&self) -> Vec<BoxFuture<'_, ()>> {
+        let clock = &self.deps.clock;
+        let mut queues = self.outbox.queues.by_address.lock();
+        queues.retain(|_, queue| !queue.is_done(clock));
+        self.metrics.receivers_failing.set(queues.values().filter(|queue| queue.failure.is_some()).count() as i64);
+        let mut turns = Vec::<BoxFuture<'_, ()>>::new();
+        for (address, queue) in queues.iter_mut().filter(|(_, queue)| queue.is_due(clock)) {
+            if let Some(sender) = queue.sender.take() {
+                turns.push(Box::pin(self.send(address.clone(), sender, std::mem::take(&mut queue.waiting))));
+            }
+        }
+        turns
+    }
+
+    async fn send(&self, address: Address, mut sender: Sender, tenants: BTreeSet<TenantId>) {
+        let first = tenants.first().map(TenantId::to_string);
+        let mut turn = match &mut sender {
+            Sender::Chat(chat) => Box::pin(chat.send(self, &address, tenants)).await,
+            Sender::Alerts(alerts) => Box::pin(alerts.send(self, &address, tenants)).await,
+        };
+        let mut queues = self.outbox.queues.by_address.lock();
+        let Some(queue) = queues.get_mut(&address) else { return };
+        let host = address.url.host_str();
+        match turn.outcome {
+            Some(Err(Failure { reason, retry_after, .. })) => {
+                if queue.failure.as_ref() != Some(&reason) {
+                    warn!(tenant = first, host, reason, "cannot deliver findings to a receiver; will retry");
+                }
+                queue.failure = Some(reason);
+                turn.pause = turn.pause.max(retry_after);
+            }
+            Some(Ok(())) if queue.failure.take().is_some() => info!(host, "a receiver accepts findings again"),
+            _ => {}
+        }
+        queue.sender = Some(sender);
+        queue.waiting.append(&mut turn.unfinished);
+        queue.pause = Pause::begin(turn.pause, &self.deps.clock);
+    }
+
+    /// Reads the tenant's receiver at `address`, and its newest findings. Returns `None` if it no longer has that receiver.
+    pub(super) async fn load_for(
+        &self,
+        tenant: &TenantId,
+        address: &Address,
+    ) -> Result<Option<(Receiver, FindingsDocument)>, StatusError> {
+        let receivers = self.list_receivers(tenant).await.valid;
+        let Some(receiver) = receivers.into_iter().find(|it| it.address == *address) else { return Ok(None) };
+        Ok(Some((receiver, self.load_retained(tenant).await?)))
+    }
+}

@@ -1,0 +1,257 @@
+//! Builds the API responses from a tenant's stored findings. The current prices, limits and retention are applied at
+//! read time.
+
+use std::cmp::Reverse;
+
+use flamelake_api::roles::QueryPriority;
+use flamelake_detection::finding::{
+    Finding, FindingEventKind, FindingKind, FindingList, FindingScanProgress, FindingState, Release, ReleaseVerdict,
+    ReleasesResponse,
+};
+use flamelake_detection::watch::{LeakDetectionSensitivity, RELEASE_OBSERVATION_MIN_MS, TimeSpan};
+use flamelake_model::{DAY_MS, StatusError, TenantId};
+
+use crate::scope::is_watched;
+use crate::service::FindingsService;
+use crate::service::check::reader::select_service;
+use crate::service::keep::document::{FindingsDocument, finding_id};
+use crate::service::keep::life::StoredFinding;
+
+const WEEK_MS: i64 = 7 * DAY_MS;
+
+/// Selects the findings that a client has requested. A field that is `None` matches everything.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct FindingFilter<'a> {
+    pub(crate) state: Option<FindingState>,
+    pub(crate) kind: Option<FindingKind>,
+    pub(crate) service: Option<&'a str>,
+    pub(crate) limit: usize,
+    /// Whether incidents and restarts are listed.
+    pub(crate) has_incidents: bool,
+}
+
+/// Lists each incident that a regression, a leak or an outlier explains as a part of that finding.
+fn fold_incidents(findings: &mut Vec<StoredFinding>) {
+    for stored in Vec::from_iter(findings.extract_if(.., |it| it.explained_by.is_some())) {
+        let mut all = findings.iter_mut().map(|it| &mut it.finding);
+        let Some(finding) = all.find(|it| stored.explained_by.as_ref() == Some(&it.id)) else {
+            findings.push(stored);
+            continue;
+        };
+        let Finding { id, function, place, events, .. } = stored.finding;
+        finding.place = finding.place.take().or(place.filter(|_| function == finding.function));
+        finding.replaces.push(id);
+        finding.events.extend(
+            events.into_iter().filter(|it| matches!(it.kind, FindingEventKind::Sent | FindingEventKind::EndSent)),
+        );
+        finding.events.sort_by_key(|event| event.at_ms);
+    }
+}
+
+/// Merges advice into the open regression that concerns the same function, so that the cost is not counted twice. Advice is a finding that
+/// reports a known pattern of wasteful code. The regression takes over its suggested fix.
+fn fold_advice(findings: &mut Vec<StoredFinding>) {
+    let is_open = |it: &Finding, kind: FindingKind| (it.kind, it.state) == (kind, FindingState::Open);
+    for stored in findings.extract_if(.., |it| is_open(&it.finding, FindingKind::Advice)).collect::<Vec<_>>() {
+        let advice = &stored.finding;
+        let has_brought = |it: &&mut Finding| {
+            is_open(it, FindingKind::Regression)
+                && it.service == advice.service
+                && (it.function == advice.function || it.other_functions.contains(&advice.function))
+                && it.cores * 3.0 >= advice.cores
+        };
+        match findings.iter_mut().map(|stored| &mut stored.finding).find(has_brought) {
+            Some(regression) => regression.remedy.clone_from(&advice.remedy),
+            None => findings.push(stored),
+        }
+    }
+}
+
+/// Sorts open findings first, then by kind, and then by cost. What is happening now comes first, then leaks, because they end in an
+/// outage. Advice comes last.
+pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
+    const BY_URGENCY: [FindingKind; 6] = [
+        FindingKind::Restarts,
+        FindingKind::Incident,
+        FindingKind::Leak,
+        FindingKind::Regression,
+        FindingKind::Outlier,
+        FindingKind::Advice,
+    ];
+    let rank = |it: &Finding| {
+        let cents = (it.cost_per_year.unwrap_or_default() * 100.0) as i64;
+        (it.state != FindingState::Open, BY_URGENCY.iter().position(|kind| *kind == it.kind), Reverse(cents))
+    };
+    let size = |it: &Finding| (Reverse((it.cores * 1e6) as i64), Reverse(it.memory_bytes as i64), Reverse(it.since_ms));
+    findings.sort_by(|left, right| (rank(left), size(left), &left.id).cmp(&(rank(right), size(right), &right.id)));
+}
+
+impl FindingsService {
+    /// Loads a tenant's findings and releases, with current prices. Leaves out expired entries, and services for which findings are
+    /// disabled.
+    async fn load_shown(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
+        let limits = self.deps.limits.for_tenant(tenant);
+        let prices = self.prices(tenant);
+        let mut document = self.load_retained(tenant).await?;
+        document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
+        document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
+        fold_incidents(&mut document.findings);
+        fold_advice(&mut document.findings);
+        document.findings.iter_mut().for_each(|stored| stored.finding.set_yearly_cost(&prices));
+        Ok(document)
+    }
+
+    pub(crate) async fn list_findings(
+        &self,
+        tenant: &TenantId,
+        filter: FindingFilter<'_>,
+    ) -> Result<FindingList, StatusError> {
+        let document = self.load_shown(tenant).await?;
+        let prices = self.prices(tenant);
+        let checked = self.describe_checks(tenant, &document);
+        let notes = self.describe_failing_receivers(tenant, &document).await;
+        let mut dismissals = Vec::from_iter(document.dismissals.into_values());
+        dismissals.retain(|dismissal| filter.service.is_none() || filter.service == dismissal.service.as_deref());
+        let matches = |finding: &Finding| {
+            filter.state.is_none_or(|state| state == finding.state)
+                && (filter.has_incidents || !finding.kind.is_incident())
+                && filter.kind.is_none_or(|kind| kind == finding.kind)
+                && filter.service.is_none_or(|service| service == finding.service)
+        };
+        let mut findings: Vec<Finding> =
+            document.findings.into_iter().map(|stored| stored.finding).filter(matches).collect();
+        sort_by_urgency(&mut findings);
+        let total = findings.len();
+        findings.truncate(filter.limit);
+        Ok(FindingList {
+            findings,
+            total,
+            checked,
+            price_note: prices.describe_assumed_prices(),
+            prices,
+            dismissals,
+            notes,
+        })
+    }
+
+    fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> FindingScanProgress {
+        let census = document.census.unwrap_or_default();
+        let since_ms = self.now_ms() - WEEK_MS;
+        // The first version of a service that the periodic checks see does not count as a release, because it has no predecessor to compare
+        // with.
+        let is_first = |release: &Release| {
+            let mut others = document.releases.iter().map(|stored| &stored.release);
+            release.verdict == ReleaseVerdict::NotJudged
+                && !others.any(|it| it.service == release.service && it.since_ms < release.since_ms)
+        };
+        let recent = || document.releases.iter().map(|stored| &stored.release).filter(|it| it.since_ms >= since_ms);
+        let pending = || recent().filter(|release| release.verdict == ReleaseVerdict::Pending);
+        // A release can start in several environments at different times. Its verdict has to wait until the release has run long enough in
+        // the environment where it started last.
+        let newest_start_ms =
+            |release: &Release| release.environments.last().map_or(release.since_ms, |it| it.since_ms);
+        let coverages = || document.leak_coverage.values().copied();
+        let leaks_ready_ms = || {
+            coverages().filter_map(|coverage| match coverage {
+                LeakDetectionSensitivity::TooEarly(ready_ms) => Some(ready_ms),
+                _ => None,
+            })
+        };
+        let enabled = self.deps.limits.for_tenant(tenant).findings_enabled;
+        let incident_check = document.find_current_check(self.now_ms()).filter(|_| enabled);
+        let mut checked = FindingScanProgress {
+            enabled,
+            services_for_incidents: incident_check.map_or(0, |check| check.services),
+            services_for_incidents_failed: incident_check.map_or(0, |check| check.failed),
+            until_ms: document.census.map(|census| census.until_ms),
+            services: census.services,
+            services_with_versions: census.with_versions,
+            services_with_memory: census.with_memory,
+            releases_judged: recent()
+                .filter(|it| matches!(it.verdict, ReleaseVerdict::Pass | ReleaseVerdict::Fail))
+                .count(),
+            releases_not_judged: recent().filter(|it| it.verdict == ReleaseVerdict::NotJudged && !is_first(it)).count(),
+            releases_too_early: pending().count(),
+            releases_ready_ms: pending().map(|release| newest_start_ms(release) + RELEASE_OBSERVATION_MIN_MS).max(),
+            leaks_checked: coverages().filter(|coverage| *coverage >= LeakDetectionSensitivity::Steep).count(),
+            leaks_only_steep: coverages().filter(|coverage| *coverage == LeakDetectionSensitivity::Steep).count(),
+            leaks_too_early: leaks_ready_ms().count(),
+            leaks_ready_ms: leaks_ready_ms().max(),
+            ..FindingScanProgress::default()
+        };
+        checked.write_summary();
+        checked
+    }
+
+    pub(crate) async fn list_releases(
+        &self,
+        tenant: &TenantId,
+        service: Option<&str>,
+        version: Option<&str>,
+        limit: usize,
+    ) -> Result<ReleasesResponse, StatusError> {
+        let document = self.load_shown(tenant).await?;
+        let matches = |it: &&Release| {
+            service.is_none_or(|name| name == it.service) && version.is_none_or(|name| name == it.version)
+        };
+        let matching = || document.releases.iter().map(|stored| &stored.release).filter(matches);
+        let with_finding = |release: &Release| {
+            let id = finding_id(FindingKind::Regression, &release.service, &release.version);
+            Release { finding: document.find(&id).map(|stored| stored.finding.clone()), ..release.clone() }
+        };
+        let mut releases: Vec<Release> = matching().take(limit).map(with_finding).collect();
+        if let Some(service) = service.filter(|_| releases.is_empty()) {
+            releases.extend(self.explain_absence(tenant, service, version).await?);
+        }
+        let note = self.prices(tenant).describe_assumed_prices();
+        for release in releases.iter_mut().filter(|_| version.is_some()) {
+            let link = release.finding.as_ref().and_then(|finding| self.outbox.link_to(tenant, finding));
+            release.markdown =
+                release.to_markdown(&note) + &link.map(|link| format!("\n[Evidence](<{link}>)\n")).unwrap_or_default();
+        }
+        Ok(ReleasesResponse { total: matching().count().max(releases.len()), releases })
+    }
+
+    /// Returns a placeholder entry for a requested release that is not listed. The entry explains why the release is missing, and whether
+    /// it may still appear.
+    async fn explain_absence(
+        &self,
+        tenant: &TenantId,
+        service: &str,
+        version: Option<&str>,
+    ) -> Result<Option<Release>, StatusError> {
+        let reader = self.reader(tenant, QueryPriority::Interactive);
+        let release = |verdict, reason: &str| Release {
+            service: service.to_owned(),
+            version: version.unwrap_or_default().to_owned(),
+            verdict,
+            reason: reason.to_owned(),
+            ..Release::default()
+        };
+        if !is_watched(&reader.limits, service) {
+            let reason = "The service is not checked for findings, because findings.enabled is false or findings.ignored-services excludes it.";
+            return Ok(Some(release(ReleaseVerdict::NotJudged, reason)));
+        }
+        let week = TimeSpan::new(reader.now_ms - WEEK_MS, reader.now_ms);
+        let labels = reader.limits.findings_version_labels.join(", ");
+        let found = match reader.list_services(&select_service(service), week).await?.remove(service) {
+            None => release(ReleaseVerdict::Pending, "The service has no profiles in the last seven days."),
+            Some(inventory) if inventory.version_label.is_none() => release(
+                ReleaseVerdict::NotJudged,
+                &format!("The service has no version label: add one of {labels} to its profiles."),
+            ),
+            Some(inventory) if inventory.rollouts.is_empty() => release(
+                ReleaseVerdict::NotJudged,
+                "The service has no profiles of CPU time or allocations with a version.",
+            ),
+            Some(inventory) if version.is_some_and(|version| inventory.rollouts.iter().any(|it| it.0 == version)) => {
+                release(
+                    ReleaseVerdict::Pending,
+                    "This version has not been checked yet. If it no longer runs, request a refresh.",
+                )
+            }
+            Some(_) => release(ReleaseVerdict::Pending, "No profile has this version yet."),
+        };
+        Ok(Some(found).filter(|found| version.is_some() || found.verdict == ReleaseVerdict::NotJudged))
+    }
+}

@@ -1,0 +1,63 @@
+//! Gives the overviews of the query API what is stored: a service's findings, and the marks of the start page.
+
+use std::cmp::Reverse;
+
+use async_trait::async_trait;
+use flamelake_detection::finding::{Finding, FindingState, FindingsOverview};
+use flamelake_detection::overview::{FirstLead, FirstLeadList};
+use flamelake_model::{StatusError, TenantId};
+use flamelake_query_api::StoredFindings;
+use flamelake_readings::amount::format_count_with_noun;
+use flamelake_readings::reading::QueryResultCaveat;
+
+use crate::scope::is_watched;
+use crate::service::FindingsService;
+use crate::service::keep::document::FindingsDocument;
+use crate::service::keep::life::StoredFinding;
+
+#[async_trait]
+impl StoredFindings for FindingsService {
+    async fn read_service(&self, tenants: &[TenantId], service: &str) -> Result<FindingsOverview, StatusError> {
+        self.list_open_findings_and_newest_releases(tenants, service).await
+    }
+
+    async fn read_marks(&self, tenant: &TenantId) -> Result<Option<FirstLeadList>, StatusError> {
+        let limits = self.deps.limits.for_tenant(tenant);
+        if !limits.findings_enabled {
+            return Ok(None);
+        }
+        let document = self.load_retained(tenant).await?;
+        let Some(check) = document.find_current_check(self.now_ms()) else { return Ok(None) };
+        let mut marks = mark_incidents(&document);
+        let is_unmarked = |note: &&FirstLead| marks.binary_search_by(|mark| mark.service.cmp(&note.service)).is_err();
+        let harmless = Vec::from_iter(check.notes.iter().filter(is_unmarked).cloned());
+        marks.extend(harmless);
+        marks.retain(|mark| is_watched(&limits, &mark.service));
+        let note = || {
+            let services = format_count_with_noun(check.failed, "service");
+            QueryResultCaveat::new("leads_left_out", format!("The last check for incidents failed for {services}."))
+        };
+        Ok(Some(FirstLeadList { marks, findings: Vec::new(), notes: Vec::from_iter((check.failed > 0).then(note)) }))
+    }
+}
+
+/// Returns one mark for each service with open incidents, sorted by service.
+fn mark_incidents(document: &FindingsDocument) -> Vec<FirstLead> {
+    let mut open = Vec::from_iter(document.list_incidents().filter(|it| it.finding.state == FindingState::Open));
+    open.sort_by_key(|it| (&it.finding.service, Reverse(it.finding.seen_ms), it.clues.rank.unwrap_or(usize::MAX)));
+    let to_mark = |incidents: &[&StoredFinding]| {
+        let Finding { service, change, function, .. } = incidents[0].finding.clone();
+        // Profiles do not show which of two faults has caused the other.
+        let text = Vec::from_iter(incidents.iter().take(2).map(|it| it.finding.summary.as_str())).join(" ");
+        FirstLead {
+            service,
+            tenant: None,
+            kind: incidents[0].clues.mark.clone(),
+            is_fault: true,
+            text,
+            change,
+            function,
+        }
+    };
+    open.chunk_by(|left, right| left.finding.service == right.finding.service).map(to_mark).collect()
+}
