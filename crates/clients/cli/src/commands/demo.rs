@@ -11,7 +11,8 @@ use clap::Args;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_client::{Client, ClientOptions, retry_transient};
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
-use flamelake_runtime::clock::SystemClock;
+use flamelake_runtime::clock::{SharedClock, SystemClock};
+use futures::future::try_join;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 
@@ -53,29 +54,52 @@ impl Demo {
         let client = Client::new(&ClientOptions { url: server.url.clone(), ..ClientOptions::default() })?;
         let banner = json!({"setting": {"name": "banner", "value": format!("{BANNER} A slow trace: {SLOW_TRACE}")}});
         client.post_json("settings.v1.SettingsService/Set", banner.to_string()).await?;
-        let this_minute = || clock.unix_nanos() / 1_000_000 / MINUTE_MS * MINUTE_MS;
-        let mut end_ms = this_minute();
-        let generator = Generator::new(end_ms);
-        push(&client, &generator, [end_ms - HISTORY_MS, end_ms - DETAILED_MS], 5 * MINUTE_MS).await?;
-        push(&client, &generator, [end_ms - DETAILED_MS, end_ms], MINUTE_MS).await?;
+        let start_ms = this_minute(&clock);
+        let generator = Generator::new(start_ms);
+        // The history takes minutes on a busy machine. Without new profiles meanwhile, every service would seem to have stopped.
+        let work = try_join(
+            self.begin(&client, &generator, start_ms, &server.url),
+            keep_pushing(&client, &generator, start_ms, &clock),
+        );
+        tokio::select! {
+            ended = work => ended.map(drop),
+            status = server.process.wait() => bail!("the server stopped unexpectedly: {}", status?),
+        }
+    }
+
+    /// Writes the history up to `end_ms`, and shows what there is to find in it.
+    async fn begin(&self, client: &Client, generator: &Generator, end_ms: i64, url: &str) -> anyhow::Result<()> {
+        push(client, generator, [end_ms - HISTORY_MS, end_ms - DETAILED_MS], 5 * MINUTE_MS).await?;
+        push(client, generator, [end_ms - DETAILED_MS, end_ms], MINUTE_MS).await?;
         for finding in client.refresh_findings("", end_ms - HISTORY_MS).await?.findings {
             print_to_stdout(&format!("  {}: {} {}\n", finding.kind.name(), finding.title, finding.summary))?;
         }
         print_to_stdout(&format!("  lock: open the service checkout\n  slow trace: search for {SLOW_TRACE}\n"))?;
-        let page = format!("{}/?from=now-6h", server.url);
+        let page = format!("{url}/?from=now-6h");
         print_to_stdout(&format!("{page}\nPress Ctrl-C to stop.\n"))?;
         if !self.no_browser {
             open_browser(&page);
         }
-        loop {
-            tokio::select! {
-                () = clock.sleep(Duration::from_secs(20)) => {}
-                status = server.process.wait() => bail!("the server stopped unexpectedly: {}", status?),
-            }
-            // Fill the gap since the last push, but at most a day, because the machine may have been suspended.
-            let from_ms = std::mem::replace(&mut end_ms, this_minute());
-            push(&client, &generator, [from_ms.max(end_ms - DAY_MS), end_ms], MINUTE_MS).await?;
-        }
+        Ok(())
+    }
+}
+
+fn this_minute(clock: &SharedClock) -> i64 {
+    clock.unix_nanos() / 1_000_000 / MINUTE_MS * MINUTE_MS
+}
+
+/// Pushes each minute after `end_ms` once it has passed.
+async fn keep_pushing(
+    client: &Client,
+    generator: &Generator,
+    mut end_ms: i64,
+    clock: &SharedClock,
+) -> anyhow::Result<()> {
+    loop {
+        clock.sleep(Duration::from_secs(20)).await;
+        // Fill the gap since the last push, but at most a day, because the machine may have been suspended.
+        let from_ms = std::mem::replace(&mut end_ms, this_minute(clock));
+        push(client, generator, [from_ms.max(end_ms - DAY_MS), end_ms], MINUTE_MS).await?;
     }
 }
 
