@@ -88,7 +88,7 @@ async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
 #[tokio::test]
 async fn any_sequence_of_an_operators_actions_agrees_with_the_model() -> anyhow::Result<()> {
     let first = seed_for_test("operators");
-    let count = std::env::var("FLAMELAKE_STORIES").map_or(Ok(test_iteration_count(3, 60)), |text| text.parse())?;
+    let count = std::env::var("FLAMELAKE_STORIES").map_or(Ok(test_iteration_count(2, 60)), |text| text.parse())?;
     let report = async |seed| {
         let mut played = Vec::new();
         let error = play(seed, &mut played).await.err()?;

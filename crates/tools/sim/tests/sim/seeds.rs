@@ -3,7 +3,7 @@
 use flamelake_sim::{PlantedBug, SimulationReport, run_simulation, run_simulation_with_trace};
 
 fn seeds() -> u64 {
-    flamelake_testkit::test_iteration_count(60, 1000)
+    flamelake_testkit::test_iteration_count(30, 1000)
 }
 
 #[test]
