@@ -75,7 +75,7 @@ def blocks(text: str, kind: str = "sh") -> list[str]:
 def known_keys() -> set[str]:
     page = subprocess.run([exercised.binary(), "--config.docs"], capture_output=True, text=True, check=True).stdout
     keys = set(re.findall(r"^\| `([^`]+)` \|", page, re.M))
-    secrets = set(re.findall(r"^\| `([^`]+)` \| secret", page, re.M))
+    secrets = set(re.findall(r" Or `([^`]+)-file`: a file that holds it", page))
     fields = {each.removeprefix("limits.") for each in re.findall(r"`(limits\.\w+)`", page)}
     aliases = set(re.findall(r"[Aa]lso `([^`]+)`", page))
     return keys | {f"{key}-file" for key in secrets} | aliases | {f"limits.{field}" for field in fields}
