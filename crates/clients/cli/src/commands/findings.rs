@@ -62,7 +62,7 @@ pub(crate) struct Findings {
     /// Why you dismiss it. The reason is stored with the findings.
     #[arg(long, value_name = "TEXT", requires = "dismissal")]
     reason: Option<String>,
-    /// Send a test message to each chat and Alertmanager, and show their answers. The test alert can page somebody.
+    /// Send a test message to each chat and Alertmanager, and show their answers. The test alert can page your team.
     #[arg(long, group = "action")]
     test_receivers: bool,
     /// Output format. JSON is the server's whole answer, as one object.

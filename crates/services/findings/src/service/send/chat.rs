@@ -29,7 +29,7 @@ const BLOCKED_PAUSE: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct ChatSender {
-    /// The length that the chat is believed to take.
+    /// The length that the chat is expected to accept.
     length_max: usize,
     /// The receipts that the bucket has not taken yet. Their tenants get no message until it has.
     receipts: Vec<Receipt>,
@@ -79,7 +79,7 @@ impl ChatSender {
         for (tenant, receiver) in receivers {
             let own = message.entries.iter().filter(|entry| entry.tenant == tenant).map(|entry| entry.delivery.clone());
             let outcome = outcome.as_ref().map(|()| own.collect()).map_err(|failure| failure.reason.clone());
-            // The finding may have ended during the request, when nobody could know that the chat needs its end.
+            // The finding may have ended during the request, when the check could not know that the chat needs its end.
             turn.unfinished.insert(tenant.clone());
             self.receipts.push(Receipt { tenant, receiver, outcome });
         }

@@ -13,7 +13,7 @@ use crate::service::keep::life::{StoredFinding, Told};
 const END_REPEATED_MS: i64 = 15 * MINUTE_MS;
 /// How long an alert stays open without being sent again. It must outlast a restart, and the move of a tenant to another querier.
 pub(super) const EXPIRY_MS: i64 = HOUR_MS;
-/// What happened longer ago is no news, as with imported profiles or a new receiver.
+/// What happened longer ago is not news, as with imported profiles or a new receiver.
 const STALE_MS: i64 = DAY_MS;
 /// The slower check judges the last hour once an hour, so it can still see a trouble this long after its end.
 const SLOW_CHECK_LAG_MS: i64 = 2 * HOUR_MS;
