@@ -90,7 +90,7 @@ impl Comparison {
 
         let opening = match (&doubt, self.same_load) {
             (Some(_), _) => "Apart from that",
-            _ if self.is_traffic_change_unknown() || self.is_state() && !self.same_load => "As measured",
+            _ if self.is_as_measured() => "As measured",
             _ if self.work_change.is_none() => "Relative to the other functions",
             (None, true) => "For the same load",
             (None, false) => "For the same work",
@@ -118,6 +118,10 @@ impl Comparison {
             sentences.push("Profiles cannot tell more work from code that became slower as a whole.".to_owned());
         }
         sentences.join(" ")
+    }
+
+    fn is_as_measured(&self) -> bool {
+        self.is_traffic_change_unknown() || self.is_state() && !self.same_load
     }
 
     /// Whether the listed costs are raw measurements. That is so if the change in traffic is unknown, so that the costs cannot be corrected
@@ -330,7 +334,11 @@ impl Comparison {
             NEW_BUILD if self.same_load => "the new build".to_owned(),
             name => quote(name),
         };
+        // Without a correction for traffic, the whole change is that of the total. A test may have confirmed only a part of it.
+        let is_part =
+            self.is_as_measured() && self.total_change.is_some_and(|total| (total - change).abs() >= WORK_NOTED);
         let cost = match change {
+            _ if is_part => format!("the clear changes add up to {}", format_percent_change(change)),
             _ if change.abs() < NEGLIGIBLE_FRACTION => format!("{side} costs the same in all"),
             ..0.0 => format!("{side} costs {} less", format_percent(change)),
             _ => format!("{side} costs {} more", format_percent(change)),

@@ -88,7 +88,7 @@ impl CostGrowth {
 /// the blamed function itself is too uncertain.
 pub(crate) const INDIRECT_GROWTH: &str = "has most of the growth";
 
-/// Like [`CostGrowth::describe`], with the words [`INDIRECT_GROWTH`].
+/// Like [`CostGrowth::describe`], with the words `INDIRECT_GROWTH`.
 pub fn describe_indirect_growth(amount: &str) -> String {
     format!("{INDIRECT_GROWTH} {SAME_WORK}, +{amount}")
 }

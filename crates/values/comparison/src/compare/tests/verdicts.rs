@@ -201,6 +201,10 @@ fn a_leak_is_a_change_of_a_state() {
         found.summary,
         "Total +31 % per pod. As measured, 1.1.0 costs 31 % more: log +125 % (+40.0 MiB per pod)."
     );
+    assert_eq!(
+        Comparison { total_change: Some(4.55), ..found }.summarise(str::to_owned),
+        "Total +455 % per pod. As measured, the clear changes add up to +31 %: log +125 % (+40.0 MiB per pod)."
+    );
 }
 
 #[test]
