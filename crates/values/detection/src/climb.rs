@@ -68,6 +68,11 @@ impl Climb {
         self.rise_between(0, PARTS - 1) * self.stretch
     }
 
+    /// Returns by how much the last floor is above the first, without any extrapolation.
+    pub(crate) fn measured_rise(&self) -> f64 {
+        self.rise_between(0, PARTS - 1)
+    }
+
     /// Returns the rise over the first three parts.
     fn early_rise(&self) -> f64 {
         self.rise_between(0, 2)

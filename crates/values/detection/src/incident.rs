@@ -1,24 +1,28 @@
 //! Finds incidents with one test, one control and one way to name the cause (docs/design/overview.md#the-detector).
 //!
 //! 1. `grid` holds the cost of each function, for each pod and minute. `watch_list` chooses the functions. `record` keeps
-//!    what has been read for the grids, and `seams` measures how the profiles join.
+//!    what has been read for the grids, and `seams` measures how the profiles join. `stopped` finds the pods that died or fell idle.
 //! 2. `rise` has the test, and `growth` finds a heap that climbs. `suspicion` applies both to all pods, and chooses their baselines.
 //! 3. `stacks` holds a pod's stacks beside those of its baseline. `work` measures how the work has grown, `control` decides
-//!    whether that explains the difference, and `cause` names it.
+//!    whether that explains the difference, and `cause` names it. `installed` finds the own code of a package.
 //! 4. `outage` finds a service that has stopped, `restarts` one that keeps restarting, and `past` the earlier moments of a range that
 //!    deserve a look.
-//! 5. The result is a `verdict`, from which `sentence` writes the text. It has a small `chart`.
-//! 6. `recovery` decides when an incident is over, and has its own thresholds. All others are in this file.
+//! 5. The result is a `verdict`, from which `sentence` writes the text. It has a small `chart`. `ranking` puts the cause first.
+//! 6. `recovery` decides when an incident is over.
+//!
+//! This file has the thresholds that several steps share. The others are beside their rules.
 
 pub(crate) mod minutes;
 pub mod grid;
 mod seams;
 pub mod record;
 pub mod watch_list;
+mod stopped;
 mod rise;
 mod growth;
 pub mod suspicion;
 pub mod stacks;
+mod installed;
 pub mod work;
 pub mod control;
 pub mod cause;
@@ -28,6 +32,7 @@ pub mod past;
 pub(crate) mod lead_kind;
 mod chart;
 pub mod verdict;
+pub mod ranking;
 pub mod sentence;
 pub mod recovery;
 
@@ -35,8 +40,14 @@ pub mod recovery;
 pub const HISTORY: usize = 180;
 /// The minutes for which a change must have lasted. A shorter one is a spike.
 pub const RECENT: usize = 3;
-/// The minutes in which a pod warms up, by which a daily job may shift, and whose stacks are compared.
-pub const YOUNG: usize = (crate::watch::WARM_UP_MS / flamelake_model::MINUTE_MS) as usize;
+/// A daily job may begin this many minutes earlier or later than on other days.
+pub const DAILY_SHIFT: usize = 10;
+/// The stacks of at most this many minutes are compared. They have enough samples, and more would blur a trouble that grows.
+const COMPARED: usize = 10;
+/// What has lasted for this many minutes is a state of the pod, and not a job or a burst.
+const STEADY: usize = 10;
+/// A pod that restarts is away for at most this many minutes. Kubernetes waits up to five, and the process then has to start.
+const AWAY_MAX: usize = 10;
 /// The earlier days that are read. With these, a job that runs on working days is found on at least two of them.
 pub const DAYS_AGO: [i64; 4] = [1, 2, 3, 7];
 /// The number of earlier occurrences after which a rise counts as usual. A single earlier occurrence may have been another incident.
@@ -45,17 +56,15 @@ const REPEATS: usize = 2;
 const RISE: f64 = crate::peers::ODD_FACTOR;
 /// By how much a function must outgrow the work.
 pub(crate) const CLEAR: f64 = 2.0;
-/// A service that falls, or a handler that grows, by this factor has not only changed its traffic.
-pub(crate) const HUGE: f64 = 10.0;
+/// A service or a pod has stopped working if its cost falls by this factor. The traffic of a day seldom varies as much.
+pub(crate) const FALL: f64 = 10.0;
+/// Code that grows by this factor counts as new, because its earlier cost explains almost none of it.
+const AS_NEW: f64 = 10.0;
 /// The share of minutes, pods or costs that counts as "most".
 pub(crate) const MOST: f64 = 2.0 / 3.0;
 /// The share of a pod's usual total that a function must add.
 pub(crate) const NOTABLE: f64 = 0.2;
-/// The number of call sites that measure the work.
-const VOTES: usize = 10;
-/// The last minutes in which a climb is looked for, the longest time first.
-const CLIMB_WINDOWS: [usize; 4] = [HISTORY, 60, 30, 15];
-/// A cache has mostly filled after this many minutes, and a heap has been collected.
+/// A cache has mostly filled after this many minutes.
 const FILLING: usize = 30;
 /// The profiles of one process may leave out this much time per minute. Some agents state their times in whole seconds.
 const SEAM_SLACK_MS: i64 = 2 * flamelake_model::SECOND_MS;

@@ -21,7 +21,6 @@ mod outlier;
 pub use flamelake_comparison::judge::growth::{AverageProcessUsage, CostGrowth, NoVerdictReason};
 pub use flamelake_comparison::judge::subject::{MeasuredResource, RateWithUnit};
 
-pub(crate) use self::fleet::WARM_UP_MS;
 pub use self::fleet::{
     DeployedVersion, ProcessCostInInterval, ProcessUsageHistory, ProfileSelection, ReadCallTreeFn, ServiceUsageHistory,
     TimeSpan, USAGE_HISTORY_STEP_MS, environment_name_from_labels,

@@ -8,9 +8,9 @@ use flamelake_detection::incident::grid::Grid;
 use flamelake_detection::incident::outage::find_stop;
 use flamelake_detection::incident::restarts::{RestartSigns, name_leak};
 use flamelake_detection::incident::suspicion::{History, Suspicion};
-use flamelake_detection::incident::verdict::{Symptom, Verdict};
+use flamelake_detection::incident::verdict::Verdict;
 use flamelake_detection::incident::work::MainKind;
-use flamelake_detection::incident::{DAYS_AGO, YOUNG};
+use flamelake_detection::incident::{DAILY_SHIFT, DAYS_AGO};
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::label_meaning::OUT_OF_MEMORY_LABEL;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError};
@@ -93,6 +93,9 @@ impl<'a> Look<'a, '_> {
     ) -> Result<(), StatusError> {
         if let Some(main) = found.histories.first() {
             today.add_minutes_without_waits(&main.today);
+            today.mark_dead_pods(&main.today);
+        } else {
+            today.mark_stopped_pods();
         }
         let functions = if is_chosen { kind.choose_functions(&today, self.lasting).await? } else { BTreeSet::new() };
         let today = kind.add_functions(self.moment(), today, &functions).await?;
@@ -100,7 +103,9 @@ impl<'a> Look<'a, '_> {
         let history = Arc::new(history);
         found.histories.push(Arc::clone(&history));
         if kind.kind == self.kinds[0].kind {
-            found.verdicts.extend(Box::pin(self.find_outage(&history)).await?);
+            found
+                .verdicts
+                .extend(Box::pin(self.find_outage(&history)).await?.or_else(|| history.today.describe_idle_pods()));
         }
         let mut blamed = Vec::new();
         for suspicion in suspicions {
@@ -120,7 +125,7 @@ impl<'a> Look<'a, '_> {
         functions: &BTreeSet<String>,
     ) -> Result<(History, Vec<Suspicion>), StatusError> {
         let list = |history: History| run_blocking(move || (history.list_suspicions(), history));
-        let reach_ms = YOUNG as i64 * MINUTE_MS;
+        let reach_ms = DAILY_SHIFT as i64 * MINUTE_MS;
         let around = TimeSpan::new(-reach_ms, reach_ms).shifted(today.span.until_ms);
         let (mut suspicions, mut history) = list(History { today, days: Vec::new(), lasting: self.lasting }).await?;
         let has_risen_today = !suspicions.is_empty();
@@ -209,14 +214,14 @@ async fn read_and_judge(
     suspicion: &Suspicion,
 ) -> Result<Vec<Verdict>, StatusError> {
     let main = &found.histories[0];
-    let fault = found.verdicts.iter().find(|it| it.symptom == Symptom::Rise && it.measure == main.today.measure);
-    let work_of_fault = fault.map(|fault| fault.work);
+    let of_main = found.verdicts.iter().find(|it| it.compared.is_some() && it.measure == main.today.measure);
+    let work_in_stacks = of_main.map(|verdict| verdict.work);
     let attempt = |request| async move {
         let (before, _charge) = Box::pin(kind.read_stacks(&request, &suspicion.before)).await?;
         let (now, _charge) = Box::pin(kind.read_stacks(&request, &suspicion.now)).await?;
         let [history, main] = [history, main].map(Arc::clone);
         let suspicion = suspicion.clone();
-        run_blocking(move || judge(&history, MainKind { history: &main, work_of_fault }, &suspicion, &[before, now]))
+        run_blocking(move || judge(&history, MainKind { history: &main, work_in_stacks }, &suspicion, &[before, now]))
             .await
     };
     kind.api.in_budget(kind.request, attempt).await

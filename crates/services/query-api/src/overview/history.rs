@@ -1,6 +1,7 @@
 //! Runs the queries from which the detector gets its grids and stacks.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use flamelake_detection::incident::HISTORY;
 use flamelake_detection::incident::grid::{Grid, Measure, PodId, PodLabels, Stretch};
@@ -10,6 +11,7 @@ use flamelake_detection::incident::watch_list::WatchList;
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::function_series::{FunctionSelector, FunctionSeriesPoint, FunctionSeriesResult};
 use flamelake_model::label_meaning::WellKnownLabelKind;
+use flamelake_model::stack_filter::FrameGranularity;
 use flamelake_model::{MINUTE_MS, StatusError, label_name};
 use flamelake_readings::reading::TimeSteps;
 use flamelake_readings::topic::ProfileCategory;
@@ -190,7 +192,20 @@ impl KindProfiles<'_> {
         let own = profiles.with_term("own").list_functions(request).await?;
         let libraries = profiles.with_term("show=origin:library").list_functions(request).await?;
         let (tree, charge) = profiles.select_samples(request)?.tree().await?;
-        Ok((StretchStacks { tree: tree.into_integer_tree().tree, total: stretch.total, own, libraries }, charge))
+        let tree = tree.into_integer_tree().tree;
+        let mut stacks = StretchStacks { tree, total: stretch.total, own, libraries, ..StretchStacks::default() };
+        if stacks.lacks_own_code() {
+            let by_line = profiles.select_samples(request)?.refilter(|filter| {
+                Arc::make_mut(filter.stacks.get_or_insert_default()).granularity = FrameGranularity::Position;
+            });
+            let (table, _charge) = by_line.table(&FunctionSelector::All).await?;
+            let adopt = move || {
+                stacks.adopt_installed_package(table.find_hottest_line_per_function(usize::MAX));
+                stacks
+            };
+            stacks = run_blocking(adopt).await?;
+        }
+        Ok((stacks, charge))
     }
 
     async fn list_functions(&self, request: &Request) -> Result<BTreeSet<String>, StatusError> {

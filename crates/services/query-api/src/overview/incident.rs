@@ -6,8 +6,9 @@ use flamelake_detection::finding::{
     Finding, FindingEvidence, FindingKind, FindingsOverview, SelectorWithTimeRange, keep_routing_labels,
     list_routing_label_names,
 };
+use flamelake_detection::incident::ranking::rank_verdicts;
 use flamelake_detection::incident::sentence::join_names;
-use flamelake_detection::incident::verdict::{Symptom, Verdict, rank_verdicts};
+use flamelake_detection::incident::verdict::{Symptom, Verdict};
 use flamelake_detection::overview::FirstLead;
 use flamelake_detection::watch::TimeSpan;
 use flamelake_model::query::{Query, kind};
@@ -45,10 +46,7 @@ pub(super) async fn write_finding(
     let chart = TimeSpan::new(verdict.chart.from_ms, verdict.span.until_ms);
     let timeline = evidence.kind.during(chart);
     let candidate = evidence.sides.as_ref().map_or(&timeline, |sides| &sides.candidate);
-    let place = match evidence.verdict.cause == verdict.cause {
-        true => Box::pin(evidence.read_place()).await?,
-        false => None,
-    };
+    let place = Box::pin(evidence.read_place()).await?;
     let affected = evidence.kind.during(TimeSpan::new(chart.from_ms.min(verdict.span.from_ms), chart.until_ms));
     Ok(Finding {
         kind: if matches!(verdict.symptom, Symptom::Breaks(_)) { FindingKind::Restarts } else { FindingKind::Incident },

@@ -13,8 +13,7 @@ use super::spread::{list_labels_with_excess, list_other_services};
 
 /// The profiles that show a verdict.
 pub(super) struct Evidence<'a, 'b> {
-    /// The verdict itself, or the companion that says more.
-    pub(super) verdict: &'b Verdict,
+    verdict: &'b Verdict,
     pub(super) kind: &'b KindProfiles<'a>,
     /// `None` for an outage.
     pub(super) sides: Option<Sides<'a>>,
@@ -23,10 +22,6 @@ pub(super) struct Evidence<'a, 'b> {
 impl<'a, 'b> Evidence<'a, 'b> {
     /// `kinds` are the service's kinds of measurement.
     pub(super) fn find(kinds: &'b [KindProfiles<'a>], verdict: &'b Verdict) -> Result<Self, StatusError> {
-        // The user cannot change the garbage collector, so the link leads to the code that keeps it busy.
-        let is_allocator =
-            |it: &&Verdict| verdict.cause.is_collector && it.measure.category == ProfileCategory::Allocations;
-        let verdict = verdict.companions.iter().find(is_allocator).unwrap_or(verdict);
         let kind = kinds.iter().find(|it| it.kind.name == verdict.measure.kind).unwrap_or(&kinds[0]);
         Ok(Self { verdict, kind, sides: Sides::of_verdict(&choose_stacks(kind, verdict), verdict)? })
     }
@@ -39,7 +34,9 @@ impl<'a, 'b> Evidence<'a, 'b> {
     /// Reads the costliest line of the cause, if that is own code.
     pub(super) async fn read_place(&self) -> Result<Option<SourceFileLine>, StatusError> {
         let cause = &self.verdict.cause;
-        let Some(sides) = self.sides.as_ref().filter(|_| cause.is_own) else { return Ok(None) };
+        let Some(sides) = self.sides.as_ref().filter(|_| cause.is_own && cause.place.is_none()) else {
+            return Ok(cause.place.clone());
+        };
         let functions = Box::pin(sides.candidate.measure(None)).await?.functions;
         Ok(functions.into_iter().find(|it| it.function == cause.function).and_then(|it| it.place))
     }
@@ -49,10 +46,10 @@ impl<'a, 'b> Evidence<'a, 'b> {
 pub(super) async fn write_lead(kinds: &[KindProfiles<'_>], verdict: &Verdict) -> Result<Lead, StatusError> {
     let evidence = Evidence::find(kinds, verdict)?;
     let mut verdict = verdict.clone();
-    let mut to = evidence.kind.within(evidence.kind.range().0, evidence.verdict.span.until_ms).destination();
+    let mut to = evidence.kind.within(evidence.kind.range().0, verdict.span.until_ms).destination();
     if let Some(sides) = &evidence.sides {
         to = if evidence.is_all_new() { sides.candidate.destination() } else { sides.destination() };
-        to.function.clone_from(&evidence.verdict.cause.function);
+        to.function.clone_from(&verdict.cause.function);
         if sides.are_times() && verdict.symptom != Symptom::WarmUp {
             verdict.labels = Box::pin(list_labels_with_excess(sides)).await?;
         }
@@ -75,6 +72,8 @@ pub(super) async fn write_lead(kinds: &[KindProfiles<'_>], verdict: &Verdict) ->
 fn choose_stacks<'a>(kind: &KindProfiles<'a>, verdict: &Verdict) -> KindProfiles<'a> {
     let cause = &verdict.cause;
     let profiles = match verdict.measure.category {
+        // The filters do not know that an installed package is the own code.
+        _ if cause.place.is_some() => kind.clone(),
         ProfileCategory::Waiting if cause.is_own || !cause.callers.is_empty() => kind.with_stacks("focus=origin:own"),
         // A comparison of snapshots does not trace a library's growth to its caller, so the filter does that.
         ProfileCategory::Memory | ProfileCategory::Goroutines if cause.is_own => kind.with_stacks("own"),

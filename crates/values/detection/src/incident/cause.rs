@@ -2,9 +2,12 @@
 
 use flamelake_model::frame_kind::{FrameKind, is_dispatching};
 use flamelake_model::package::CodeOrigin;
+use flamelake_readings::report::SourceFileLine;
 
-use super::HUGE;
-use super::stacks::{CallTree, Costs, FunctionId};
+use super::stacks::{CallTree, Costs, FunctionId, Sides};
+
+/// A function is named as a caller or a holder from this share of an excess on. Smaller shares are mostly noise.
+const CALLER_SHARE_MIN: f64 = 0.1;
 
 /// The code that an incident is in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -17,8 +20,12 @@ pub struct Cause {
     pub is_collector: bool,
     /// Below `function`: what the own code calls, and then the code in which the excess is spent.
     pub callees: Vec<String>,
-    /// The own functions that share the excess, if none has half of it. The largest comes first.
+    /// The own functions that call the code with the excess, if none has half of it. The largest comes first.
     pub callers: Vec<String>,
+    /// Where other requests wait for the pool or the lock that `function` holds.
+    pub queue: Option<String>,
+    /// The line of `function` in a program that was installed as a package.
+    pub place: Option<SourceFileLine>,
 }
 
 impl Cause {
@@ -54,7 +61,8 @@ impl<'a> Chain<'a> {
         for (node, excess) in tree.nodes.iter().zip(excess) {
             node.site.0.into_iter().for_each(|own| shares[own] += excess / whole);
         }
-        let mut callers = Vec::from_iter(shares.into_iter().enumerate().filter(|(_, share)| HUGE * share >= 1.0));
+        let mut callers =
+            Vec::from_iter(shares.into_iter().enumerate().filter(|(_, share)| *share >= CALLER_SHARE_MIN));
         callers.sort_by(|left, right| right.1.total_cmp(&left.1));
         Self { tree, functions, callees, callers }
     }
@@ -90,8 +98,30 @@ impl<'a> Chain<'a> {
             is_own: own.is_some(),
             is_collector: false,
             callees: below.iter().copied().map(name).collect(),
-            callers: self.callers.iter().filter(|_| is_shared).map(|(caller, _)| name(*caller)).collect(),
+            callers: self.list_callers_of(entry.filter(|_| is_shared)).map(name).collect(),
+            queue: None,
+            place: tree.functions[*function].place.clone(),
         };
         Some((*function, cause))
+    }
+
+    /// An own function can also have its share because `callee` calls it, or beside it.
+    fn list_callers_of(&self, callee: Option<FunctionId>) -> impl Iterator<Item = FunctionId> {
+        let calls = move |caller: &FunctionId| {
+            self.tree.nodes.iter().any(|node| Some(node.function) == callee && node.site.0 == Some(*caller))
+        };
+        self.callers.iter().map(|(caller, _)| *caller).filter(calls)
+    }
+
+    /// If the chain ends in a queue, finds who holds what the others wait for. That user of the queue has most of its excess behind it.
+    pub(super) fn find_holder(&self, sides: &Sides, work: f64) -> Option<(FunctionId, Cause)> {
+        let tree = self.tree;
+        let (_, waiting) = self.name_cause()?;
+        let queue = *tree.by_name.get(waiting.callees.last().unwrap_or(&waiting.function))?;
+        let behind = tree.drop_stacks(sides, |function| function == queue).subtract(work);
+        let (holder, cause) = Chain::follow(tree, &behind).name_cause()?;
+        let holds_longer = 2.0 * tree.add_up(&behind)[holder] > tree.add_up(&sides.subtract(work))[holder];
+        let is_holder = holds_longer && self.list_callers_of(Some(queue)).any(|caller| caller == holder);
+        is_holder.then(|| (holder, Cause { queue: Some(tree.name(queue).to_owned()), ..cause }))
     }
 }

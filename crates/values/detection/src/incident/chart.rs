@@ -2,11 +2,12 @@
 
 use flamelake_model::MINUTE_MS;
 
-use super::FILLING;
 use super::grid::Grid;
 use super::minutes::{Minutes, mean};
 use crate::finding::FindingChart;
 
+/// A chart has at least this many minutes, so that it shows enough of the usual before a new trouble.
+const MINUTES_MIN: usize = 30;
 /// A chart has at most this many values, because it is stored with its finding.
 const VALUES_MAX: usize = 45;
 /// A chart needs no more precision than this part of its highest value.
@@ -15,7 +16,7 @@ const LEVELS: f64 = 1000.0;
 impl Grid {
     /// Draws `costs` since the minute `onset`, and for at least as long before it.
     pub(super) fn draw(&self, costs: &[Option<f64>], onset: usize) -> FindingChart {
-        let length = (2 * costs.len().saturating_sub(onset)).max(FILLING).min(costs.len());
+        let length = (2 * costs.len().saturating_sub(onset)).max(MINUTES_MIN).min(costs.len());
         let step = length.div_ceil(VALUES_MAX).max(1);
         let first = costs.len() - length / step * step;
         let means = Vec::from_iter(costs[first..].chunks(step).map(mean));

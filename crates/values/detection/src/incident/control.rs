@@ -10,9 +10,12 @@ use super::rise::{Reference, Rise};
 use super::stacks::{CallTree, FunctionId, Sides, StretchStacks};
 use super::suspicion::{History, RisenFunction, Suspicion};
 use super::verdict::{Baseline, Symptom, Verdict};
-use super::work::{MainKind, Work, list_votes};
-use super::{CLEAR, HUGE, MOST, NOTABLE, RECENT, RISE, YOUNG, find_least_change};
+use super::work::{MainKind, Work, keep_serving_stacks, list_votes};
+use super::{AS_NEW, CLEAR, MOST, NOTABLE, RECENT, RISE, STEADY, find_least_change};
+use crate::fading::is_fading_since_onset;
 
+/// For this many minutes, the runtime of a new process loads and compiles code.
+const STARTING: usize = 10;
 /// One pod can have this many faults in one kind of measurement.
 const CAUSES_MAX: usize = 3;
 
@@ -24,7 +27,7 @@ pub fn judge(
     stacks: &[StretchStacks; 2],
 ) -> Vec<Verdict> {
     let (tree, mut sides) = CallTree::join(stacks);
-    let votes = list_votes(&tree, &sides);
+    let votes = list_votes(&tree, &keep_serving_stacks(&tree, &sides));
     let trial = Trial {
         grid: &history.today,
         pod: &history.today.pods[&suspicion.now.pod],
@@ -42,9 +45,10 @@ pub fn judge(
     let mut verdicts = Vec::new();
     for round in 0..CAUSES_MAX {
         let Some((function, verdict)) = Round::new(&trial, &sides).find_cause() else { break };
+        let queue = verdict.as_ref().and_then(|it| tree.by_name.get(it.cause.queue.as_ref()?).copied());
         // What else has grown outside the own code is usually an effect of the first cause.
         verdicts.extend(verdict.filter(|verdict| round == 0 || verdict.cause.is_own));
-        sides = tree.drop_stacks(&sides, |other| other == function);
+        sides = tree.drop_stacks(&sides, |other| other == function || Some(other) == queue);
     }
     if verdicts.is_empty() {
         verdicts.extend(trial.describe_higher_total(&votes));
@@ -91,11 +95,18 @@ impl<'a> Round<'a> {
 
         let (symptom, function, cause) = match self.find_busier_handler(&chain, &risen.rise) {
             Some(handler) => (Symptom::BusierHandler, handler, Cause::from_own_function(tree.name(handler))),
-            None if self.is_idle_worker(&chain, function) => return Some((function, None)),
+            None if self.is_idle_thread(&chain, function) => return Some((function, None)),
             None if self.trial.is_warming_up(risen) => (Symptom::WarmUp, function, cause),
             None if risen.rise.reference == Reference::Climb => (Symptom::Climb, function, cause),
-            None => (Symptom::Rise, function, cause),
+            None => match self.trial.is_wait().then(|| chain.find_holder(&of_culprit, work.allowance())).flatten() {
+                Some((holder, cause)) => (Symptom::Rise, holder, cause),
+                None => (Symptom::Rise, function, cause),
+            },
         };
+        // The function has grown below this caller, but has lost more below others.
+        if self.now[function] <= self.before[function] {
+            return Some((function, None));
+        }
         let mut verdict = self.trial.describe(symptom, risen);
         let grid = self.trial.grid;
         if let Some(costs) = grid.list_highest_costs(&cause.function).or_else(|| grid.list_highest_costs(&risen.name)) {
@@ -127,7 +138,7 @@ impl<'a> Round<'a> {
     fn has_only_moved(&self) -> bool {
         let Trial { suspicion, work, .. } = self.trial;
         let [before, now] = self.sides.add_up();
-        suspicion.before.pod != suspicion.now.pod && now - work.factor * before < self.trial.find_least_excess() / CLEAR
+        suspicion.before.pod != suspicion.now.pod && now - work.factor * before < self.trial.find_least_excess() / 2.0
     }
 
     /// Finds the handler of a chain, if nothing in it has outgrown the handler's own work. A handler is the outermost own function that does
@@ -138,24 +149,32 @@ impl<'a> Round<'a> {
         let is_wrapper = |function: FunctionId| work.is_measured_here && self.before[function] > MOST * of_own_code;
         let depth = chain.functions.iter().position(|function| tree.is_own(*function) && !is_wrapper(*function))?;
         let handler = chain.functions[depth];
-        if grid.is_state || self.now[handler] >= HUGE * work.allowance() * self.before[handler] {
+        if grid.is_state || self.now[handler] >= AS_NEW * work.allowance() * self.before[handler] {
             return None;
         }
         let own_work = work.measure_handler(tree, self.sides, handler);
         chain.functions[depth..].iter().all(|function| !self.outgrows(*function, rise, own_work)).then_some(handler)
     }
 
-    /// Whether a thread waits longer because it gets less work. Such a wait is outside of requests, and is not new.
-    fn is_idle_worker(&self, chain: &Chain<'_>, function: FunctionId) -> bool {
+    /// Whether a thread only waits for work, as an acceptor or a worker of a pool does. Such a wait is outside of requests, and is not new.
+    fn is_idle_thread(&self, chain: &Chain<'_>, function: FunctionId) -> bool {
         let Trial { tree, work, grid, .. } = self.trial;
         let serves = |function: FunctionId| FrameKind::RequestEntry.includes(tree.name(function));
-        if !self.trial.is_wait() || !work.has_fallen() || chain.functions.iter().copied().any(serves) {
+        if !self.trial.is_wait() || chain.functions.iter().copied().any(serves) {
             return false;
         }
-        // If the server is not a known one, the wait may be in a request after all.
-        let [in_requests, _] = tree.keep_stacks(self.sides, serves).add_up();
+        // The stack of an asynchronous handler does not show its request. But an idle thread would not run more.
+        if work.runs_more(tree.name(function)) {
+            return false;
+        }
         let before = self.before[function];
-        self.now[function] < HUGE * before || in_requests > 0.0 && before >= find_least_change(&grid.measure.unit)
+        let is_new = self.now[function] >= AS_NEW * before;
+        let [in_requests, _] = tree.keep_stacks(self.sides, serves).add_up();
+        match in_requests > 0.0 || work.has_known_server() {
+            true => !is_new || before >= find_least_change(&grid.measure.unit),
+            // Without a known server, the wait may be in a request after all. Only less work shows that it is not.
+            false => !is_new && work.has_fallen(),
+        }
     }
 }
 
@@ -165,7 +184,7 @@ impl Trial<'_> {
     }
 
     fn is_young(&self) -> bool {
-        self.pod.life().start + YOUNG > self.grid.count_minutes()
+        self.pod.life().start + STARTING > self.grid.count_minutes()
     }
 
     /// An idle pod has no work to compare with. The total of the main kind includes fixed costs, so it understates a growth.
@@ -183,7 +202,7 @@ impl Trial<'_> {
     /// Returns by which factor a function must outgrow the work. The factor is lower for a climb, and for a long rise of own code at the
     /// same work, because both are evidence in themselves.
     fn find_margin(&self, function: FunctionId, rise: &Rise) -> f64 {
-        let has_lasted = rise.onset + YOUNG <= self.grid.count_minutes();
+        let has_lasted = rise.onset + STEADY <= self.grid.count_minutes();
         let is_same_work = self.work.is_measured_here && !self.work.has_grown();
         match rise.reference {
             Reference::Climb => 1.0 + NOTABLE,
@@ -196,7 +215,7 @@ impl Trial<'_> {
     fn list_usual_jobs(&self, sides: &Sides) -> Vec<FunctionId> {
         let Round { before, now, .. } = Round::new(self, sides);
         let is_job =
-            |it: &FunctionId| now[*it] >= HUGE * before[*it] && self.suspicion.usual.contains(self.tree.name(*it));
+            |it: &FunctionId| now[*it] >= AS_NEW * before[*it] && self.suspicion.usual.contains(self.tree.name(*it));
         Chain::follow(self.tree, &sides.subtract(1.0))
             .callers
             .into_iter()
@@ -205,11 +224,17 @@ impl Trial<'_> {
             .collect()
     }
 
-    /// Whether the pod is new, and its total is fading. The total of waits includes idle threads, so there the function must fade.
-    fn is_warming_up(&self, risen: &RisenFunction) -> bool {
-        let costs =
-            if self.is_wait() { list_known(&self.pod.list_costs(&risen.name)) } else { list_known(&self.pod.totals) };
-        self.is_young() && costs.last().is_some_and(|last| *last < MOST * highest(&costs))
+    /// Whether the function's excess is fading, or that of the whole pod. The total of waits includes idle threads, so it says nothing.
+    fn is_warming_up(&self, RisenFunction { name, rise, .. }: &RisenFunction) -> bool {
+        let fades = |costs: &[Option<f64>], usual: f64| {
+            let known = list_known(&costs[rise.onset..]);
+            let step_minutes = (costs.len() - rise.onset.max(self.pod.life().start)) as f64 / known.len() as f64;
+            is_fading_since_onset(&Vec::from_iter(known.iter().map(|cost| cost - usual)), step_minutes)
+        };
+        // The cost of a pod that dies falls too.
+        self.pod.stop.is_none()
+            && (fades(&self.pod.list_costs(name), rise.usual)
+                || !self.is_wait() && fades(&self.pod.totals, self.suspicion.before.total))
     }
 
     /// Describes a total that has grown although no function is to blame.
@@ -221,7 +246,7 @@ impl Trial<'_> {
             true => Symptom::WarmUp,
             false => Symptom::MoreWork { is_even: growth.is_finite() && highest(&growths) <= RISE * lowest(&growths) },
         };
-        (growth >= 1.0 + NOTABLE).then(|| self.describe(symptom, largest))
+        (growth >= 1.0 + NOTABLE && self.pod.stop.is_none()).then(|| self.describe(symptom, largest))
     }
 
     /// Returns a verdict about the pod's total.
@@ -233,7 +258,7 @@ impl Trial<'_> {
             Reference::Peers => Baseline::Peers,
             _ => Baseline::Past,
         };
-        let running = self.grid.pods.values().filter(|pod| pod.is_running()).count();
+        let running = self.grid.pods.values().filter(|pod| pod.is_judged()).count();
         let names = pods.iter().map(|pod| pod.name.clone()).filter(|name| !name.is_empty());
         Verdict {
             pods: if is_most(pods.len(), running) { Vec::new() } else { names.collect() },

@@ -95,6 +95,15 @@ pub(super) struct Seam {
     pub(super) is_new_process: bool,
 }
 
+/// The end of a pod's work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Stop {
+    /// The minute after the last one with work.
+    pub(super) minute: usize,
+    /// Whether the pod no longer sends profiles.
+    pub(super) is_dead: bool,
+}
+
 /// The costs of one pod.
 #[derive(Clone, Debug)]
 pub(super) struct Pod {
@@ -105,6 +114,8 @@ pub(super) struct Pod {
     pub(super) seams: Vec<Seam>,
     /// The cost of each watched function that the pod has run, with its callees.
     pub(super) functions: BTreeMap<String, Minutes>,
+    /// Set if the pod has stopped working while its peers go on.
+    pub(super) stop: Option<Stop>,
 }
 
 impl Pod {
@@ -115,6 +126,7 @@ impl Pod {
             is_profiled: vec![false; minutes],
             seams: vec![Seam::default(); minutes],
             functions: BTreeMap::new(),
+            stop: None,
         }
     }
 
@@ -124,13 +136,28 @@ impl Pod {
         first..self.totals.iter().rposition(Option::is_some).map_or(first, |last| last + 1)
     }
 
+    /// Like [`Self::life`], up to the pod's stop.
+    pub(super) fn working_life(&self) -> Range<usize> {
+        let life = self.life();
+        life.start..self.stop.map_or(life.end, |stop| stop.minute.clamp(life.start, life.end))
+    }
+
+    /// A pod that has stopped is judged by what it did last, because that may be why it stopped.
+    pub(super) fn is_judged(&self) -> bool {
+        self.is_running() || self.stop.is_some()
+    }
+
     pub(super) fn is_running(&self) -> bool {
         self.is_profiled.iter().rev().take(RECENT).any(|is_profiled| *is_profiled)
     }
 
     pub(super) fn list_costs(&self, function: &str) -> Cow<'_, [Option<f64>]> {
         let zeros = || self.totals.iter().map(|total| total.and(Some(0.0))).collect();
-        self.functions.get(function).map_or_else(zeros, Cow::from)
+        let mut costs = self.functions.get(function).map_or_else(zeros, Cow::from);
+        if let Some(stop) = self.stop {
+            costs.to_mut()[stop.minute..].fill(None);
+        }
+        costs
     }
 }
 

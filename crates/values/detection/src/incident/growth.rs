@@ -5,8 +5,17 @@ use flamelake_model::MINUTE_MS;
 use super::grid::Pod;
 use super::minutes::{highest, list_known, median};
 use super::rise::{FunctionHistory, Reference, Rise};
-use super::{CLIMB_WINDOWS, FILLING, HUGE, NOTABLE, RECENT, RISE, YOUNG};
+use super::{FILLING, HISTORY, NOTABLE, RECENT, RISE, STEADY};
 use crate::climb::{Climb, PARTS, levels_off, measure_jitter};
+
+/// The last minutes in which a climb is looked for, the longest time first.
+const CLIMB_WINDOWS: [usize; 4] = [HISTORY, 60, 30, 15];
+/// A climb stands out from the noise once it has made this share of its rise. Its onset is counted back from there.
+const ONSET_SHARE: f64 = 0.1;
+/// Even a large and quiet heap is collected within this many minutes.
+const TOOTH_MAX: usize = 45;
+/// This many older pods are enough to show what a settled one holds.
+const OLDER_PODS_MAX: usize = 10;
 
 impl FunctionHistory<'_> {
     /// Tests the snapshots of one pod: for a climb, or else for a rise.
@@ -17,7 +26,7 @@ impl FunctionHistory<'_> {
 
     /// Finds a climb that goes on at the end of the pod's life.
     fn find_climb(&self, pod: &Pod, costs: &[Option<f64>]) -> Option<Rise> {
-        let life = pod.life();
+        let life = pod.working_life();
         CLIMB_WINDOWS.into_iter().find_map(|length| {
             let window = life.end.saturating_sub(length).max(life.start)..life.end;
             let values = list_known(&costs[window.clone()]);
@@ -26,17 +35,17 @@ impl FunctionHistory<'_> {
             let level = *values.last()?;
             let total = *list_known(&pod.totals[window.clone()]).first()?;
             let is_cache = levels_off([(&climb, window.len() as i64 * MINUTE_MS)], FILLING as i64 * MINUTE_MS);
-            if is_cache || !climb.keeps_rising(self.least.max(NOTABLE * total)) {
+            if is_cache || climb.measured_rise() < self.least || !climb.keeps_rising(self.least.max(NOTABLE * total)) {
                 return None;
             }
-            let low = usual + climb.rise() / HUGE;
+            let low = usual + climb.rise() * ONSET_SHARE;
             let last_low = window.clone().rfind(|minute| costs[*minute].is_some_and(|cost| cost <= low))?;
             // At a steady pace, the climb up to `low` has taken this long.
-            let early = ((window.end - last_low) as f64 / HUGE).round() as usize;
+            let early = ((window.end - last_low) as f64 * ONSET_SHARE).round() as usize;
             let onset = last_low.saturating_sub(early).max(window.start);
             // A heap between two collections also climbs, but not for long, and not higher than it did before.
             let earlier = highest(&list_known(&costs[..onset]));
-            let is_tooth = (life.end - onset) as f64 <= RISE * FILLING as f64 && level <= (1.0 + NOTABLE) * earlier;
+            let is_tooth = life.end - onset <= TOOTH_MAX && level <= (1.0 + NOTABLE) * earlier;
             let calm = window.start..window.start + window.len().div_ceil(PARTS);
             (!is_tooth).then_some(Rise { reference: Reference::Climb, calm, onset, usual, level })
         })
@@ -45,8 +54,8 @@ impl FunctionHistory<'_> {
     /// Whether the pod only fills up to what older pods or earlier days had. That does not count if those pods never stopped climbing.
     fn is_usual_climb(&self, pod: &Pod, climb: &Rise) -> bool {
         let born = pod.life().start;
-        let is_older = |other: &Pod| other.life().start + YOUNG <= born && other.life().len() >= YOUNG;
-        let older = Vec::from_iter(self.pods.iter().filter(|(_, other, _)| is_older(other)).take(YOUNG));
+        let is_older = |other: &Pod| other.life().start + STEADY <= born && other.life().len() >= STEADY;
+        let older = Vec::from_iter(self.pods.iter().filter(|(_, other, _)| is_older(other)).take(OLDER_PODS_MAX));
         let settled = older.iter().filter(|(_, other, costs)| self.find_climb(other, costs).is_none());
         let peaks = Vec::from_iter(settled.map(|(.., costs)| highest(&list_known(costs))));
         if !older.is_empty() && 2 * peaks.len() <= older.len() {

@@ -5,7 +5,10 @@ use flamelake_comparison::judge::noise::quantile;
 use super::grid::{Grid, Pod};
 use super::minutes::{highest, is_daily, is_most, list_known, list_runs, median};
 use super::verdict::{Symptom, Verdict};
-use super::{HUGE, MOST, RECENT, REPEATS, YOUNG};
+use super::{AWAY_MAX, FALL, MOST, RECENT, REPEATS, STEADY};
+
+/// This quantile of the minutes still shows a working service when it has been down for most of the history.
+const BUSY_QUANTILE: f64 = 0.9;
 
 /// The time for which a service has run steadily.
 struct SteadyRun {
@@ -19,23 +22,26 @@ impl Grid {
     /// Returns `None` for a service that is meant to pause, such as a job.
     fn find_steady_run(&self) -> Option<SteadyRun> {
         let totals = self.add_up_pods();
-        let busy = quantile(list_known(&totals), 1.0 - 1.0 / HUGE);
+        let peak = quantile(list_known(&totals), BUSY_QUANTILE);
+        // An incident is not part of the usual, so the level is the median of the time up to the last busy minute.
+        let last_busy = totals.iter().rposition(|total| total.is_some_and(|it| it >= peak / FALL));
+        let busy = median(list_known(&totals[..last_busy.map_or(0, |last| last + 1)])).unwrap_or_default();
         // A nearly idle service often has no samples, so only its profiles show that it runs.
         let is_active =
             |minute: usize, least: f64| self.is_profiled(minute) && totals[minute].is_none_or(|it| it >= least);
         let find_run = |least: f64| {
             let runs = list_runs((0..totals.len()).map(|minute| is_active(minute, least)));
-            let long = runs.iter().filter(|run| run.len() >= YOUNG);
+            let long = runs.iter().filter(|run| run.len() >= STEADY);
             let end = runs.last()?.end;
             let is_steady = is_most(long.clone().map(|run| run.len()).sum(), end - runs.first()?.start);
             let usual = median(long.flat_map(|run| list_known(&totals[run.clone()])));
             Some(SteadyRun { usual: usual?, end }).filter(|_| is_steady)
         };
         let was_busy_first = |_: &SteadyRun| {
-            let first = totals[self.find_first_minute()..].iter().take(YOUNG).flatten().copied();
-            quantile(first, MOST) >= busy / HUGE
+            let first = totals[self.find_first_minute()..].iter().take(STEADY).flatten().copied();
+            quantile(first, MOST) >= busy / FALL
         };
-        let of_work = find_run(busy / HUGE).filter(|run| run.usual >= self.find_least_change()).filter(was_busy_first);
+        let of_work = find_run(busy / FALL).filter(|run| run.usual >= self.find_least_change()).filter(was_busy_first);
         of_work.or_else(|| find_run(0.0).filter(|_| !self.is_from_machines))
     }
 
@@ -60,13 +66,13 @@ impl Grid {
     /// Whether the last minutes justify reading the history of earlier days for [`find_stop`]. `days` have a few of their minutes.
     pub fn may_have_stopped(&self, days: &[Self]) -> bool {
         let was_busier =
-            |day: &Self| median(list_known(&day.add_up_pods())).is_some_and(|it| it > HUGE * self.find_recent_cost());
+            |day: &Self| median(list_known(&day.add_up_pods())).is_some_and(|it| it > FALL * self.find_recent_cost());
         self.find_steady_run().is_some_and(|run| self.has_stopped(&run)) || days.iter().any(was_busier)
     }
 
     /// Whether a pod lacks profiles in the last minutes.
     pub(super) fn has_recent_gaps(&self) -> bool {
-        let first = self.count_minutes().saturating_sub(YOUNG);
+        let first = self.count_minutes().saturating_sub(AWAY_MAX);
         let has_gap = |flags: &[bool]| flags[first..].iter().rev().skip(1).any(|is_profiled| !is_profiled);
         !self.is_from_machines && self.pods.values().any(|pod| has_gap(&pod.is_profiled))
     }
@@ -90,9 +96,9 @@ pub fn find_stop(today: &Grid, others: &[Grid], days: &[Grid]) -> Option<Verdict
 
     // The stop is older than the history. A single busier day may have had an incident.
     let before = running.iter().map(|run| run.usual).reduce(f64::min)?;
-    let has_fallen = running.len() >= REPEATS && before >= today.find_least_change().max(HUGE * now);
+    let has_fallen = running.len() >= REPEATS && before >= today.find_least_change().max(FALL * now);
     let last_busy =
-        today.add_up_pods().iter().rposition(|total| total.is_some_and(|it| is_silent || HUGE * it > before));
+        today.add_up_pods().iter().rposition(|total| total.is_some_and(|it| is_silent || FALL * it > before));
     let onset = last_busy.map_or(if is_silent { 0 } else { today.find_first_minute() }, |minute| minute + 1);
     let measure = days.first()?.measure.clone();
     let verdict =

@@ -7,7 +7,7 @@ use flamelake_model::MINUTE_MS;
 use flamelake_readings::totals::FilteredProfileAggregates;
 
 use super::minutes::{Minutes, highest, list_known, list_runs, median};
-use super::{CLEAR, HUGE, MOST, RECENT, RISE};
+use super::{CLEAR, FALL, MOST, RECENT, RISE};
 use crate::watch::TimeSpan;
 
 /// The test is repeated for this many peaks of a chart.
@@ -60,7 +60,7 @@ impl Chart {
     /// Finds the last time in which the service did almost nothing, and after which it went on `within` a time.
     pub fn find_pause(&self, within: TimeSpan) -> Option<TimeSpan> {
         let usual = median(list_known(&self.values))?;
-        let pauses = list_runs(self.values.iter().map(|value| value.is_none_or(|value| HUGE * value < usual)));
+        let pauses = list_runs(self.values.iter().map(|value| value.is_none_or(|value| FALL * value < usual)));
         let inner = pauses
             .into_iter()
             .filter(|pause| pause.start > 0 && pause.end < self.values.len() && self.ends_within(pause, within));

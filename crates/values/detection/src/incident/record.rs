@@ -11,9 +11,12 @@ use flamelake_readings::totals::FilteredProfileAggregates;
 
 use super::grid::{Grid, Measure, Pod, PodId, PodLabels, Seam};
 use super::seams::measure_seams;
-use super::{FILLING, RISE};
 use crate::watch::TimeSpan;
 
+/// The shares of a function are kept for this long, because one near the threshold is soon requested again.
+const UNREQUESTED_MS: i64 = 30 * MINUTE_MS;
+/// A pod with this many profiles per minute begins one in every minute, even if some come late.
+const FREQUENT_PER_MINUTE: f64 = 1.5;
 /// The share of a function that has all samples of its pod.
 const WHOLE_SHARE: f64 = u16::MAX as f64;
 /// The memory of a pod or a function, besides its minutes.
@@ -79,7 +82,8 @@ impl Record {
             let to_minute = |at: usize| Minute::new(levels[at], sums[at], seams.get(at).copied().unwrap_or_default());
             let minutes = Vec::from_iter((0..levels.len().min(sums.len())).map(to_minute));
             let begun = minutes.iter().filter(|minute| minute.presence == Presence::Began).count();
-            let is_frequent = reading.profiles as f64 >= RISE * reading.processes.max(1.0) * begun as f64;
+            let is_frequent =
+                reading.profiles as f64 >= FREQUENT_PER_MINUTE * reading.processes.max(1.0) * begun as f64;
             pods.insert(id, PodRecord { minutes, is_frequent, shares: BTreeMap::new() });
         }
         Some(Self {
@@ -136,7 +140,7 @@ impl Record {
         self.span = span;
         let count = self.to_minute(span.until_ms);
         // A function that has not been requested for a while is no longer costly.
-        self.functions.retain(|_, until_ms| *until_ms + FILLING as i64 * MINUTE_MS > span.until_ms);
+        self.functions.retain(|_, until_ms| *until_ms + UNREQUESTED_MS > span.until_ms);
         for pod in self.pods.values_mut() {
             move_window(&mut pod.minutes, dropped, count);
             pod.shares.retain(|function, _| self.functions.contains_key(function));
@@ -273,6 +277,7 @@ impl PodRecord {
             is_profiled: minutes.iter().map(is_profiled).collect(),
             seams: minutes.iter().map(to_seam).collect(),
             functions: BTreeMap::new(),
+            stop: None,
         };
         if is_from_machines {
             pod.life().for_each(|minute| _ = pod.totals[minute].get_or_insert(0.0));
@@ -284,4 +289,44 @@ impl PodRecord {
 fn move_window<T: Clone + Default>(values: &mut Vec<T>, dropped: usize, count: usize) {
     values.drain(..dropped.min(values.len()));
     values.resize(count, T::default());
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_readings::topic::ProfileCategory;
+
+    use super::*;
+
+    /// Returns a record of one pod, with one of the `sums` for each minute from `first` on. The function `work` has been read.
+    fn draw(first: i64, sums: &[i64]) -> Record {
+        let span = TimeSpan::new(first * MINUTE_MS, (first + sums.len() as i64) * MINUTE_MS);
+        let minutes = sums.iter().map(|sum| Minute::new(Some(*sum as f64), Some(*sum), Seam::default())).collect();
+        Record {
+            span,
+            measure: Measure {
+                kind: "cpu".into(),
+                title: "CPU".into(),
+                category: ProfileCategory::Cpu,
+                unit: "cores".into(),
+            },
+            is_state: false,
+            is_from_machines: false,
+            pods: [(PodId::default(), PodRecord { minutes, ..PodRecord::default() })].into(),
+            functions: [("work".to_owned(), span.until_ms)].into(),
+        }
+    }
+
+    #[test]
+    fn functions_are_read_again_from_the_first_minute_that_changed() {
+        let span = TimeSpan::new(MINUTE_MS, 5 * MINUTE_MS);
+        for (newer, first_missing) in [([12, 13, 14], 4), ([12, 99, 14], 3), ([0, 13, 14], 2)] {
+            let mut record = draw(0, &[10, 11, 12, 13]);
+            record.advance(span, 2 * MINUTE_MS, draw(2, &newer));
+
+            let expected = [11, newer[0], newer[1], newer[2]].map(|sum| Some(sum as f64));
+            assert_eq!(record.to_grid(span).pods[&PodId::default()].totals, expected);
+            let missing = record.list_missing(&["work", "new"].map(str::to_owned).into());
+            assert_eq!(Vec::from_iter(missing.iter().map(|(span, _)| span.from_ms / MINUTE_MS)), [first_missing, 1]);
+        }
+    }
 }

@@ -13,8 +13,21 @@ use super::grid::{Grid, Pod, PodId};
 use super::minutes::{find_longest_run, highest, is_most, list_known, list_runs, lowest, median};
 use super::stacks::{CallTree, StretchStacks};
 use super::verdict::{Baseline, Restarts, Symptom, Verdict};
-use super::{CLEAR, FILLING, MOST, NOTABLE, RECENT, REPEATS, RISE, SEAM_SLACK_MS, YOUNG};
+use super::{AWAY_MAX, COMPARED, FILLING, MOST, NOTABLE, RECENT, SEAM_SLACK_MS};
 use crate::climb::{Climb, levels_off, measure_jitter};
+
+/// A deploy and its rollback make two breaks, so a loop needs more.
+const BREAKS_MIN: usize = 3;
+/// Fewer are enough if they last whole minutes, or follow a climbing heap.
+const CLEAR_BREAKS_MIN: usize = 2;
+/// Breaks that are more minutes apart can be the deploys of a busy day.
+const SERIES_GAP_MAX: usize = 15;
+/// A pod is calm once it has run for this multiple of the time between its breaks.
+const OVERDUE: f64 = 2.0;
+/// After a pause, a heap that is smaller by this factor is that of a new process. The mean of a minute hides part of the fall.
+const FRESH_HEAP: f64 = 1.5;
+/// A heap has outgrown a healthy one at this factor. Up to there, it can be garbage that awaits its collection.
+const OUTGROWN: f64 = 2.0;
 
 /// What has been read of a service to find its restarts. All grids of today have the same minutes.
 #[derive(Clone, Copy, Debug)]
@@ -118,20 +131,20 @@ impl<'a> PodLife<'a> {
     fn find_loop(&self) -> Option<Vec<Break>> {
         let all = self.list_breaks();
         let deaths = Vec::from_iter(all.iter().copied().filter(|it| it.has_climbed || it.is_out_of_memory));
-        let first_of_series = all.windows(2).rposition(|pair| pair[1].minute - pair[0].minute > FILLING / REPEATS);
+        let first_of_series = all.windows(2).rposition(|pair| pair[1].minute - pair[0].minute > SERIES_GAP_MAX);
         let mut series = all[first_of_series.map_or(0, |at| at + 1)..].to_vec();
 
         // Deploys also restart a pod, but not three times in a row. Nor do they stop it for whole minutes, twice in a short time.
-        let is_recent_gap = |it: &&Break| it.onset < it.minute && it.minute + YOUNG > self.is_profiled.len();
+        let is_recent_gap = |it: &&Break| it.onset < it.minute && it.minute + AWAY_MAX > self.is_profiled.len();
         let current_gap = self.find_current_gap();
-        let has_gaps = series.iter().chain(&current_gap).filter(is_recent_gap).count() >= REPEATS;
-        if has_gaps && series.len() < REPEATS {
+        let has_gaps = series.iter().chain(&current_gap).filter(is_recent_gap).count() >= CLEAR_BREAKS_MIN;
+        if has_gaps && series.len() < CLEAR_BREAKS_MIN {
             series.extend(current_gap);
         }
         // A job that runs again has not been steady before.
-        let is_crashing = (has_gaps || series.len() > REPEATS) && self.was_steady(&all, &series);
+        let is_crashing = (has_gaps || series.len() >= BREAKS_MIN) && self.was_steady(&all, &series);
         // A job's heap climbs too, but the next run does not follow at once.
-        let is_leaking = deaths.iter().filter(|it| it.minute - it.onset <= 1).count() >= REPEATS
+        let is_leaking = deaths.iter().filter(|it| it.minute - it.onset <= 1).count() >= CLEAR_BREAKS_MIN
             || deaths.iter().any(|it| it.is_out_of_memory);
         let candidates = [is_crashing.then_some(series), is_leaking.then_some(deaths)];
         candidates.into_iter().flatten().find(|breaks| self.goes_on(breaks))
@@ -192,7 +205,7 @@ impl<'a> PodLife<'a> {
         };
         let calm = find_longest_run((0..series[0].onset).map(is_calm)).len() as f64;
         let age = (main.count_minutes() - main.find_first_minute()) as f64;
-        let least = (CLEAR * measure_spacing(series).min(RECENT as f64)).max((2 * RECENT) as f64);
+        let least = (OVERDUE * measure_spacing(series).min(RECENT as f64)).max((2 * RECENT) as f64);
         // Some agents pause regularly. A few minutes without a pause yesterday do not rule that out.
         let clear = series.iter().filter(|it| it.is_restart || it.onset < it.minute).count();
         calm >= least.max((1.0 - MOST) * age) || is_most(clear, series.len()) && self.signs.was_steady_yesterday()
@@ -205,7 +218,9 @@ impl<'a> PodLife<'a> {
         let end = self.is_profiled.iter().rposition(|it| *it).map_or(0, |last| last + 1);
         let is_successor = |other: &Pod| other.life().start + RECENT > end && other.life().start > self.born;
         let is_replaced = end + RECENT <= minutes && self.signs.main.pods.values().any(is_successor);
-        calm as f64 <= (CLEAR * measure_spacing(breaks)).max(YOUNG as f64) && end + YOUNG > minutes && !is_replaced
+        calm as f64 <= (OVERDUE * measure_spacing(breaks)).max(AWAY_MAX as f64)
+            && end + AWAY_MAX > minutes
+            && !is_replaced
     }
 
     /// Returns the known sizes of the heap in some minutes.
@@ -223,7 +238,7 @@ impl<'a> PodLife<'a> {
     fn has_heap_fallen(&self, minute: usize) -> bool {
         let last = highest(&Vec::from_iter(self.list_heaps(0..minute + 1).into_iter().rev().take(2)));
         let first = lowest(&self.list_heaps(minute..minute + 2));
-        last >= (RISE * first).max(first + self.find_least_growth())
+        last >= (FRESH_HEAP * first).max(first + self.find_least_growth())
     }
 
     /// Whether the heap was still climbing at the end of a process's `life`, or had grown far beyond that of a healthy process.
@@ -232,7 +247,8 @@ impl<'a> PodLife<'a> {
         let last = highest(&sizes[sizes.len().saturating_sub(2)..]);
         let healthy = median(self.list_heaps(self.find_healthy_minutes(earlier, life.end))).unwrap_or(f64::INFINITY);
         let least = self.find_least_growth().max(NOTABLE * healthy);
-        let has_outgrown = last >= (CLEAR * healthy).max(healthy + least) && (1.0 + NOTABLE) * last >= highest(&sizes);
+        let has_outgrown =
+            last >= (OUTGROWN * healthy).max(healthy + least) && (1.0 + NOTABLE) * last >= highest(&sizes);
 
         let before_death = &sizes[..sizes.len().saturating_sub(1)];
         let climb = Climb::measure(before_death, measure_jitter(before_death));
@@ -249,13 +265,13 @@ impl<'a> PodLife<'a> {
     /// Returns a verdict that compares the heap before the last death with a healthy one, if memory had a part in the `breaks`.
     fn describe_last_heap(&self, symptom: Symptom, onset: usize, breaks: &[Break]) -> Option<Verdict> {
         let deaths = Vec::from_iter(breaks.iter().filter(|it| it.has_climbed || it.is_out_of_memory));
-        let death = deaths.last().filter(|last| last.is_out_of_memory || deaths.len() >= REPEATS)?;
+        let death = deaths.last().filter(|last| last.is_out_of_memory || deaths.len() >= CLEAR_BREAKS_MIN)?;
         let heap = self.signs.find_heap()?;
         let sizes = &heap.pods.get(self.id)?.totals;
         let last_minutes = (0..=death.minute).rev().filter_map(|minute| Some((minute, sizes[minute]?))).take(RECENT);
         let (fullest, _) = last_minutes.max_by(|left, right| left.1.total_cmp(&right.1))?;
         let healthy = self.find_healthy_minutes(&self.list_breaks(), fullest);
-        let before = heap.to_stretch(self.id, healthy.start..healthy.end.min(healthy.start + YOUNG))?;
+        let before = heap.to_stretch(self.id, healthy.start..healthy.end.min(healthy.start + COMPARED))?;
         let reported = self.signs.last_heaps.and_then(|last| last.to_stretch(self.id, death.onset..death.onset + 1));
         let now = reported
             .or_else(|| heap.to_stretch(self.id, fullest..fullest + 1))

@@ -7,8 +7,13 @@ use flamelake_comparison::judge::noise::quantile;
 
 use super::grid::{Grid, Pod, PodId};
 use super::minutes::{Minutes, is_daily, is_most, list_known, list_runs, lowest, median, median_with, smooth};
-use super::{CLEAR, HISTORY, MOST, RECENT, REPEATS, RISE, YOUNG};
+use super::{DAILY_SHIFT, HISTORY, MOST, RECENT, REPEATS, RISE, STEADY};
 use crate::peers::{find_odd_cost, find_usual_cost};
+
+/// An earlier episode excuses this one only if it had this share of its length.
+const ALIKE_LENGTH: f64 = 0.5;
+/// By how much a function must exceed an earlier day. Days differ more than the hours of one day do.
+const ABOVE_OTHER_DAY: f64 = 2.0;
 
 /// What a function's recent cost exceeds. The variants are in the order in which they are judged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -79,7 +84,7 @@ impl<'a> FunctionHistory<'a> {
         if level < self.least {
             return None;
         }
-        let life = pod.life();
+        let life = pod.working_life();
         // A pod inherits the past of those before it, so a release needs no rule of its own.
         let inherited = [&self.typical[..life.start], &costs[life.start..]].concat();
         self.compare_with_past(&inherited, level)
@@ -127,7 +132,8 @@ impl<'a> FunctionHistory<'a> {
             return true;
         }
         let length = self.typical[rise.onset..].iter().flatten().count();
-        let alike = episodes.iter().filter(|run| run.end < peaks.len() && CLEAR * run.len() as f64 >= length as f64);
+        let alike =
+            episodes.iter().filter(|run| run.end < peaks.len() && run.len() as f64 >= ALIKE_LENGTH * length as f64);
         // Trouble that comes and goes also repeats itself, but only after a long calm time.
         let was_calm = episodes.first().is_some_and(|first| is_most(first.start, peaks.len()));
         alike.count() >= REPEATS && !was_calm
@@ -143,7 +149,7 @@ impl<'a> FunctionHistory<'a> {
         let is_odd = |cost: f64, usual: f64| cost >= find_odd_cost(usual, self.least);
         let usual = find_usual(life.end - 1).filter(|usual| is_odd(level, *usual))?;
         let mut pairs = life.clone().filter_map(|minute| costs[minute].zip(find_usual(minute)));
-        let warm_minutes = life.len().checked_sub(YOUNG)?;
+        let warm_minutes = life.len().checked_sub(STEADY)?;
         let has_role = self.peaks.is_empty() && is_most(warm_minutes, HISTORY);
         let rise = Rise { reference: Reference::Peers, onset: life.start, calm: life, usual, level };
         (!has_role && pairs.all(|(cost, usual)| is_odd(cost, usual))).then_some(rise)
@@ -151,11 +157,11 @@ impl<'a> FunctionHistory<'a> {
 
     /// Finds an incident that is older than the history.
     fn compare_with_days(&self, costs: &[Option<f64>], level: f64) -> Option<Rise> {
-        let calm_days = self.peaks.iter().filter(|(_, peak)| level >= CLEAR * peak);
+        let calm_days = self.peaks.iter().filter(|(_, peak)| level >= ABOVE_OTHER_DAY * peak);
         let (day, usual) = *calm_days.min_by(|left, right| right.1.total_cmp(&left.1))?;
         let is_high = |cost: &Option<f64>| cost.is_some_and(|cost| cost >= f64::midpoint(usual, level));
         let onset = costs.iter().position(is_high)?;
-        Some(Rise { reference: Reference::Day(day), calm: 0..2 * YOUNG, onset, usual, level })
+        Some(Rise { reference: Reference::Day(day), calm: 0..2 * DAILY_SHIFT, onset, usual, level })
     }
 
     pub(super) fn came_on_earlier_days(&self, rise: &Rise) -> bool {

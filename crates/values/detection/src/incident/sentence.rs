@@ -18,10 +18,17 @@ impl Verdict {
     pub fn describe(&self) -> String {
         let mut sentences = vec![self.describe_figures()];
         sentences.extend(self.explain().map(str::to_owned).or_else(|| self.cause.describe_calls()));
+        sentences.extend(self.cause.queue.iter().map(|queue| format!("Other requests wait in {queue}.")));
         for other in &self.companions {
             let is_same = other.cause.function == self.cause.function;
             let place = if is_same { String::new() } else { format!(", in {}", other.cause.name()) };
-            sentences.push(format!("{} grew at the same time{place}.", other.measure.title));
+            sentences.push(match other.symptom {
+                Symptom::Fall => format!("{} fell to almost nothing.", other.measure.title),
+                _ => format!("{} grew at the same time{place}.", other.measure.title),
+            });
+        }
+        if !self.dead_pods.is_empty() && self.kind().is_fault() {
+            sentences.push(format!("The profiles of {} have stopped.", join_names(&self.dead_pods)));
         }
         if !self.labels.is_empty() {
             sentences.push(format!("Most of the growth has the label {}.", join_names(&self.labels)));
@@ -135,14 +142,20 @@ impl Verdict {
             Symptom::BusierHandler => {
                 "What it calls grew alike, which means more requests of this kind, or slower code."
             }
-            Symptom::WarmUp => "New processes are warming up.",
+            Symptom::WarmUp => "That looks like a warm-up, of new processes or of a cache.",
         })
     }
 }
 
 impl Cause {
-    fn name(&self) -> &str {
-        if self.is_collector { "the garbage collector" } else { &self.function }
+    /// The user has not written an installed program, and would not know a name such as `root` without its file.
+    fn name(&self) -> String {
+        let file = self.place.as_ref().and_then(|place| place.file.rsplit('/').next());
+        match file.filter(|file| !self.function.contains(file)) {
+            _ if self.is_collector => "the garbage collector".to_owned(),
+            Some(file) => format!("{} of {file}", self.function),
+            None => self.function.clone(),
+        }
     }
 
     fn describe_calls(&self) -> Option<String> {

@@ -7,6 +7,7 @@ use flamelake_comparison::judge::names::{is_nameless, is_overhead, is_task_frame
 use flamelake_model::frame_kind::FrameKind;
 use flamelake_model::package::CodeOrigin;
 use flamelake_model::tree::Tree;
+use flamelake_readings::report::SourceFileLine;
 use foldhash::HashMap;
 
 /// What has been read of a [`Stretch`](super::grid::Stretch).
@@ -20,6 +21,8 @@ pub struct StretchStacks {
     pub own: BTreeSet<String>,
     /// The functions of libraries.
     pub libraries: BTreeSet<String>,
+    /// The lines of the own functions, if these are in an installed package.
+    pub places: BTreeMap<String, SourceFileLine>,
 }
 
 /// An index into [`CallTree::functions`].
@@ -33,6 +36,7 @@ pub(super) struct Function {
     /// The name in the newest profiles that have the function.
     pub(super) name: String,
     pub(super) origin: CodeOrigin,
+    pub(super) place: Option<SourceFileLine>,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -63,7 +67,7 @@ impl CallTree {
     /// Joins the baseline and the last minutes. A function is the same in both, even if a release has moved its line. The work of the
     /// profiler and of a compiler is left out, because it is never the cause.
     pub(super) fn join(stretches: &[StretchStacks; 2]) -> (Self, Sides) {
-        let root = Function { name: String::new(), origin: CodeOrigin::Runtime };
+        let root = Function { name: String::new(), origin: CodeOrigin::Runtime, place: None };
         let mut tree = Self { functions: vec![root], nodes: vec![Node::default()], by_name: HashMap::default() };
         let functions = tree.add_functions(stretches);
         let mut children = HashMap::default();
@@ -102,7 +106,7 @@ impl CallTree {
                     }
                     () => CodeOrigin::Runtime,
                 };
-                let function = Function { name: name.to_owned(), origin };
+                let function = Function { name: name.to_owned(), origin, place: stretch.places.get(name).cloned() };
                 let id = *by_stable_name.entry(anonymous.stabilise(name).into_owned()).or_insert(self.functions.len());
                 match self.functions.get_mut(id) {
                     Some(known) => *known = function,

@@ -6,7 +6,7 @@ use super::grid::{Grid, PodId, Stretch};
 use super::minutes::{list_known, mean};
 use super::rise::{FunctionHistory, Reference, Rise};
 use super::verdict::Verdict;
-use super::{MOST, NOTABLE, RECENT, YOUNG};
+use super::{COMPARED, MOST, NOTABLE, RECENT};
 
 /// For each kind of baseline, the stacks of this many pods are read.
 const JUDGED_PODS_MAX: usize = 2;
@@ -81,13 +81,13 @@ impl History {
     }
 
     fn test_all(&self) -> Outcome<'_> {
-        let running = self.today.pods.iter().filter(|(_, pod)| pod.is_running());
+        let running = self.today.pods.iter().filter(|(_, pod)| pod.is_judged());
         let watched = running.flat_map(|(id, pod)| pod.functions.keys().map(|function| (&id.location, function)));
         let mut outcome = Outcome::default();
         for (location, function) in BTreeSet::from_iter(watched) {
             let history = FunctionHistory::new(function, location, &self.today, &self.days, self.lasting);
             let test = if self.today.is_state { FunctionHistory::find_growth } else { FunctionHistory::find_rise };
-            for (id, pod, costs) in history.pods.iter().filter(|(_, pod, _)| pod.is_running()) {
+            for (id, pod, costs) in history.pods.iter().filter(|(_, pod, _)| pod.is_judged()) {
                 let Some(rise) = test(&history, pod, costs) else { continue };
                 if history.is_usual(&rise) {
                     outcome.usual.entry(*id).or_default().insert(function.clone());
@@ -113,8 +113,8 @@ impl History {
             function.pods = alike.map(|(pod, _)| (*pod).clone()).collect();
         }
         let RisenFunction { name, rise, .. } = &functions[0];
-        let life = self.today.pods[pod].life();
-        let minutes = if rise.reference == Reference::Climb { RECENT } else { YOUNG };
+        let life = self.today.pods[pod].working_life();
+        let minutes = if rise.reference == Reference::Climb { RECENT } else { COMPARED };
         let first = rise.onset.max(life.start).max(life.end.saturating_sub(minutes));
         Some(Suspicion {
             before: self.choose_baseline(pod, name, rise)?,
@@ -134,7 +134,7 @@ impl History {
         let peers = Vec::from_iter(peers.map(|(id, peer)| (id, peer.list_costs(function)[calm.clone()].to_vec())));
         let longest = peers.iter().map(|(_, costs)| list_known(costs).len()).max()?;
         let distance = |(id, costs): &(&PodId, Vec<Option<f64>>)| match list_known(costs).len() {
-            known if *id == pod && known >= longest.min(YOUNG) => -1.0,
+            known if *id == pod && known >= longest.min(COMPARED) => -1.0,
             known if 2 * known >= longest => (mean(costs).unwrap_or_default() - rise.usual).abs(),
             _ => f64::INFINITY,
         };

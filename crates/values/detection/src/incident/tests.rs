@@ -1,4 +1,7 @@
-//! Exact series of one pod. The scorecard has the stories with noise, several pods and stacks.
+//! Exact series of one pod. The modules add stacks and peers, and the scorecard has the stories with noise.
+
+mod control;
+mod pods;
 
 use flamelake_model::MINUTE_MS;
 use flamelake_readings::topic::ProfileCategory;
@@ -6,9 +9,10 @@ use flamelake_readings::topic::ProfileCategory;
 use super::cause::Cause;
 use super::grid::{Grid, Measure, Pod, PodId};
 use super::outage::find_stop;
+use super::ranking::rank_verdicts;
 use super::rise::{Reference, Rise};
 use super::suspicion::History;
-use super::verdict::{Symptom, Verdict, rank_verdicts};
+use super::verdict::{Symptom, Verdict};
 use super::{HISTORY, RECENT};
 use crate::finding::Finding;
 use crate::overview::FirstLead;
@@ -73,6 +77,38 @@ fn only_a_deep_and_lasting_drop_is_a_fall() {
     assert_eq!(find(draw(40.0, 0.3)), None);
     let after_job = draw_grid(ProfileCategory::Cpu, |minute| if (-60.0..-20.0).contains(&minute) { 2.0 } else { 0.1 });
     assert_eq!(find(after_job), None);
+}
+
+#[test]
+fn a_recovery_is_not_a_fall() {
+    let with_incident = |minute: f64| if (-50.0..-20.0).contains(&minute) { 1500.0 } else { 100.0 };
+    assert!(find_stop(&draw_grid(ProfileCategory::Cpu, with_incident), &[], &[]).is_none());
+}
+
+#[test]
+fn a_climb_counts_only_once_it_has_reached_the_least_change() {
+    let grow_by = |size: f64| move |minute: f64| 10.0 + size * (minute + 16.0).max(0.0) / 15.0;
+    assert_eq!(find_climb(grow_by(48.0)), None);
+    assert!(find_climb(grow_by(100.0)).is_some());
+}
+
+#[test]
+fn what_began_first_or_is_held_leads() {
+    let fault = |category, function: &str, minutes: usize| Verdict {
+        cause: Cause { function: function.to_owned(), is_collector: function == "collect", ..Cause::default() },
+        ..Verdict::new(Symptom::Rise, &draw_grid(category, |_| 1.0), HISTORY - minutes)
+    };
+    let lead = |faults: [Verdict; 2]| rank_verdicts(faults.into(), &[]).remove(0).cause.function;
+    assert_eq!(
+        lead([fault(ProfileCategory::Cpu, "collect", 9), fault(ProfileCategory::Goroutines, "lock", 8)]),
+        "lock"
+    );
+    assert_eq!(lead([fault(ProfileCategory::Cpu, "scan", 9), fault(ProfileCategory::Memory, "keep", 8)]), "keep");
+    assert_eq!(lead([fault(ProfileCategory::Cpu, "retry", 5), fault(ProfileCategory::Waiting, "query", 20)]), "query");
+    assert_eq!(
+        lead([fault(ProfileCategory::Waiting, "query", 8), fault(ProfileCategory::Memory, "buffer", 8)]),
+        "query"
+    );
 }
 
 #[test]

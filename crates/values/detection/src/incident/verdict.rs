@@ -21,7 +21,7 @@ pub enum Symptom {
     Breaks(Restarts),
     /// The service sends nothing.
     Silence,
-    /// The service does almost nothing.
+    /// The service or a pod does almost nothing.
     Fall,
     /// The total has grown, and no function is to blame.
     MoreWork {
@@ -30,7 +30,7 @@ pub enum Symptom {
     },
     /// One handler has grown, alike in what it calls.
     BusierHandler,
-    /// A new pod costs more, and that is fading.
+    /// A cost is fading, or the runtime of a new pod is starting.
     WarmUp,
 }
 
@@ -69,6 +69,8 @@ pub struct Verdict {
     pub cause: Cause,
     /// The pods that have the trouble. Empty if most have it.
     pub pods: Vec<String>,
+    /// The pods that have died meanwhile, and were not replaced.
+    pub dead_pods: Vec<String>,
     /// Whether several pods have it. The costs are then those of the worst.
     pub is_of_several: bool,
     /// From the onset to the moment that was judged.
@@ -108,6 +110,7 @@ impl Verdict {
             is_from_machines: grid.is_from_machines,
             cause: Cause::default(),
             pods: Vec::new(),
+            dead_pods: grid.list_dead_pods(onset),
             is_of_several: false,
             span: grid.to_span(onset..grid.count_minutes()),
             is_onset_known: true,
@@ -152,7 +155,7 @@ impl Verdict {
     }
 
     /// Stops blaming a version that the background check of `releases` has passed. The rise itself stays.
-    fn spare_passed_release(&mut self, releases: &[Release]) {
+    pub(super) fn spare_passed_release(&mut self, releases: &[Release]) {
         if let Some((baseline @ Baseline::Version, [_, now])) = &mut self.compared
             && releases.iter().any(|it| it.version == now.pod.version && it.verdict == ReleaseVerdict::Pass)
         {
@@ -172,7 +175,7 @@ impl Verdict {
         }
     }
 
-    fn to_trouble(&self) -> Trouble<'_> {
+    pub(super) fn to_trouble(&self) -> Trouble<'_> {
         Trouble {
             kind: self.trouble_kind(),
             function: &self.cause.function,
@@ -195,70 +198,4 @@ impl Verdict {
         };
         findings.iter().find(is_same).filter(|_| self.is_ongoing && self.kind().is_fault())
     }
-
-    /// Whether `other` has nothing to add but its kind of measurement.
-    fn explains(&self, other: &Self) -> bool {
-        let categories = [self.measure.category, other.measure.category];
-        let is_same_kind = self.measure.kind == other.measure.kind;
-        let is_same_trouble = match other.kind().is_fault() {
-            // Go records one wait for a lock in two kinds of profile, once where it waits and once where it unlocks.
-            true if categories == [ProfileCategory::Waiting; 2] && !is_same_kind => true,
-            true if self.cause.is_collector && categories[1] == ProfileCategory::Allocations => true,
-            true => self.cause.function == other.cause.function,
-            false => is_same_kind && (other.cause.function.is_empty() || self.cause.function == other.cause.function),
-        };
-        is_same_trouble && self.span.overlaps(other.span) && (self.is_ongoing || !other.is_ongoing)
-    }
-}
-
-/// Keeps one verdict for each trouble. The order is faults first, then lasting ones before spikes, then ongoing ones before ended ones. A
-/// fall comes after the faults that may have caused it.
-pub fn rank_verdicts(mut verdicts: Vec<Verdict>, releases: &[Release]) -> Vec<Verdict> {
-    verdicts.iter_mut().for_each(|verdict| verdict.spare_passed_release(releases));
-    verdicts.sort_by_key(|it| (!it.kind().is_fault(), it.is_spike, !it.is_ongoing, it.symptom == Symptom::Fall));
-    let mut ranked = Vec::<Verdict>::new();
-    for verdict in verdicts {
-        let is_of_other_kind = |known: &Verdict| known.measure.kind != verdict.measure.kind;
-        match ranked.iter_mut().find(|known| known.explains(&verdict)) {
-            Some(known) if is_of_other_kind(known) && known.companions.iter().all(is_of_other_kind) => {
-                known.companions.push(verdict)
-            }
-            Some(_) => {}
-            None => ranked.push(verdict),
-        }
-    }
-    ranked.sort_by_key(|verdict| verdict.is_spike);
-    ranked
-}
-
-/// Lists the `ranked` verdicts that go on, the faults first. A fault that one of the `findings` explains comes last among the faults,
-/// because the start page also lists that finding.
-pub fn list_current<'a>(ranked: &'a [Verdict], findings: &[Finding]) -> Vec<&'a Verdict> {
-    let mut current = Vec::from_iter(ranked.iter().filter(|it| it.is_ongoing && !it.is_spike));
-    current.sort_by_key(|verdict| (!verdict.kind().is_fault(), verdict.is_told_by(findings)));
-    current
-}
-
-/// Groups the faults among the `current` verdicts by their trouble. No group is empty.
-pub fn group_by_trouble<'a>(current: &[&'a Verdict]) -> Vec<Vec<&'a Verdict>> {
-    let mut groups = Vec::<Vec<&Verdict>>::new();
-    let find_group = |groups: &[Vec<&Verdict>], verdict: &Verdict| {
-        groups.iter().position(|group| group.iter().any(|it| it.to_trouble().is_same(verdict.to_trouble())))
-    };
-    for verdict in current.iter().filter(|it| it.kind().is_fault()) {
-        match find_group(&groups, verdict) {
-            Some(place) => groups[place].push(verdict),
-            None => groups.push(vec![verdict]),
-        }
-    }
-    // A function that was already costly can begin to leak. The two share a lead, but the second is news.
-    for verdict in current {
-        for companion in verdict.companions.iter().filter(|it| it.trouble_kind() != verdict.trouble_kind()) {
-            let is_symptom_of_restarts = verdict.trouble_kind() == TroubleKind::Restarts;
-            if companion.kind().is_fault() && !is_symptom_of_restarts && find_group(&groups, companion).is_none() {
-                groups.push(vec![companion]);
-            }
-        }
-    }
-    groups
 }

@@ -22,9 +22,9 @@ pub struct WatchList {
 impl Grid {
     /// Returns the time with the last `minutes` that have profiles. `None` if no running pod costs enough for an incident.
     pub fn find_recent_time(&self, minutes: usize) -> Option<TimeSpan> {
-        let running = self.pods.values().filter(|pod| pod.is_running());
+        let running = self.pods.values().filter(|pod| pod.is_judged());
         let ends = running.filter_map(|pod| {
-            let end = pod.life().end;
+            let end = pod.working_life().end;
             (pod.totals[end.checked_sub(1)?]? >= self.find_least_change()).then_some(end)
         });
         Some(self.to_span(ends.min()?.saturating_sub(minutes)..self.count_minutes()))
@@ -34,7 +34,11 @@ impl Grid {
 impl WatchList {
     /// `recent` has the samples of [`Grid::find_recent_time`].
     pub fn new(grid: &Grid, recent: &FunctionCostTable) -> Self {
-        let total = list_known(&grid.add_up_pods()).into_iter().rev().take(RECENT).fold(0.0, f64::max);
+        // The table reaches back to the first pod that has stopped, so its later minutes dilute what that pod did last.
+        let stops = grid.pods.values().filter_map(|pod| pod.stop);
+        let minutes = RECENT + stops.map(|stop| grid.count_minutes() - stop.minute).max().unwrap_or_default();
+        let highest = list_known(&grid.add_up_pods()).into_iter().rev().take(minutes).fold(0.0, f64::max);
+        let total = highest * minutes as f64 / RECENT as f64;
         let of_pods = Vec::from_iter(grid.pods.values().map(|pod| lowest(&list_known(&pod.totals))));
         let least = grid.find_least_excess(lowest(&of_pods), 1.0);
         let large = recent.list_total_shares().filter(|(_, share)| share * total >= least);

@@ -3,7 +3,8 @@
 use super::{FirstLead, FirstLeadList};
 use crate::finding::Finding;
 pub use crate::incident::lead_kind::LeadKind;
-use crate::incident::verdict::{Verdict, list_current};
+use crate::incident::ranking::list_current;
+use crate::incident::verdict::Verdict;
 
 impl FirstLead {
     /// Returns the mark for the first of the ranked `verdicts` that goes on, and that verdict. `findings` are the service's open ones.

@@ -9,12 +9,12 @@ use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 use flamelake_readings::reading::{AggregatedProfileValue, AggregationMethod};
 
 use crate::incident::minutes::median;
-use crate::incident::{HISTORY, HUGE, MOST, NOTABLE, RECENT, YOUNG, find_least_change};
+use crate::incident::{FALL, HISTORY, MOST, NOTABLE, RECENT, find_least_change};
 use crate::peers::{find_odd_cost, find_usual_cost};
 use crate::watch::TimeSpan;
 
 /// How long before the last minutes the earlier samples are taken.
-const AGES_MS: [i64; 4] = [2 * YOUNG as i64 * MINUTE_MS, HOUR_MS, (HISTORY - RECENT) as i64 * MINUTE_MS, DAY_MS];
+const AGES_MS: [i64; 4] = [20 * MINUTE_MS, HOUR_MS, (HISTORY - RECENT) as i64 * MINUTE_MS, DAY_MS];
 
 /// When a sample was taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -169,7 +169,7 @@ impl ProbeSamples {
         let measure_rise = |usual: f64| (now - usual) / (MOST * NOTABLE * usual).max(self.least);
         let of_service = match kind {
             ProbeKind::CpuTime => {
-                let falls = self.list_earlier().map(|earlier| earlier / (MOST * HUGE * now).max(self.least));
+                let falls = self.list_earlier().map(|earlier| earlier / (MOST * FALL * now).max(self.least));
                 self.list_earlier().map(measure_rise).chain(falls).fold(0.0, f64::max)
             }
             _ => self.find_usual(has_run).map_or(0.0, measure_rise),
@@ -178,9 +178,10 @@ impl ProbeSamples {
         let is_unclear = match kind {
             // The service is younger than the history.
             _ if has_run.ends_with(&[false, false]) => now >= self.least,
-            // Some of its pods may keep restarting.
+            // Some of its pods may have stopped working, or keep restarting.
             ProbeKind::CpuTime => {
-                (1.0 + NOTABLE) * (self.profiles[0] + self.pods.len() as u64) as f64 <= self.profiles[1] as f64
+                self.has_idle_pod()
+                    || (1.0 + NOTABLE) * (self.profiles[0] + self.pods.len() as u64) as f64 <= self.profiles[1] as f64
             }
             // A thread that always waits has a constant total, even if it now waits in another function.
             ProbeKind::OwnWaits => self.pods.iter().any(|pod| *pod >= MOST),
@@ -199,6 +200,11 @@ impl ProbeSamples {
         let costliest = self.pods.iter().copied().fold(0.0, f64::max);
         let usual = find_usual_cost(self.pods.iter().copied());
         usual.map_or(0.0, |usual| costliest / find_odd_cost(usual, usual + self.least))
+    }
+
+    fn has_idle_pod(&self) -> bool {
+        let costliest = self.pods.iter().copied().fold(0.0, f64::max);
+        self.pods.iter().any(|pod| costliest >= (MOST * FALL * pod).max(self.least))
     }
 }
 

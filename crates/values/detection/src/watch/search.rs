@@ -4,11 +4,12 @@
 //! The profiled time is divided into slices. At the boundaries between slices, the statistical test of [`Contrast`] compares the profiles
 //! before and after. If a new version starts at that boundary, the test also decides whether the release passes.
 
+use flamelake_comparison::judge::call_paths::CostColumn;
 use flamelake_comparison::judge::call_paths::intersect;
 use flamelake_comparison::judge::contrast::{Contrast, ContrastPurpose, DetectedRegression, PERIOD_COUNT};
 use flamelake_comparison::judge::growth::{NoVerdictReason, describe_doubt};
 use flamelake_comparison::judge::subject::MeasuredResource;
-use flamelake_model::{DAY_MS, HOUR_MS};
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 
 use super::beside;
 use super::fleet::{
@@ -17,7 +18,12 @@ use super::fleet::{
 use super::regression::{DRIFT_SIDE_MS, Regression, RegressionCause, RegressionInEnvironment, RegressionOnset};
 use super::requests::{RequestRateSeries, Requests};
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
+use crate::fading::is_fading;
 
+/// A growth has not begun with a release if the release's first minutes show less than this share of it.
+const START_SHARE_MIN: f64 = 0.25;
+/// That takes this many additional samples to be due in those minutes. With fewer, they could be missing by chance.
+const START_SAMPLES_MIN: f64 = 50.0;
 /// How far back profiles are read in order to learn how much a service's costs normally vary.
 pub const REGRESSION_LOOKBACK_MS: i64 = DAY_MS;
 /// How long a release must run, counted from its first profile, before it can pass the regression check. That is the warm-up time plus the
@@ -192,6 +198,7 @@ impl<'a> Scan<'a> {
         let occasion = ContrastPurpose::Release { is_early, is_close, is_beside };
         let contrast = timeline.prepare(sides, timeline.history(until_ms, &self.cuts_ms), occasion);
         let judged = contrast.judge().map_err(|own| obstacle.unwrap_or(own))?;
+        let judged = judged.filter(|judged| self.began_and_stays(&contrast, &judged.measured, &after));
         let mut found = judged.and_then(|judged| self.blame_release(&contrast, judged, sides));
         // No single function stood out, but all code may have become slower by the same factor. To detect that, compare the total cost with
         // that of old processes that are still running, or check the cost per request.
@@ -285,6 +292,25 @@ impl<'a> Scan<'a> {
             next = self.timeline.find_predecessor(stage);
         }
         slices
+    }
+
+    /// Whether the growth of `function` in the slices `after` a release was there from the start, and is not fading.
+    fn began_and_stays(&self, contrast: &Contrast<'_>, function: &str, after: &[&Slice]) -> bool {
+        let excess_share =
+            |column: &CostColumn| contrast.measure(function, column).actual_minus_expected() / column.total().max(1.0);
+        let shares = Vec::from_iter(after.iter().map(|slice| excess_share(&slice.column)));
+        let slice_minutes = span_of(after).length_ms() as f64 / (after.len() as i64 * MINUTE_MS) as f64;
+
+        // The first half of the warm-up is too busy to show the absence of a cost.
+        let stage = &self.timeline.stages[after[0].stage];
+        let first_minutes = TimeSpan::new(stage.moment(stage.warm_up_ms / 2), stage.moment(stage.warm_up_ms));
+        let start = self.timeline.read_column(&stage.fleet.select_profiles_in(first_minutes));
+        let at_start = contrast.measure(function, &start);
+        let due = excess_share(&add_up(after)) * start.total();
+        // A small growth can hide in the noise of these few minutes.
+        let is_large = due >= at_start.expected.max(START_SAMPLES_MIN);
+        let came_later = is_large && at_start.actual_minus_expected() < START_SHARE_MIN * due;
+        !came_later && !is_fading(&shares, slice_minutes)
     }
 
     /// Decides whether the release under test caused a detected growth in cost, and returns the regression if so.

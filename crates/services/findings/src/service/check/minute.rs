@@ -9,7 +9,7 @@ use async_trait::async_trait;
 use flamelake_config::Limits;
 use flamelake_detection::finding::{Finding, FindingState, FindingsOverview};
 use flamelake_detection::incident::recovery::{Course, RecentProfiles};
-use flamelake_detection::incident::{HISTORY, RECENT, YOUNG};
+use flamelake_detection::incident::{HISTORY, RECENT};
 use flamelake_detection::overview::FirstLead;
 use flamelake_model::{DAY_MS, MINUTE_MS, StatusError, TenantId};
 use flamelake_query_api::{
@@ -24,6 +24,8 @@ use crate::service::keep::fault::{Clues, Fault};
 use crate::service::keep::life::StoredFinding;
 use crate::service::keep::verdict::Verdict;
 
+/// Even a slow agent sends each of its profile types within this time.
+const SENDING_MS: i64 = 10 * MINUTE_MS;
 /// Maximum number of a tenant's services that are checked concurrently. Each takes one turn in its tenant's queue.
 const SERVICES_AT_ONCE: usize = 2;
 /// The memory of a service besides what its detector has read.
@@ -188,7 +190,7 @@ impl TenantMemory {
         minute: TenantMinute<'_>,
     ) -> Result<BTreeMap<String, BTreeSet<String>>, StatusError> {
         let until_ms = minute.until_ms;
-        let mut services = minute.list_services(until_ms - YOUNG as i64 * MINUTE_MS).await?;
+        let mut services = minute.list_services(until_ms - SENDING_MS).await?;
         if (until_ms - self.listed_ms).abs() >= LOOKS_PER_FULL_READ as i64 * MINUTE_MS {
             self.names =
                 minute.list_services(until_ms - HISTORY as i64 * MINUTE_MS - DAY_MS).await?.into_keys().collect();

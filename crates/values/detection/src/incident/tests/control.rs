@@ -1,0 +1,152 @@
+//! The control and the name of the cause: the stacks of one pod go in, and verdicts come out.
+
+use std::collections::BTreeSet;
+
+use flamelake_readings::report::SourceFileLine;
+
+use super::*;
+use crate::incident::control::judge;
+use crate::incident::grid::Stretch;
+use crate::incident::stacks::StretchStacks;
+use crate::incident::work::MainKind;
+
+const SERVE: &str = "net/http.serverHandler.ServeHTTP";
+
+/// Folded stacks with their costs.
+type Stacks = Vec<(String, f64)>;
+
+/// Returns the CPU time of four handlers at some multiple of their usual traffic, and further stacks in requests.
+fn serve(traffic: f64, further: &[(&str, f64)]) -> Stacks {
+    let usual = (0..24).map(|site| (format!("{SERVE};main.handler{};library.step{site}", site % 4), 0.02 * traffic));
+    usual.chain(in_requests(further)).collect()
+}
+
+fn in_requests(stacks: &[(&str, f64)]) -> Stacks {
+    stacks.iter().map(|(stack, cost)| (format!("{SERVE};{stack}"), *cost)).collect()
+}
+
+fn to_stretch_stacks(stacks: Stacks, total: f64) -> StretchStacks {
+    let mut read = StretchStacks { total, ..StretchStacks::default() };
+    stacks.iter().for_each(|(stack, cost)| read.tree.add(stack.split(';'), (1e6 * cost) as i64));
+    (read.own, read.libraries) = read.tree.names().map(str::to_owned).partition(|name| name.starts_with("main."));
+    read
+}
+
+fn draw_history(category: ProfileCategory, stacks: &dyn Fn(f64) -> Stacks) -> History {
+    let minutes = Vec::from_iter((0..HISTORY).map(|minute| stacks(minute as f64 - HISTORY as f64)));
+    let mut today = draw_grid(category, |minute| stacks(minute).iter().map(|(_, cost)| cost).sum());
+    today.measure.unit = if category == ProfileCategory::Cpu { "cores" } else { "seconds/s" }.to_owned();
+    let functions = &mut today.pods.get_mut(&PodId::default()).unwrap().functions;
+    functions.clear();
+    for (minute, stacks) in minutes.iter().enumerate() {
+        for (name, cost) in stacks.iter().flat_map(|(stack, cost)| stack.split(';').map(move |name| (name, cost))) {
+            let costs = functions.entry(name.to_owned()).or_insert_with(|| vec![Some(0.0); HISTORY]);
+            *costs[minute].as_mut().unwrap() += cost;
+        }
+    }
+    History { today, days: Vec::new(), lasting: RECENT }
+}
+
+/// Judges the stacks of each minute. Beside any other category, the CPU time is level.
+fn find_verdicts(category: ProfileCategory, stacks: impl Fn(f64) -> Stacks) -> Vec<Verdict> {
+    match category {
+        ProfileCategory::Cpu => find_verdicts_beside(&stacks, category, &stacks),
+        _ => find_verdicts_beside(|_| serve(1.0, &[]), category, stacks),
+    }
+}
+
+fn find_verdicts_beside(
+    cpu: impl Fn(f64) -> Stacks,
+    category: ProfileCategory,
+    stacks: impl Fn(f64) -> Stacks,
+) -> Vec<Verdict> {
+    let history = draw_history(category, &stacks);
+    let main = MainKind { history: &draw_history(ProfileCategory::Cpu, &cpu), work_in_stacks: None };
+    let read = |Stretch { span, total, .. }: &Stretch| {
+        let minutes = span.from_ms / MINUTE_MS..span.until_ms / MINUTE_MS;
+        to_stretch_stacks(minutes.flat_map(|minute| stacks(minute as f64 - HISTORY as f64)).collect(), *total)
+    };
+    let suspicion = history.list_suspicions().pop().expect("each case passes the test for a rise");
+    judge(&history, main, &suspicion, &[read(&suspicion.before), read(&suspicion.now)])
+}
+
+fn summarise(verdicts: &[Verdict]) -> Vec<(Symptom, &str)> {
+    verdicts.iter().map(|it| (it.symptom, it.cause.function.as_str())).collect()
+}
+
+#[test]
+fn only_what_outgrows_the_work_is_a_fault() {
+    let find = |traffic: f64, ranking: f64| {
+        find_verdicts(ProfileCategory::Cpu, |minute| {
+            serve(step(6.0, traffic)(minute), &[("main.handler0;main.rank", 0.02 * step(6.0, ranking)(minute))])
+        })
+    };
+    assert_eq!(summarise(&find(2.0, 2.0)), [(Symptom::MoreWork { is_even: true }, "")]);
+    assert_eq!(summarise(&find(1.0, 30.0)), [(Symptom::Rise, "main.rank")]);
+    assert_eq!(summarise(&find(2.0, 60.0)), [(Symptom::Rise, "main.rank")]);
+}
+
+#[test]
+fn level_background_work_does_not_hide_more_traffic() {
+    let verdicts = find_verdicts(ProfileCategory::Cpu, |minute| {
+        let timers = (0..10).map(|timer| (format!("library.timer{timer}"), 0.05));
+        timers.chain(serve(step(6.0, 3.0)(minute), &[])).collect()
+    });
+    assert_eq!(summarise(&verdicts), [(Symptom::MoreWork { is_even: false }, "")]);
+}
+
+#[test]
+fn a_fading_cost_is_a_warm_up_at_any_age_unless_it_stays_high() {
+    let find = |lasting: f64| {
+        find_verdicts(ProfileCategory::Cpu, |minute| {
+            let cost = if minute < -12.0 { 0.0 } else { lasting.max(2.0 * 0.85_f64.powf(minute + 12.0)) };
+            serve(1.0, &[("main.handler0;main.fill", cost)])
+        })
+    };
+    assert_eq!(summarise(&find(0.0)), [(Symptom::WarmUp, "main.fill")]);
+    assert_eq!(summarise(&find(1.0)), [(Symptom::Rise, "main.fill")]);
+}
+
+#[test]
+fn a_longer_wait_counts_only_in_requests() {
+    let find = |stack: &str| {
+        find_verdicts(ProfileCategory::Waiting, |minute| vec![(stack.to_owned(), step(6.0, 4.0)(minute))])
+    };
+    assert_eq!(summarise(&find("main.accept;library.park")), []);
+    assert_eq!(summarise(&find(&format!("{SERVE};main.query;library.park"))), [(Symptom::Rise, "main.query")]);
+}
+
+#[test]
+fn a_thread_that_also_runs_more_is_not_idle() {
+    let resume = |cost: f64| vec![("main.resume;library.park".to_owned(), cost)];
+    let cpu = |minute| [serve(1.0, &[]), resume(0.01 * step(6.0, 2.0)(minute))].concat();
+    let verdicts = find_verdicts_beside(cpu, ProfileCategory::Waiting, |minute| resume(step(6.0, 8.0)(minute)));
+    assert_eq!(summarise(&verdicts), [(Symptom::Rise, "main.resume")]);
+}
+
+#[test]
+fn the_holder_of_a_pool_comes_before_its_queue() {
+    let verdicts = find_verdicts(ProfileCategory::Waiting, |minute| {
+        let wait = 0.01 * step(6.0, 100.0)(minute);
+        in_requests(&[
+            ("main.list;sql.Query;sql.takeConnection", 4.0 * wait),
+            ("main.show;sql.Query;sql.takeConnection", 4.0 * wait),
+            ("main.report;sql.Query;sql.takeConnection", wait),
+            ("main.report;sql.Query;sql.readRows", 3.0 * wait),
+        ])
+    });
+    assert_eq!(summarise(&verdicts), [(Symptom::Rise, "main.report")]);
+    assert_eq!(verdicts[0].cause.queue.as_deref(), Some("sql.takeConnection"));
+}
+
+#[test]
+fn an_installed_program_is_its_own_code() {
+    let mut stacks = to_stretch_stacks(vec![("start;listen;show;render".to_owned(), 1.0)], 1.0);
+    let places =
+        [("start", "wiki"), ("listen", "webserver"), ("show", "wiki"), ("render", "markup")].map(|(name, package)| {
+            (name.to_owned(), SourceFileLine { file: format!("/venv/lib/site-packages/{package}/{name}.py"), line: 1 })
+        });
+    assert!(stacks.lacks_own_code());
+    stacks.adopt_installed_package(places.into());
+    assert_eq!(stacks.own, BTreeSet::from(["show", "start"].map(str::to_owned)));
+}

@@ -1,0 +1,52 @@
+//! Pods that stop, die or restart. A life has one character for each of its last minutes, and was like the first of them before that.
+
+use super::*;
+use crate::incident::restarts::RestartSigns;
+
+/// `#` is a minute of work, `_` an idle one, `R` one with a new process, and a space one without profiles.
+fn draw_pods(lives: &[&str]) -> Grid {
+    let draw = |(number, life): (usize, &&str)| {
+        let mut pod = Pod::without_profiles(HISTORY);
+        for (minute, sign) in (life[..1].repeat(HISTORY - life.len()) + life).chars().enumerate() {
+            pod.is_profiled[minute] = sign != ' ';
+            pod.totals[minute] = (sign != ' ').then_some(if sign == '_' { 10.0 } else { 300.0 });
+            pod.seams[minute].is_new_process = sign == 'R';
+        }
+        (PodId { name: format!("pod-{number}"), ..PodId::default() }, pod)
+    };
+    let mut grid =
+        Grid { pods: lives.iter().enumerate().map(draw).collect(), ..draw_grid(ProfileCategory::Cpu, |_| 0.0) };
+    grid.mark_stopped_pods();
+    grid
+}
+
+#[test]
+fn a_pod_has_stopped_if_it_alone_falls_idle_after_steady_work() {
+    let find = |lives: &[&str]| draw_pods(lives).describe_idle_pods().map(|it| it.pods.concat());
+    assert_eq!(find(&["#", "#", "#____"]).as_deref(), Some("pod-2"));
+    assert_eq!(find(&["#", "#", "#__"]), None, "too short");
+    assert_eq!(find(&["#____", "#____"]), None, "the whole service");
+    assert_eq!(find(&["_####", "#____"]), None, "a new leader");
+    assert_eq!(find(&["#", "#___#####____"]), None, "a worker between two tasks");
+}
+
+#[test]
+fn a_pod_is_dead_until_it_is_replaced() {
+    let find = |lives: &[&str]| draw_pods(lives).list_dead_pods(0).concat();
+    assert_eq!(find(&["#", "#     "]), "pod-1");
+    assert_eq!(find(&["#", "#     ", " ###"]), "");
+    assert_eq!(find(&["#", "#                    "]), "", "removed on purpose");
+}
+
+#[test]
+fn restarts_are_a_loop_from_the_third_on_and_until_the_next_is_overdue() {
+    let find = |life: &str| {
+        let signs = RestartSigns { main: &draw_pods(&[life]), others: &[], last_heaps: None, days: &[] };
+        let Symptom::Breaks(restarts) = signs.find_restarts()?.symptom else { return None };
+        Some((restarts.count, restarts.are_certain))
+    };
+    assert_eq!(find("#R###R###R#"), Some((3, true)));
+    assert_eq!(find("# ### ##"), Some((2, false)));
+    assert_eq!(find("#R###R#"), None, "a deploy and its rollback");
+    assert_eq!(find("#R##R##R####################"), None, "calm again");
+}
