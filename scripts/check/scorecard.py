@@ -2,10 +2,12 @@
 """Plays healthy services and incidents, and prints how often the start page and the overview are right at ranges of an hour, a day and a week.
 
 Then the server's clock steps through the same minutes, and the background check must store what a request computes.
+At the end of the made-up stories, the check for regressions, leaks and outliers joins in. Together they must not report a trouble twice.
 
 Fails if any story is wrong more often than its own limit allows. The cases are in scripts/lib/incidents. FLAMELAKE_BIN names the server."""
 import argparse
 import concurrent.futures
+import dataclasses
 import json
 import pathlib
 import re
@@ -19,11 +21,10 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 from agent_recordings import SERVER_FLAGS
 from fake_clock import FakeClock
-from incidents import Case, Look, Truth, recorded, stories
+from incidents import END, HARMLESS, Case, Look, Truth, recorded, stories
 
 HOUR = 3600
 RANGES = {"hour": HOUR, "day": 24 * HOUR, "week": 168 * HOUR}
-HARMLESS = ("work", "warm_up")
 BACKGROUND_MINUTES = 5
 Json = dict[str, Any]
 
@@ -61,6 +62,9 @@ def list_mistakes(url: str, look: Look, seconds: int) -> Iterator[str]:
     first = mark
     if mark["is_fault"] != truth.is_red:
         yield f"{'red' if mark['is_fault'] else 'not red'}: {mark['text']}"
+    causes = [truth.function] if truth.function else truth.names
+    if mark["is_fault"] and mark["function"] and not any(re.search(cause, mark["function"]) for cause in causes):
+        yield f"the row begins with {mark['function']}, and not with one of {causes}"
     if truth.is_whole:
         # A longer range also shows what happened on earlier days.
         leads = [lead for lead in ask(url, "overview", look, seconds)["leads"] if lead["to"]["until_ms"] > 1000 * (look.until - HOUR)]
@@ -77,18 +81,55 @@ def list_mistakes(url: str, look: Look, seconds: int) -> Iterator[str]:
         yield f"expected {truth.kind} {truth.names}, but got {first['kind']}: {first['text']}"
 
 
-def find_mistake(url: str, case: Case, seconds: int) -> str:
-    looks = case.looks if seconds == HOUR else case.looks[-1:]
-    return next((f"{look.service} at {look.until}: {mistake}" for look in looks for mistake in list_mistakes(url, look, seconds)), "")
+@dataclasses.dataclass
+class Score:
+    """The result of all draws of one story."""
+    is_ok: bool = True
+    cells: list[str] = dataclasses.field(default_factory=list)
+    mistakes: list[str] = dataclasses.field(default_factory=list)
+    healthy_minutes: int = 0
+    red_minutes: int = 0
+    false_alarms: int = 0
+    """Red minutes in a row are one alarm."""
+
+    def judge(self, url: str, case: Case, seconds: int) -> bool:
+        """Returns whether a draw is right at one range."""
+        def find_mistake(look: Look) -> str:
+            return next((f"{look.service} at {look.until}: {mistake}" for mistake in list_mistakes(url, look, seconds)), "")
+        earlier = case.looks[:-1] if seconds == HOUR else []
+        of_healthy = [find_mistake(look) for look in earlier if not look.truth.is_red]
+        red = list(filter(None, of_healthy))
+        self.healthy_minutes += len(of_healthy)
+        self.red_minutes += len(red)
+        self.false_alarms += sum(bool(now) and not before for before, now in zip(["", *of_healthy], of_healthy))
+        others = [look for look in earlier if look.truth.is_red] + case.looks[-1:]
+        wrong = list(filter(None, map(find_mistake, others)))
+        self.mistakes += wrong + [f"red in {len(red)} healthy minutes, first {first}" for first in red[:1]]
+        return not wrong and len(red) <= case.red_minutes
 
 
-def score(url: str, draws: list[Case], ranges: list[str]) -> tuple[bool, str]:
-    """Returns whether a story keeps its limit, and its lines of the scorecard."""
-    mistakes = [[mistake for case in draws if (mistake := find_mistake(url, case, RANGES[name]))] for name in ranges]
-    is_ok = all(len(wrong) <= draws[0].misses_in_ten * len(draws) // 10 for wrong in mistakes)
-    cells = "  ".join(f"{name} {len(draws) - len(wrong)}/{len(draws)}" for name, wrong in zip(ranges, mistakes))
-    example = next((f"\n      {wrong[0]}" for wrong in mistakes if wrong), "")
-    return is_ok, f"{'ok ' if is_ok else 'NOT'} {draws[0].name:<26}{cells}{example}"
+def score(url: str, draws: list[Case], ranges: list[str]) -> Score:
+    result = Score()
+    for name in ranges:
+        right = sum(result.judge(url, case, RANGES[name]) for case in draws)
+        result.is_ok &= len(draws) - right <= draws[0].misses_in_ten * len(draws) // 10
+        result.cells.append(f"{name} {right}/{len(draws)}")
+    return result
+
+
+def run_slower_check(url: str, cases: list[Case]) -> Iterator[tuple[str, str]]:
+    """Adds the findings of the slower check to the incidents, and lists the stories that are then wrong, each with the reason."""
+    for case in cases:
+        look = case.looks[-1]
+        if look.until != END or not look.truth.is_whole:
+            continue
+        query = urllib.parse.urlencode({"service": look.service, "from": END - HOUR})
+        status, text = exercised.ask(f"{url}/api/v1/findings/refresh?{query}", "POST", b"", timeout_seconds=300)
+        assert status == 200, text
+        listed = json.loads(exercised.ask(f"{url}/api/v1/findings?service={look.service}")[1])["findings"]
+        found = [(it["kind"], it["title"]) for it in listed if it["state"] == "open" and it["kind"] not in ("advice", look.truth.false_finding)]
+        if len(found) != look.truth.is_red:
+            yield case.name, f"both checks together have the findings {found}"
 
 
 def list_minutes(case: Case) -> range:
@@ -113,6 +154,8 @@ def compare_with_background(url: str, clock: FakeClock, cases: list[Case]) -> di
             computed, known = (summarise(marks, look.service) for marks in (ask(url, "overview/marks", look, HOUR)["marks"], stored["marks"]))
             if computed != known:
                 differences.setdefault(case.name, f"at {end}, the background check has {known}, and a request {computed}")
+        if end == END:
+            differences |= run_slower_check(url, cases)
     return differences
 
 
@@ -141,14 +184,20 @@ def main() -> None:
             for case in [] if is_pushed else cases:
                 case.push(url)
             scores = dict(zip(by_story, pool.map(lambda draws: score(url, draws, arguments.ranges), by_story.values())))
-        # The slower checks stay out of it, because they would read profiles that lie in this clock's future.
+        # The slower check runs on request, so that the result does not depend on its timer.
         clock = FakeClock(scratch, min((list_minutes(case)[0] for case in cases), default=0) - HOUR)
         flags = [flag for flag in SERVER_FLAGS if not flag.startswith("--findings.")] + ["--findings.interval=24h"]
         with exercised.server(*flags, data=data, before=clock.to_wrapper()) as url:
             differences = compare_with_background(url, clock, cases)
-    for name, (is_ok, lines) in scores.items():
-        print(f"NOT{lines[3:]}\n      {differences[name]}" if name in differences else lines)
-        right += is_ok and name not in differences
+    for name, result in scores.items():
+        is_ok = result.is_ok and name not in differences
+        reasons = filter(None, [*result.mistakes[:1], differences.get(name)])
+        print(f"{'ok ' if is_ok else 'NOT'} {name:<26}{'  '.join(result.cells)}", *reasons, sep="\n      ")
+        right += is_ok
+    if minutes := sum(it.healthy_minutes for it in scores.values()):
+        alarms = sum(it.false_alarms for it in scores.values())
+        red = sum(it.red_minutes for it in scores.values())
+        print(f"false alarms: {60 * alarms / minutes:.2f} per healthy service-hour ({alarms} alarms, {red} of {minutes} minutes red)")
     print(f"scorecard: {right} passed, {len(by_story) - right} failed")
     sys.exit(not by_story or right < len(by_story))
 

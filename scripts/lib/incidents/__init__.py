@@ -4,6 +4,9 @@ from collections.abc import Callable
 
 # Made-up stories end at this Unix time, so that their results do not depend on the clock.
 END = 1_798_000_020
+# A healthy story is looked at in each of its last minutes. The time before them is the history from which the detector learns.
+HEALTHY_MINUTES = 30
+HARMLESS = ("work", "warm_up")
 
 
 @dataclasses.dataclass
@@ -16,6 +19,10 @@ class Truth:
     """Patterns that the sentence must match."""
     is_whole: bool = False
     """Whether all about the service is known, so that the overview must have no other fault."""
+    function: str = ""
+    """A pattern for the first function of the row. If it is empty, that function must match one of the names."""
+    false_finding: str = ""
+    """The kind of a finding that the slower check is known to report wrongly."""
 
 
 @dataclasses.dataclass
@@ -36,3 +43,10 @@ class Case:
     """The oldest first. The last one is repeated for each range."""
     misses_in_ten: int = 0
     """In how many of ten draws the result may be wrong."""
+    red_minutes: int = 0
+    """How many of the healthy minutes before the last look are known to be red."""
+
+
+def look_every_minute(service: str, first: int, last: int) -> list[Look]:
+    """Returns the looks at a healthy stretch, between two Unix times."""
+    return [Look(service, until, Truth()) for until in range(first, last + 1, 60)]

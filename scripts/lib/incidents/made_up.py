@@ -8,7 +8,7 @@ from typing import Self
 
 import exercised
 
-from . import END, Case, Look, Truth
+from . import END, HARMLESS, HEALTHY_MINUTES, Case, Look, Truth, look_every_minute
 
 SERVE = "net/http.(*conn).serve;net/http.HandlerFunc.ServeHTTP;"
 # The usual stacks of a request, with their shares of the CPU time.
@@ -126,6 +126,7 @@ class Story:
     minutes: int = 100
     """For how long it runs on each day."""
     misses_in_ten: int = 0
+    red_minutes: int = 0
 
     def list_moments(self, chance: float) -> Iterator[Moment]:
         for pod in range(self.pods):
@@ -151,4 +152,7 @@ class Story:
 
     def to_case(self, draw: int) -> Case:
         service = f"{self.name}-{draw}"
-        return Case(self.name, functools.partial(self.push, service), [Look(service, END, self.truth)], self.misses_in_ten)
+        is_healthy = not self.truth.is_red and self.truth.kind in ("", *HARMLESS)
+        earlier = look_every_minute(service, END - 60 * HEALTHY_MINUTES, END - 60) if is_healthy else []
+        looks = [*earlier, Look(service, END, self.truth)]
+        return Case(self.name, functools.partial(self.push, service), looks, self.misses_in_ten, self.red_minutes)

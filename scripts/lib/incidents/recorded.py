@@ -14,21 +14,23 @@ import agent_recordings
 import node_recording
 from agent_recordings import Run
 
-from . import END, Case, Look, Truth
+from . import END, HEALTHY_MINUTES, Case, Look, Truth, look_every_minute
 from .made_up import Activity, Moment, Story
 
 MORE_WORK = Truth(kind="work")
 
 
-def name_cause(pattern: str) -> Truth:
-    return Truth(is_red=True, names=(pattern,))
+def name_cause(pattern: str, function: str = "") -> Truth:
+    return Truth(is_red=True, names=(pattern,), function=function)
 
 
 # The truth at the end of each run, by its recording and the end of its service's name. sonic-boom is pino's writer.
+# An export holds its connections outside the pool's code, so those rows are known to begin with the queue.
 TRUTHS = {
-    "orders-spring": {"-export": name_cause("com/zaxxer/hikari/"), "-debug": name_cause("ch/qos/logback/|org/jboss/logging/"), "-traffic": MORE_WORK},
+    "orders-spring": {"-export": name_cause("com/zaxxer/hikari/", "exportOrders|getTransaction"),
+                      "-debug": name_cause("ch/qos/logback/|org/jboss/logging/"), "-traffic": MORE_WORK},
     "orders-express": {"-export": name_cause("findOrders"), "-debug": Truth(True, names=("node_modules/(pino|sonic-boom)/", r"orders\.js")), "-traffic": MORE_WORK},
-    "orders-go": {"-export": name_cause(r"database/sql\.\(\*DB\)"), "-debug": name_cause("log/slog"), "-traffic": MORE_WORK},
+    "orders-go": {"-export": name_cause(r"database/sql\.\(\*DB\)", "findOrders"), "-debug": name_cause("log/slog"), "-traffic": MORE_WORK},
     "orders-django": {"-reload": name_cause("load_template"), "-invoices": Truth()},
     "orders-koa": {"-recompile": name_cause("checkRequest|ajv"), "-surge": Truth()},
     "orders-echo": {"-detach": name_cause("renewLease"), "-lull": Truth()},
@@ -47,8 +49,8 @@ HEALTHY_SECONDS = 300
 def list_looks(run: Run, truth: Truth) -> list[Look]:
     """A fault has until the end of its run to be named. A service without one must never be red."""
     last_healthy = (run.release_ms if truth.is_red else run.end_ms) // 1000
-    healthy = range(run.release_ms // 1000 - HEALTHY_SECONDS, last_healthy + 1, 60)
-    return [*(Look(run.service, until, Truth()) for until in healthy), Look(run.service, run.end_ms // 1000, truth)]
+    healthy = look_every_minute(run.service, run.release_ms // 1000 - HEALTHY_SECONDS, last_healthy)
+    return [*healthy, Look(run.service, run.end_ms // 1000, truth)]
 
 
 @functools.cache
@@ -82,6 +84,8 @@ def list_shared_cases(fleet: pathlib.Path, draw: int) -> Iterator[Case]:
     for name, case in json.loads(pathlib.Path(os.environ.get("CASES", folder), "cases.json").read_text()).items():
         service = f"oncall-{name}-{draw}"
         looks = [Look(service, END + 60 * minute, Truth(case["red"], names=tuple(case.get("names", ())))) for minute in case["look"]]
+        if not case["red"]:
+            looks = look_every_minute(service, min(looks[0].until, END - 60 * HEALTHY_MINUTES), END)
         yield Case(f"oncall-{name}", functools.partial(push_on_call, folder, service, case), looks)
     for path in sorted(fleet.glob("traffic/*.csv.gz")):
         _, *rows = csv.reader(gzip.decompress(path.read_bytes()).decode().splitlines())

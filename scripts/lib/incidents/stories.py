@@ -110,6 +110,21 @@ def run_large_program(at: Moment) -> Activity:
     return Activity(0.1).add(layers, 0.3).add(LOOP, 0.5 * (at.pod == 17 and has_begun(at)))
 
 
+def hold_pool(at: Moment) -> Activity:
+    """A slow query holds all connections, so the other handlers wait for longer than it does."""
+    activity = serve_with_pool(0.3, lambda index: 0.01 + (0.5 if index == 2 else 3) * has_begun(at))
+    return activity.add(SERVE + "main.search;database/sql.(*DB).QueryContext;github.com/lib/pq.(*conn).recv", 0.01 + 2 * has_begun(at), "block")
+
+
+def fade(age: float) -> Activity:
+    return Activity(0.3).add(RANK, 0.5 ** (age / 4) if age >= 0 else 0)
+
+
+def loop_and_die(at: Moment) -> Activity | None:
+    is_sick = at.pod == 1 and at.is_in_last(12)
+    return None if is_sick and at.is_in_last(4) else Activity(0.3).add(LOOP, is_sick)
+
+
 def fault(kind: str, *names: str) -> Truth:
     return Truth(True, kind, names, is_whole=True)
 
@@ -119,6 +134,7 @@ def note(kind: str, *names: str) -> Truth:
     return Truth(False, kind, names, is_whole=True)
 
 
+OF_LEADER = Truth(is_whole=True, false_finding="outlier")
 HEALTHY = [
     Story("steady", lambda at: Activity(0.3)),
     Story("busier", lambda at: Activity(0.3 + 0.4 * at.is_in_last(5 + 40 * at.chance)), note("work", "grew alike"), earlier_days=1),
@@ -134,12 +150,16 @@ HEALTHY = [
     Story("autoscaled", lambda at: Activity(0.4) if at.pod < 2 or at.is_in_last(30 - 5 * at.pod) else None, pods=5),
     Story("fewer-pods", lambda at: deploy(at, 30, lambda _: Activity(0.6 if at.pod == 2 else 0.3)), pods=3),
     Story("redeployed-jvm", lambda at: deploy(at, 4 + 20 * at.chance, warm_up), pods=4),
+    Story("slow-warm-up", lambda at: deploy(at, 14, fade), pods=4),
+    Story("purged-cache", lambda at: fade(at.minute + 8), note("warm_up")),
+    Story("scaled-down", lambda at: None if at.pod == 2 and at.is_in_last(10) else Activity(0.3), pods=3),
     Story("loads-classes", lambda at: deploy(at, 6, lambda age: Activity(0.3).add("java/lang/ClassLoader.loadClass", 0.3 * (age < 8))), pods=4),
     Story("two-versions", lambda at: Activity(0.3, version=f"1.{at.pod}").add(RANK, 0.3 * at.pod)),
     Story("renamed", lambda at: deploy(at, 20, lambda _: Activity(0.3).add(f"{SERVE}main.search;main.score{at.pod // 2}", 0.3)), pods=4),
-    Story("leader", lambda at: Activity(0.1).add(LEADER, at.pod == 0), pods=3, earlier_days=1),
-    Story("leader-on-first-day", lambda at: Activity(0.1).add(LEADER, at.pod == 0), pods=3, minutes=150),
-    Story("new-leader", lambda at: Activity(0.1).add(LEADER, at.pod == at.is_in_last(15)), pods=3),
+    # Only earlier days tell a leader from a pod that was born bad, and the check for outliers does not read them.
+    Story("leader", lambda at: Activity(0.1).add(LEADER, at.pod == 0), OF_LEADER, pods=3, earlier_days=1),
+    Story("leader-on-first-day", lambda at: Activity(0.1).add(LEADER, at.pod == 0), OF_LEADER, pods=3, minutes=150, red_minutes=10),
+    Story("new-leader", lambda at: Activity(0.1).add(LEADER, at.pod == at.is_in_last(15)), OF_LEADER, pods=3, red_minutes=16),
     Story("sidecar", lambda at: Activity(0.3, container="app") if at.pod else Activity(0, container="proxy").add("main.forward", 0.8), pods=4),
     Story("sleeps-at-night", lambda at: Activity(0.3) if at.minute < -20 else None, pods=1, earlier_days=1),
     Story("incident-yesterday", lambda at: Activity(0.3).add(LOOP, 4 * (at.day == 1)), pods=1, earlier_days=1),
@@ -170,7 +190,7 @@ FAULTS = [
     Story("slower", lambda at: Activity(1).add(RANK, 0.25 * has_begun(at)), fault("rise", "main.rank")),
     Story("large-function", lambda at: Activity(0.5).add(RANK, 0.35 + 0.32 * at.is_in_last(20)), fault("rise", "main.rank"), earlier_days=1),
     Story("retry-storm", lambda at: favour_search(20 if has_begun(at) else 1), Truth(True, "rise", ("main.search",))),
-    Story("saturated", lambda at: Activity(0.2).add(RANK, 0.8) if has_begun(at) else Activity(0.7), fault("rise", r"0\.8\d+ cores per pod in main.rank")),
+    Story("saturated", lambda at: Activity(0.2).add(RANK, 0.8) if has_begun(at) else Activity(0.7), fault("rise", r"0\.8\d+ cores per pod in main.rank", "rank")),
     Story("behind-a-job", lambda at: Activity(0.3).add(JOB, 0.5 * (at.minute >= -5)).add(RANK, 0.45 * has_begun(at)), fault("rise", "main.rank"), 2, 1),
     Story("bad-pod", lambda at: Activity(0.6).add(LOOP, at.pod == 1 and has_begun(at)), fault("rise", "on pod-1", "main.retryLoop"), pods=6),
     Story("born-bad", lambda at: Activity(0.5).add(RANK, at.pod == 1), fault("rise", "on pod-1", "main.rank"), pods=4),
@@ -178,17 +198,22 @@ FAULTS = [
     Story("customer", lambda at: Activity(0.3).add(RANK, 0.5 * has_begun(at), customer="large"), fault("rise", "main.rank", "customer=large")),
     Story("release", lambda at: deploy(at, 5, lambda _: Activity(0.5).add(RANK, 0.15 * (at.pod >= 2))), fault("release", r"1\.1", "main.rank"), pods=4),
     Story("release-in-staging", release_in_staging, fault("release", r"1\.1 costs more than 1\.0", "main.rank"), pods=3),
-    Story("rolled-back", lambda at: Activity(0.3, version="1.1").add(RANK, 0.5) if -40 <= at.minute < -20 else Activity(0.3), note("release", "main.rank")),
+    Story("rolled-back", lambda at: Activity(0.3, version="1.1").add(RANK, 0.5) if -40 <= at.minute < -20 else Activity(0.3),
+          Truth(False, "release", ("main.rank",), is_whole=True, false_finding="regression")),
     Story("one-of-many-pods", run_large_program, fault("rise", "on pod-17", "main.retryLoop"), pods=60, minutes=20),
     Story("silent", lambda at: None if has_begun(at) else Activity(0.3), fault("silence", "no profiles for 5 minutes"), earlier_days=1),
     Story("long-silent", lambda at: Activity(0.3) if at.day else None, fault("silence", "at least"), 1, 1),
     Story("was-silent", lambda at: None if -40 <= at.minute < -25 else Activity(0.3), note("silence", "no profiles for 15 minutes")),
     Story("crash-loop", lambda at: None if at.is_in_last(15) and (at.minute + at.pod) % 3 else Activity(0.3), fault("silence", "restart"), minutes=200),
     Story("hangs", lambda at: Activity(0.006 if has_begun(at) else 0.3), fault("fall")),
+    Story("one-pod-hangs", lambda at: Activity(0.006 if at.pod == 1 and has_begun(at) else 0.3), fault("fall", "on pod-1"), pods=3),
+    Story("pod-dies", loop_and_die, Truth(True, "pod", ("main.retryLoop", "pod-1 have stopped")), pods=3),
+    Story("recovered", lambda at: Activity(0.1).add(LOOP, 2 * (-50 <= at.minute < -20)), note("rise", "main.retryLoop")),
     Story("long-hang", lambda at: Activity(0.3 if at.day else 0.006), fault("fall", "at least"), 1, 2),
     Story("lock", contend, fault("waiting", "main.reserve", "locks|Mutex delay")),
     Story("deadlock", deadlock, fault("waiting", "on pod-1", "Accounts.transfer"), pods=3, minutes=200),
     Story("pool", lambda at: serve_with_pool(0.3, lambda _: 0.01 + 2 * has_begun(at)), fault("waiting", "QueryContext", "called by", "main.checkout")),
+    Story("held-pool", hold_pool, fault("waiting", "main.search", "Other requests wait")),
     Story("first-wait", lambda at: serve_with_pool(0.3, lambda index: 2 * (index == 1 and has_begun(at))), fault("waiting", "main.checkout", "QueryContext")),
     Story("first-lock", lambda at: contend(at) if has_begun(at) else Activity(0.3), fault("waiting", "main.re(serve|lease)")),
     Story("wait-among-idle", lambda at: serve_with_pool(0.3, lambda _: 0.01 + 0.5 * has_begun(at)).add(WORKER, 100, "block"), fault("waiting", "QueryContext")),
