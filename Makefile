@@ -35,6 +35,8 @@ UNOPTIMISED_TESTS = $(if $(filter local,$(PROFILE)),OUTER_RUSTC_WRAPPER="$(RUSTC
 RUN_TESTS = $(UNOPTIMISED_TESTS) PROPTEST_RNG_SEED=$(SEED) cargo nextest run --cargo-profile $(PROFILE) --locked $(if $(AT),--config .config/at-time.toml) --workspace
 # Runs each of its arguments as a command, also after a failure, and ends with the number of skipped tests and their reasons.
 COLLECT_SKIPS := python3 scripts/lib/skips.py collect
+# Runs two commands at once, so that one computes while the other waits or uses one core. A pipeline fails with either, and Ctrl-C ends both.
+SIDE_BY_SIDE = set -o pipefail; $(1) >&2 | $(2)
 
 .PHONY: print-bin help run demo dev cluster-up local server build web page test run-tests test-release test-real quick check bench book chart-test docs-test image-test golden scorecard fuzz sim tools docs
 .DEFAULT_GOAL := help
@@ -69,9 +71,9 @@ test: run-tests ## Install what the tests need, run them all, and list those tha
 run-tests quick: export FLAMELAKE_SHARED = none
 run-tests: tools page
 	@echo "After 'make run', the first 'make test' takes about 30 minutes on two cores. 'make quick' runs fewer tests."
-	@echo "Step 1 of 2: installing the programs that the tests use."
+	@echo "Step 1 of 2: compiling the tests, and installing the programs that they use."
 	@scripts/lib/install-tools.sh runner
-	@scripts/lib/install-tools.sh test
+	@$(call SIDE_BY_SIDE,scripts/lib/install-tools.sh test,$(RUN_TESTS) --no-run)
 	@echo "Step 2 of 2: testing the web UI, the HTTP API, the scripts and the Rust code. Each test prints its number and the total."
 	@$(COLLECT_SKIPS) '$(RUN_TESTS) -E "not ($(GOLDEN_TESTS))"'
 
@@ -89,12 +91,7 @@ quick: tools page ## Run the tests that take two minutes: unit tests, laws, simu
 
 check: tools ## What CI checks besides tests: format, lints, dependencies, documentation.
 	@scripts/lib/install-tools.sh check
-	cargo fmt --all --check
-	@scripts/check/lint.sh
-	cargo clippy $(LOCAL) --workspace --all-targets -- -D warnings
-	cargo fetch --locked --quiet
-	cargo deny --offline --log-level error check bans licenses sources
-	RUSTDOCFLAGS="-D warnings" cargo doc $(LOCAL) --workspace --no-deps --document-private-items --quiet
+	@$(call SIDE_BY_SIDE,scripts/check/lint.sh,scripts/check/lint-rust.sh $(LOCAL))
 
 web: ## Build the web page (web/dist), which the server holds; needs Node.
 	@scripts/generate/build-web.sh
