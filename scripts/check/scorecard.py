@@ -60,8 +60,12 @@ def list_mistakes(url: str, look: Look, seconds: int) -> Iterator[str]:
     marks = ask(url, "overview/marks", look, seconds)["marks"]
     mark: Json = marks[0] if marks else {"kind": "", "is_fault": False, "text": ""}
     first = mark
+    if "harm" in mark and (not truth.is_red or truth.is_whole and mark["harm"] != truth.harm):
+        yield f"harm {mark['harm']}: {mark['text']}"
     if mark["is_fault"] != truth.is_red:
         yield f"{'red' if mark['is_fault'] else 'not red'}: {mark['text']}"
+    if truth.harm and "harm" not in mark:
+        yield f"no harm: {mark['text']}"
     causes = [truth.function] if truth.function else truth.names
     if mark["is_fault"] and mark["function"] and not any(re.search(cause, mark["function"]) for cause in causes):
         yield f"the row begins with {mark['function']}, and not with one of {causes}"
@@ -99,6 +103,8 @@ class Score:
         earlier = case.looks[:-1] if seconds == HOUR else []
         of_healthy = [find_mistake(look) for look in earlier if not look.truth.is_red]
         red = list(filter(None, of_healthy))
+        # Some healthy minutes are known to be red, but none may have harm.
+        self.is_ok &= not any(": harm " in mistake for mistake in red)
         self.healthy_minutes += len(of_healthy)
         self.red_minutes += len(red)
         self.false_alarms += sum(bool(now) and not before for before, now in zip(["", *of_healthy], of_healthy))

@@ -71,3 +71,13 @@ test('a service has a dot for an open fault, and a note for a harmless mark', ()
   const health = addHealth(rows, findings, marks).map(({ hasFault, note }) => note ?? hasFault);
   expect(health).toEqual([true, false, false, 'more traffic']);
 });
+
+test('only the harm of an open finding makes a dot red', () => {
+  const rows = ['web', 'calm', 'over'].map((name) => ({ name }) as ServiceRow);
+  const findings = [
+    findingWith({ harm: 'pile_up' }),
+    findingWith({ service: 'calm' }),
+    findingWith({ service: 'over', harm: 'pile_up', state: 'resolved' }),
+  ];
+  expect(addHealth(rows, findings, []).map(({ hasHarm }) => hasHarm)).toEqual([true, false, false]);
+});

@@ -125,8 +125,8 @@ def loop_and_die(at: Moment) -> Activity | None:
     return None if is_sick and at.is_in_last(4) else Activity(0.3).add(LOOP, is_sick)
 
 
-def fault(kind: str, *names: str) -> Truth:
-    return Truth(True, kind, names, is_whole=True)
+def fault(kind: str, *names: str, harm: str = "") -> Truth:
+    return Truth(True, kind, names, is_whole=True, harm=harm)
 
 
 def note(kind: str, *names: str) -> Truth:
@@ -213,12 +213,13 @@ FAULTS = [
     Story("lock", contend, fault("waiting", "main.reserve", "locks|Mutex delay")),
     Story("deadlock", deadlock, fault("waiting", "on pod-1", "Accounts.transfer"), pods=3, minutes=200),
     Story("pool", lambda at: serve_with_pool(0.3, lambda _: 0.01 + 2 * has_begun(at)), fault("waiting", "QueryContext", "called by", "main.checkout")),
+    Story("pile-up", lambda at: serve_with_pool(0.3, lambda _: 0.01 + 20 * has_begun(at)), fault("waiting", "QueryContext", harm="pile_up")),
     Story("held-pool", hold_pool, fault("waiting", "main.search", "Other requests wait")),
     Story("first-wait", lambda at: serve_with_pool(0.3, lambda index: 2 * (index == 1 and has_begun(at))), fault("waiting", "main.checkout", "QueryContext")),
     Story("first-lock", lambda at: contend(at) if has_begun(at) else Activity(0.3), fault("waiting", "main.re(serve|lease)")),
     Story("wait-among-idle", lambda at: serve_with_pool(0.3, lambda _: 0.01 + 0.5 * has_begun(at)).add(WORKER, 100, "block"), fault("waiting", "QueryContext")),
-    Story("young-leak", lambda at: hold(140 + 40 * max(0, at.minute + 16)), fault("growth", "main.remember")),
-    Story("leak", lambda at: hold(5 * (at.minute + 100) * (at.pod == 1)), fault("growth", "on pod-1", "main.remember"), pods=3),
+    Story("young-leak", lambda at: hold(140 + 40 * max(0, at.minute + 16)), fault("growth", "main.remember", harm="exhaustion")),
+    Story("leak", lambda at: hold(5 * (at.minute + 100) * (at.pod == 1)), fault("growth", "on pod-1", "main.remember", harm="exhaustion"), pods=3),
     Story("slow-leak", lambda at: hold(400 + 3 * max(0, at.minute + 70)), fault("growth", "main.remember"), minutes=200),
     Story("replaced-pods", leak_until_replaced, fault("growth", "main.remember"), earlier_days=1, minutes=200),
     Story("garbage", make_garbage, fault("rise", "garbage collector", "main.copyAll"), pods=1),

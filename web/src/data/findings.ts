@@ -39,6 +39,11 @@ export const setDismissed = (id: string, isDismissed: boolean, call: Call): Prom
 /** Whether something is wrong now. Advice is about a cost that the service has always had. */
 export const isFault = ({ kind, state }: Finding): boolean => state === 'open' && kind !== 'advice';
 
+export type Harm = NonNullable<Finding['harm']>;
+
+/** The harm that a finding does now. */
+export const harmOf = (finding: Finding): Harm | undefined => (isFault(finding) && finding.harm) || undefined;
+
 /** Finds a finding by the id in a link. That can be the id of an incident which the finding has since explained. */
 export const findById = (findings: Finding[] | undefined, id: string): Finding | undefined =>
   findings?.find((finding) => finding.id === id) ?? findings?.find(({ replaces }) => replaces?.includes(id));

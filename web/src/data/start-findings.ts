@@ -2,7 +2,7 @@
 // one in the past, the server also computes incidents on demand and returns them with the marks.
 
 import { useMemo } from 'react';
-import { isFault, useFindingsOf, type Finding } from './findings';
+import { harmOf, isFault, useFindingsOf, type Finding } from './findings';
 import { marksOf } from './overview';
 import type { Instants } from './time';
 import type { State } from './url';
@@ -42,10 +42,11 @@ export function useStartFindings({ tenant, findings: which }: State, range: Inst
   const markList = hasFailed(marks) ? undefined : marks.data;
   const { all, total } = useMemo(() => {
     const computed = withoutStored(markList?.findings ?? [], list?.findings ?? []);
-    return { all: [...computed, ...(list?.findings ?? [])], total: computed.length + (list?.total ?? 0) };
+    const all = [...computed, ...(list?.findings ?? [])].sort((a, b) => Number(!harmOf(a)) - Number(!harmOf(b)));
+    return { all, total: computed.length + (list?.total ?? 0) };
   }, [list, markList]);
   return {
-    /** The computed incidents, and then the stored findings. */
+    /** Harm, then the computed incidents, and then the stored findings. */
     all,
     /** The number of findings before the server's limit. */
     total,

@@ -2,17 +2,23 @@
 // Its texts come from profiles and from the server, and are never interpreted as markup.
 
 import type { ReactNode } from 'react';
+import type { Harm } from '../data/findings';
 import type { Place } from '../data/readings';
 import type { State } from '../data/url';
 import { shortName, withoutArguments } from '../flame/draw';
 import { fileLine } from './name';
 import { StateLink } from './state-link';
 
+/** The words of the badge, so that colour is not the only sign of harm. */
+const HARMS: Record<Harm, string> = { restarts: 'Restarts', pile_up: 'Pile-up', exhaustion: 'Exhaustion' };
+
 export interface Cause {
   /** The word in the badge, such as `Leak`. */
   kind: string;
   /** Whether something is wrong now. Only then does the row have the colour of a fault. */
   isFault: boolean;
+  /** The harm that it does now. Only then is the row red. */
+  harm?: Harm | null;
   service: string;
   /** What narrows the service down, such as its tenant, a version or a pod. */
   qualifiers: (string | undefined)[];
@@ -39,8 +45,8 @@ interface Props {
 export function CauseRow({ cause, to, className, action, children }: Props) {
   const cells = <Cells cause={cause} />;
   return (
-    <li className={`finding ${className}`}>
-      <span className={cause.isFault ? 'badge fault' : 'badge'}>{cause.kind}</span>
+    <li className={`finding ${className}${cause.harm ? ' harm' : ''}`}>
+      <span className={cause.isFault ? 'badge fault' : 'badge'}>{cause.harm ? HARMS[cause.harm] : cause.kind}</span>
       {to ? (
         <StateLink to={to} className="finding-cells">
           {cells}

@@ -1,7 +1,7 @@
 // Shows one finding as a row, with the button that dismisses it.
 
 import { useFindingChart } from '../data/finding-chart';
-import { evidenceState, isFault, overviewState, setDismissed, type Finding } from '../data/findings';
+import { evidenceState, harmOf, isFault, overviewState, setDismissed, type Finding } from '../data/findings';
 import { usePage } from '../data/state';
 import { momentText } from '../data/time';
 import { messageOf } from '../data/use-query';
@@ -41,6 +41,7 @@ export function FindingRow({ finding, isEvidence = false }: { finding: Finding; 
   const cause: Cause = {
     kind: KINDS[kind] ?? kind,
     isFault: isFault(finding),
+    harm: harmOf(finding),
     service: finding.service,
     qualifiers: [finding.tenant, kind === 'regression' ? finding.version : finding.process],
     function: finding.function,

@@ -76,6 +76,7 @@ export function LeadRow({ lead, series, isToldElsewhere = false }: LeadProps) {
   const cause: Cause = {
     kind: LEADS[kind] ?? kind,
     isFault,
+    harm: lead.harm,
     service: to.service,
     qualifiers: [listLabelValues(to.labels)],
     function: to.function,

@@ -17,7 +17,7 @@ pub struct ReceiverConfig {
     pub url_file: String,
     /// `slack` or `alertmanager`. Empty: the URL decides.
     pub format: String,
-    /// The kinds of findings that it wants. Empty: those that the webhook gets.
+    /// The kinds of findings that it wants. `harm` stands for all findings with harm. Empty: those that the webhook gets.
     pub kinds: Vec<String>,
     /// The value of the header `X-Scope-OrgID`, in which `$tenant` stands for the finding's tenant.
     pub tenant: String,

@@ -5,6 +5,7 @@ mod receiver;
 mod life;
 mod incidents;
 mod sending;
+mod harm;
 mod upgrade;
 mod model;
 
@@ -20,7 +21,7 @@ use flamelake_api::roles::{
     ProfileTotalsReader, QueryPriority, SeriesGroupAggregate,
 };
 use flamelake_catalog::{CatalogConfig, CatalogStore};
-use flamelake_config::{Limits, Secret};
+use flamelake_config::{ConfigValueType, Limits, Secret};
 use flamelake_detection::finding::{
     Dismissal, Ending, Finding, FindingKind, FindingState, Release, ReleaseVerdict, TroubleKind,
 };
@@ -235,6 +236,10 @@ fn delete_from(id: &str, service: &str) -> DeletedProfiles {
 /// Gives each queue that is due its turn.
 async fn send(findings: &FindingsService) {
     join_all(findings.begin_turns()).await;
+}
+
+fn with_receivers(yaml: &str) -> Limits {
+    Limits { findings_receivers: ConfigValueType::from_text(yaml).unwrap(), ..Limits::default() }
 }
 
 fn asking_for_incidents() -> Limits {

@@ -4,6 +4,7 @@
 //! a client must treat them as text.
 
 mod trouble;
+mod harm;
 mod life;
 mod row;
 mod text;
@@ -19,6 +20,7 @@ use flamelake_readings::report::SourceFileLine;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+pub use self::harm::Harm;
 pub use self::life::{Dismissal, Ending, FindingEvent, FindingEventKind};
 pub use self::text::format_utc_minute;
 pub use self::trouble::{Trouble, TroubleKind};
@@ -92,6 +94,9 @@ pub struct Finding {
     pub kind: FindingKind,
     /// What is wrong. A service has one finding for each kind of trouble and cause.
     pub trouble: TroubleKind,
+    /// The harm that the profiles have proved. It stays until the finding is over.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub harm: Option<Harm>,
     /// Whether the finding still needs attention.
     pub state: FindingState,
     /// The value of `service_name`.
@@ -254,7 +259,7 @@ pub struct ProcessRestart {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FindingList {
-    /// Open findings come first. Within a state, the order is restarts, incidents, leaks, regressions, outliers and advice, each by cost.
+    /// Open findings come first. Within a state, the order is harm, restarts, incidents, leaks, regressions, outliers and advice, each by cost.
     pub findings: Vec<Finding>,
     /// Number of matching findings before the limit was applied.
     pub total: usize,

@@ -4,7 +4,7 @@
 //!    what has been read for the grids, and `seams` measures how the profiles join. `stopped` finds the pods that died or fell idle.
 //! 2. `rise` has the test, and `growth` finds a heap that climbs. `suspicion` applies both to all pods, and chooses their baselines.
 //! 3. `stacks` holds a pod's stacks beside those of its baseline. `work` measures how the work has grown, `control` decides
-//!    whether that explains the difference, and `cause` names it. `installed` finds the own code of a package.
+//!    whether that explains the difference, and `cause` names it. `installed` finds the own code of a package. `harm` says whether it must wake a person.
 //! 4. `outage` finds a service that has stopped, `restarts` one that keeps restarting, and `past` the earlier moments of a range that
 //!    deserve a look.
 //! 5. The result is a `verdict`, from which `sentence` writes the text. It has a small `chart`. `ranking` puts the cause first.
@@ -26,6 +26,7 @@ mod installed;
 pub mod work;
 pub mod control;
 pub mod cause;
+mod harm;
 pub mod outage;
 pub mod restarts;
 pub mod past;

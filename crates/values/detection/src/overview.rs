@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use self::deviation::BaselineDeviation;
 use self::lead::LeadKind;
-use crate::finding::{Finding, Release};
+use crate::finding::{Finding, Harm, Release};
 
 /// The response of `/api/v1/overview`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -117,6 +117,9 @@ impl ProfileQueryDescription {
 pub struct Lead {
     /// What was noticed.
     pub kind: LeadKind,
+    /// The harm that the profiles prove, while it goes on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub harm: Option<Harm>,
     /// A few sentences of plain text that describe what was noticed. They contain the function name from `to.function`.
     pub text: String,
     /// The measurement before and now, formatted for display, such as `CPU 0.580 → 1.60 cores`. It can be empty.
@@ -236,6 +239,9 @@ pub struct FirstLead {
     /// Whether something is wrong. It is false for more work and for a warm-up.
     #[serde(default)]
     pub is_fault: bool,
+    /// The harm that the profiles prove for any trouble of the service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub harm: Option<Harm>,
     /// The first sentences of the lead, with the figures and the cause, as plain text. Those of a second fault follow.
     pub text: String,
     /// What has changed, in a few words, such as `more traffic` or `CPU 0.580 → 1.60 cores`.

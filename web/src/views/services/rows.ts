@@ -2,7 +2,7 @@
 
 import { serviceKey, TENANT_LABEL, type KnownService } from '../../data/api';
 import { filterNames } from '../../data/filter';
-import { isFault, type Finding } from '../../data/findings';
+import { harmOf, isFault, type Finding } from '../../data/findings';
 import { stepsOf, unfinished, type Steps } from '../../data/lines';
 import type { Mark } from '../../data/overview';
 import type { GroupRow, Report } from '../../data/readings';
@@ -20,6 +20,7 @@ export interface ServiceRow extends KnownService {
   wall?: GroupRow;
   /** Whether the service has an open finding other than advice. */
   hasFault?: boolean;
+  hasHarm?: boolean;
   /** Why the service costs more although nothing is wrong, such as `more traffic`. */
   note?: string;
 }
@@ -90,11 +91,12 @@ export function addHealth(rows: ServiceRow[], findings: readonly Finding[], mark
   const hasTenants = rows.some(({ tenant }) => tenant);
   const keyOf = ({ service, tenant }: Finding | Mark) => serviceKey(service, (hasTenants && tenant) || undefined);
   const faulty = new Set(findings.filter(isFault).map(keyOf));
+  const harmed = new Set(findings.filter(harmOf).map(keyOf));
   const harmless = marks.filter((mark) => !mark.is_fault);
   const notes = new Map(harmless.map((mark) => [keyOf(mark), mark.change]));
   return rows.map((row) => {
     const key = serviceKey(row.name, row.tenant);
-    return { ...row, hasFault: faulty.has(key), note: notes.get(key) };
+    return { ...row, hasFault: faulty.has(key), hasHarm: harmed.has(key), note: notes.get(key) };
   });
 }
 

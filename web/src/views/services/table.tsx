@@ -148,8 +148,13 @@ interface CellProps {
   total: Reading | undefined;
 }
 
+function FaultDot({ hasHarm }: { hasHarm?: boolean }) {
+  const label = hasHarm ? 'Has a finding with harm' : 'Has a finding';
+  return <span className={hasHarm ? 'fault-dot harm' : 'fault-dot'} role="img" aria-label={label} title={label} />;
+}
+
 function NameCell({
-  row: { name, tenant, types, group, hasFault, note },
+  row: { name, tenant, types, group, hasFault, hasHarm, note },
   total,
   patch,
 }: CellProps & { patch: Partial<State> }) {
@@ -162,7 +167,7 @@ function NameCell({
         {name}
       </PageLink>
       {tenant && <span className="owner">{tenant}</span>}
-      {hasFault && <span className="fault-dot" role="img" aria-label="Has a finding" title="Has a finding" />}
+      {hasFault && <FaultDot hasHarm={hasHarm} />}
       {note && <span className="service-note">{note}</span>}
       {partTime && !note && (
         <span className="part-time" title="The rate is spread over the time of all services, so that the rows add up">

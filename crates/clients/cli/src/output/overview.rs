@@ -76,7 +76,8 @@ fn line(text: &str, screen: &Screen) -> String {
 fn draw_lead(lead: &Lead, zone: Option<Zone>, screen: &Screen) -> String {
     let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
     let since = zone.zip(lead.since_ms).map(|(zone, ms)| format!("since {}", zone.show_minute(ms))).unwrap_or_default();
-    let columns = [&lead.to.service, &lead.to.function, &lead.change, &since].map(String::as_str);
+    let harm = lead.harm.map_or("", |harm| harm.describe());
+    let columns = [&lead.to.service, harm, &lead.to.function, &lead.change, &since];
     let row = Vec::from_iter(columns.into_iter().filter(|column| !column.is_empty())).join(" · ");
     let title = heading(&format!("{row} ({})", lead.kind.name().replace('_', "-")), screen);
     title + &screen.paragraph(&lead.text, 2) + &place + &line(&shell_command_for_query(&lead.to), screen)

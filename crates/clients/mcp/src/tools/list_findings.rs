@@ -102,6 +102,9 @@ pub(super) fn row(finding: &Finding, site: &McpToolSettings) -> Row {
         "change": escape(&finding.change), "at": place.as_deref().map(escape),
         "profiles": scope_json(&evidence.candidate, tenant), "against": evidence.baseline.as_ref().map(|scope| scope_json(scope, tenant)), "link": link,
     });
+    if let Some(harm) = finding.harm {
+        json["harm"] = harm.name().into();
+    }
     if !tenant.is_empty() {
         json["tenant"] = json!(escape(tenant));
     }

@@ -1,9 +1,10 @@
 //! Brings each receiver up to date with the findings (docs/design/life.md#sending).
 //!
-//! `receiver` lists where a tenant's findings go, and `news` what each receiver lacks. Each address has a `queue`, which is emptied in the
+//! `receiver` lists where a tenant's findings go, `wishes` which of them, and `news` what each receiver lacks. Each address has a `queue`, which is emptied in the
 //! way of a `chat` or of an `alertmanager`. Both `post` over HTTP, and store a `receipt`.
 
 mod receiver;
+mod wishes;
 mod news;
 mod queue;
 mod turn;

@@ -1,6 +1,5 @@
 //! Tests receivers that are slow, failing or particular.
 
-use flamelake_config::ConfigValueType;
 use flamelake_object_storage::faulty::{StorageFault, StorageOperation};
 use tokio_util::sync::CancellationToken;
 
@@ -8,10 +7,6 @@ use super::*;
 
 fn leak(service: &str) -> Verdict {
     found(FindingKind::Leak, service, "keep", NOW_MS)
-}
-
-fn with_receivers(yaml: &str) -> Limits {
-    Limits { findings_receivers: ConfigValueType::from_text(yaml).unwrap(), ..Limits::default() }
 }
 
 async fn start_chat() -> (World, TestReceiver, FindingsService) {

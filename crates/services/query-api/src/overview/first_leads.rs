@@ -75,7 +75,7 @@ impl QueryApi {
                 list.notes.extend(note.filter(|note| list.notes.iter().all(|known| known.kind != note.kind)));
             }
         }
-        list.marks.sort_by_key(|mark| !mark.is_fault);
+        list.sort_by_urgency();
         list.notes.extend(missing_data_notes(None, &request.list_excluded()));
         Ok(list)
     }

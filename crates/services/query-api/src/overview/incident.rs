@@ -51,6 +51,7 @@ pub(super) async fn write_finding(
     Ok(Finding {
         kind: if matches!(verdict.symptom, Symptom::Breaks(_)) { FindingKind::Restarts } else { FindingKind::Incident },
         trouble: verdict.trouble_kind(),
+        harm: mark.harm,
         service: mark.service.clone(),
         title: mark.service.clone(),
         version: verdict.compared.as_ref().map(|(_, [_, now])| now.pod.version.clone()).unwrap_or_default(),

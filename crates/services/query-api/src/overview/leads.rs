@@ -59,6 +59,7 @@ pub(super) async fn write_lead(kinds: &[KindProfiles<'_>], verdict: &Verdict) ->
     }
     Ok(Lead {
         kind: verdict.kind(),
+        harm: verdict.find_harm().filter(|_| verdict.is_ongoing),
         text: verdict.describe(),
         change: verdict.describe_change(),
         finding: String::new(),

@@ -165,10 +165,10 @@ async fn write_verdicts(
     let current = list_current(&ranked, &known.open_findings);
     let mut incidents = Vec::new();
     for group in group_by_trouble(&current) {
-        let mark = FirstLead::new(service, group[0], group.get(1).copied());
+        let mark = FirstLead::from_trouble(service, &group);
         let finding = Box::pin(write_finding(look.kinds, &mark, group[0])).await?;
         incidents.push(IncidentVerdict { finding, mark: mark.kind, recovery: RecoveryTest::new(group[0]) });
     }
-    let note = current.first().filter(|_| incidents.is_empty()).map(|first| FirstLead::new(service, first, None));
+    let note = current.first().filter(|_| incidents.is_empty()).map(|first| FirstLead::from_trouble(service, &[first]));
     Ok(MinuteVerdicts { incidents, note, failure: found.failure })
 }

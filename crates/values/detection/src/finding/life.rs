@@ -26,7 +26,7 @@ pub enum FindingEventKind {
     /// A check found the trouble, for the first time or again.
     #[default]
     Opened,
-    /// The trouble has become much worse.
+    /// The trouble has become much worse, or has gained harm.
     Worsened,
     /// A receiver has accepted the finding.
     Sent,

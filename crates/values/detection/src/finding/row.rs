@@ -1,6 +1,6 @@
 //! The columns in which the terminal, MCP and Slack show a finding.
 
-use super::Finding;
+use super::{Finding, Harm};
 
 impl Finding {
     /// Returns the cause in one line: `releases · release_json, app.py:34 · CPU 0.58 → 1.6 cores · since 14:05`. The caller formats the
@@ -11,7 +11,8 @@ impl Finding {
         let code =
             Vec::from_iter([&self.function, file_and_line].into_iter().filter(|part| !part.is_empty())).join(", ");
         let since = format!("since {}{since}", if self.is_onset_known { "" } else { "before " });
-        Vec::from_iter([title, &code, &self.change, &since].into_iter().filter(|column| !column.is_empty())).join(" · ")
+        let columns = [title, self.harm.map_or("", Harm::describe), &code, &self.change, &since];
+        Vec::from_iter(columns.into_iter().filter(|column| !column.is_empty())).join(" · ")
     }
 }
 
@@ -34,6 +35,8 @@ mod tests {
             finding.write_row("releases", "14:05"),
             "releases · release_json, app.py:34 · CPU 0.580 → 1.60 cores · since 14:05"
         );
+        let harmful = Finding { harm: Some(Harm::PileUp), ..finding };
+        assert!(harmful.write_row("releases", "14:05").starts_with("releases · harm: requests pile up · release_json"));
         let silence = Finding { change: "No profiles".to_owned(), ..Finding::default() };
         assert_eq!(silence.write_row("cart", "11:00"), "cart · No profiles · since before 11:00");
     }

@@ -5,6 +5,7 @@ use flamelake_readings::topic::ProfileCategory;
 
 use super::cause::{Cause, Chain};
 use super::grid::{Grid, Pod};
+use super::harm::HarmSigns;
 use super::minutes::{highest, is_most, list_known, lowest};
 use super::rise::{Reference, Rise};
 use super::stacks::{CallTree, FunctionId, Sides, StretchStacks};
@@ -112,7 +113,13 @@ impl<'a> Round<'a> {
         if let Some(costs) = grid.list_highest_costs(&cause.function).or_else(|| grid.list_highest_costs(&risen.name)) {
             verdict.chart = grid.draw(&costs, risen.rise.onset);
         }
-        Some((function, Some(Verdict { cause, before: self.before[function], now: self.now[function], ..verdict })))
+        let verdict = Verdict { cause, before: self.before[function], now: self.now[function], ..verdict };
+        let signs = HarmSigns {
+            costs: of_culprit.add_up(),
+            is_in_requests: self.is_in_requests(&chain) || !work.has_known_server() && work.has_fallen(),
+            age_at_onset: risen.rise.onset.saturating_sub(self.trial.pod.life().start),
+        };
+        Some((function, Some(Verdict { harm: signs.find_harm(&verdict), ..verdict })))
     }
 
     /// Finds the risen function that has outgrown the work by the largest amount.
@@ -156,11 +163,15 @@ impl<'a> Round<'a> {
         chain.functions[depth..].iter().all(|function| !self.outgrows(*function, rise, own_work)).then_some(handler)
     }
 
+    fn is_in_requests(&self, chain: &Chain<'_>) -> bool {
+        chain.functions.iter().any(|function| FrameKind::RequestEntry.includes(self.trial.tree.name(*function)))
+    }
+
     /// Whether a thread only waits for work, as an acceptor or a worker of a pool does. Such a wait is outside of requests, and is not new.
     fn is_idle_thread(&self, chain: &Chain<'_>, function: FunctionId) -> bool {
         let Trial { tree, work, grid, .. } = self.trial;
         let serves = |function: FunctionId| FrameKind::RequestEntry.includes(tree.name(function));
-        if !self.trial.is_wait() || chain.functions.iter().copied().any(serves) {
+        if !self.trial.is_wait() || self.is_in_requests(chain) {
             return false;
         }
         // The stack of an asynchronous handler does not show its request. But an idle thread would not run more.

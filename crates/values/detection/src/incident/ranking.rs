@@ -25,6 +25,13 @@ enum Part {
 }
 
 impl Verdict {
+    /// Whether a `companion` is a trouble of its own. A function that was already costly can begin to leak.
+    fn is_other_trouble(&self, companion: &Self) -> bool {
+        let is_effect = companion.cause.is_collector || [self, companion].iter().any(|it| !it.trouble_kind().is_excess());
+        let is_same = companion.trouble_kind() == self.trouble_kind() || self.to_trouble().is_same(companion.to_trouble());
+        companion.kind().is_fault() && !is_effect && !is_same
+    }
+
     /// Whether `other` has nothing to add but its kind of measurement.
     fn explains(&self, other: &Self) -> bool {
         let categories = [self.measure.category, other.measure.category];
@@ -54,13 +61,15 @@ pub fn rank_verdicts(mut verdicts: Vec<Verdict>, releases: &[Release]) -> Vec<Ve
     let mut ranked = Vec::<Verdict>::new();
     for verdict in verdicts {
         let is_of_other_kind = |known: &Verdict| known.measure.kind != verdict.measure.kind;
-        match ranked.iter_mut().find(|known| known.explains(&verdict)) {
-            Some(known) if is_of_other_kind(known) && known.companions.iter().all(is_of_other_kind) => {
-                known.companions.push(verdict)
-            }
-            Some(_) => {}
-            None => ranked.push(verdict),
+        let Some(known) = ranked.iter_mut().find(|known| known.explains(&verdict)) else {
+            ranked.push(verdict);
+            continue;
+        };
+        let is_kept = is_of_other_kind(known) && known.companions.iter().all(is_of_other_kind);
+        if !is_kept || !known.is_other_trouble(&verdict) {
+            known.harm = known.harm.or(verdict.harm);
         }
+        known.companions.extend(is_kept.then_some(verdict));
     }
     ranked.sort_by_key(|verdict| verdict.is_spike);
     let current = ranked.partition_point(|it| it.kind().is_fault() && !it.is_spike && it.is_ongoing);
@@ -104,12 +113,10 @@ pub fn group_by_trouble<'a>(current: &[&'a Verdict]) -> Vec<Vec<&'a Verdict>> {
             None => groups.push(vec![verdict]),
         }
     }
-    // A function that was already costly can begin to leak. The two share a lead, but the second is news.
+    // Two troubles can share a lead, but the second is news.
     for verdict in current {
-        for companion in verdict.companions.iter().filter(|it| it.trouble_kind() != verdict.trouble_kind()) {
-            let is_effect =
-                companion.cause.is_collector || [verdict, companion].iter().any(|it| !it.trouble_kind().is_excess());
-            if companion.kind().is_fault() && !is_effect && find_group(&groups, companion).is_none() {
+        for companion in verdict.companions.iter().filter(|it| verdict.is_other_trouble(it)) {
+            if find_group(&groups, companion).is_none() {
                 groups.push(vec![companion]);
             }
         }

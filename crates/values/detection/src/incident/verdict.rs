@@ -7,7 +7,7 @@ use super::RECENT;
 use super::cause::Cause;
 use super::grid::{Grid, Measure, Stretch};
 use super::lead_kind::LeadKind;
-use crate::finding::{Finding, FindingChart, Release, ReleaseVerdict, Trouble, TroubleKind};
+use crate::finding::{Finding, FindingChart, Harm, Release, ReleaseVerdict, Trouble, TroubleKind};
 use crate::watch::TimeSpan;
 
 /// What has happened.
@@ -61,6 +61,8 @@ pub enum Baseline {
 pub struct Verdict {
     /// What has happened.
     pub symptom: Symptom,
+    /// The harm that the profiles prove.
+    pub harm: Option<Harm>,
     /// The kind of measurement that shows it.
     pub measure: Measure,
     /// Whether profilers of machines have sent the profiles.
@@ -106,6 +108,7 @@ impl Verdict {
     pub(super) fn new(symptom: Symptom, grid: &Grid, onset: usize) -> Self {
         Self {
             symptom,
+            harm: matches!(symptom, Symptom::Breaks(Restarts { are_certain: true, .. })).then_some(Harm::Restarts),
             measure: grid.measure.clone(),
             is_from_machines: grid.is_from_machines,
             cause: Cause::default(),
@@ -142,6 +145,11 @@ impl Verdict {
             Symptom::MoreWork { .. } | Symptom::BusierHandler => LeadKind::Work,
             Symptom::WarmUp => LeadKind::WarmUp,
         }
+    }
+
+    /// Returns the harm of this verdict, or else that of a companion.
+    pub fn find_harm(&self) -> Option<Harm> {
+        self.harm.or_else(|| self.companions.iter().find_map(|companion| companion.harm))
     }
 
     /// Whether the verdict deserves a lead once it is over. A heap that has come down again was not a leak. A pod that no longer differs

@@ -13,17 +13,25 @@ impl FirstLead {
         let (first, others) = current.split_first()?;
         // Profiles do not show which of two faults has caused the other.
         let second = others.first().filter(|verdict| verdict.kind().is_fault() && !verdict.is_told_by(findings));
-        Some((Self::new(service, first, second.copied()), *first))
+        let harm = current.iter().find_map(|verdict| verdict.find_harm());
+        Some((Self { harm, ..Self::new(service, first, second.copied()) }, *first))
     }
 
-    /// Creates the mark of the verdict `first`. Its text also describes `second`.
-    pub fn new(service: &str, first: &Verdict, second: Option<&Verdict>) -> Self {
+    /// Creates the mark of the verdicts about one trouble, of which there must be at least one.
+    pub fn from_trouble(service: &str, verdicts: &[&Verdict]) -> Self {
+        let harm = verdicts.iter().find_map(|verdict| verdict.harm);
+        Self { harm, ..Self::new(service, verdicts[0], verdicts.get(1).copied()) }
+    }
+
+    /// Creates the mark of the verdict `first`, without harm. Its text also describes `second`.
+    fn new(service: &str, first: &Verdict, second: Option<&Verdict>) -> Self {
         let kind = first.kind();
         Self {
             service: service.to_owned(),
             tenant: None,
             kind: if kind == LeadKind::Rise && !first.pods.is_empty() { "pod" } else { kind.name() }.to_owned(),
             is_fault: kind.is_fault(),
+            harm: None,
             text: Vec::from_iter([first].into_iter().chain(second).map(Verdict::describe)).join(" "),
             change: first.describe_change(),
             function: if kind.is_fault() { first.cause.function.clone() } else { String::new() },
@@ -32,7 +40,7 @@ impl FirstLead {
 }
 
 impl FirstLeadList {
-    /// Joins the lists of several tenants. Faults stay first, and each kind of note is kept once.
+    /// Joins the lists of several tenants. The order stays, and each kind of note is kept once.
     pub fn join(lists: impl IntoIterator<Item = Self>) -> Self {
         let mut all = Self::default();
         for list in lists {
@@ -41,7 +49,13 @@ impl FirstLeadList {
             let known = Vec::from_iter(all.notes.iter().map(|note| note.kind.clone()));
             all.notes.extend(list.notes.into_iter().filter(|note| !known.contains(&note.kind)));
         }
-        all.marks.sort_by_key(|mark| !mark.is_fault);
+        all.sort_by_urgency();
         all
+    }
+
+    /// Puts harm first, and then the other faults.
+    pub fn sort_by_urgency(&mut self) {
+        self.marks.sort_by_key(|mark| (mark.harm.is_none(), !mark.is_fault));
+        self.findings.sort_by_key(|finding| finding.harm.is_none());
     }
 }

@@ -69,6 +69,10 @@ impl FindingsDocument {
     /// Links the finding that has just opened at `place` with those that the other check has for the same cost.
     pub(super) fn link(&mut self, place: usize, now_ms: i64) {
         let is_incident = self.findings[place].finding.kind.is_incident();
+        // Harm is news, even if the cost is known.
+        if self.findings[place].finding.harm.is_some() {
+            return;
+        }
         for other in 0..self.findings.len() {
             let [incident, explanation] = if is_incident { [place, other] } else { [other, place] };
             if !explains(&self.findings[explanation].finding, &self.findings[incident].finding) {

@@ -74,12 +74,20 @@ impl StoredFinding {
         }
         let is_return = resolved_ms.is_none() && self.finding.resolved_ms.is_some();
         let begins_anew = is_return && self.has_ended(now_ms);
+        // Release 0.7.0 stored neither harm nor a test of recovery, so the first harm that its findings get is not new.
+        let was_judged = self.clues.recovery.is_some() || !self.told.contains_key(EVERY_RECEIVER);
+        let gains_harm = self.finding.harm.is_none() && fault.finding.harm.is_some() && was_judged;
         self.take_figures(fault, begins_anew);
         if is_return {
             self.reopen(begins_anew, now_ms);
         }
         match resolved_ms {
             Some(at_ms) => self.resolve(at_ms, Ending::Recovered, now_ms),
+            None if gains_harm => {
+                // The alert needs the label `harm`, so that it takes the route to the pager.
+                self.alerted = None;
+                self.worsen(now_ms);
+            }
             None if self.is_much_worse() => self.worsen(now_ms),
             None => {}
         }
@@ -96,6 +104,8 @@ impl StoredFinding {
         if let (Some(test), Some(earlier), false) = (&mut clues.recovery, &self.clues.recovery, begins_anew) {
             test.keep_stricter_goal(earlier);
         }
+        // Harm near its threshold would otherwise page again and again.
+        new.harm = old.harm.filter(|_| !begins_anew).or(new.harm);
         if old.resolved_ms.is_none_or(|at_ms| new.seen_ms <= at_ms + DAY_MS) {
             new.found_ms = old.found_ms;
         }

@@ -13,7 +13,7 @@ use tracing::warn;
 
 use super::news::{Audience, EXPIRY_MS, News, repeat_end_for_ms};
 use super::post::Failure;
-use super::receipt::{Delivery, Receipt};
+use super::receipt::{Delivery, HARM_LABEL, Receipt};
 use super::receiver::{Address, Receiver};
 use super::row::Row;
 use super::turn::{Pause, Turn, run_in_batches};
@@ -179,10 +179,11 @@ impl TenantAlerts {
 }
 
 /// The Prometheus operator routes and inhibits by `namespace`, whatever the agent has called that label.
-fn choose_own_labels(finding: &Finding) -> AlertLabels {
+pub(super) fn choose_own_labels(finding: &Finding) -> AlertLabels {
     let mut labels = finding.labels.clone();
     let namespace = WellKnownLabelKind::Namespace.label_names().iter().find_map(|name| finding.labels.get(*name));
     labels.extend(namespace.map(|namespace| ("namespace".to_owned(), namespace.clone())));
+    labels.extend(finding.harm.map(|harm| (HARM_LABEL.to_owned(), harm.name().to_owned())));
     labels
 }
 

@@ -1,16 +1,14 @@
 //! Shows an operator whether the receivers work: in the check of the configuration, by a test message, and on the start page.
 
-use std::collections::BTreeMap;
-
 use flamelake_config::Limits;
-use flamelake_detection::finding::{Finding, FindingKind};
+use flamelake_detection::finding::{Finding, FindingKind, Harm};
 use flamelake_model::{ErrorCode, MINUTE_MS, StatusError, TenantId};
 use flamelake_readings::reading::QueryResultCaveat;
 use flamelake_wire::receivers::{ReceiverAnswer, ReceiverTest};
 use futures::future::join_all;
 use serde_json::{Value, json};
 
-use super::alertmanager::{Alert, list_labels};
+use super::alertmanager::{Alert, choose_own_labels, list_labels};
 use super::message::Message;
 use super::receiver::{Credentials, Format, Receiver, Receivers};
 use super::row::Row;
@@ -79,21 +77,24 @@ impl FindingsService {
         }
     }
 
-    /// The alert has the most urgent kind that the receiver wants, so that it takes the route of a real one.
+    /// The alert has the most urgent kind that the receiver wants, with harm if that is an incident, so that it takes the route of a real one.
     fn write_test(&self, tenant: &TenantId, receiver: &Receiver, now_ms: i64) -> Value {
         let line = format!("This is a test message from Flamelake for tenant {tenant}. Nothing is wrong.");
         if receiver.address.format == Format::Slack {
             return Message::to_body(&line);
         }
         let limits = self.deps.limits.for_tenant(tenant);
-        let finding = Finding {
+        let to_finding = |kind: FindingKind| Finding {
             id: format!("test-{now_ms}"),
-            kind: FindingKind::ALL.into_iter().find(|kind| receiver.wants(*kind, &limits)).unwrap_or_default(),
+            kind,
+            harm: kind.is_incident().then_some(Harm::PileUp),
             service: "flamelake-test".to_owned(),
             ..Finding::default()
         };
+        let mut findings = FindingKind::ALL.into_iter().map(to_finding);
+        let finding = findings.find(|it| receiver.wishes.includes(it, &limits)).unwrap_or_default();
         let row = Row { line, details: None, link: self.outbox.link.clone() };
         let alert = Alert { row, starts_ms: now_ms, ends_ms: Some(now_ms + TEST_ALERT_MS) };
-        json!([alert.to_json(&list_labels(tenant, &finding, &BTreeMap::new()), now_ms)])
+        json!([alert.to_json(&list_labels(tenant, &finding, &choose_own_labels(&finding)), now_ms)])
     }
 }

@@ -23,6 +23,7 @@ pub(super) struct Entry {
     pub(super) tenant: TenantId,
     pub(super) delivery: Delivery,
     news: News,
+    has_harm: bool,
     is_incident: bool,
     /// Both begin with a line break.
     line: String,
@@ -51,6 +52,7 @@ impl Entry {
             tenant: tenant.clone(),
             delivery: Delivery { id: stored.finding.id.clone(), told: news.to_told(stored, now_ms), labels: None },
             news,
+            has_harm: stored.finding.harm.is_some(),
             is_incident: stored.finding.kind.is_incident(),
             line: format!("\n{start} {}{link}", escape(&row.line)),
             details: details.map(|details| format!("\n   {}", escape(&details))).unwrap_or_default(),
@@ -88,12 +90,12 @@ impl Message {
     }
 }
 
-/// Ends come last, and incidents first. Within these groups the tenants take turns, so that a large one cannot fill every message.
+/// Ends come last. Harm comes first, and then the other incidents. Within these groups the tenants take turns, so that a large one cannot fill every message.
 fn sort_by_urgency(entries: Vec<Entry>) -> Vec<Entry> {
     let mut counts = BTreeMap::<_, usize>::new();
     let mut ranked = Vec::new();
     for entry in entries {
-        let group = (entry.news == News::End, !entry.is_incident);
+        let group = (entry.news == News::End, !entry.has_harm, !entry.is_incident);
         let count = counts.entry((group, entry.tenant.clone())).or_default();
         *count += 1;
         ranked.push(((group, *count), entry));

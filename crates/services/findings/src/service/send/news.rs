@@ -104,7 +104,7 @@ impl<'a> Audience<'a> {
     }
 
     fn is_wanted(self, stored: &StoredFinding) -> bool {
-        self.receiver.wants(stored.finding.kind, self.limits) && is_watched(self.limits, &stored.finding.service)
+        self.receiver.wishes.includes(&stored.finding, self.limits) && is_watched(self.limits, &stored.finding.service)
     }
 
     fn has_changed_lately(self, stored: &StoredFinding) -> bool {

@@ -10,6 +10,9 @@ use crate::service::FindingsService;
 use crate::service::keep::document::FindingsDocument;
 use crate::service::keep::life::Told;
 
+/// The label of an alert whose finding has harm.
+pub(super) const HARM_LABEL: &str = "harm";
+
 /// The result of posting one tenant's news.
 #[derive(Clone, Debug)]
 pub(super) struct Receipt {
@@ -55,7 +58,10 @@ impl Receipt {
         for Delivery { id, told, labels } in self.outcome.iter().flatten() {
             if let Some(stored) = document.find_mut(id) {
                 stored.note_told(name, *told);
-                stored.alerted = stored.alerted.take().or_else(|| labels.clone());
+                // The finding may have gained harm during the request.
+                let is_current = |it: &BTreeMap<_, _>| it.contains_key(HARM_LABEL) == stored.finding.harm.is_some();
+                let labels = labels.clone().filter(is_current);
+                stored.alerted = stored.alerted.take().or(labels);
             }
         }
     }

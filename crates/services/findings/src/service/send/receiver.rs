@@ -4,10 +4,10 @@ use std::fmt;
 use std::path::Path;
 
 use flamelake_config::{Limits, ReceiverConfig, read_text};
-use flamelake_detection::finding::FindingKind;
 use flamelake_model::TenantId;
 use reqwest::Url;
 
+use super::wishes::Wishes;
 use crate::blocking::run_blocking;
 use crate::config::parse_url;
 use crate::error::FindingsConfigError;
@@ -24,8 +24,7 @@ pub(super) struct Receiver {
     pub(super) name: String,
     /// The name for people. It has the number of the URL, if there are several.
     pub(super) title: String,
-    /// `None` for the default.
-    kinds: Option<Vec<FindingKind>>,
+    pub(super) wishes: Wishes,
     pub(super) address: Address,
 }
 
@@ -86,7 +85,6 @@ impl Receivers {
     pub(super) fn list(limits: &Limits, webhook: Vec<Receiver>, tenant: &TenantId) -> Self {
         let mut all = Self::default();
         all.add(
-            limits,
             match limits.findings_webhook_url.expose().trim() {
                 "" => Ok(webhook),
                 own => Receiver::from_webhook("findings.tenant-webhook-url", own, ""),
@@ -98,20 +96,17 @@ impl Receivers {
                 true => Err("give it a name that no other receiver of the tenant has".to_owned()),
                 false => Receiver::from_config(config, tenant),
             };
-            all.add(limits, parsed.map_err(|problem| FindingsConfigError::Receiver { name: name.to_owned(), problem }));
+            all.add(parsed.map_err(|problem| FindingsConfigError::Receiver { name: name.to_owned(), problem }));
         }
         all
     }
 
-    fn add(&mut self, limits: &Limits, parsed: Result<Vec<Receiver>, FindingsConfigError>) {
+    fn add(&mut self, parsed: Result<Vec<Receiver>, FindingsConfigError>) {
         let parsed = parsed.inspect_err(|error| self.mistakes.push(error.to_string()));
         for new in parsed.unwrap_or_default() {
             // An address that is listed twice gets each finding once.
             match self.valid.iter_mut().find(|known| known.address == new.address) {
-                Some(known) => {
-                    let is_wanted = |kind: &FindingKind| known.wants(*kind, limits) || new.wants(*kind, limits);
-                    known.kinds = Some(FindingKind::ALL.into_iter().filter(is_wanted).collect());
-                }
+                Some(known) => known.wishes.add(new.wishes),
                 None => self.valid.push(new),
             }
         }
@@ -140,12 +135,12 @@ impl Receiver {
         for url in urls.iter_mut().filter(|url| format == Some(Format::Alertmanager) && !ends_with(url, "/alerts")) {
             url.set_path(&format!("{}{ALERTS_PATH}", url.path().trim_end_matches('/')));
         }
-        let kinds: Vec<FindingKind> = kinds.iter().map(|kind| parse_kind(kind)).collect::<Result<_, _>>()?;
+        let wishes = Wishes::parse(&kinds)?;
         let tenant = config.tenant.trim().replace("$tenant", tenant.as_str());
         let credentials = Credentials { tenant, token_file, ca_file, cert_file, key_file };
         let mut receivers = Self::from_urls(name.trim(), urls, format);
         for receiver in &mut receivers {
-            receiver.kinds = (!kinds.is_empty()).then(|| kinds.clone());
+            receiver.wishes = wishes.clone();
             receiver.address.credentials = credentials.clone();
         }
         Ok(receivers)
@@ -161,16 +156,10 @@ impl Receiver {
             let format = format.unwrap_or(shown);
             let title = if is_single { name.to_owned() } else { format!("{name} {number}") };
             let name = if format == Format::Slack { title.clone() } else { name.to_owned() };
-            Self { name, title, kinds: None, address: Address { url, format, credentials: Credentials::default() } }
+            let address = Address { url, format, credentials: Credentials::default() };
+            Self { name, title, wishes: Wishes::default(), address }
         };
         (1..).zip(urls).map(to_receiver).collect()
-    }
-
-    pub(super) fn wants(&self, kind: FindingKind, limits: &Limits) -> bool {
-        match &self.kinds {
-            Some(kinds) => kinds.contains(&kind),
-            None => kind != FindingKind::Advice && (limits.findings_notify_incidents || !kind.is_incident()),
-        }
     }
 }
 
@@ -195,11 +184,4 @@ fn parse_format(key: &'static str, format: &str) -> Result<Option<Format>, Findi
         "alertmanager" => Ok(Some(Format::Alertmanager)),
         _ => Err(FindingsConfigError::Format { key, format: format.to_owned() }),
     }
-}
-
-fn parse_kind(text: &str) -> Result<FindingKind, String> {
-    let found = FindingKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(text.trim()));
-    found.ok_or_else(|| {
-        format!("{text:?} is not one of the kinds {}", FindingKind::ALL.map(FindingKind::name).join(", "))
-    })
 }

@@ -38,7 +38,8 @@ fn fold_incidents(findings: &mut Vec<StoredFinding>) {
             findings.push(stored);
             continue;
         };
-        let Finding { id, function, place, events, .. } = stored.finding;
+        let Finding { id, function, place, events, harm, resolved_ms, .. } = stored.finding;
+        finding.harm = finding.harm.or(harm.filter(|_| resolved_ms.is_none()));
         finding.place = finding.place.take().or(place.filter(|_| function == finding.function));
         finding.replaces.push(id);
         finding.events.extend(
@@ -67,7 +68,7 @@ fn fold_advice(findings: &mut Vec<StoredFinding>) {
     }
 }
 
-/// Sorts open findings first, then by kind, and then by cost. What is happening now comes first, then leaks, because they end in an
+/// Sorts open findings first, then those with harm, then by kind, and then by cost. What is happening now comes first, then leaks, because they end in an
 /// outage. Advice comes last.
 pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
     const BY_URGENCY: [FindingKind; 6] = [
@@ -80,7 +81,8 @@ pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
     ];
     let rank = |it: &Finding| {
         let cents = (it.cost_per_year.unwrap_or_default() * 100.0) as i64;
-        (it.state != FindingState::Open, BY_URGENCY.iter().position(|kind| *kind == it.kind), Reverse(cents))
+        let kind = BY_URGENCY.iter().position(|kind| *kind == it.kind);
+        (it.state != FindingState::Open, it.harm.is_none(), kind, Reverse(cents))
     };
     let size = |it: &Finding| (Reverse((it.cores * 1e6) as i64), Reverse(it.memory_bytes as i64), Reverse(it.since_ms));
     findings.sort_by(|left, right| (rank(left), size(left), &left.id).cmp(&(rank(right), size(right), &right.id)));

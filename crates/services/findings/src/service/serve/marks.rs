@@ -54,6 +54,7 @@ fn mark_incidents(document: &FindingsDocument) -> Vec<FirstLead> {
             tenant: None,
             kind: incidents[0].clues.mark.clone(),
             is_fault: true,
+            harm: incidents.iter().find_map(|it| it.finding.harm),
             text,
             change,
             function,

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use flamelake_readings::report::SourceFileLine;
 
 use super::*;
+use crate::finding::Harm;
 use crate::incident::control::judge;
 use crate::incident::grid::Stretch;
 use crate::incident::stacks::StretchStacks;
@@ -149,4 +150,28 @@ fn an_installed_program_is_its_own_code() {
     assert!(stacks.lacks_own_code());
     stacks.adopt_installed_package(places.into());
     assert_eq!(stacks.own, BTreeSet::from(["show", "start"].map(str::to_owned)));
+}
+
+#[test]
+fn only_many_more_waiting_requests_than_usual_are_a_pile_up() {
+    let find = |stack: &str, usual: f64, now: f64| {
+        let stacks = |minute: f64| vec![(stack.to_owned(), usual * step(6.0, now / usual)(minute))];
+        find_verdicts(ProfileCategory::Waiting, stacks).remove(0).harm
+    };
+    let in_request = format!("{SERVE};main.query;library.park");
+    assert_eq!(find(&in_request, 0.5, 30.0), Some(Harm::PileUp));
+    assert_eq!(find(&in_request, 0.05, 3.0), None, "few");
+    assert_eq!(find(&in_request, 10.0, 40.0), None, "a large pod");
+    assert_eq!(find("main.startWorkers;library.park", 0.001, 30.0), None, "no requests");
+}
+
+#[test]
+fn cpu_time_is_harm_only_in_a_collector_that_has_most_of_it() {
+    let find = |stack: &str, cores: f64| {
+        let stacks = |minute: f64| [serve(1.0, &[]), vec![(stack.to_owned(), 0.01 * step(6.0, 100.0 * cores)(minute))]].concat();
+        find_verdicts(ProfileCategory::Cpu, stacks).remove(0).harm
+    };
+    assert_eq!(find("runtime.gcBgMarkWorker", 1.5), Some(Harm::Exhaustion));
+    assert_eq!(find("runtime.gcBgMarkWorker", 0.3), None);
+    assert_eq!(find("main.retryLoop", 16.0), None);
 }
