@@ -1,7 +1,8 @@
 //! Finds incidents with one test, one control and one way to name the cause (docs/design/overview.md#the-detector).
 //!
 //! 1. `grid` holds the cost of each function, for each pod and minute. `watch_list` chooses the functions. `record` keeps
-//!    what has been read for the grids, and `seams` measures how the profiles join. `stopped` finds the pods that died or fell idle.
+//!    what has been read for the grids, and `seams` measures how the profiles join, and `runs` follows the ids of processes.
+//!    `stopped` finds the pods that died or fell idle.
 //! 2. `rise` has the test, and `growth` finds a heap that climbs. `suspicion` applies both to all pods, and chooses their baselines.
 //! 3. `stacks` holds a pod's stacks beside those of its baseline. `work` measures how the work has grown, `control` decides
 //!    whether that explains the difference, and `cause` names it. `installed` finds the own code of a package. `harm` says whether it must wake a person.
@@ -15,6 +16,7 @@
 pub(crate) mod minutes;
 pub mod grid;
 mod seams;
+mod runs;
 pub mod record;
 pub mod watch_list;
 mod stopped;

@@ -11,6 +11,9 @@ pub const OUT_OF_MEMORY_LABEL: (&str, &str) = ("snapshot", "on_oom");
 /// because it stays the same on one host.
 pub const PROCESS_RUN_LABELS: [&str; 3] = ["runtime_id", "service.instance.id", "service_instance_id"];
 
+/// The labels of a container's id. Kubernetes starts a new container in a pod only if the old one has ended.
+pub const CONTAINER_ID_LABELS: [&str; 2] = ["container.id", "container_id"];
+
 /// The kind of information that a label gives about a process or a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WellKnownLabelKind {

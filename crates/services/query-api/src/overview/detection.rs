@@ -146,12 +146,15 @@ impl<'a> Look<'a, '_> {
 
     async fn find_outage(&self, History { today, days, .. }: &History) -> Result<Option<Verdict>, StatusError> {
         let mut others = Vec::new();
-        if today.has_seams() {
-            let last_heaps = self.read_last_heaps(today.span).await?;
+        // Another agent may send the heaps, without a pause while the process is idle.
+        if today.has_seams() || !today.shows_all_gaps() && self.find_heap().is_some() {
             for kind in &self.kinds[1..] {
                 others
                     .extend(kind.read_grid(self.moment(), today.span).await?.filter(|other| other.span == today.span));
             }
+        }
+        if today.has_seams() || others.iter().any(Grid::has_seams) {
+            let last_heaps = self.read_last_heaps(today.span).await?;
             let signs = RestartSigns { main: today, others: &others, last_heaps: last_heaps.as_ref(), days };
             if let Some(restarts) = signs.find_restarts() {
                 return Box::pin(self.add_leak(restarts)).await.map(Some);
@@ -163,11 +166,14 @@ impl<'a> Look<'a, '_> {
         Ok(find_stop(today, &others, &self.read_days(&self.kinds[0], today.span, &DAYS_AGO).await?))
     }
 
+    fn find_heap(&self) -> Option<&KindProfiles<'a>> {
+        self.kinds.iter().find(|it| ProfileCategory::from_profile_types(&it.kind) == ProfileCategory::Memory)
+    }
+
     /// Reads the heaps that a profiler has sent when its process ran out of memory.
     async fn read_last_heaps(&self, span: TimeSpan) -> Result<Option<Grid>, StatusError> {
         let (name, value) = OUT_OF_MEMORY_LABEL;
-        let is_heap = |it: &&KindProfiles<'_>| ProfileCategory::from_profile_types(&it.kind) == ProfileCategory::Memory;
-        let Some(kind) = self.kinds.iter().find(is_heap) else { return Ok(None) };
+        let Some(kind) = self.find_heap() else { return Ok(None) };
         let grid = kind.with_label(name, value).read_grid(self.moment(), span).await?;
         Ok(grid.filter(|grid| grid.span == span && grid.count_pods() > 0))
     }

@@ -91,7 +91,7 @@ pub(super) struct Seam {
     pub(super) unprofiled_ms: i64,
     /// Whether the times at which they begin have shifted. Pushes that fail leave these times as they were.
     pub(super) has_shifted: bool,
-    /// Whether a process with a new id has taken the place of all earlier ones.
+    /// Whether a process with a new id has taken the place of another.
     pub(super) is_new_process: bool,
 }
 

@@ -74,7 +74,7 @@ impl Grid {
     pub(super) fn has_recent_gaps(&self) -> bool {
         let first = self.count_minutes().saturating_sub(AWAY_MAX);
         let has_gap = |flags: &[bool]| flags[first..].iter().rev().skip(1).any(|is_profiled| !is_profiled);
-        !self.is_from_machines && self.pods.values().any(|pod| has_gap(&pod.is_profiled))
+        self.pods.values().any(|pod| has_gap(&pod.is_profiled) && self.shows_gaps(pod))
     }
 }
 

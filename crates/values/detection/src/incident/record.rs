@@ -6,10 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::function_series::FunctionSeriesResult;
 use flamelake_model::{MINUTE_MS, SECOND_MS};
-use flamelake_readings::reading::AggregationMethod;
+use flamelake_readings::reading::{AggregationMethod, ProcessPushHistory};
 use flamelake_readings::totals::FilteredProfileAggregates;
 
+use super::SEAM_SLACK_MS;
 use super::grid::{Grid, Measure, Pod, PodId, PodLabels, Seam};
+use super::runs::Runs;
 use super::seams::measure_seams;
 use crate::watch::TimeSpan;
 
@@ -39,7 +41,6 @@ struct Minute {
     digest: u32,
     unprofiled_seconds: u8,
     has_shifted: bool,
-    is_new_process: bool,
     presence: Presence,
 }
 
@@ -48,6 +49,9 @@ struct PodRecord {
     minutes: Vec<Minute>,
     /// Whether the pod sends so often that a minute without a profile is a gap.
     is_frequent: bool,
+    /// The mean duration of its profiles.
+    profile_ms: i64,
+    runs: Runs,
     /// The share of each function in the samples of each minute, up to [`WHOLE_SHARE`].
     shares: BTreeMap<String, Vec<u16>>,
 }
@@ -72,20 +76,24 @@ impl Record {
         if read.readings.step_ms() != MINUTE_MS || total.profiles > 0 && total.measure == AggregationMethod::Sum {
             return None;
         }
-        let mut seams = measure_seams(span, labels, read.readings.profiled_processes());
+        let mut processes_by_pod = group_by_pod(labels, read.readings.profiled_processes());
         let mut pods = BTreeMap::new();
         for (group, reading) in read.list_groups() {
             let levels = read.unbroken_values_by_time_step(group.as_ref());
             let sums = read.sample_sums_by_time_step(group.as_ref());
             let id = labels.identify(&group.unwrap_or_default());
-            let seams = seams.remove(&id).unwrap_or_default();
+            let processes = processes_by_pod.remove(&id).unwrap_or_default();
+            let seams = measure_seams(span, &processes);
             let to_minute = |at: usize| Minute::new(levels[at], sums[at], seams.get(at).copied().unwrap_or_default());
             let minutes = Vec::from_iter((0..levels.len().min(sums.len())).map(to_minute));
             let begun = minutes.iter().filter(|minute| minute.presence == Presence::Began).count();
             let is_frequent =
                 reading.profiles as f64 >= FREQUENT_PER_MINUTE * reading.processes.max(1.0) * begun as f64;
-            pods.insert(id, PodRecord { minutes, is_frequent, shares: BTreeMap::new() });
+            let profile_ms = measure_profile_ms(&processes);
+            let runs = Runs::from_processes(&processes);
+            pods.insert(id, PodRecord { minutes, is_frequent, profile_ms, runs, shares: BTreeMap::new() });
         }
+        inherit_frequency(&mut pods);
         Some(Self {
             span,
             measure: Measure { unit: total.value_unit, ..measure },
@@ -129,6 +137,10 @@ impl Record {
                 }
             }
             pod.is_frequent = new.is_frequent || pod.is_frequent && first > 0;
+            if first == 0 {
+                pod.runs = Runs::default();
+            }
+            pod.runs.advance(span.from_ms, new.runs);
         }
         self.pods.retain(|_, pod| pod.minutes.iter().any(|minute| minute.presence != Presence::Absent));
         let changed_ms = span.from_ms + first_change as i64 * MINUTE_MS;
@@ -199,7 +211,7 @@ impl Record {
         let to_pod = |(id, pod): (&PodId, &PodRecord)| {
             let minutes = pod.minutes.get(window.clone())?;
             let has_profiles = minutes.iter().any(|minute| minute.presence != Presence::Absent);
-            has_profiles.then(|| (id.clone(), pod.to_pod(minutes, self.is_from_machines)))
+            has_profiles.then(|| (id.clone(), pod.to_pod(span, minutes, self.is_from_machines)))
         };
         Grid {
             span,
@@ -230,7 +242,8 @@ impl Record {
     pub fn memory_bytes(&self) -> usize {
         let of_function = |(name, shares): (&String, &Vec<u16>)| ENTRY_BYTES + name.len() + size_of_val(&shares[..]);
         let of_pod = |pod: &PodRecord| {
-            2 * ENTRY_BYTES + size_of_val(&pod.minutes[..]) + pod.shares.iter().map(of_function).sum::<usize>()
+            let of_shares: usize = pod.shares.iter().map(of_function).sum();
+            2 * ENTRY_BYTES + size_of_val(&pod.minutes[..]) + pod.runs.memory_bytes() + of_shares
         };
         let of_names: usize = self.functions.keys().map(|name| ENTRY_BYTES + name.len()).sum();
         of_names + self.pods.values().map(of_pod).sum::<usize>()
@@ -250,7 +263,6 @@ impl Minute {
             digest: (sum ^ (sum >> u32::BITS)) as u32,
             unprofiled_seconds: (seam.unprofiled_ms as f64 / SECOND_MS as f64).round() as u8,
             has_shifted: seam.has_shifted,
-            is_new_process: seam.is_new_process,
             presence,
         }
     }
@@ -261,7 +273,7 @@ impl Minute {
 }
 
 impl PodRecord {
-    fn to_pod(&self, minutes: &[Minute], is_from_machines: bool) -> Pod {
+    fn to_pod(&self, span: TimeSpan, minutes: &[Minute], is_from_machines: bool) -> Pod {
         let is_profiled = |minute: &Minute| match minute.presence {
             Presence::Absent => false,
             Presence::Covered => !self.is_frequent && !is_from_machines,
@@ -270,7 +282,7 @@ impl PodRecord {
         let to_seam = |minute: &Minute| Seam {
             unprofiled_ms: i64::from(minute.unprofiled_seconds) * SECOND_MS,
             has_shifted: minute.has_shifted,
-            is_new_process: minute.is_new_process,
+            is_new_process: false,
         };
         let mut pod = Pod {
             totals: minutes.iter().map(|minute| (minute.presence == Presence::Began).then_some(minute.level)).collect(),
@@ -279,10 +291,42 @@ impl PodRecord {
             functions: BTreeMap::new(),
             stop: None,
         };
+        for at_ms in self.runs.list_restarts_ms().into_iter().filter(|at_ms| *at_ms >= span.from_ms) {
+            let seam = pod.seams.get_mut(((at_ms - span.from_ms) / MINUTE_MS) as usize);
+            seam.into_iter().for_each(|seam| seam.is_new_process = true);
+        }
         if is_from_machines {
             pod.life().for_each(|minute| _ = pod.totals[minute].get_or_insert(0.0));
         }
         pod
+    }
+}
+
+fn group_by_pod<'a>(
+    labels: &PodLabels,
+    processes: &'a [ProcessPushHistory],
+) -> BTreeMap<PodId, Vec<&'a ProcessPushHistory>> {
+    let names = labels.list_names();
+    let mut by_pod = BTreeMap::<PodId, Vec<&ProcessPushHistory>>::new();
+    for process in processes {
+        let group = Vec::from_iter(names.iter().map(|name| process.labels.get(name).map(str::to_owned)));
+        by_pod.entry(labels.identify(&group)).or_default().push(process);
+    }
+    by_pod
+}
+
+fn measure_profile_ms(processes: &[&ProcessPushHistory]) -> i64 {
+    let periods = || processes.iter().flat_map(|process| &process.periods);
+    let pushes: u64 = periods().map(|period| period.pushes).sum();
+    periods().map(|period| period.duration_ns / 1_000_000).sum::<i64>() / pushes.max(1) as i64
+}
+
+/// A pod that dies after each profile seems to send seldom. Its peers, whose profiles are as long, show how often it would send.
+fn inherit_frequency(pods: &mut BTreeMap<PodId, PodRecord>) {
+    let lengths_ms = BTreeSet::from_iter(pods.values().filter(|pod| pod.is_frequent).map(|pod| pod.profile_ms));
+    for pod in pods.values_mut() {
+        let alike = pod.profile_ms - SEAM_SLACK_MS..=pod.profile_ms + SEAM_SLACK_MS;
+        pod.is_frequent |= lengths_ms.range(alike).next().is_some();
     }
 }
 

@@ -149,6 +149,8 @@ impl RecoveryTest {
             Goal::Below(_) if affected.is_empty() && is_absence_zero => true,
             _ if running.is_empty() => return Course::Unknown,
             _ if affected.is_empty() => return Course::Over(Ending::PodsGone),
+            // An idle process has gaps too, so the restarts are over when the detector no longer finds them.
+            Goal::NoGaps if self.is_from_machines => true,
             Goal::NoGaps => affected.iter().all(|pod| list_runs(pod.is_profiled.iter().copied()).len() == 1),
             Goal::Above(least) => affected.iter().flat_map(|pod| self.list_last_costs(pod, 1)).sum::<f64>() >= least,
             Goal::Below(limit) => {

@@ -13,7 +13,7 @@ use super::grid::{Grid, Pod, PodId};
 use super::minutes::{find_longest_run, highest, is_most, list_known, list_runs, lowest, median};
 use super::stacks::{CallTree, StretchStacks};
 use super::verdict::{Baseline, Restarts, Symptom, Verdict};
-use super::{AWAY_MAX, COMPARED, FILLING, MOST, NOTABLE, RECENT, SEAM_SLACK_MS};
+use super::{AWAY_MAX, COMPARED, FILLING, MOST, NOTABLE, RECENT, SEAM_SLACK_MS, STEADY};
 use crate::climb::{Climb, levels_off, measure_jitter};
 
 /// A deploy and its rollback make two breaks, so a loop needs more.
@@ -58,23 +58,39 @@ struct Break {
 struct PodLife<'a> {
     signs: RestartSigns<'a>,
     id: &'a PodId,
-    pod: &'a Pod,
+    /// The pod in the first kind in which a pause means something.
+    steady: Option<&'a Pod>,
     is_profiled: Vec<bool>,
+    /// The minutes in which any kind has a new process id.
+    is_new_process: Vec<bool>,
+    /// Whether these ids are those of containers, which are replaced only after a death.
+    has_container_ids: bool,
     born: usize,
 }
 
 impl Grid {
-    /// Whether a pod's profiles have paused. Only then must the other kinds of measurement be read to find restarts.
+    /// Whether a pod's profiles have paused, or its process is a new one. Only then can there be restarts.
     pub fn has_seams(&self) -> bool {
-        let has_seam = |pod: &Pod| {
-            let pauses = pod.list_pauses_ms();
-            pod.life().any(|minute| pauses[minute] > 0 || pod.seams[minute].is_new_process)
-        };
-        self.has_recent_gaps() || !self.is_from_machines && self.pods.values().any(has_seam)
+        let has_pause = |pod: &Pod| self.shows_gaps(pod) && pod.list_pauses_ms()[pod.life()].iter().any(|it| *it > 0);
+        self.has_recent_gaps() || self.pods.values().any(|pod| pod.has_new_process() || has_pause(pod))
+    }
+
+    /// Whether the profiles of all pods would pause if their processes died.
+    pub fn shows_all_gaps(&self) -> bool {
+        self.pods.values().all(|pod| self.shows_gaps(pod))
+    }
+
+    /// Whether a gap in the profiles of a `pod` means that it was away. A profiler of a machine sends nothing for an idle process.
+    pub(super) fn shows_gaps(&self, _pod: &Pod) -> bool {
+        !self.is_from_machines
     }
 }
 
 impl Pod {
+    fn has_new_process(&self) -> bool {
+        self.seams.iter().any(|seam| seam.is_new_process)
+    }
+
     /// Returns for each minute by how much its unprofiled time exceeds that of a usual minute. A scraper always leaves some time out.
     fn list_pauses_ms(&self) -> Vec<i64> {
         let of_profiled = self.seams.iter().zip(&self.totals).filter(|(_, total)| total.is_some());
@@ -86,9 +102,14 @@ impl Pod {
 }
 
 impl<'a> RestartSigns<'a> {
+    /// Creates the signs of a service of which only the `main` kind is known.
+    pub fn new(main: &'a Grid) -> Self {
+        Self { main, others: &[], last_heaps: None, days: &[] }
+    }
+
     /// Returns the verdict on the pods that keep restarting. If it has `compared` stretches, [`name_leak`] finds its cause in them.
     pub fn find_restarts(self) -> Option<Verdict> {
-        let lives = self.main.pods.iter().filter_map(|(id, pod)| PodLife::new(self, id, pod));
+        let lives = self.main.pods.keys().filter_map(|id| PodLife::new(self, id));
         let loops = Vec::from_iter(lives.filter_map(|life| Some((life.find_loop()?, life))));
         let breaks = || loops.iter().flat_map(|(breaks, _)| breaks);
         let onset = breaks().map(|it| it.onset).min()?;
@@ -119,12 +140,23 @@ impl<'a> RestartSigns<'a> {
 }
 
 impl<'a> PodLife<'a> {
-    fn new(signs: RestartSigns<'a>, id: &'a PodId, pod: &'a Pod) -> Option<Self> {
-        let in_kinds = Vec::from_iter(signs.others.iter().filter_map(|kind| kind.pods.get(id)).chain([pod]));
+    /// Collects the evidence of all kinds of profile that the pod sends.
+    fn new(signs: RestartSigns<'a>, id: &'a PodId) -> Option<Self> {
+        let kinds = [signs.main].into_iter().chain(signs.others);
+        let kinds = Vec::from_iter(kinds.filter_map(|kind| Some((kind, kind.pods.get(id)?))));
         let minutes = 0..signs.main.count_minutes();
-        let is_profiled = Vec::from_iter(minutes.map(|minute| in_kinds.iter().any(|pod| pod.is_profiled[minute])));
+        let mut is_profiled = Vec::from_iter(minutes.clone().map(|at| kinds.iter().any(|(_, pod)| pod.is_profiled[at])));
         let born = is_profiled.iter().position(|it| *it)?;
-        Some(Self { signs, id, pod, is_profiled, born })
+        let last = is_profiled.iter().rposition(|it| *it)?;
+        let steady = kinds.iter().find(|(kind, pod)| kind.shows_gaps(pod)).map(|(_, pod)| *pod);
+        if steady.is_none() {
+            is_profiled[born..last].fill(true);
+        }
+        // Each kind would place one restart in a minute of its own, so only the first with ids counts.
+        let with_ids = kinds.iter().find(|(_, pod)| pod.has_new_process());
+        let is_new_process = minutes.map(|at| with_ids.is_some_and(|(_, pod)| pod.seams[at].is_new_process)).collect();
+        let has_container_ids = with_ids.is_some_and(|(kind, _)| kind.is_from_machines);
+        Some(Self { signs, id, steady, is_profiled, is_new_process, has_container_ids, born })
     }
 
     /// Returns the breaks that show a loop of restarts which goes on.
@@ -154,7 +186,7 @@ impl<'a> PodLife<'a> {
     fn find_current_gap(&self) -> Option<Break> {
         let onset = self.is_profiled.iter().rposition(|it| *it)? + 1;
         let minute = self.is_profiled.len() - 1;
-        (onset < minute).then_some(Break {
+        (onset < minute && self.steady.is_some()).then_some(Break {
             onset,
             minute,
             is_restart: false,
@@ -164,14 +196,20 @@ impl<'a> PodLife<'a> {
     }
 
     fn list_breaks(&self) -> Vec<Break> {
-        let pauses = self.pod.list_pauses_ms();
+        let pauses = self.steady.map_or_else(|| vec![0; self.is_profiled.len()], Pod::list_pauses_ms);
         let gaps = list_runs((0..self.is_profiled.len()).map(|minute| minute > self.born && !self.is_profiled[minute]));
         let mut breaks = Vec::<Break>::new();
         for (minute, pause_ms) in pauses.into_iter().enumerate().skip(self.born + 1) {
             let gap = gaps.iter().find(|gap| gap.end == minute);
+            let is_new = self.is_new_process[minute];
+            // The first profile of another kind can come a minute before or after the new id.
+            if !is_new && self.is_new_process[minute - 1..].iter().take(3).any(|is_new| *is_new) {
+                continue;
+            }
             let has_paused = gap.is_some() || pause_ms > 0;
-            let is_restart = self.pod.seams[minute].is_new_process || has_paused && self.has_heap_fallen(minute);
-            if is_restart || gap.is_some() || has_paused && self.pod.seams[minute].has_shifted {
+            let has_shifted = self.steady.is_some_and(|pod| pod.seams[minute].has_shifted);
+            let is_restart = is_new || has_paused && self.has_heap_fallen(minute);
+            if is_restart || gap.is_some() || has_paused && has_shifted {
                 let life = breaks.last().map_or(self.born, |last| last.minute + 1)..minute + 1;
                 let has_climbed = is_restart && self.has_heap_climbed(life, &breaks);
                 let onset = gap.map_or(minute, |gap| gap.start);
@@ -208,7 +246,11 @@ impl<'a> PodLife<'a> {
         let least = (OVERDUE * measure_spacing(series).min(RECENT as f64)).max((2 * RECENT) as f64);
         // Some agents pause regularly. A few minutes without a pause yesterday do not rule that out.
         let clear = series.iter().filter(|it| it.is_restart || it.onset < it.minute).count();
-        calm >= least.max((1.0 - MOST) * age) || is_most(clear, series.len()) && self.signs.was_steady_yesterday()
+        let has_new_ids = is_most(series.iter().filter(|it| self.is_new_process[it.minute]).count(), series.len());
+        let has_lived_longer = calm >= (OVERDUE * measure_spacing(series)).max(STEADY as f64);
+        calm >= least.max((1.0 - MOST) * age)
+            || has_new_ids && (self.has_container_ids || has_lived_longer)
+            || is_most(clear, series.len()) && self.signs.was_steady_yesterday()
     }
 
     /// Whether the next break is not overdue, and the pod has not been removed. Kubernetes waits up to five minutes before a restart.

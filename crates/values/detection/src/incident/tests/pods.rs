@@ -1,6 +1,7 @@
 //! Pods that stop, die or restart. A life has one character for each of its last minutes, and was like the first of them before that.
 
 use super::*;
+use crate::finding::Harm;
 use crate::incident::restarts::RestartSigns;
 
 /// `#` is a minute of work, `_` an idle one, `R` one with a new process, and a space one without profiles.
@@ -41,12 +42,30 @@ fn a_pod_is_dead_until_it_is_replaced() {
 #[test]
 fn restarts_are_a_loop_from_the_third_on_and_until_the_next_is_overdue() {
     let find = |life: &str| {
-        let signs = RestartSigns { main: &draw_pods(&[life]), others: &[], last_heaps: None, days: &[] };
-        let Symptom::Breaks(restarts) = signs.find_restarts()?.symptom else { return None };
+        let Symptom::Breaks(restarts) = RestartSigns::new(&draw_pods(&[life])).find_restarts()?.symptom else { return None };
         Some((restarts.count, restarts.are_certain))
     };
     assert_eq!(find("#R###R###R#"), Some((3, true)));
     assert_eq!(find("# ### ##"), Some((2, false)));
     assert_eq!(find("#R###R#"), None, "a deploy and its rollback");
     assert_eq!(find("#R##R##R####################"), None, "calm again");
+}
+
+#[test]
+fn a_profiler_of_a_machine_shows_restarts_only_by_new_containers() {
+    let find = |life: &str| {
+        let main = &Grid { is_from_machines: true, ..draw_pods(&[life]) };
+        let verdict = RestartSigns::new(main).find_restarts().filter(|_| main.has_seams())?;
+        Some(verdict.harm)
+    };
+    assert_eq!(find("#  ##  ##  #"), None, "idle now and then");
+    assert_eq!(find(" #R R  R  "), Some(Some(Harm::Restarts)), "dying from its start");
+}
+
+#[test]
+fn the_heaps_of_another_agent_show_the_gaps_that_a_profiler_of_a_machine_cannot() {
+    let main = &Grid { is_from_machines: true, ..draw_pods(&["#  ##  ##"]) };
+    let find = |heaps: &str| RestartSigns { others: &[draw_pods(&[heaps])], ..RestartSigns::new(main) }.find_restarts();
+    assert!(find("#").is_none());
+    assert!(find("#  ##  ##").is_some());
 }
